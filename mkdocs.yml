@@ -101,5 +101,6 @@ nav:
       - injection.md
       - protocol.md
       - exploration.md
+      - audits.md
       - zoo.md
       - changing.md

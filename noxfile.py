@@ -72,8 +72,14 @@ TYPED = ("hearsay", "benchmarks", "examples")
 
 
 @nox.session
+def campaign(session: nox.Session) -> None:
+    """Test the built-in Raft cluster with all faults, live and simulated (2 min)."""
+    _campaign(session)
+
+
+@nox.session
 def partitions(session: nox.Session) -> None:
-    """Test the built-in Raft cluster under network partitions (90 s)."""
+    """Test it under network partitions (90 s)."""
     _campaign(session)
 
 
@@ -126,13 +132,13 @@ def _campaign(session: nox.Session) -> None:
     """Run the campaign file that has the session's name; arguments go to ``hearsay campaign``."""
     command = (HEARSAY, "campaign", f"campaigns/{session.name}.toml", *session.posargs)
     # After a signal, session.run() would give the campaign no time to write its summary.
-    with subprocess.Popen(command) as campaign:  # noqa: S603  The user's own arguments.
+    with subprocess.Popen(command) as process:  # noqa: S603  The user's own arguments.
         numbers = (signal.SIGINT, signal.SIGTERM)
-        before = {it: signal.signal(it, lambda *_: campaign.terminate()) for it in numbers}
+        before = {it: signal.signal(it, lambda *_: process.terminate()) for it in numbers}
     for number, handler in before.items():
         signal.signal(number, handler)
-    if campaign.returncode:
-        sys.exit(campaign.returncode)  # nox would turn every exit code into 1.
+    if process.returncode:
+        sys.exit(process.returncode)  # nox would turn every exit code into 1.
 
 
 @nox.session

@@ -78,7 +78,7 @@ class SimulatedPolling:
         process, requested = cluster.processes[name], Nanos(cluster.scheduler.now)
         if not _answers(process):
             return
-        early = self._log(process.host.node) if for_log else self._status(process.host.node)
+        early = self._log(process.node) if for_log else self._status(process.node)
         yield self._rng.choice(ANSWERS_MS)
         if not _answers(process) or self._rng.random() < LOSS_CHANCE:
             return
@@ -89,7 +89,7 @@ class SimulatedPolling:
         poll: NodePoll
         if isinstance(early, Status):
             stale = {f: getattr(early, f) for f in self._rng.sample(Status.__struct_fields__, 2)}
-            status = structs.replace(self._status(process.host.node), **stale)
+            status = structs.replace(self._status(process.node), **stale)
             self._suspected.record_status(name, status)
             poll = StatusPoll(
                 node=name,
@@ -100,7 +100,7 @@ class SimulatedPolling:
             )
         else:
             head = early[: self._rng.randint(0, len(early))]
-            tail = [e for e in self._log(process.host.node) if not head or e.index > head[-1].index]
+            tail = [e for e in self._log(process.node) if not head or e.index > head[-1].index]
             kept, added = diff_logs(self._logs.get(name, ()), head + tail)
             self._logs[name] = head + tail
             self._suspected.record_log(name, head + tail)
@@ -135,4 +135,4 @@ class SimulatedPolling:
 
 
 def _answers(process: SimulatedProcess) -> bool:
-    return process.alive and not process.paused and process.host.is_running
+    return process.alive and not process.paused

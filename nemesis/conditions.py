@@ -45,14 +45,11 @@ Corruption: TypeAlias = Literal["flip-bit", "zero-block", "truncate", "restore"]
 class CrashMoment(Enum):
     """A kind of crash point: a step of a node, such as a write, at which it can be killed.
 
-    The first four are steps of a simulated node.  In a live run, Hearsay finds ``ANY`` and the rest
-    among a node's system calls.
+    In a live run, Hearsay finds them among a node's system calls; ``SEND`` exists only in simulated
+    runs.
     """
 
     ANY = "any"
-    PERSIST = "persist"
-    PERSISTED = "persisted"
-    """Crash after a write has reached the disk, but before the node learns that it has."""
     SEND = "send"
     BEFORE_WRITE = "before-write"
     AFTER_WRITE = "after-write"
@@ -62,16 +59,7 @@ class CrashMoment(Enum):
     AFTER_RENAME = "after-rename"
 
 
-SIMULATED_MOMENTS: Final = (
-    CrashMoment.ANY,
-    CrashMoment.PERSIST,
-    CrashMoment.PERSISTED,
-    CrashMoment.SEND,
-)
-SYSCALL_MOMENTS: Final = (
-    CrashMoment.ANY,
-    *(moment for moment in CrashMoment if moment not in SIMULATED_MOMENTS),
-)
+SYSCALL_MOMENTS: Final = tuple(moment for moment in CrashMoment if moment is not CrashMoment.SEND)
 
 
 class Bumped(Struct, frozen=True, tag_field="condition", tag="bumped"):

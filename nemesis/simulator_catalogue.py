@@ -26,7 +26,7 @@ def _why_not_simulated(fault: Fault) -> str | None:
     if isinstance(fault, Upgrade):
         return "simulated nodes have only one version"
     if needs_files(fault):
-        return "simulated nodes have no files"
+        return "the simulator damages files only by flipping a bit of its choice"
     if isinstance(fault, LinkConditionFault) and isinstance(fault.condition, ByteCondition):
         return "simulated messages have no bytes"
     reason = fault.unsupported_reason(at_syscalls=False) if isinstance(fault, CrashAt) else None
@@ -36,14 +36,15 @@ def _why_not_simulated(fault: Fault) -> str | None:
 CRASHES_AT_STEPS: Final = FaultKind(
     FAULT_KINDS["crash"].summary,
     fixed_templates(
-        CrashAt(Leader(), CrashMoment.PERSISTED),
+        CrashAt(Leader(), CrashMoment.AFTER_SYNC),
         CrashAt(Leader(), CrashMoment.SEND, 2),
-        CrashAt(AnyNode(), CrashMoment.PERSIST, 3),
-        CrashAt(Follower(), CrashMoment.PERSISTED, 2),
+        CrashAt(AnyNode(), CrashMoment.BEFORE_SYNC, 3),
+        CrashAt(Follower(), CrashMoment.AFTER_SYNC, 2),
         CrashAt(AnyNode(), CrashMoment.ANY, 25),
+        CrashAt(AnyNode(), CrashMoment.AFTER_RENAME),
     ),
 )
-"""Simulated nodes make no system calls, so they crash between the steps of the protocol."""
+"""Simulated nodes can also crash between two messages."""
 
 _SMALL_SKEWS: Final = FaultKind(
     FAULT_KINDS["clock:skew"].summary,

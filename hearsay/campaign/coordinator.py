@@ -31,6 +31,7 @@ from hearsay.campaign.records import (
     CampaignRecord,
     CampaignResults,
     Record,
+    ShrinkJobResult,
     TaskResult,
     pending_tasks,
     read_campaign,
@@ -49,6 +50,7 @@ from hearsay.campaign.spec import (
 from hearsay.campaign.startup import StartupTracker
 from hearsay.campaign.summary import EndReason, is_finished, planned_tasks
 from hearsay.campaign.task import Task, required_tasks
+from hearsay.campaign.time_shares import TimeShares
 from hearsay.checker.failover import FailoverAttempt
 from hearsay.library.shrink import default_jobs
 from hearsay.runs.index import RunFilter, RunIndex
@@ -70,6 +72,9 @@ KNOWN_RUNS_KEPT_MAX: Final = 3
 
 
 class _OutOfTime(Exception): ...
+
+
+class _FailedFast(Exception): ...
 
 
 class CannotRun(Exception):
@@ -170,13 +175,15 @@ class Coordinator:
         """The seconds that each random run took beyond what was expected."""
         self._end_reason = EndReason.COMPLETE
         self._failure_count = sum(result.has_failed for result in self.results.by_task.values())
+        self._is_search_over = False
         self._urgent_signatures: set[str] = set()
         self._required = required_tasks(self.tasks)
         self._startup = StartupTracker(self.tasks, self.results)
         self._started = set(self.results.by_task)
+        self._shares = TimeShares(record.spec.matrix)
         self._waiting = self._runnable_tasks()
-        self._slowest_s = {True: 0.0, False: 0.0}
-        """The duration in seconds of the slowest live (True) and simulated (False) run so far."""
+        self._slowest_s = [0.0] * len(record.spec.matrix)
+        """The duration in seconds of the slowest run of each matrix so far."""
         self._choices = record.choices
         self._durations: dict[int, dict[str, float]] = {}
         self._failover_attempts: dict[str, list[FailoverAttempt]] = defaultdict(list)
@@ -213,6 +220,8 @@ class Coordinator:
                 self._run_tasks()  # Time may be left.
         except KeyboardInterrupt:
             return EndReason.INTERRUPTED
+        except _FailedFast:
+            return EndReason.ENOUGH_FAILURES
         except _OutOfTime:
             pending = pending_tasks(planned_tasks(self.tasks, self.results), self.results)
             return EndReason.BUDGET_SPENT if pending else self._end_reason
@@ -236,12 +245,15 @@ class Coordinator:
         self._run_phase("running", _PollingIterator(self._next_job), total)
 
     def _next_job(self) -> Job | None:
+        if self._is_search_over:
+            return None if self._urgent_signatures else self._first_shrink()
         due = (task for task in self._startup.probes_due() if task.number not in self._started)
         # However late it is, the user must learn whether the system starts at all.
         probes = (task for task in due if self.is_unable_to_start or self._has_time_for(task))
         if (task := next(chain(probes, self._waiting), None)) is None:
             return self._urgent_shrink()
         self._started.add(task.number)
+        self._shares.on_start(task)
         limit_s = self.spec.budget.seconds
         return RunJob(task=task, seconds_left=None if limit_s is None else limit_s - self.elapsed_s)
 
@@ -264,9 +276,12 @@ class Coordinator:
                 self._update_estimates(record)
                 if isinstance(record, TaskResult) and record.has_failed:
                     self._failure_count += 1
+                    self._is_search_over |= self.spec.fail_fast and record.verdict == "invalid"
                 self._watcher.on_record(record)
                 if isinstance(record, TaskResult):
                     self._record_startup(record)
+                elif self._is_search_over and isinstance(record, ShrinkJobResult):
+                    raise _FailedFast  # The runs that are under way are not waited for.
 
     def _record_startup(self, result: TaskResult) -> None:
         self._startup.record(task := self.tasks[result.task], result)
@@ -286,13 +301,15 @@ class Coordinator:
 
     def _update_estimates(self, record: Record) -> None:
         """Update the estimates of how long the next run, and the next failover, will take."""
+        if isinstance(record, TaskResult):
+            self._shares.on_end(self.tasks[record.task], record.seconds)
         if isinstance(record, TaskResult) and record.impact is not None:
             self._failover_attempts[self.tasks[record.task].configuration] += record.impact.attempts
         if isinstance(record, TaskResult) and self.tasks[record.task].is_random:
             self._overheads_s.append(record.seconds - self.tasks[record.task].expected_seconds)
         elif isinstance(record, TaskResult):
-            is_live = self.tasks[record.task].live
-            self._slowest_s[is_live] = max(self._slowest_s[is_live], record.seconds)
+            matrix = self.tasks[record.task].matrix
+            self._slowest_s[matrix] = max(self._slowest_s[matrix], record.seconds)
 
     def _canary_jobs(self) -> list[Job]:
         if self.spec.canary == NO_CANARY or self.results.canary is not None:
@@ -305,8 +322,8 @@ class Coordinator:
         Time is reserved for shrinking and repeating failures, and that reserve grows as failures
         are found. So this is lazy: whether a run fits is decided only when a worker is free.
         """
-        waiting = (task for task in self.tasks if task.number not in self._started)
-        for task in filter(self._startup.allows, waiting):
+        waiting = (it for it in self.tasks if not it.is_probe and it.number not in self._started)
+        for task in filter(self._startup.allows, self._shares.in_turn(waiting)):
             if self._failure_count >= (self.spec.budget.failures or math.inf):
                 self._end_reason = EndReason.ENOUGH_FAILURES
                 return
@@ -333,6 +350,14 @@ class Coordinator:
             ),
             may_lengthen="time_s" not in task.given_options if fixed is None else TIME not in fixed,
         )
+
+    def _first_shrink(self) -> Job:
+        """Return the shrinking of the violation that has ended the search, if there is time."""
+        for job in self._triage_jobs(self.groups()):
+            if isinstance(job, ShrinkJob):
+                self._urgent_signatures.add(job.signature)
+                return job
+        raise _FailedFast
 
     def _urgent_shrink(self) -> Job | None:
         """Return a shrinking that cannot wait for the last runs, since its time has begun."""
@@ -426,7 +451,7 @@ class Coordinator:
             case RunJob(task=task) | RerunJob(task=task) if task.is_random:
                 return task.expected_seconds + median_high(self._overheads_s or [0.0])
             case RunJob(task=task) | RerunJob(task=task):
-                return max(task.expected_seconds, self._slowest_s[task.live])
+                return max(task.expected_seconds, self._slowest_s[task.matrix])
             case CanaryJob():
                 return 0.0
 

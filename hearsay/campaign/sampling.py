@@ -172,11 +172,11 @@ _FAULT_MIXES: Final = (
 
 def _mixes_for_pool(first: str) -> list[_FaultMix]:
     return [
+        _FaultMix(4.5, (first,), extra=3, always=_AT_EVENTS),
         _FaultMix(4, (first,), extra=3, always=_OVERLAPPING),
         _FaultMix(3.5, (first,), extra=3, always=_SERIAL),
         _FaultMix(3, (first,), extra=3, always={**_OVERLAPPING, AT_ONCE: "3"}),
         _FaultMix(2.5, is_single=True, always=_SERIAL),
-        _FaultMix(2, (first,), extra=2, always=_AT_EVENTS),
     ]
 
 

@@ -84,7 +84,7 @@ class Matrix(_Options, frozen=True, kw_only=True, forbid_unknown_fields=True):  
         randomize: Vary the options that a live run leaves open; simulated runs always do.
         fault_pool: Kinds of faults; a run gets the first and some variants, or one variant alone.
         share: The weight by which the matrix shares the time with the others.
-        explore: How simulated runs delay messages: "random", or "pct" (by random priorities).
+        explore: The strategy that chooses a simulated run from its seed, as for --explore.
         seeds: "7", "1..4", or {fresh = N} for up to N new seeds in each campaign.
     """
 
@@ -104,6 +104,7 @@ class Spec(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
         known: The file that lists known failures.
         canary: The self-test's bug, or "none"; by default only the built-in cluster has one.
         keep: The runs that stay in the store.
+        fail_fast: End the search at the first violation, and shrink that.
         no_effect_percent: The campaign is inconclusive if no fault took effect in more runs.
     """
 
@@ -112,6 +113,7 @@ class Spec(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     known: str = ""
     canary: str = ""
     keep: Literal["failures", "all"] = "failures"
+    fail_fast: bool = False
     no_effect_percent: float = 5.0
     budget: CampaignBudget = CampaignBudget()
 
@@ -141,7 +143,7 @@ def read_spec(path: Path, raw_options: Mapping[str, Any] | None = None) -> tuple
     has_live = any(matrix.world == "live" for matrix in spec.matrix)
     # Simulated runs lack some options.  Those are an error only if no run would have them.
     shared = {
-        name: it for name, it in raw_options.items() if not (has_live and _is_live_only(name, it))
+        name: it for name, it in raw_options.items() if not (has_live and _is_live_only(name))
     }
     matrices = (
         _with_options(it, raw_options if it.world == "live" else shared) for it in spec.matrix
@@ -243,36 +245,32 @@ def first_seed(spec: Spec, first_fresh_seed: int) -> int | None:
 def tasks_of(
     spec: Spec, first_fresh_seed: int, choices: Sequence[Choices] = ()
 ) -> tuple[Task, ...]:
-    """Return all runs in the order in which to make them.
+    """Return all runs, those of each ``[[matrix]]`` table in the order in which to make them.
 
-    Each ``[[matrix]]`` table of the campaign file describes a set of runs. These sets are
-    interleaved, so that all unfinished sets get their ``share`` of the time. Within a set, every
-    combination of options gets its first seed before any gets its second. So a campaign that runs
-    out of time has tried as many combinations as possible.
+    Within a table, every combination of options gets its first seed before any gets its second. So
+    a campaign that runs out of time has tried as many combinations as possible.
 
     Args:
         first_fresh_seed: The first seed for a matrix that asks for fresh seeds, which differ from
             one campaign to the next.
         choices: The result of ``choices_of``.
     """
-    timeline: list[tuple[float, int, Task]] = []
-    for number, matrix in enumerate(spec.matrix):
-        seconds = 0.0
-        seeds = _seeds(matrix.seeds, first_fresh_seed)
+    runs = (
+        replace(task, matrix=number)
+        for number, matrix in enumerate(spec.matrix)
+        for seeds in [_seeds(matrix.seeds, first_fresh_seed)]
         for task in (
             _random_tasks(number, seeds, choices)
             if _is_random(matrix)
             else _listed_tasks(matrix, seeds)
-        ):
-            timeline.append(((seconds + task.expected_seconds / 2) / matrix.share, number, task))
-            seconds += task.expected_seconds
-    timeline.sort(key=lambda entry: entry[:2])
+        )
+    )
     probes = (
         replace(_sampled_task(choices, index, sampled, first_fresh_seed), is_probe=True)
         for index, one in enumerate(choices)
         for sampled in startup_probes(one)
     )
-    tasks = chain((task for _, _, task in timeline), probes)
+    tasks = chain(runs, probes)
     return tuple(replace(task, number=number) for number, task in enumerate(tasks))
 
 
@@ -305,10 +303,8 @@ def _resolve_paths(matrix: Matrix, folder: Path) -> Matrix:
     return replace(matrix, **paths)
 
 
-def _is_live_only(name: str, value: Any) -> bool:
-    """Return whether only live runs can have this value of an option of the command line."""
-    if name == "bug":
-        return value in (bugs := bugs_of(BUILT_IN)) and bugs[value].only_live
+def _is_live_only(name: str) -> bool:
+    """Return whether only live runs can have this option of the command line."""
     # Another system stays an error: simulated runs would test the wrong one.
     return name != "system" and any(it.only_live for it in OPTIONS.values() if name in it.spellings)
 
@@ -360,7 +356,8 @@ def _listed_tasks(matrix: Matrix, seeds: range) -> Iterator[Task]:
             seed=seed,
             given_options=dict(given),
             explore=matrix.explore,
-            is_extra=isinstance(matrix.seeds, FreshSeeds) and seed != seeds[0],
+            is_extra=isinstance(matrix.seeds, FreshSeeds)
+            and (seed != seeds[0] or matrix.world == "simulated"),
         )
 
 
@@ -399,11 +396,8 @@ def _spec_errors(spec: Spec) -> Iterator[tuple[FieldPath, str]]:
     """Yield (field, message) for each error in ``spec``; run options are checked elsewhere."""
     if not _NAME.fullmatch(spec.name):
         yield ("name",), f"{spec.name!r} may contain only letters, digits, '_', '.' and '-'"
-    if spec.canary not in ("", NO_CANARY):
-        if spec.canary not in (bugs := bugs_of(BUILT_IN)):
-            yield ("canary",), unknown_bug_message(spec.canary, bugs)
-        elif bugs[spec.canary].only_live:
-            yield ("canary",), f"only live runs can have {spec.canary}, but a canary is simulated"
+    if spec.canary not in ("", NO_CANARY) and spec.canary not in (bugs := bugs_of(BUILT_IN)):
+        yield ("canary",), unknown_bug_message(spec.canary, bugs)
     if spec.known and not os.path.isfile(spec.known):  # noqa: PTH113  It never raises.
         yield ("known",), f"there is no file {spec.known}; an empty one will do"
     if not 0 <= spec.no_effect_percent < 100:

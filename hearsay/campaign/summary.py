@@ -304,6 +304,8 @@ def _inconclusive_reasons(
 ) -> Iterator[InconclusiveReason]:
     if end_reason is EndReason.INTERRUPTED:
         yield InconclusiveReason(Cause.INTERRUPTED, "the campaign was interrupted")
+    if end_reason is EndReason.ENOUGH_FAILURES and record.spec.fail_fast:
+        return  # It has found a violation, and was not meant to cover more.
     yield from _missing_failovers(record.choices, tasks, results)
     gaps = _coverage_gaps(table, record.spec.no_effect_percent)
     yield from (InconclusiveReason(Cause.LITTLE_TESTED, gap) for gap in gaps)

@@ -33,6 +33,7 @@ class Task(Struct, frozen=True, kw_only=True):
 
     Attributes:
         number: Its index in the campaign, which identifies its result.
+        matrix: The index of the ``[[matrix]]`` that asks for it.
         given_options: The options that are set (``hearsay.runs.options.GivenOptions``).
         choices_index: If its options were chosen: the index of the campaign's ``Choices`` that gave
             them.
@@ -43,6 +44,7 @@ class Task(Struct, frozen=True, kw_only=True):
     """
 
     number: int
+    matrix: int = 0
     live: bool
     seed: int
     given_options: dict[str, Any]
@@ -73,11 +75,12 @@ class Task(Struct, frozen=True, kw_only=True):
         formatted = option_strings(self.given_options)
         shown = ("workload", "deterministic")
         pairs = [f"{option.name}={text}" for option, text in formatted if option.name not in shown]
+        pairs += [] if self.explore == RANDOM else [f"explore={self.explore}"]
         return " ".join((mode, workload, *pairs, f"seed={self.seed}"))
 
     @property
     def expected_seconds(self) -> float:
-        """Return a rough estimate of the run's duration, in seconds."""
+        """Return a rough estimate of the run's seconds, for as long as none were measured."""
         if not self.live:
             return SIMULATED_RUN_S
         options = RunOptions(seed=self.seed, **self.given_options)

@@ -161,6 +161,8 @@ def describe_end_reason(summary: Summary) -> str:
                 return "Time ran out before all failures were examined."
             return f"Time ran out; {left} of {summary.tasks:,} runs were not made."
         case EndReason.ENOUGH_FAILURES:
+            if summary.seed is not None:  # Such runs only fill the time, so none is missing.
+                return "The search ended early, because enough runs had failed."
             return f"Enough runs have failed; {left} of {summary.tasks:,} runs did not begin."
         case EndReason.INTERRUPTED:
             rest = f" with {left} runs left" if summary.seed is None else ""

@@ -83,5 +83,17 @@ SIMULATED_FAULTS: Final = replace(
         "pull-cut": PULL_CUT,
         "transfer-cut": TRANSFER_CUT,
     },
+    unsupported_triggers={},
+    # The log of a simulated node is its trace.
+    log_events=(
+        '"type":"voted"',
+        '"role":"candidate"',
+        '"type":"term_adopted"',
+        '"type":"truncated"',
+        '"type":"snapshot_taken"',
+        '"type":"snapshot_installed"',
+        '"type":"membership_changed"',
+        '"type":"source_chosen"',
+    ),
 )
 """All faults that the simulator injects."""

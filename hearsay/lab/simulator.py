@@ -24,7 +24,6 @@ from hearsay.lab.shrinking.regression import (
     shrink_to_regression,
     store_regression,
 )
-from hearsay.lab.simulated.mutants import can_simulate, mutant_of
 from hearsay.lab.simulated.plan import Plan
 from hearsay.lab.simulated.run import simulate
 from hearsay.lab.simulated.store import analyze_simulated
@@ -33,7 +32,7 @@ from hearsay.library.run_result import RunResult
 from hearsay.runs.options import GivenOptions
 from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.runs.user_objects import UserObjects
-from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
+from hearsay.system_under_test.gossip_raft.runtime.mutants import ZOO
 
 SIMILAR_RUNS_MAX: Final = 10
 """To be shrunk, a live failure must be reproduced in simulation; this limits the attempts."""
@@ -43,7 +42,7 @@ class RaftSimulator(Simulator):
     """Simulates the built-in cluster; options that a task leaves open are sampled from its seed."""
 
     def validate(self, task: Task) -> None:
-        mutant_of(_plan(task).options)
+        _plan(task)
 
     def run(
         self,
@@ -70,8 +69,6 @@ class RaftSimulator(Simulator):
             deadline_after(job.seconds_left) if job.seconds_left is not None else lambda: False
         )
         for plan in _similar_plans(settings, job):
-            if not can_simulate(plan.options.bug):
-                return f"simulated runs cannot have the bug {plan.options.bug}"
             if job.signature in signatures(simulate(plan).verdicts(make_budget())):
                 found = shrink_to_regression(
                     plan, make_budget, lambda: is_cpu_spent() or is_late(), job.signature
@@ -82,7 +79,7 @@ class RaftSimulator(Simulator):
         return "the run did not fail in the same way when repeated, so it is not deterministic"
 
     def run_mutant(self, bug: str, seed: int, check_seconds: float) -> Mapping[str, Verdict]:
-        return simulate(plan_for_mutant(seed, CATALOGUE[bug], guided=True)).verdicts(
+        return simulate(plan_for_mutant(seed, ZOO[bug], guided=True)).verdicts(
             _budget(check_seconds)
         )
 
@@ -95,7 +92,7 @@ def run_seed(store: RunStore, given: GivenOptions, objects: UserObjects, seed: i
 
 
 def _plan(task: Task) -> Plan:
-    return explorer_of(task.explore)(sample_plan(task.seed, task.given_options))
+    return explorer_of(task.explore)(task.seed, task.given_options, ())
 
 
 def _similar_plans(settings: WorkerSettings, job: ShrinkJob) -> Iterator[Plan]:

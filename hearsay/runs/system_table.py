@@ -96,14 +96,10 @@ SYSTEMS: Final[Mapping[str, SystemEntry]] = {
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Bug:
-    """A bug that can be planted in a system: what it does, and what it needs to show.
-
-    ``only_live`` is true if the bug is in code that simulated runs do not execute.
-    """
+    """A bug that can be planted in a system: what it does, and what it needs to show."""
 
     summary: str
     needs: str
-    only_live: bool = False
 
 
 def check_nodes(system: str, node_count: int) -> None:

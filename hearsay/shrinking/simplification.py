@@ -125,7 +125,7 @@ def simpler_faults(fault: Fault) -> Iterator[Fault]:
                 yield CrashAt(target, moment, 1, files)
                 yield CrashAt(target, moment, count // 2, files)
             if moment is CrashMoment.ANY:
-                yield CrashAt(target, CrashMoment.PERSIST, 1, files)
+                yield CrashAt(target, CrashMoment.BEFORE_WRITE, 1, files)
         case LossyLinks():
             modes = [name for name in ("loss", "duplication", "straggling") if getattr(fault, name)]
             yield from (structs.replace(fault, **{name: 0.0}) for name in modes if len(modes) > 1)

@@ -8,7 +8,8 @@ import os
 import re
 import threading
 from collections.abc import Callable, Collection, Mapping
-from dataclasses import dataclass
+from contextlib import suppress
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final, assert_never
 
@@ -52,6 +53,8 @@ class _ActiveCondition:
     first_call: str = ""
     free_bytes: int = 0
     """The room that the node has made on a full disk, and has not used yet."""
+    filled: set[str] = field(default_factory=set)
+    """The files that have used up the rest of their last block."""
 
 
 class FaultyDisk:
@@ -132,7 +135,8 @@ class FaultyDisk:
                     if isinstance(each.condition, FailingSync) and self._on_failed_sync:
                         self._on_failed_sync(call)
                     _record_hit(each, f"{call.name} of {name} ({errno.errorcode[error]})")
-                    return SyscallResult(error)
+                    written = _write_part(each, call, name) if error == errno.ENOSPC else 0
+                    return SyscallResult(value=written) if written else SyscallResult(error)
             latency_ns = 0
             for each in matching:
                 if isinstance(each.condition, SlowToSync):
@@ -174,6 +178,28 @@ def _injected_errno(active: _ActiveCondition, call: SystemCall) -> int:
             return 0
         case _:
             assert_never(active.condition)
+
+
+def _write_part(active: _ActiveCondition, call: SystemCall, name: str) -> int:
+    """Write half of the first write to a file that does not fit; return the number of bytes.
+
+    A real disk takes what fits into the file's last block, and fails only the next write. The half
+    stands for that, whatever the size of a block.
+    """
+    if call.name not in WRITES or call.is_aio or name in active.filled:
+        return 0
+    active.filled.add(name)
+    with suppress(OSError):  # The whole write fails then, which a real disk may do as well.
+        status = call.fstat()
+        span = None if status is None else call.write_span(status.st_size)
+        # A power loss would drop our part, although the caller was told that it is durable.
+        if span is not None and span.whence != "unknown" and not span.is_durable:
+            with open(call.duplicate(), "wb", buffering=0) as file:  # noqa: PTH123  It is a descriptor.
+                part = call.data()[: span.length // 2]
+                if span.whence == "given":
+                    return os.pwrite(file.fileno(), part, span.start)
+                return os.write(file.fileno(), part)
+    return 0
 
 
 def _freed_bytes(call: SystemCall) -> int:

@@ -54,6 +54,8 @@ _LENGTH_ARGUMENT: Final = {"sendfile": 3, "splice": 4, "copy_file_range": 4}
 """Which argument has the length, for the writes that take their data from another file."""
 _FOLLOW_LINKS: Final = frozenset({"open", "creat", "openat", "openat2", "truncate"})
 _AT_FDCWD: Final = -100
+_PIDFD_GETFD: Final = 438
+"""The number of this system call on all architectures."""
 _PATH_MAX: Final = 4096
 _SYMLINKS_MAX: Final = 40
 _PROC_SELF_PATHS: Final = ("/proc/self", "/proc/thread-self")
@@ -162,6 +164,19 @@ class SystemCall:
             OSError: It cannot be opened.
         """
         return self.with_proc_access(lambda: os.open(self._file_path, flags | os.O_NONBLOCK))
+
+    def duplicate(self) -> int:
+        """Return a copy of the caller's ``descriptor``, which shares its position and flags.
+
+        Raises:
+            OSError: The caller has ended, or does not let us, or Linux is older than 5.6.
+        """
+        process = os.pidfd_open(self.pid())
+        try:
+            copy = libc_with_gil().syscall(_PIDFD_GETFD, process, self.descriptor, 0)
+            return _check_errno(copy, f"descriptor {self.descriptor}")
+        finally:
+            os.close(process)
 
     def fstat(self) -> os.stat_result | None:
         """Return the status of the file behind ``descriptor``; ``None`` if that is not open."""

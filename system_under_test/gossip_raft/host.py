@@ -95,7 +95,7 @@ class Host:
         """Load the durable state and start the node. Call this once.
 
         Raises:
-            DamagedStorage, StorageError: The simulated or the live storage cannot be loaded.
+            DamagedStorage, StorageError: The storage cannot be loaded.
             MalformedImage: The stored snapshot cannot be decoded.
         """
         assert self._node is None

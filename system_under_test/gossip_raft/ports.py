@@ -1,6 +1,6 @@
 """The ports through which a host reaches the world: clock, network, storage and recorder.
 
-Each port has a live and a simulated implementation.
+``runtime/`` implements them, for live and simulated nodes alike.
 """
 
 from __future__ import annotations

@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 
 from hearsay.base.names import NodeId
 from hearsay.base.units import MS, Nanos
-from hearsay.nemesis.conditions import SIMULATED_MOMENTS
+from hearsay.nemesis.conditions import CrashMoment
 from hearsay.nemesis.fault import Fault
 from hearsay.nemesis.faults.clock import ClockBump, ClockRate, ClockSkew, ClockStrobe
 from hearsay.nemesis.faults.damage import FlipBit, WipeDisk
@@ -159,9 +159,7 @@ def faults(nodes: Sequence[NodeId]) -> st.SearchStrategy[Fault]:
         st.builds(FlappingPartition, LATENCIES),
         st.builds(ResetConnections, target),
         st.builds(PowerLoss, target, st.booleans()),
-        st.builds(
-            CrashAt, target, st.sampled_from(SIMULATED_MOMENTS), st.integers(1, 30), st.just("")
-        ),
+        st.builds(CrashAt, target, st.sampled_from(CrashMoment), st.integers(1, 30), st.just("")),
         st.builds(
             LossyLinks,
             target,

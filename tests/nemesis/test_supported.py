@@ -263,7 +263,7 @@ def test_a_schedule_may_name_the_files_to_damage() -> None:
     assert schedule.decode(schedule.encode(read)).steps[0].fault == FlipBit(
         AnyNode(), files="*.wal"
     )
-    with pytest.raises(MalformedSchedule, match="simulated nodes have no files"):
+    with pytest.raises(MalformedSchedule, match="the simulator damages files only by"):
         toml_schedule.read(written.format("*.wal"), THREE)
     for glob in ("../n1/*", "/etc/*", ".", "a**"):
         with pytest.raises(MalformedSchedule, match=r"5: files: .* is not a glob within"):

@@ -215,7 +215,7 @@ def failing_run(workload: str) -> SimulationResult | None:
 @pytest.mark.parametrize("workload", CONTROLS)
 def test_a_workload_finds_its_bug_by_itself(workload: str, monkeypatch: pytest.MonkeyPatch) -> None:
     # Some bugs keep the cluster from ever settling, so shorten the wait.
-    monkeypatch.setattr("hearsay.lab.simulated.plan.SETTLE_MAX", 5 * SECOND)
+    monkeypatch.setattr("hearsay.lab.simulated.plan.Plan.settle_max", 5 * SECOND)
     control = CONTROLS[workload]
     assert rule_broken_by(control.seen), (
         f"say in checker/anomalies.py which rule {control.seen} breaks"

@@ -12,12 +12,13 @@ from statistics import median
 from typing import Final
 
 from hearsay.checker.base import Budget
-from hearsay.lab.exploration.explorers import Explorer, plan_for_mutant, unchanged
+from hearsay.lab.exploration.explorers import Explorer, plan_for_mutant
+from hearsay.lab.exploration.swarm import sample_plan
 from hearsay.lab.simulated.mutants import CORRECT as NO_MUTANT
 from hearsay.lab.simulated.plan import Plan
 from hearsay.lab.simulated.run import simulate
 from hearsay.runs.verdict_file import anomaly_labels
-from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
+from hearsay.system_under_test.gossip_raft.runtime.mutants import ZOO
 
 CORRECT: Final = "correct"
 """Used instead of a bug's name for the control group, whose nodes are correct."""
@@ -109,7 +110,7 @@ class HuntSummary:
         """
         if self.bug == CORRECT:
             return self.caught > 0
-        return CATALOGUE[self.bug].found_by_random_runs and self.caught * 2 < len(self.hunts)
+        return ZOO[self.bug].found_by_random_runs and self.caught * 2 < len(self.hunts)
 
 
 def hunt(
@@ -119,7 +120,7 @@ def hunt(
     spent: Callable[[], float],
     checking: Callable[[], Budget],
     *,
-    explorer: Explorer = unchanged,
+    explorer: Explorer = sample_plan,
 ) -> Hunt:
     """Simulate runs on nodes with ``bug`` until one catches it or ``budget`` is used up.
 
@@ -129,13 +130,13 @@ def hunt(
         checking: Returns the budget of the checkers for one run.
         explorer: Chooses the runs.
     """
-    mutant = None if bug == CORRECT else CATALOGUE[bug]
+    mutant = None if bug == CORRECT else ZOO[bug]
     first, began, virtual_ns, runs = number * SEEDS_PER_HUNT, spent(), 0, 0
     found: tuple[str, ...] = ()
     false_alarms = 0
     plan: Plan | None = None
     for seed in range(first, first + budget.runs_max):
-        simulated = simulate(explorer(plan_for_mutant(seed, mutant, guided=seed % 4 != 1)))
+        simulated = simulate(plan_for_mutant(seed, mutant, guided=seed % 4 != 1, explorer=explorer))
         found = anomaly_labels(simulated.verdicts(checking()))
         virtual_ns += simulated.time
         runs += 1
@@ -165,5 +166,5 @@ def rows_of(hunts: Iterable[Hunt]) -> list[HuntSummary]:
     by_bug: dict[str, list[Hunt]] = {}
     for one in hunts:
         by_bug.setdefault(one.bug, []).append(one)
-    order = [bug for bug in (*CATALOGUE, CORRECT) if bug in by_bug]
+    order = [bug for bug in (*ZOO, CORRECT) if bug in by_bug]
     return [HuntSummary(bug=bug, hunts=tuple(by_bug[bug])) for bug in order]

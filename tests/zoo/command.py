@@ -22,7 +22,8 @@ from hearsay.base.wall_clock import cpu_deadline_after, cpu_seconds
 from hearsay.cli.terminal import Terminal
 from hearsay.histories.formatting import format_count
 from hearsay.lab.cli.shrink import trial_budget
-from hearsay.lab.exploration.explorers import explorer_of, unchanged
+from hearsay.lab.exploration.explorers import explorer_of
+from hearsay.lab.exploration.swarm import sample_plan
 from hearsay.lab.shrinking.regression import (
     read_regression,
     shrink_to_regression,
@@ -31,7 +32,7 @@ from hearsay.lab.shrinking.regression import (
 from hearsay.runs.limits import unknown_bug_message
 from hearsay.runs.pool import imap_unordered
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
-from hearsay.system_under_test.gossip_raft.runtime.mutants import BUG_NAMES, RUNTIME_CATALOGUE
+from hearsay.system_under_test.gossip_raft.runtime.mutants import ZOO
 from tests.directed.checking import check_schedule
 from tests.zoo.bug_hunt import (
     CORRECT,
@@ -74,11 +75,9 @@ class ZooOptions:
     def check(self) -> None:
         """Raise ``BadInput`` if an option is wrong or would have no effect."""
         for bug in self.bugs:
-            if bug not in BUG_NAMES and bug != CORRECT:
-                raise BadInput(unknown_bug_message(bug, BUG_NAMES))
-            if bug in RUNTIME_CATALOGUE and not self.live:
-                raise BadInput(f"only live runs can have {bug}; add --live")
-        if explorer_of(self.explore) is not unchanged and self.live:
+            if bug not in ZOO and bug != CORRECT:
+                raise BadInput(unknown_bug_message(bug, ZOO))
+        if explorer_of(self.explore) is not sample_plan and self.live:
             raise BadInput(f"--explore: {self.explore} needs simulated runs; omit --live")
 
 
@@ -90,7 +89,7 @@ def run_zoo(chosen: ZooOptions, store: Path) -> ExitCode:
     """
     chosen.check()
     console = Terminal()
-    bugs = chosen.bugs or (*(BUG_NAMES if chosen.live else CATALOGUE), CORRECT)
+    bugs = chosen.bugs or (*ZOO, CORRECT)
     if chosen.live:
         live, code = hunt_live(bugs, chosen.hunts, store, console)
         if chosen.json is not None:
@@ -104,7 +103,7 @@ def run_zoo(chosen: ZooOptions, store: Path) -> ExitCode:
     if chosen.golden is not None:
         caught = [row for row in rows if row.bug != CORRECT and row.caught]
         _spread(console, "shrinking", partial(_shrink, chosen), caught, min(jobs, len(caught)))
-    directed = {row.bug: _follow(row.bug) for row in rows if row.bug != CORRECT}
+    directed = {row.bug: _follow(row.bug) for row in rows if row.bug in CATALOGUE}
     console.print(_table(rows, read_steps(chosen.golden or SHRUNK), directed))
     _print_totals(console, rows, directed)
     if chosen.json is not None:

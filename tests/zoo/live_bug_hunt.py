@@ -82,7 +82,7 @@ def options_for_runtime_bug(bug: str, seed: int, time_s: float) -> RunOptions:
         seed=seed,
         time_s=time_s,
         bug=bug,
-        nodes=mutant.nodes,
+        nodes=mutant.nodes_min,
         workload=mutant.workload,
         faults=mutant.faults,
         settings=dict(mutant.settings),

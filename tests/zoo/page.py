@@ -7,7 +7,7 @@ from types import MappingProxyType
 from typing import Final
 
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
-from hearsay.system_under_test.gossip_raft.runtime.mutants import BUG_NAMES, RUNTIME_CATALOGUE
+from hearsay.system_under_test.gossip_raft.runtime.mutants import RUNTIME_CATALOGUE, ZOO
 
 ELSEWHERE: Final[Mapping[str, str]] = MappingProxyType(
     {
@@ -99,7 +99,7 @@ hearsay run --bug list                   # all bugs
 nox -s zoo -- stale-read --hunts 1       # how many random runs it takes to catch this one
 ```
 
-| method | bugs caught, of the {simulated} that can be simulated |
+| method | bugs caught, of the {simulated} in the node and its storage port |
 |---|---|
 | a hand-written [schedule](changing.md#a-directed-schedule) for each bug, in \
 `tests/zoo/transcripts/` | {simulated} |
@@ -112,10 +112,10 @@ correct nodes. `--live` makes live runs instead, for the bugs that they can show
 
 ## Bugs of the runtime
 
-These bugs are in the codec, the log file, the snapshot files, the client and the gateway. Simulated
-runs do not execute that code, so they refuse them. `nox -s zoo -- --live` hunts them too.
+These bugs are in the codec, the log file, the snapshot files, the client and the gateway. Random
+simulated runs find them all; they have no hand-written schedules, which run no such code.
 
-| bug | what goes wrong | options of a run that shows it |
+| bug | what goes wrong | options of a live run that shows it |
 |---|---|---|
 {runtime}
 
@@ -139,7 +139,7 @@ def zoo_page() -> str:
         for name, mutant in RUNTIME_CATALOGUE.items()
     )
     return _PAGE.format(
-        all=len(BUG_NAMES),
+        all=len(ZOO),
         simulated=len(CATALOGUE),
         random=random,
         found=random + len(EXPLORED),

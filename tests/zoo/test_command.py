@@ -41,7 +41,10 @@ def test_hunts_and_directed_schedules_are_counted() -> None:
 @pytest.mark.parametrize(
     ("typed", "problem"),
     [
-        (("--explore", "luck"), "--explore: 'luck' is not one of random, pct"),
+        (
+            ("--explore", "luck"),
+            "--explore: 'luck' is not one of random, pct, alone, pairs, outages",
+        ),
         (("--explore", "pct", "--live"), "--explore: pct needs simulated runs; omit --live"),
     ],
 )
@@ -50,8 +53,3 @@ def test_an_explorer_that_would_change_nothing_is_refused(
 ) -> None:
     done = zoo("stale-read", *typed, "--store", tmp_path)
     assert (done.returncode, problem in done.stderr) == (2, True), done
-
-
-def test_a_bug_of_the_runtime_is_hunted_only_live() -> None:
-    done = zoo("wal-forgets-offset")
-    assert (done.returncode, "add --live" in done.stderr) == (2, True), done

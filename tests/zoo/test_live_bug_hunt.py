@@ -5,15 +5,12 @@ These tests check only how the hunts are set up; the live campaigns run them.
 
 from __future__ import annotations
 
-from pathlib import Path
-
 import pytest
 
 from hearsay.lab.exploration.guided_swarm import LOW_RATE_HZ, OVERLAPPING_FAULTS_MAX
 from hearsay.planning.resolve import resolve
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from hearsay.system_under_test.gossip_raft.runtime.mutants import RUNTIME_CATALOGUE
-from tests.commands import hearsay_here
 from tests.zoo.live_bug_hunt import options_for_runtime_bug, options_of_live_run, why_not_live
 
 
@@ -40,9 +37,3 @@ def test_a_live_hunt_has_the_faults_and_the_workload_that_the_bug_needs() -> Non
 def test_a_bug_of_the_runtime_declares_a_possible_live_run(bug: str) -> None:
     options = options_for_runtime_bug(bug, 1, 10.0)
     assert resolve(options).schedule.steps
-
-
-def test_a_bug_of_the_runtime_cannot_be_simulated(tmp_path: Path) -> None:
-    done = hearsay_here("simulate", "--bug", "wal-forgets-offset", "--store", tmp_path)
-    assert done.returncode == 2, done
-    assert "cannot be simulated; use 'hearsay run --bug wal-forgets-offset'" in done.stderr

@@ -32,6 +32,7 @@ from hearsay.campaign.regression_tests import write_tests
 from hearsay.campaign.spec import Spec, default_spec, first_seed, read_spec
 from hearsay.campaign.summary import EndReason, Summary, summarize
 from hearsay.campaign.workers import LocalWorkers
+from hearsay.cli.manual import manual_root
 from hearsay.cli.signals import interrupted_once
 from hearsay.cli.terminal import Terminal
 from hearsay.histories.formatting import format_count
@@ -57,6 +58,7 @@ class CampaignOptions:
     scheduler: str | None = None
     dask: bool = False
     seconds: float | None = None
+    fail_fast: bool | None = None
     known: Path | None = None
     keep: Literal["failures", "all"] | None = None
     junit: Path | None = None
@@ -74,11 +76,14 @@ class CampaignOptions:
         for flag, path in (("--junit", self.junit), ("--markdown", self.markdown)):
             if path is not None and path.is_dir():
                 raise BadOption(flag, f"{path} is a directory; name a file")
-        if self.file is None and not self.given and self.seconds is None:
-            raise BadInput("name a system, as in 'hearsay campaign etcd', or a campaign file")
 
     def with_system(self) -> Self:
-        """Return these options, with the argument moved to ``--system`` if it names a system."""
+        """Return these options, with the argument moved to ``--system`` if it names a system.
+
+        If neither names anything, the file is that of the built-in cluster's campaign.
+        """
+        if self.file is None and "system" not in self.given:
+            return dataclasses.replace(self, file=manual_root() / "campaigns" / "campaign.toml")
         name = str(self.file or "")
         if name.endswith(".toml") or not (is_import_path(name) or name in SYSTEMS):
             return self
@@ -102,6 +107,8 @@ def run_campaign(options: CampaignOptions, store: Path) -> ExitCode:
             spec, text = read_spec(options.file, options.given)
         budget = replace(spec.budget, seconds=options.seconds or spec.budget.seconds)
         spec = replace(spec, budget=budget, known=str(options.known or spec.known))
+        if options.fail_fast is not None:
+            spec = replace(spec, fail_fast=options.fail_fast)
         summary, directory = execute_campaign(options, spec, text, store, console)
     except (HearsayError, KeyboardInterrupt) as error:
         problem = str(error) or "It was interrupted before its first run."
@@ -129,12 +136,15 @@ def execute_campaign(
     )
     if options.resume and not directory.records.exists():
         console.print("No interrupted campaign with these files and this code has any results.")
-    # These two may differ from the interrupted campaign's.
+    # These may differ from the interrupted campaign's.
     budget = replace(record.spec.budget, seconds=options.seconds or record.spec.budget.seconds)
     record = replace(
-        record, spec=replace(record.spec, budget=budget, keep=options.keep or spec.keep)
+        record,
+        spec=replace(
+            record.spec, budget=budget, keep=options.keep or spec.keep, fail_fast=spec.fail_fast
+        ),
     )
-    progress = CampaignProgress(console)
+    progress = CampaignProgress(console, store)
     settings = WorkerSettings(
         store=str(store.resolve()),
         campaign=directory.name,

@@ -22,6 +22,7 @@ from hearsay.campaign.coverage import Coverage
 from hearsay.campaign.groups import signature_of
 from hearsay.campaign.records import (
     KNOWN,
+    TOLERATED,
     Record,
     TaskResult,
 )
@@ -38,11 +39,12 @@ PROGRESS_INTERVAL_S: Final = 60.0
 class CampaignProgress:
     """The progress of a campaign: a bar on a terminal, and a line a minute elsewhere.
 
-    The first failure of each group is named at once; the summary explains it.
+    The first failure of each group is printed at once, with its report.
     """
 
-    def __init__(self, console: Console) -> None:
+    def __init__(self, console: Console, store: Path) -> None:
         self._console = console
+        self._store = store
         self._bar = Progress(
             BarColumn(),
             TextColumn("{task.description}", markup=False),
@@ -112,7 +114,8 @@ class CampaignProgress:
         if not isinstance(record, TaskResult):
             return
         self._counts[record.verdict] += 1
-        is_new = record.has_failed and signature_of(record) not in self._signatures
+        has_failed = record.has_failed and record.verdict != TOLERATED
+        is_new = has_failed and signature_of(record) not in self._signatures
         if is_new and not self._coordinator.is_unable_to_start:
             self._signatures.add(signature_of(record))
             title = self._coordinator.tasks[record.task].title
@@ -120,6 +123,9 @@ class CampaignProgress:
             self._console.print(
                 f"{_format_elapsed(record.at)} {record.verdict}: {title}", style=style
             )
+            self._console.print(f"    {record.sentence}")
+            if record.run:
+                self._console.print(f"    report  {self._store / record.run / 'report.html'}")
 
 
 def _format_elapsed(seconds: float) -> str:

@@ -161,6 +161,15 @@ def campaign(
             rich_help_panel=CAMPAIGN,
         ),
     ] = None,
+    fail_fast: Annotated[
+        bool | None,
+        typer.Option(
+            "--fail-fast/--no-fail-fast",
+            help="Stop at the first violation, and shrink it. [default: the file's, or no]",
+            show_default=False,
+            rich_help_panel=CAMPAIGN,
+        ),
+    ] = None,
     known: Annotated[
         Path | None,
         typer.Option(
@@ -202,7 +211,8 @@ def campaign(
 ) -> None:
     """Search for bugs in many runs, random or described in a file.
 
-    Without a campaign file, each run has another mix of workload, faults, time-outs, rate, size and
+    By default it tests the built-in cluster for two minutes, live and simulated, with all faults.
+    With a system, each run has another mix of workload, faults, time-outs, rate, size and
     settings. An option that you give holds in all runs, also with a file. Failures are grouped and
     shrunk, and one HTML report shows them all. Interrupted? Repeat the command with --resume.
     """
@@ -215,6 +225,7 @@ def campaign(
         scheduler=scheduler,
         dask=dask,
         seconds=budget,
+        fail_fast=fail_fast,
         known=known,
         keep=keep,
         resume=resume,

@@ -23,7 +23,8 @@ from hearsay.runs.options import RUN
 ExploreOption = Annotated[
     str,
     typer.Option(
-        help="Strategy that chooses the runs: random; pct (random priorities of messages).",
+        help="Strategy that chooses the runs: random; pct (random priorities of messages); alone,"
+        " pairs or outages (short runs that try the faults in order).",
         autocompletion=completer_for("lab.exploration.explorers:EXPLORERS"),
         metavar="STRATEGY",
     ),

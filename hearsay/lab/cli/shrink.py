@@ -23,7 +23,6 @@ from hearsay.lab.shrinking.regression import (
     store_regression,
 )
 from hearsay.lab.shrinking.shrink import BudgetExhausted, Shrinker, count_steps, failures_in
-from hearsay.lab.simulated.mutants import can_simulate
 from hearsay.lab.simulated.plan import Plan, read_plan
 from hearsay.lab.simulated.run import simulate
 from hearsay.runs.record import RunRecord
@@ -45,8 +44,6 @@ def shrink_simulated(
     record = original.read_record()
     seconds = options.seconds or DEFAULT_BUDGET_S
     is_out_of_time = cpu_deadline_after(seconds)
-    if not can_simulate(record.options.bug):
-        return None
     if not record.is_simulated:
         # Live trials may need the other half of the time.
         found = _find_failing_plan(

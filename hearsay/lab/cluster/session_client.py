@@ -1,17 +1,34 @@
-"""Make the calls of a workload to a live gossip-Raft cluster."""
+"""Make the calls of a workload to a gossip-Raft cluster, live or simulated."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import TYPE_CHECKING, Protocol
 
 from hearsay.histories.call import Call, Outcome
-from hearsay.lab.cluster.gateway_client import GatewayClient
 from hearsay.lab.cluster.requests import outcome_of, requests_of
-from hearsay.system_under_test.gossip_raft.core.client_session import CallAnswered
+from hearsay.system_under_test.gossip_raft.core.client_session import (
+    CallAnswered,
+    CallOutcome,
+    Request,
+)
 from hearsay.system_under_test.gossip_raft.core.messages import (
     Consistency,
 )
-from hearsay.system_under_test.gossip_raft.runtime.wire.client import GrpcClient
+
+if TYPE_CHECKING:  # A simulated run needs no HTTP client.
+    from hearsay.lab.cluster.gateway_client import GatewayClient
+
+
+class Session(Protocol):
+    """A client of the cluster, as ``GrpcClient`` is one."""
+
+    @property
+    def last_target(self) -> str | None: ...
+
+    async def call(self, request: Request) -> CallOutcome: ...
+
+    async def close(self) -> None: ...
 
 
 class SessionClient:
@@ -23,7 +40,7 @@ class SessionClient:
 
     def __init__(
         self,
-        session: GrpcClient,
+        session: Session,
         workload: str,
         reads: Sequence[Consistency],
         gateway: GatewayClient | None = None,

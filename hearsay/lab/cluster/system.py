@@ -56,10 +56,9 @@ from hearsay.system_under_test.gossip_raft.runtime.cluster import (
 from hearsay.system_under_test.gossip_raft.runtime.configuration import FILE_NAME
 from hearsay.system_under_test.gossip_raft.runtime.disk.snapshot_file import is_snapshot
 from hearsay.system_under_test.gossip_raft.runtime.disk.write_ahead_log import (
-    HEADER_BYTES,
-    payload_at,
+    last_record_offset,
 )
-from hearsay.system_under_test.gossip_raft.runtime.mutants import with_bug
+from hearsay.system_under_test.gossip_raft.runtime.mutants import parts_with
 from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections, GrpcClient
 from hearsay.system_under_test.gossip_raft.runtime.wire.redirect_cache import RedirectCache
 from hearsay.system_under_test.node import Node
@@ -85,13 +84,7 @@ do share: if each one connected to every node, time-outs would cause ever more t
 def _last_record_offset(file: Path) -> int:
     """Return where the last record of a log begins; a snapshot is one whole, with a checksum."""
     data = file.read_bytes()
-    if is_snapshot(file):
-        return len(data)
-    start = end = 0
-    while (payload := payload_at(data, end)) is not None:
-        start = end
-        end = end + HEADER_BYTES + len(payload)
-    return start
+    return len(data) if is_snapshot(file) else last_record_offset(data)
 
 
 class GossipRaft(Tuning, Replicated, Reconfigurable):
@@ -208,8 +201,6 @@ class GossipRaft(Tuning, Replicated, Reconfigurable):
         )
         arguments = spec.configure(_run_directory(node).name)
         arguments.append("--quiet")
-        if not self.bug:  # A planted bug tests the checkers, so its node must not give it away.
-            arguments.append("--verify")
         if node.is_damaged:
             arguments += ["--rebuild", str(unix_time_s())]
         program = [*module_command(NODE_MODULE), *arguments]
@@ -252,7 +243,7 @@ class GossipRaft(Tuning, Replicated, Reconfigurable):
         if has_own_connections or self._connections is None or self._connections.has_closed_user:
             routes = {**node.peers, node.name: _address(node)}
             addresses = {NodeId(member): routes[member] for member in node.members}
-            self._connections = with_bug(Connections, self.bug)(addresses, self._cluster)
+            self._connections = parts_with(self.bug).connections(addresses, self._cluster)
         session = GrpcClient(
             ClientId(f"p{node.process}"),
             self._connections,

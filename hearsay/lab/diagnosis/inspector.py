@@ -20,6 +20,7 @@ from hearsay.lab.diagnosis.messages import WriteId, infer_messages
 from hearsay.lab.diagnosis.routes import routes_from_attempts, routes_from_traces, writes_of
 from hearsay.lab.diagnosis.trace_files import read_traces
 from hearsay.lab.diagnosis.wrong_answers import TraceDiagnoser
+from hearsay.lab.simulated.audits import AUDITS, check_stored_audits
 from hearsay.lab.simulated.checks import trace_checks
 from hearsay.lab.simulated.plan import read_plan, simulation_options_of
 from hearsay.runs.store import RunDirectory
@@ -45,6 +46,8 @@ class RaftInspector(Inspector):
                 "indexes": check_indexes(self._logged_attempts),
             }
             verdicts |= {name: it for name, it in live.items() if it is not None}
+        else:
+            verdicts[AUDITS] = check_stored_audits(self._run)
         return verdicts
 
     def diagnose(self, anomaly: Anomaly) -> Diagnosis:

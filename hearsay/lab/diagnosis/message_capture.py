@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from typing import Any, Final
@@ -90,17 +90,11 @@ class _CapturingNetwork(SimulatedNetwork):
         self,
         *args: Any,
         captured: CapturedMessages,
-        to_node: Callable[[Any], Deliver],
-        to_clients: Deliver,
+        deliver: Deliver,
         **options: Any,
     ) -> None:
         self._captured = captured
-        super().__init__(
-            *args,
-            to_node=lambda node: self._with_capture(to_node(node)),
-            to_clients=self._with_capture(to_clients),
-            **options,
-        )
+        super().__init__(*args, deliver=self._with_capture(deliver), **options)
 
     def send(self, message: Message) -> None:
         self._captured.record_send(message, self._scheduler.now)

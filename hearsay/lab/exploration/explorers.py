@@ -1,8 +1,8 @@
-"""Choose the simulated run for a seed: unchanged, with delays by priorities, or aimed at a bug."""
+"""Choose the simulated run for a seed: at random, with delays by priorities, or in order."""
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from dataclasses import replace
 from typing import Final, TypeAlias
 
@@ -12,22 +12,21 @@ from hearsay.base.errors import BadOption
 from hearsay.base.seeds import derive_rng
 from hearsay.base.spelling import not_one_of
 from hearsay.base.units import MS
+from hearsay.lab.exploration.ordered import alone, outages, pairs
 from hearsay.lab.exploration.swarm import sample_plan
 from hearsay.lab.simulated.plan import Plan
+from hearsay.runs.options import GivenOptions
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
-from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant
+from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant, Need
 from hearsay.system_under_test.gossip_raft.simulation.priorities import PriorityOptions
 
-Explorer: TypeAlias = Callable[[Plan], Plan]
-"""A function that turns the plan that was sampled from a seed into the one to run."""
+Explorer: TypeAlias = Callable[[int, GivenOptions, Collection[Need]], Plan]
+"""A function that returns the plan for a seed; its arguments are those of ``sample_plan``."""
 
 
-def unchanged(plan: Plan) -> Plan:
-    return plan
-
-
-def with_priorities(plan: Plan) -> Plan:
+def with_priorities(seed: int, given: GivenOptions, needs: Collection[Need] = ()) -> Plan:
     """Give messages random priorities until the faults are healed (``simulation.priorities``)."""
+    plan = sample_plan(seed, given, needs)
     rng = derive_rng(plan.options.seed, "priorities")
     healed_ns = plan.schedule.steps[-1].at_ns
     if not healed_ns:
@@ -42,7 +41,13 @@ def with_priorities(plan: Plan) -> Plan:
     return replace(plan, simulation=replace(plan.simulation, network=network))
 
 
-EXPLORERS: Final[dict[str, Explorer]] = {"random": unchanged, "pct": with_priorities}
+EXPLORERS: Final[dict[str, Explorer]] = {
+    "random": sample_plan,
+    "pct": with_priorities,
+    "alone": alone,
+    "pairs": pairs,
+    "outages": outages,
+}
 
 
 def explorer_of(name: str) -> Explorer:
@@ -53,7 +58,9 @@ def explorer_of(name: str) -> Explorer:
         raise BadOption("--explore", not_one_of(name, EXPLORERS)) from None
 
 
-def plan_for_mutant(seed: int, mutant: Mutant | None, *, guided: bool) -> Plan:
+def plan_for_mutant(
+    seed: int, mutant: Mutant | None, *, guided: bool, explorer: Explorer = sample_plan
+) -> Plan:
     """Sample a plan from ``seed`` for nodes with the bug ``mutant`` (``None``: correct nodes).
 
     If ``guided`` is true, the plan favours the circumstances that trigger the bug. For correct
@@ -63,6 +70,6 @@ def plan_for_mutant(seed: int, mutant: Mutant | None, *, guided: bool) -> Plan:
     bug = None if mutant is None else mutant.name
     if guided and suspected.needs:
         nodes = None if suspected.nodes_min <= 3 else suspected.nodes_min
-        return sample_plan(seed, {"bug": bug, "nodes": nodes}, suspected.needs)
+        return explorer(seed, {"bug": bug, "nodes": nodes}, suspected.needs)
     nodes = None if suspected.nodes_min <= 3 else suspected.nodes_min + seed % 3
-    return sample_plan(seed, {"bug": bug, "nodes": nodes})
+    return explorer(seed, {"bug": bug, "nodes": nodes}, ())

@@ -21,10 +21,16 @@ from hearsay.runs.options import RunOptions
 from hearsay.runs.system_table import BUILT_IN, SYSTEMS
 from hearsay.system_under_test.gossip_raft.core.messages import Consistency
 from hearsay.system_under_test.gossip_raft.mutants.mutant import Need
-from hearsay.system_under_test.gossip_raft.simulation.cluster import ClockOptions
+from hearsay.system_under_test.gossip_raft.runtime.limits import Limits
+from hearsay.system_under_test.gossip_raft.simulation.churn import ChurnOptions
+from hearsay.system_under_test.gossip_raft.simulation.cluster import (
+    SETTLE_MAX_NS,
+    SIMULATED_LIMITS,
+    ClockOptions,
+)
+from hearsay.system_under_test.gossip_raft.simulation.disk import DiskOptions
 from hearsay.system_under_test.gossip_raft.simulation.network import NetworkOptions
 from hearsay.system_under_test.gossip_raft.simulation.route import LinkNoise
-from hearsay.system_under_test.gossip_raft.simulation.storage import DiskOptions
 from hearsay.workloads.options import Setting
 
 NodeSettings: TypeAlias = dict[str, int | str | None]
@@ -38,6 +44,7 @@ FAULTS_FOR: Final[dict[Need, tuple[str, ...]]] = {
     Need.POWER_LOSS: ("power",),
     Need.WIPED_DISK: ("damage:wipe",),
     Need.DISK_ERROR: ("disk:fail-sync", "disk:read-only"),
+    Need.FULL_DISK: ("disk:full", "disk:quota"),
     Need.BIT_FLIP: ("damage:flip-bit",),
     Need.PARTITION: ("partition",),
     Need.ONE_WAY_PARTITION: ("partition:one-way",),
@@ -89,6 +96,7 @@ class PlanDraft:
         rare_event_probability: The probability of something unusual, such as a long delay, for each
             message and each start of a node.
         forwarding: True if clients let any node forward their writes to the leader.
+        encodes, limits, churn, settle_max_ns: See ``ClusterOptions``.
         concurrent_faults: The number of faults that may be active at the same time.
     """
 
@@ -101,6 +109,10 @@ class PlanDraft:
     rare_event_probability: float
     forwarding: bool
     concurrent_faults: int
+    encodes: bool
+    limits: Limits = SIMULATED_LIMITS
+    churn: ChurnOptions | None = None
+    settle_max_ns: int = SETTLE_MAX_NS
 
 
 def bias_toward_triggers(
@@ -139,6 +151,8 @@ def bias_toward_triggers(
     draft = replace(draft, options=options, node=node)
     if Need.GATEWAY in needs:
         draft = replace(draft, forwarding=True)
+    if Need.FULL_DISK in needs:
+        draft = replace(draft, limits=replace(draft.limits, ballast_bytes=2_000))
     if Need.CLOCK_DRIFT in needs:
         draft = _with_clock_drift(rng, draft)
     if Need.DELAY in needs:

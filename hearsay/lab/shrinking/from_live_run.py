@@ -18,8 +18,7 @@ from hearsay.histories.cluster.event import Event, FaultBegan, Invoked
 from hearsay.histories.journal import read_journal
 from hearsay.lab.cluster.tuning import Tuning
 from hearsay.lab.shrinking.simpler_plans import with_seed
-from hearsay.lab.simulated.plan import SETTLE_MAX, Plan
-from hearsay.nemesis.conditions import CrashMoment
+from hearsay.lab.simulated.plan import Plan
 from hearsay.nemesis.fault import Fault
 from hearsay.nemesis.faults.clock import ClockSkew
 from hearsay.nemesis.faults.damage import FileFault, FlipBit
@@ -33,14 +32,10 @@ from hearsay.runs.system_table import BUILT_IN
 from hearsay.shrinking.simplification import without_triggers
 from hearsay.shrinking.target_failure import main_phase_start_ns
 from hearsay.system_under_test.gossip_raft.runtime.configuration import in_nanoseconds
-from hearsay.system_under_test.gossip_raft.simulation.cluster import ClusterOptions
+from hearsay.system_under_test.gossip_raft.simulation.cluster import SETTLE_MAX_NS, ClusterOptions
 from hearsay.workloads.generators.scripted import script_of
 from hearsay.workloads.options import with_settings
 
-_CRASH_POINTS: Final = {
-    CrashMoment.ANY: CrashMoment.ANY,
-    CrashMoment.AFTER_SYNC: CrashMoment.PERSISTED,
-}
 _SKEW_MAX_NS: Final = 3 * SECOND
 
 
@@ -66,7 +61,7 @@ def plan_from_live_run(run: RunDirectory, record: RunRecord) -> Plan:
         script=Script(
             calls=script_of(main_phase, options.concurrency),
             final_reads=True,
-            settle_max_ns=SETTLE_MAX,
+            settle_max_ns=SETTLE_MAX_NS,
         ),
     )
 
@@ -87,12 +82,10 @@ def _resolve_triggers(schedule: Schedule, events: Sequence[Event]) -> Schedule:
 
 
 def _to_simulated_fault(fault: Fault) -> Fault:
-    """Return the nearest fault for a node that has no files, system calls or wall clock."""
+    """Return the nearest fault that the simulator can inject."""
     match fault:
         case CrashAt():
-            return CrashAt(
-                fault.target, _CRASH_POINTS.get(fault.moment, CrashMoment.PERSIST), fault.count
-            )
+            return replace(fault, files="")
         case FileFault():
             return FlipBit(fault.target)
         case ClockSkew():  # A simulated clock stands still instead of going back.

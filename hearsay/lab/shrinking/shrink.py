@@ -28,10 +28,11 @@ from hearsay.checker.verdict import Invalid, Verdict
 from hearsay.histories.cluster.event import FaultBegan
 from hearsay.histories.notation import describe_call
 from hearsay.lab.shrinking import simpler_plans as simpler
+from hearsay.lab.simulated.audits import AUDITS
 from hearsay.lab.simulated.mutants import CORRECT
 from hearsay.lab.simulated.plan import Plan
 from hearsay.lab.simulated.run import SimulationResult, simulate
-from hearsay.nemesis.schedule import TimedFault
+from hearsay.nemesis.schedule import TIME_MAX_NS, TimedFault
 from hearsay.shrinking.simplification import (
     as_kill,
     pin_targets,
@@ -63,10 +64,16 @@ SUBSETS_MAX: Final = 60
 With 10 calls and faults, it tries the 10 singles and the 45 pairs, but not the 120 triples.
 """
 
+AUDIT_MARGIN_NS: Final = 300 * MS
+"""A smaller plan must fail its audit at most this much later than the last one that did.
+
+So a trial that passes is cut off early, and need not heal, settle and read.
+"""
+
 NODES_MIN: Final = 3
 """Shrinking keeps at least this many nodes, because a smaller cluster tolerates no faults."""
 
-PREFERRED_CHECKERS: Final = ("raft", "linearizable")
+PREFERRED_CHECKERS: Final = (AUDITS, "raft", "linearizable")
 """The checkers whose failures shrinking prefers, best first: they need few calls and faults."""
 
 
@@ -106,13 +113,15 @@ class Shrinker:
             on_run: Called after each run.
         """
         self.best = plan
-        self.failures = tuple(failures)
+        # An audit fails at the mistake itself, so whatever else has failed comes later.
+        self.failures = tuple(it for it in failures if it.checker == AUDITS) or tuple(failures)
         self.runs = 0
         self.phase = "recording the calls of the clients"
         self._make_budget = make_budget
         self._should_continue = should_continue
         self._on_run = on_run
         self._cache: dict[bytes, bool] = {}
+        self._audit_until_ns = TIME_MAX_NS
 
     # --- trials ------------------------------------------------------------------------
 
@@ -156,9 +165,18 @@ class Shrinker:
         # A plan without a script cannot be stored, so the budget applies only once there is one.
         if self.best.script is not None and not self._should_continue(self):
             raise BudgetExhausted
-        simulated = simulate(plan)
+        simulated = self._simulate(plan)
         self.runs += 1
         self._on_run(self)
+        return simulated
+
+    def _simulate(self, plan: Plan) -> SimulationResult:
+        if self.failures[0].checker != AUDITS:
+            return simulate(plan)
+        simulated = simulate(plan, audit_until_ns=self._audit_until_ns)
+        violation = simulated.audits.violation
+        if violation is not None and violation.audit == self.failures[0].kind:
+            self._audit_until_ns = violation.at_ns + AUDIT_MARGIN_NS
         return simulated
 
     # --- the search --------------------------------------------------------------------
@@ -220,7 +238,7 @@ class Shrinker:
 
     def _scripts(self) -> Iterator[Plan]:
         """Yield the variants of ``best`` that list the calls which its clients made."""
-        events, concurrency = simulate(self.best).events, self.best.options.concurrency
+        events, concurrency = self._simulate(self.best).events, self.best.options.concurrency
         for after in (False, True):
             yield from simpler.scripted_variants(
                 self.best, script_of(events, concurrency, after_answers=after)
@@ -229,7 +247,7 @@ class Shrinker:
     @property
     def failure(self) -> Signature:
         """Return the failure of the smallest plan found so far (``self.best``)."""
-        return self._reproduced_in(simulate(self.best))[0]
+        return self._reproduced_in(self._simulate(self.best))[0]
 
     def _choose_failure(self) -> None:
         """Keep only the first of the run's failures, so that everything after it can be cut off."""

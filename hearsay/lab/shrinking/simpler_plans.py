@@ -13,7 +13,7 @@ from msgspec.structs import asdict, replace
 from hearsay.base import names
 from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.histories.call import Txn
-from hearsay.lab.simulated.plan import SETTLE_MAX, Plan
+from hearsay.lab.simulated.plan import Plan
 from hearsay.nemesis.fault import (
     kind_of,
 )
@@ -22,16 +22,19 @@ from hearsay.nemesis.target import Named, Target
 from hearsay.runs.options import RunOptions
 from hearsay.runs.record import Script
 from hearsay.shrinking.simplification import retarget
-from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
 from hearsay.system_under_test.gossip_raft.core.messages import Consistency
-from hearsay.system_under_test.gossip_raft.simulation.cluster import ClockOptions, ClusterOptions
+from hearsay.system_under_test.gossip_raft.simulation.cluster import (
+    SIMULATED_LIMITS,
+    ClockOptions,
+    ClusterOptions,
+)
+from hearsay.system_under_test.gossip_raft.simulation.disk import DiskOptions
 from hearsay.system_under_test.gossip_raft.simulation.network import NetworkOptions
-from hearsay.system_under_test.gossip_raft.simulation.storage import DiskOptions
 from hearsay.workloads.generators.scripted import ScriptedCall
 from hearsay.workloads.options import Setting
 
 SHORT_SETTLE_NS: Final = 10 * SECOND
-"""A short time limit for settling, which suffices for small runs; tried before ``SETTLE_MAX``."""
+"""A short time limit for settling, which suffices for small runs; tried before the plan's own."""
 
 VALUE_FIELDS: Final = ("value", "expected", "replacement", "element")
 """The fields of calls that hold stored values."""
@@ -69,7 +72,7 @@ def scripted_variants(plan: Plan, calls: tuple[ScriptedCall, ...]) -> Iterator[P
     end_ns = end_time_ns(plan)
     main = tuple(call for call in calls if call.at_ns < end_ns)
     last = max((call.at_ns for call in calls), default=0)
-    for settle_max in (SHORT_SETTLE_NS, SETTLE_MAX):
+    for settle_max in (SHORT_SETTLE_NS, plan.simulation.settle_max_ns):
         for chosen, final_reads in ((main, False), (calls, False), (main, True)):
             script = Script(calls=chosen, final_reads=final_reads, settle_max_ns=settle_max)
             longer = max(end_ns, last + MS) if chosen is calls else end_ns
@@ -105,9 +108,8 @@ def _with_simulation(plan: Plan, **changes: Any) -> Plan:
 
 def has_valid_settings(plan: Plan) -> bool:
     """Return whether the plan's node settings form a valid ``NodeConfig``."""
-    settings: dict[str, Any] = dict(plan.simulation.node)
     try:
-        NodeConfig(id=names.NodeId("n0"), members=(names.NodeId("n0"),), **settings)
+        plan.simulation.node_config(plan.simulation.node_names[0])
     except ValueError:
         return False
     return True
@@ -292,7 +294,12 @@ def less_random_variants(plan: Plan) -> Iterator[Plan]:
         {"network": structs.replace(simulation.network, jitter=0.0)},
         {"disk": _constant_disk(simulation)},
         {"clock": ClockOptions()},
+        {"network": structs.replace(simulation.network, echo_max_ns=0)},
         {"rare": 0.0},
+        {"churn": None},
+        {"forwarding": False},
+        {"encodes": False},
+        {"limits": SIMULATED_LIMITS},
     )
     settings: tuple[Mapping[str, Any], ...] = (
         {"reads": Consistency.LINEARIZABLE.value},

@@ -2,12 +2,18 @@
 
 from __future__ import annotations
 
+import asyncio
 import random
 from collections import deque
-from collections.abc import Coroutine, Sequence
+from collections.abc import Callable, Coroutine, Sequence
 from functools import partial
 from typing import Any, Final, TypeAlias, TypeVar, assert_never
 
+import msgspec
+
+from hearsay.base.errors import BadInput
+from hearsay.base.names import NodeId
+from hearsay.base.tasks import spawn
 from hearsay.base.units import Nanos
 from hearsay.driver.driver import Driver
 from hearsay.driver.effects import (
@@ -26,10 +32,11 @@ from hearsay.driver.effects import (
     WriteEvent,
 )
 from hearsay.driver.nemesis_runner import NemesisRunner
-from hearsay.histories.call import Call, Indeterminate, Outcome
+from hearsay.histories.call import Call, Indeterminate
 from hearsay.histories.cluster.event import Event, JournalHeader
+from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.op import ProcessId
-from hearsay.lab.cluster.requests import outcome_of, requests_of
+from hearsay.lab.cluster.session_client import SessionClient
 from hearsay.lab.cluster.settling import (
     describe_settled,
     disconnected_reason,
@@ -38,17 +45,21 @@ from hearsay.lab.cluster.settling import (
 )
 from hearsay.nemesis.controls import Controls
 from hearsay.nemesis.schedule import Schedule
-from hearsay.nemesis.trigger import BecomesLeader, LeaderTracker, Restarts, TriggerEvent
+from hearsay.nemesis.trigger import (
+    BecomesLeader,
+    ChangesFile,
+    LeaderTracker,
+    LogsLine,
+    Restarts,
+    Trigger,
+    TriggerEvent,
+)
 from hearsay.system_under_test.gossip_raft.core.client_session import (
-    CallAnswered,
-    CallOutcome,
     ClientPolicy,
-    Request,
     SessionTimeouts,
 )
 from hearsay.system_under_test.gossip_raft.core.messages import Consistency
 from hearsay.system_under_test.gossip_raft.core.types import ClientId
-from hearsay.system_under_test.gossip_raft.simulation.client import SimulatedClient
 from hearsay.system_under_test.gossip_raft.simulation.cluster import SimulatedCluster
 from hearsay.system_under_test.gossip_raft.simulation.scheduler import StopFlag, Timer
 from hearsay.workloads.base import Workload
@@ -92,7 +103,8 @@ class SimulatedExecutor:
         self._timeouts = timeouts
         self._policy = policy
         self._reads = reads
-        self._clients: dict[ProcessId, SimulatedClient] = {}
+        self._clients: dict[ProcessId, SessionClient] = {}
+        self._calls: dict[ProcessId, asyncio.Task[None]] = {}
         self._nemesis = NemesisRunner(
             driver=driver,
             controls=Controls.of(cluster),
@@ -114,7 +126,19 @@ class SimulatedExecutor:
         self._poll_driver()
         if BecomesLeader in self._trigger_types:
             self._poll_leader(None)
-        self._scheduler.run(self._finished)
+        for node, machine in self._cluster.machines.items():
+            if LogsLine in self._trigger_types:
+                machine.on_trace = partial(self._on_trace, node)
+            if ChangesFile in self._trigger_types:
+                machine.on_file_change = partial(self._on_event, ChangesFile, node)
+        try:
+            self._scheduler.run(self._finished)
+        finally:
+            self._cluster.close()
+
+    def stop(self) -> None:
+        """End the run at once, whatever the driver is doing."""
+        self._finished.is_set = True
 
     @property
     def _now(self) -> Nanos:
@@ -135,17 +159,15 @@ class SimulatedExecutor:
                 case WriteEvent(event=event):
                     self.events.append(event)
                 case Dispatch(process=process, call=call):
-                    requests = requests_of(call, self._workload.name, self._reads)
-                    self._dispatch(process, call, requests)
+                    self._on_clients_loop(self._dispatch, process, call)
                 case WaitUntil(time=time):
                     self._poll_timer.set(time)
                 case OpenClient(process=process, node_index=contact):
-                    self._clients[process] = self._cluster.client(
-                        _client_id(process), contact, self._timeouts, self._policy
-                    )
+                    self._on_clients_loop(self._open_client, process, contact)
                 case CloseClient(process=process):
-                    del self._clients[process]
-                    self._cluster.close_client(_client_id(process))
+                    # From now on the driver must not hear of the client's call.
+                    task = self._calls.pop(process, None)
+                    self._on_clients_loop(self._close_client, process, task)
                 case Inject() | Undo() | HealCluster() | ProbeConnectivity() | AwaitSettled():
                     self._steps.append(effect)
                     self._scheduler.call_at(self._now, self._run_nemesis_steps)
@@ -159,29 +181,35 @@ class SimulatedExecutor:
 
     # --- calls -----------------------------------------------------------------------
 
-    def _dispatch(self, process: ProcessId, call: Call, requests: Sequence[Request]) -> None:
-        # The call may end at once, and the driver must not hear of that while its effects are still
-        # being carried out.  So schedule the call as a separate event.
-        self._scheduler.call_at(self._now, self._call, (process, call, requests))
+    def _open_client(self, process: ProcessId, contact: int) -> None:
+        client = self._cluster.client(
+            ClientId(f"p{process}"), contact, self._timeouts, self._policy
+        )
+        self._clients[process] = SessionClient(client, self._workload.name, self._reads)
 
-    def _call(self, args: tuple[ProcessId, Call, Sequence[Request]]) -> None:
-        process, call, (request, *later) = args
-        client = self._clients.get(process)
-        if client is None:
-            return
-        client.call(request, partial(self._on_completion, process, call, later))
+    def _dispatch(self, process: ProcessId, call: Call) -> None:
+        self._calls[process] = spawn(self._call(process, call))
 
-    def _on_completion(
-        self, process: ProcessId, call: Call, later: Sequence[Request], result: CallOutcome
-    ) -> None:
-        if later and isinstance(result, CallAnswered):
-            self._dispatch(process, call, later)
-            return
+    async def _call(self, process: ProcessId, call: Call) -> None:
         try:
-            outcome: Outcome = outcome_of(call, result)
-        except Exception as error:  # noqa: BLE001  # The call was executed despite the error.
+            outcome = await self._clients[process].call(call)
+        except BadInput:
+            raise
+        except Exception as error:  # noqa: BLE001  The call may have been executed all the same.
             outcome = Indeterminate(f"{type(error).__name__}: {error}")
-        self._execute_and_poll(self._driver.record_completion(process, outcome, self._now))
+        if self._calls.pop(process, None) is not None:
+            self._execute_and_poll(self._driver.record_completion(process, outcome, self._now))
+
+    def _close_client(self, process: ProcessId, call: asyncio.Task[None] | None) -> None:
+        if call is not None:
+            call.cancel()
+        spawn(self._clients.pop(process).close())
+
+    def _on_clients_loop(self, callback: Callable[..., None], *args: object) -> None:
+        # The call may end at once, and the driver must not hear of that while its effects are still
+        # being carried out.  So this is a separate event.
+        loop = self._cluster.clients.loop
+        self._scheduler.call_at(self._now, lambda _: loop.submit(callback, *args))
 
     # --- faults ----------------------------------------------------------------------
 
@@ -222,6 +250,13 @@ class SimulatedExecutor:
             self._notify_driver(TriggerEvent(BecomesLeader, leader))
         self._scheduler.call_at(self._now + LEADER_POLL_INTERVAL, self._poll_leader)
 
+    def _on_trace(self, node: NodeId, event: NodeEvent) -> None:
+        """Let the lines of a node's trace stand for those of its log."""
+        self._on_event(LogsLine, node, msgspec.json.encode(event).decode())
+
+    def _on_event(self, kind: type[Trigger], node: NodeId, subject: str) -> None:
+        self._notify_driver(TriggerEvent(kind, node, subject))
+
     def _notify_driver(self, event: TriggerEvent) -> None:
         if self._driver.fire_triggers(event, self._now):
             self._poll_driver()
@@ -246,10 +281,6 @@ class SimulatedExecutor:
 
     def _on_node_death(self, node: str, status: str, last_lines: tuple[str, ...]) -> None:
         self._execute_and_poll(self._driver.record_node_death(node, status, last_lines, self._now))
-
-
-def _client_id(process: ProcessId) -> ClientId:
-    return ClientId(f"p{process}")
 
 
 def _run_sync(coroutine: Coroutine[Any, Any, _Result]) -> _Result:

@@ -7,9 +7,8 @@ from __future__ import annotations
 
 import math
 from dataclasses import dataclass
-from typing import Any, Final
+from typing import Final
 
-from hearsay.base.names import NodeId
 from hearsay.checker.availability import AvailabilityLimits
 from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
 from hearsay.system_under_test.gossip_raft.simulation.cluster import ClusterOptions
@@ -53,7 +52,7 @@ def guarantees_of(simulation: ClusterOptions | None) -> Guarantees:
     """
     if simulation is None:
         return NO_GUARANTEES
-    node = _node_config(simulation)
+    node = simulation.node_config(simulation.node_names[0])
     backlog_max = None
     if "uncommitted_bytes_max" in simulation.node:
         # Three entries may exceed the byte limit: a leader's first entry, one that is always
@@ -62,19 +61,12 @@ def guarantees_of(simulation: ClusterOptions | None) -> Guarantees:
     return Guarantees(time_limits=_time_limits(simulation, node), backlog_max=backlog_max)
 
 
-def _node_config(simulation: ClusterOptions) -> NodeConfig:
-    """Return the configuration of the nodes, which differ in nothing but their names."""
-    members = tuple(NodeId(f"n{number}") for number in range(simulation.nodes))
-    settings: dict[str, Any] = {
-        name: value for name, value in simulation.node.items() if isinstance(value, int)
-    }
-    return NodeConfig(id=members[0], members=members, **settings)
-
-
 def _time_limits(simulation: ClusterOptions, node: NodeConfig) -> AvailabilityLimits | None:
     network, disk = simulation.network, simulation.disk
     if simulation.rare or disk.hiccup or not network.link_noise.is_zero or network.priorities:
         return None  # Chance alone may delay nodes without any bound.
+    if simulation.churn is not None:
+        return None  # Leaders change, and refuse writes, without any fault.
     # A step is the longest time to deliver a message and sync it to the receiver's disk.
     step_ns = int(network.latency_max_ns * (1 + network.jitter)) + disk.sync_max_ns
     timeout_ns = node.election_timeout_max_ns

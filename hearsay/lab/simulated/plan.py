@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import Final
 
 from msgspec import ValidationError, convert
 
@@ -18,13 +17,6 @@ from hearsay.runs.user_objects import NO_OBJECTS, UserObjects
 from hearsay.system_under_test.gossip_raft.simulation.cluster import (
     ClusterOptions,
 )
-
-SETTLE_MAX: Final = Nanos(120_000_000_000)
-"""The time limit, in nanoseconds, for a healed cluster to settle.
-
-The limit is generous, because nodes may catch up entry by entry, and waiting in virtual time costs
-little.
-"""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -43,7 +35,7 @@ class Plan:
 
     @property
     def settle_max(self) -> Nanos:
-        return SETTLE_MAX if self.script is None else Nanos(self.script.settle_max_ns)
+        return Nanos((self.simulation if self.script is None else self.script).settle_max_ns)
 
 
 def read_plan(run: RunDirectory) -> Plan:

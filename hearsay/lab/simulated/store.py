@@ -9,6 +9,7 @@ from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Valid, combine
 from hearsay.histories.cluster.event import JournalHeader
 from hearsay.histories.journal import JournalWriter, write_trace
+from hearsay.lab.simulated.audits import write_audits
 from hearsay.lab.simulated.run import SimulationResult
 from hearsay.library.run_result import RunResult, analyze_run
 from hearsay.nemesis import schedule as schedules
@@ -38,6 +39,7 @@ def write_run(store: RunStore, record: RunRecord, simulated: SimulationResult) -
             (run.nodes / node).mkdir()
             write_trace(run.nodes / node / "trace.jsonl", events)
     write_trace_digests(run)
+    write_audits(run, simulated.audits)
     return run
 
 

@@ -392,6 +392,7 @@ Body: TypeAlias = PeerRequest | PeerReply | ClientRequest | ClientReply | AckEnt
 
 PEER_MESSAGES: Final = frozenset(get_args(PeerRequest | PeerReply))
 PEER_REPLIES: Final = frozenset(get_args(PeerReply))
+REPLIES: Final = frozenset(get_args(PeerReply | ClientReply))
 CLIENT_REQUESTS: Final = frozenset(get_args(ClientRequest))
 """The types of clients' requests, as a set: a lookup in it is faster than ``isinstance``."""
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import random
+from collections.abc import Mapping
 from typing import assert_never
 
 from hearsay.base.names import NodeId
@@ -32,6 +33,7 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
     Body,
     Forwarded,
     GetStatus,
+    GossipRecord,
     Heartbeat,
     HeartbeatReply,
     LogEntries,
@@ -60,6 +62,7 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
     Values,
     Vote,
 )
+from hearsay.system_under_test.gossip_raft.core.raw_log import RETENTION, Retention
 from hearsay.system_under_test.gossip_raft.core.ready import Ready
 from hearsay.system_under_test.gossip_raft.core.replication.pull_server import PullServer
 from hearsay.system_under_test.gossip_raft.core.replication.puller import Puller
@@ -100,6 +103,8 @@ class Node:
         rng: random.Random,
         now: Nanos,
         rules: Rules | None = None,
+        *,
+        retention: Retention = RETENTION,
     ) -> None:
         """Restore a node from its ``durable`` state.
 
@@ -110,7 +115,7 @@ class Node:
         state = NodeState(config, durable, rng, now, rules)
         self.config = config
         self._state = state
-        self._machine = StateMachine(rules)
+        self._machine = StateMachine(rules, retention)
         self._gossip = Gossip(state)
         self._elections = Elections(state, self._gossip)
         self._quorum = Quorum(state, self._gossip)
@@ -172,6 +177,26 @@ class Node:
     def image(self) -> bytes:
         """Return the encoded state machine, for tests and inspection."""
         return self._machine.image()
+
+    @property
+    def state(self) -> NodeState:
+        """Return the node's state, which the caller must not change."""
+        return self._state
+
+    @property
+    def machine(self) -> StateMachine:
+        """Return the state machine, which the caller must not change."""
+        return self._machine
+
+    @property
+    def records(self) -> Mapping[NodeId, GossipRecord]:
+        """Return the gossip map."""
+        return self._gossip.records
+
+    @property
+    def holds_lease(self) -> bool:
+        """Return whether this node would answer a lease read now without asking the others."""
+        return self._state.is_leader and self._reads.lease.is_held
 
     @property
     def recovering(self) -> bool:

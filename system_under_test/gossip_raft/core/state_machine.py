@@ -102,6 +102,12 @@ class StateMachine:
         """Return how many old ``Raw`` commands were dropped for space, and up to which index."""
         return self._raw.compacted
 
+    @property
+    def contents(self) -> Image:
+        """Return a copy of the whole state, which later entries do not change."""
+        raw = self._raw
+        return Image(dict(self._values), dict(self._answers), tuple(raw.entries), raw.compacted)
+
     def image(self) -> bytes:
         """Encode the whole state, sessions included; equal states have equal images."""
         answers = self._rules.answers_in_snapshot(self._answers)

@@ -20,6 +20,7 @@ class Need(Enum):
     POWER_LOSS = "power loss"
     WIPED_DISK = "a lost disk"
     DISK_ERROR = "a failing disk"
+    FULL_DISK = "a full disk"
     BIT_FLIP = "a damaged record"
     PARTITION = "partition"
     ONE_WAY_PARTITION = "a link that is cut in one direction"

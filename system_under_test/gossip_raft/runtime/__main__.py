@@ -14,9 +14,10 @@ from hearsay.base.names import NodeId
 from hearsay.system_under_test.gossip_raft.runtime.configuration import load_configuration
 from hearsay.system_under_test.gossip_raft.runtime.disk.storage import DataDirectory
 from hearsay.system_under_test.gossip_raft.runtime.errors import ConfigurationError
-from hearsay.system_under_test.gossip_raft.runtime.mutants import BUG_NAMES
-from hearsay.system_under_test.gossip_raft.runtime.server import NodeServer
+from hearsay.system_under_test.gossip_raft.runtime.mutants import ZOO, parts_with
+from hearsay.system_under_test.gossip_raft.runtime.server import Environment, NodeServer
 from hearsay.system_under_test.gossip_raft.runtime.server_log import log_to, print_role_changes
+from hearsay.system_under_test.gossip_raft.runtime.wire.rpc import GrpcTransport
 from hearsay.system_under_test.processes.errors import ChildExitCode, LiveError
 from hearsay.system_under_test.processes.parent import (
     PARENT_HELP,
@@ -44,21 +45,22 @@ def main() -> ChildExitCode:
 async def _serve(arguments: argparse.Namespace) -> ChildExitCode:
     configuration = load_configuration(arguments.configuration)
     node = NodeId(arguments.node)
-    configuration.node_config(node)  # Raise configuration errors before creating any file.
+    config = configuration.node_config(node)  # Raise configuration errors before creating any file.
     directory = DataDirectory(arguments.data)
     log_to(directory.server_log)
     seed = int.from_bytes(os.urandom(8)) if arguments.seed is None else arguments.seed
     fields = {"node": node, "pid": os.getpid(), "seed": seed, "bug": arguments.bug}
     log.info("starting", extra={"fields": fields})
     rng = random.Random(f"{seed}/{node}")
+    parts = parts_with(arguments.bug)
     server = NodeServer(
         configuration,
-        node,
+        config,
         directory,
         rng,
-        arguments.bug,
+        environment=Environment(transport=GrpcTransport(parts.codec)),
+        parts=parts,
         rebuild_incarnation=arguments.rebuild,
-        verify=arguments.verify,
     )
 
     def stop() -> None:
@@ -92,11 +94,7 @@ def _parser() -> argparse.ArgumentParser:
     parser.add_argument("--configuration", type=Path, required=True, metavar="FILE")
     parser.add_argument("--node", required=True, metavar="NAME")
     parser.add_argument("--data", type=Path, required=True, metavar="DIR")
-    checks = parser.add_mutually_exclusive_group()
-    checks.add_argument("--bug", choices=BUG_NAMES, help="run a node with this bug of the zoo")
-    checks.add_argument(
-        "--verify", action="store_true", help="read back the files and messages that it writes"
-    )
+    parser.add_argument("--bug", choices=ZOO, help="run a node with this bug of the zoo")
     parser.add_argument("--seed", type=int, help="seed of the election timeouts; default: random")
     parser.add_argument(
         "--rebuild",

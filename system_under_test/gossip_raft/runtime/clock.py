@@ -1,10 +1,11 @@
-"""The clocks of live nodes. No other module of the runtime reads a clock."""
+"""The clocks of the runtime. No other module of the runtime reads a clock."""
 
 from __future__ import annotations
 
 import asyncio
 import time
 from collections.abc import Callable
+from typing import Protocol
 
 from hearsay.base.units import Nanos
 from hearsay.system_under_test.processes.linux import true_monotonic_ns
@@ -31,16 +32,28 @@ async def sleep_for(duration: Nanos) -> None:
         clock.cancel()
 
 
+class TimeSource(Protocol):
+    def now(self) -> Nanos: ...
+
+
+class MachineClock:
+    """Reads this machine's monotonic time, without an event loop."""
+
+    def now(self) -> Nanos:
+        return true_monotonic_now()
+
+
 class MonotonicClock:
-    """Implements ``ports.Clock`` on the running event loop."""
+    """Implements ``ports.Clock`` with the time of the running event loop, real or virtual."""
 
     def __init__(self) -> None:
+        self._loop = asyncio.get_running_loop()
         self._timer: asyncio.TimerHandle | None = None
         self._timer_at = Nanos(0)
         self._pending: tuple[Nanos, Callable[[], None]] | None = None
 
     def now(self) -> Nanos:
-        return Nanos(time.monotonic_ns())
+        return Nanos(round(self._loop.time() * 1e9))
 
     def wake_at(self, time: Nanos, wake: Callable[[], None]) -> None:
         self._pending = (time, wake)
@@ -61,7 +74,7 @@ class MonotonicClock:
         # asyncio has float seconds, which are rounded. A microsecond more makes sure that the timer
         # is not early.
         seconds = (time - self.now()) / 1e9 + 1e-6
-        self._timer = asyncio.get_running_loop().call_later(seconds, self._fire)
+        self._timer = self._loop.call_later(seconds, self._fire)
 
     def _fire(self) -> None:
         self._timer = None

@@ -1,18 +1,17 @@
-"""The zoo's bugs of the runtime. Simulated runs lack this code, so only live runs can show them.
+"""The zoo's bugs of the runtime, and the parts of a cluster that has any bug of the zoo.
 
-Each bug is a subclass of one part of the runtime. All processes of a run get the same ``--bug``,
-and each asks ``with_bug`` for the classes of its parts. The docstrings have the same parts as
+Each of these bugs is a subclass of one part of the runtime. Their docstrings have the same parts as
 those in ``gossip_raft.mutants``.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 from types import MappingProxyType
-from typing import Final, TypeVar
+from typing import Final
 
 from msgspec import structs
 
@@ -25,31 +24,29 @@ from hearsay.system_under_test.gossip_raft.core.client_session import (
 from hearsay.system_under_test.gossip_raft.core.messages import Message, PulledEntries, ReadKeys
 from hearsay.system_under_test.gossip_raft.core.types import DurableState
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
+from hearsay.system_under_test.gossip_raft.mutants.durability import BelievesFailedSync
+from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant, Need
 from hearsay.system_under_test.gossip_raft.runtime.disk.snapshot_file import is_snapshot
 from hearsay.system_under_test.gossip_raft.runtime.disk.storage import FileStorage
 from hearsay.system_under_test.gossip_raft.runtime.errors import NotConnected
 from hearsay.system_under_test.gossip_raft.runtime.gateway.service import GatewayService
+from hearsay.system_under_test.gossip_raft.runtime.parts import Parts
 from hearsay.system_under_test.gossip_raft.runtime.wire.client import CONNECT_TIMEOUT_S, Connections
 from hearsay.system_under_test.gossip_raft.runtime.wire.codec import Codec, WireMessage
 
-Component = TypeVar("Component", bound=Codec | FileStorage | Connections | GatewayService)
-
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class RuntimeMutant:
+class RuntimeMutant(Mutant):
     """One planted bug of the runtime.
 
     Attributes:
-        summary: The wrong behavior, in one sentence.
-        component: The class that has the bug; it takes the place of its base class.
-        faults, nodes, workload, settings: The options of a live run that is likely to show the bug;
+        parts: The parts of a cluster that has the bug.
+        faults, workload, settings: The options of a live run that is likely to show the bug;
             ``settings`` are those of ``--set``.
     """
 
-    summary: str
-    component: type[Codec | FileStorage | Connections | GatewayService]
+    parts: Parts
     faults: tuple[str, ...]
-    nodes: int = 3
     workload: str = "register"
     settings: Mapping[str, str] = field(default_factory=dict)
 
@@ -58,15 +55,19 @@ class RuntimeMutant:
         """Return the options of that run as they are typed."""
         settings = "".join(f" --set {name}={value}" for name, value in self.settings.items())
         faults = ",".join(self.faults)
-        return f"--nodes {self.nodes} --workload {self.workload} --faults {faults}{settings}"
+        return f"--nodes {self.nodes_min} --workload {self.workload} --faults {faults}{settings}"
 
 
-def with_bug(correct: type[Component], bug: str | None) -> type[Component]:
-    """Return the subclass of ``correct`` that has ``bug``, or ``correct`` if there is none."""
-    mutant = None if bug is None else RUNTIME_CATALOGUE.get(bug)
-    if mutant is not None and issubclass(mutant.component, correct):
-        return mutant.component
-    return correct
+def parts_with(bug: str | None) -> Parts:
+    """Return the parts of a cluster that has ``bug``, a key of ``ZOO``, or no bug."""
+    return parts_of(ZOO[bug]) if bug else Parts()
+
+
+def parts_of(mutant: Mutant) -> Parts:
+    if isinstance(mutant, RuntimeMutant):
+        return mutant.parts
+    storage = IgnoresFailedSync if mutant.storage is BelievesFailedSync else FileStorage
+    return Parts(rules=mutant.rules, wrap_storage=mutant.storage, storage=storage)
 
 
 class SwapsPositions(Codec):
@@ -96,11 +97,22 @@ class ForgetsOffset(FileStorage):
     """
 
     def load(self) -> DurableState:
-        has_run = self._directory.wal.exists()
+        has_run = self._files.exists(self._directory.wal)
         state = super().load()
         if has_run:
             self._end_offset = 0
         return state
+
+
+class IgnoresFailedSync(FileStorage):
+    """``BelievesFailedSync`` on files: a wrapper never learns that one of their syncs failed."""
+
+    def _append(self, record: bytes) -> None:
+        try:
+            super()._append(record)
+        except OSError:
+            self._files.sync(self._wal_fd)
+            self._end_offset += len(record)
 
 
 class SnapshotNotSynced(FileStorage):
@@ -122,6 +134,35 @@ class SnapshotNotSynced(FileStorage):
         self._files.rename(temp_path, path)
         self._files.sync_directory(path.parent)
         return fd
+
+
+class LeavesPartialRecord(FileStorage):
+    """The storage does not cut off the part of a record that a full disk has taken.
+
+    Mechanism: the retry writes the whole record behind that part, where its checksum is wrong. The
+    next start takes it and all later records for an unfinished write.
+    Needs: a disk that fills up in the middle of a write.
+    Revealed by: files that do not hold what was written; acknowledged entries that are lost.
+    """
+
+    def _append(self, record: bytes) -> None:
+        self._write_all(self._wal_fd, record)
+        self._files.sync(self._wal_fd)
+        self._end_offset += len(record)
+
+
+class DropsRetry(FileStorage):
+    """The storage forgets to retry a write while it waits for room for its ballast.
+
+    Mechanism: both retries share one timer, and a timer that is set is left alone. The write never
+    ends, so the node never sends anything again.
+    Needs: a disk that stays full until the room of the ballast is used up, too.
+    Revealed by: a cluster that does not settle.
+    """
+
+    def _schedule_retry(self, callback: Callable[[], None]) -> None:
+        if self._timer is None:
+            super()._schedule_retry(callback)
 
 
 class SlowMeansUnsent(Connections):
@@ -159,38 +200,69 @@ class RetriesAsNew(GatewayService):
         return outcome
 
 
-RUNTIME_CATALOGUE: Final[Mapping[str, RuntimeMutant]] = MappingProxyType(
-    {
-        "codec-swaps-positions": RuntimeMutant(
-            summary="The codec exchanges a source's last position and its commit point.",
-            component=SwapsPositions,
-            faults=("partition:halves",),
-            nodes=5,
-        ),
-        "wal-forgets-offset": RuntimeMutant(
-            summary="Records that are written after a restart have wrong checksums.",
-            component=ForgetsOffset,
-            faults=("kill:loop",),
-        ),
-        "snapshot-not-synced": RuntimeMutant(
-            summary="A snapshot file is renamed into place without a sync.",
-            component=SnapshotNotSynced,
-            faults=("power",),
-        ),
-        "slow-means-unsent": RuntimeMutant(
-            summary="A client counts a request whose answer is late as never sent.",
-            component=SlowMeansUnsent,
-            faults=("calls:drop-reply",),
-        ),
-        "gateway-retries-as-new": RuntimeMutant(
-            summary="The gateway repeats a write that timed out, in a new session.",
-            component=RetriesAsNew,
-            faults=("partition:one-way",),
-            workload="log",
-            settings={"gateway": "true"},
-        ),
-    }
+_MUTANTS: Final = (
+    RuntimeMutant(
+        name="codec-swaps-positions",
+        summary="The codec exchanges a source's last position and its commit point.",
+        breaks=("state-machine safety",),
+        needs=(Need.PARTITION,),
+        nodes_min=5,
+        parts=Parts(codec=SwapsPositions),
+        faults=("partition:halves",),
+    ),
+    RuntimeMutant(
+        name="wal-forgets-offset",
+        summary="Records that are written after a restart have wrong checksums.",
+        breaks=("durability",),
+        needs=(Need.CRASH,),
+        parts=Parts(storage=ForgetsOffset),
+        faults=("kill:loop",),
+    ),
+    RuntimeMutant(
+        name="snapshot-not-synced",
+        summary="A snapshot file is renamed into place without a sync.",
+        breaks=("durability",),
+        needs=(Need.COMPACTION, Need.POWER_LOSS),
+        parts=Parts(storage=SnapshotNotSynced),
+        faults=("power",),
+    ),
+    RuntimeMutant(
+        name="partial-record-left",
+        summary="The part of a record that a full disk has taken stays in the log.",
+        breaks=("durability",),
+        needs=(Need.FULL_DISK,),
+        parts=Parts(storage=LeavesPartialRecord),
+        faults=("disk:quota",),
+    ),
+    RuntimeMutant(
+        name="write-retry-dropped",
+        summary="A write that found the disk full is not tried again.",
+        breaks=("liveness",),
+        needs=(Need.FULL_DISK, Need.COMPACTION),
+        parts=Parts(storage=DropsRetry),
+        faults=("disk:quota",),
+    ),
+    RuntimeMutant(
+        name="slow-means-unsent",
+        summary="A client counts a request whose answer is late as never sent.",
+        breaks=("linearizability",),
+        needs=(Need.PARTITION, Need.PAUSE),
+        parts=Parts(connections=SlowMeansUnsent),
+        faults=("calls:drop-reply",),
+    ),
+    RuntimeMutant(
+        name="gateway-retries-as-new",
+        summary="The gateway repeats a write that timed out, in a new session.",
+        breaks=("exactly once",),
+        needs=(Need.GATEWAY, Need.PARTITION),
+        parts=Parts(gateway=RetriesAsNew),
+        faults=("partition:one-way",),
+        workload="log",
+        settings={"gateway": "true"},
+    ),
 )
-
-BUG_NAMES: Final = (*CATALOGUE, *RUNTIME_CATALOGUE)
-"""The values of ``--bug`` in a live cluster."""
+RUNTIME_CATALOGUE: Final[Mapping[str, RuntimeMutant]] = MappingProxyType(
+    {mutant.name: mutant for mutant in _MUTANTS}
+)
+ZOO: Final[Mapping[str, Mutant]] = MappingProxyType({**CATALOGUE, **RUNTIME_CATALOGUE})
+"""All planted bugs, by their names for ``--bug``."""

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from hearsay.base.units import Nanos
 from hearsay.nemesis.conditions import ClockCondition, Strobing
 from hearsay.system_under_test.gossip_raft.simulation.faulty_clock import FaultyClock
-from hearsay.system_under_test.gossip_raft.simulation.scheduler import Scheduler, Timer
+from hearsay.system_under_test.gossip_raft.simulation.scheduler import Scheduler
 
 
 class SimulatedClock:
@@ -50,32 +50,3 @@ class SimulatedClock:
         if self._clock.flip(strobing, self._scheduler.now):
             self._schedule_flip(strobing)
             self.on_change()
-
-
-class NodeTimer:
-    """A timer that wakes a node when its own, possibly wrong, clock shows a given time."""
-
-    __slots__ = ("_clock", "_local_deadline", "_timer", "_wake")
-
-    def __init__(self, scheduler: Scheduler, clock: SimulatedClock) -> None:
-        self._clock = clock
-        self._timer = Timer(scheduler, self._fire)
-        self._wake: Callable[[], None] | None = None
-        self._local_deadline = Nanos(0)
-
-    def at(self, time: Nanos, wake: Callable[[], None]) -> None:
-        self._local_deadline, self._wake = time, wake
-        self._timer.set(self._clock.true_time_ns(time))
-
-    def reschedule(self) -> None:
-        if self._wake is not None:
-            self._timer.set(self._clock.true_time_ns(self._local_deadline))
-
-    def _fire(self) -> None:
-        if self._clock.now() < self._local_deadline:
-            # It is too early: a clock that was set back stands still, and times are rounded.
-            self._timer.set(self._clock.true_time_ns(self._local_deadline))
-            return
-        wake, self._wake = self._wake, None
-        if wake is not None:
-            wake()

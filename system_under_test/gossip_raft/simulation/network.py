@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import random
 from collections import Counter
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Final, Protocol
+from typing import Final
 
 import msgspec
 
@@ -39,21 +39,14 @@ from hearsay.system_under_test.gossip_raft.simulation.route import (
 )
 from hearsay.system_under_test.gossip_raft.simulation.scheduler import Scheduler
 
-
-class RejectCallback(Protocol):
-    """A callback for a request that was not delivered.
-
-    ``is_definite`` says whether the sender can be sure that the request was not executed.
-    """
-
-    def __call__(self, request: Message, *, is_definite: bool) -> None: ...
-
-
 LONG_DELAY_PROBABILITY: Final = 0.7
 """The probability that a rare event delays one message; otherwise it starts a burst of losses."""
 LONG_DELAY_MAX_NS: Final = 8_000 * MS
 BURST_MAX_NS: Final = 300 * MS
 """The longest time for which a rare network event (``ClusterOptions.rare``) blocks a link."""
+ECHOES_MAX: Final = 25
+"""This includes most messages of the rare kinds, such as votes and chunks, and few heartbeats."""
+
 QUEUE_MAX_NS: Final = 2_000 * MS
 """A message that would wait longer than this to pass a throttled link is lost."""
 
@@ -67,6 +60,9 @@ class NetworkOptions(msgspec.Struct, frozen=True, kw_only=True):
         jitter: The largest random extra delay of a message, as a multiple of the base latency;
             small delays are likelier.
         link_noise: The probabilities of loss, duplication and delay on all links between nodes.
+        noisy_clients: True if ``link_noise`` applies to the links of clients, too.
+        echo_max_ns: If this is not 0, each of the first ``ECHOES_MAX`` messages of a kind that
+            nodes send arrives a second time, up to this much later.
         priorities: Settings that give links random priorities and delay the low ones, or ``None``.
         entries_bytes_max: A message whose entries exceed this size never arrives, as with every
             transport that limits messages; ``None`` means no limit.
@@ -76,6 +72,8 @@ class NetworkOptions(msgspec.Struct, frozen=True, kw_only=True):
     latency_max_ns: int = 2 * MS
     jitter: float = 1.0
     link_noise: LinkNoise = msgspec.field(default=NO_NOISE, name="weather")
+    noisy_clients: bool = False
+    echo_max_ns: int = 0
     priorities: PriorityOptions | None = None
     entries_bytes_max: int | None = None
 
@@ -120,14 +118,13 @@ class SimulatedNetwork:
         *,
         rare: float = 0.0,
         nodes: Iterable[NodeId],
-        to_node: Callable[[NodeId], Deliver],
-        to_clients: Deliver,
-        on_reject: RejectCallback,
+        deliver: Deliver,
+        on_reject: Deliver,
     ) -> None:
         """Link ``nodes`` with each other and with the clients.
 
-        ``to_node`` returns the function that delivers to a node, and ``to_clients`` delivers to
-        clients. ``on_reject`` tells a sender that its request was rejected (not silently lost).
+        ``deliver`` gets each message that arrives.
+        ``on_reject`` tells a sender that its request was rejected (not silently lost).
         ``rare`` is the probability that a message gets a long delay or starts a burst of losses
         (``_inject_rare_event``).
         """
@@ -137,21 +134,19 @@ class SimulatedNetwork:
         self._options = options
         names = tuple(nodes)
         limit = options.entries_bytes_max
-        receivers: dict[str, Deliver] = {
-            node: to_node(node) if limit is None else _with_size_limit(to_node(node), limit)
-            for node in names
-        }
-        receivers[CLIENTS] = to_clients
+        arrive = deliver if limit is None else _with_size_limit(deliver, limit)
+        ends = (*names, CLIENTS)
         self._routes: dict[str, dict[str, Route]] = {
             source: {
-                target: self._make_route(source, target, deliver)
-                for target, deliver in receivers.items()
+                target: self._make_route(source, target, arrive)
+                for target in ends
                 if source != target
             }
-            for source in receivers
+            for source in ends
         }
         self._from_clients = self._routes[CLIENTS]
         self._on_reject = on_reject
+        self._echoes: Counter[type] = Counter()
         self._flaps: list[_Flap] = []
         self._imposed: list[_ActiveCondition] = []
         self._counters_at_heal = self._copy_counters(self._links)
@@ -164,7 +159,8 @@ class SimulatedNetwork:
         options = self._options
         span_ns = options.latency_max_ns - options.latency_min_ns
         base_ns = options.latency_min_ns + int(self._random() * span_ns)
-        noise = NO_NOISE if CLIENTS in {source, target} else options.link_noise
+        is_quiet = CLIENTS in {source, target} and not options.noisy_clients
+        noise = NO_NOISE if is_quiet else options.link_noise
         return Route(base_ns, int(base_ns * options.jitter), noise, deliver)
 
     def _prioritize(
@@ -184,6 +180,8 @@ class SimulatedNetwork:
         route = routes.get(message.target)
         if route is None:
             route = routes[CLIENTS]
+        if self._options.echo_max_ns and message.source in self._routes:
+            self._echo(route, message)
         if not route.is_healthy:
             self._send_on_faulty_link(route, message)
             return
@@ -195,6 +193,21 @@ class SimulatedNetwork:
         latency_ns = route.latency_ns + int(route.jitter_ns * sample * sample)
         scheduler = self._scheduler
         scheduler.call_at(scheduler.now + latency_ns, route.arrive, message)
+
+    def _echo(self, route: Route, message: Message) -> None:
+        kind = type(message.body)
+        if self._echoes[kind] < ECHOES_MAX and kind not in CLIENT_REQUESTS and not route.cut:
+            self._echoes[kind] += 1
+            delay_ns = route.latency_ns + int(self._options.echo_max_ns * self._random() ** 2)
+            self._scheduler.call_at(self._scheduler.now + delay_ns, route.arrive, message)
+
+    def admits(self, client: str, node: str) -> bool:
+        """Return whether the link to ``node`` accepts a connection of ``client``."""
+        route = self._from_clients[node]
+        if route.impairment is None or route.impairment.admits(client):
+            return True
+        route.counters["refused"] += 1
+        return False
 
     def _send_on_faulty_link(self, route: Route, message: Message) -> None:
         """Send ``message`` over a link that is cut, slow, lossy or otherwise faulty."""
@@ -257,7 +270,7 @@ class SimulatedNetwork:
             return
         if not impairment.admits(message.source):
             route.counters["refused"] += 1
-            self._scheduler.call_at(now + 2 * route.latency_ns, self._refuse, message)
+            self._scheduler.call_at(now + 2 * route.latency_ns, self._on_reject, message)
             return
         if message.source in impairment.half_open:
             route.counters["dropped"] += 1
@@ -270,7 +283,7 @@ class SimulatedNetwork:
         if RpcFaultKind.DROP_REPLY in action.kinds:
             self._replies_to_drop.add((message.source, message.target, message.request))
         if action.status:
-            self._scheduler.call_at(now + 2 * route.latency_ns, self._fail, message)
+            self._scheduler.call_at(now + 2 * route.latency_ns, self._on_reject, message)
         elif RpcFaultKind.REORDER in action.kinds:
             impairment.reorder_queue.append(message)
             self._scheduler.call_at(
@@ -290,12 +303,6 @@ class SimulatedNetwork:
         if route.impairment is not None and message in route.impairment.reorder_queue:
             route.impairment.reorder_queue.remove(message)
             self._transmit(route, message, 1)
-
-    def _refuse(self, message: Message) -> None:
-        self._on_reject(message, is_definite=True)
-
-    def _fail(self, message: Message) -> None:
-        self._on_reject(message, is_definite=False)
 
     def _request_route(self, reply: Message) -> Route:
         """Return the link that carried the request that ``reply`` answers."""

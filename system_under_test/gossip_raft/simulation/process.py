@@ -2,198 +2,247 @@
 
 from __future__ import annotations
 
+import logging
 import random
 from collections.abc import Callable
-from typing import Any, Final
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from typing import Final
 
 from msgspec import structs
 
-from hearsay.base.units import Nanos
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.nemesis.conditions import CrashMoment
+from hearsay.system_under_test.gossip_raft import runtime
 from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
 from hearsay.system_under_test.gossip_raft.core.messages import Message
 from hearsay.system_under_test.gossip_raft.core.node import Node
-from hearsay.system_under_test.gossip_raft.core.ready import Persist
-from hearsay.system_under_test.gossip_raft.core.rules import Rules
-from hearsay.system_under_test.gossip_raft.core.types import DurableState
-from hearsay.system_under_test.gossip_raft.host import Host
-from hearsay.system_under_test.gossip_raft.ports import Storage
-from hearsay.system_under_test.gossip_raft.simulation.clock import NodeTimer, SimulatedClock
-from hearsay.system_under_test.gossip_raft.simulation.network import SimulatedNetwork
+from hearsay.system_under_test.gossip_raft.core.types import Incarnation
+from hearsay.system_under_test.gossip_raft.runtime.configuration import Configuration
+from hearsay.system_under_test.gossip_raft.runtime.disk.storage import DataDirectory
+from hearsay.system_under_test.gossip_raft.runtime.errors import StorageError
+from hearsay.system_under_test.gossip_raft.runtime.limits import Limits
+from hearsay.system_under_test.gossip_raft.runtime.parts import Parts
+from hearsay.system_under_test.gossip_raft.runtime.server import Environment, NodeServer
+from hearsay.system_under_test.gossip_raft.simulation.audits.auditor import Auditor
+from hearsay.system_under_test.gossip_raft.simulation.audits.process import ProcessAuditor
+from hearsay.system_under_test.gossip_raft.simulation.clock import SimulatedClock
+from hearsay.system_under_test.gossip_raft.simulation.disk import (
+    DATA_DIRECTORY,
+    FaultyFiles,
+    SimulatedDisk,
+)
+from hearsay.system_under_test.gossip_raft.simulation.loop import new_loop
 from hearsay.system_under_test.gossip_raft.simulation.scheduler import Scheduler
-from hearsay.system_under_test.gossip_raft.simulation.storage import SimulatedDisk
+from hearsay.system_under_test.gossip_raft.simulation.transport import (
+    SimulatedTransport,
+    Switchboard,
+)
+
+INCARNATIONS_PER_START: Final = 1_000
+"""A node that is rebuilt at its n-th start gets n times this incarnation, its highest so far."""
+
+JOB_CRASH_POINTS: Final = (1, 2, 3, 4, 30)
+"""A kill ends the storage's thread at a random one of its first so many crash points.
+
+Appending a record has four of them, and writing a snapshot about thirty.
+"""
+
+# Without a handler, the runtime's warnings about simulated faults would be printed.
+logging.getLogger(runtime.__name__).addHandler(logging.NullHandler())
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class World:
+    """What all processes of a simulated cluster share."""
+
+    scheduler: Scheduler
+    switchboard: Switchboard
+    auditor: Auditor
+    configuration: Configuration
+    parts: Parts
+    limits: Limits
+    round_trip: Callable[[Message], Message]
+
+
+class Machine:
+    """The machine of one node, which outlives its processes.
+
+    ``on_trace`` and ``on_file_change`` may be replaced, to learn of each event that the node
+    records, and of the name of each file that it changes.
+    """
+
+    def __init__(self, config: NodeConfig, clock: SimulatedClock, disk: SimulatedDisk) -> None:
+        self.config: Final = config
+        self.clock: Final = clock
+        self.disk: Final = disk
+        self.trace: Final[list[NodeEvent]] = []
+        """The node's events across restarts, with the true virtual time."""
+        self.start_count = 0
+        self.on_trace: Callable[[NodeEvent], None] | None = None
+        self.on_file_change: Callable[[str], None] | None = None
 
 
 class SimulatedProcess:
-    """One incarnation of a simulated node, from its start until it crashes or stops.
+    """A ``NodeServer`` on a simulated machine, from its start until it crashes or stops.
 
-    This object serves as the clock, network, storage and recorder of the node's ``Host``.
-
-    1. Once it is no longer ``alive``, nothing it does has any effect, and nothing reaches it.
-    2. While it is paused, incoming messages, timers and finished writes are queued. On resuming
-       they are all delivered in random order, since a real process may handle them in any order,
-       too.
-    3. ``crash_at`` can make it crash between two effects, as a real process may.
+    Once it is no longer ``alive``, nothing that it does has any effect, and nothing reaches it.
+    ``on_exit`` is then called, with the error that ended the process unless a fault explains that.
     """
 
     def __init__(
         self,
-        config: NodeConfig,
-        *,
-        scheduler: Scheduler,
-        clock: SimulatedClock,
-        network: SimulatedNetwork,
-        disk: SimulatedDisk,
-        trace: list[NodeEvent],
+        world: World,
+        machine: Machine,
         rng: random.Random,
-        rules: Rules,
-        wrap_storage: Callable[[Storage], Storage],
         on_exit: Callable[[Exception | None], None],
     ) -> None:
-        """Prepare a process, which begins with ``start``.
-
-        The node's events are appended to ``trace``, with the true virtual time. ``on_exit`` is
-        called in two cases: with the error if the node raises one, and with ``None`` when a crash
-        scheduled by ``crash_at`` happens.
-        """
-        self._scheduler = scheduler
-        self.now: Final = clock.now
-        self._transmit = network.send
-        self._disk = disk
-        self._trace = trace
-        self._on_exit = on_exit
-        self._timer = NodeTimer(scheduler, clock)
         self.rng: Final = rng
-        self._deferred: list[tuple[Callable[[Any], None], Any]] = []
+        self.loop: Final = new_loop(world.scheduler, machine.clock, machine.disk.sample_sync_ns)
+        self._world = world
+        self._machine = machine
+        self._on_exit = on_exit
+        self._server: NodeServer | None = None
         self._crash_point: tuple[CrashMoment, int] | None = None
-        self.alive = True
-        self.paused = False
-
-        def make_node(durable: DurableState, now: Nanos) -> Node:
-            return Node(config, durable, rng, now, rules)
-
-        self.host = Host(
-            make_node,
-            clock=self,
-            network=self,
-            storage=wrap_storage(self),
-            recorder=self,
-            on_stopped=self._on_error,
-            inbox_max=config.inbox_max,
+        self._is_being_killed = False
+        self._files = FaultyFiles(machine.disk, self._survives, self._on_file_change)
+        self._auditor = ProcessAuditor(
+            world.auditor,
+            machine.config,
+            clock=machine.clock,
+            disk=machine.disk,
+            files=self._files,
+            loop=self.loop,
         )
 
-    # --- input and control -----------------------------------------------------------
+    @property
+    def alive(self) -> bool:
+        return self.loop.is_alive
+
+    @property
+    def paused(self) -> bool:
+        return self.loop.is_paused
+
+    @property
+    def node(self) -> Node:
+        """Return the node of a process that is alive."""
+        return self._auditor.node
 
     def start(self) -> None:
-        self._run_guarded(self.host.start)
+        self._machine.start_count += 1
+        self._machine.clock.on_change = self.loop.on_clock_change
+        self.loop.submit(lambda: self.loop.create_task(self._run()))
 
-    def receive(self, message: Message) -> None:
-        if self.paused:
-            self._deferred.append((self.receive, message))
-        elif self.alive:
-            try:
-                self.host.receive(message)
-            except Exception as error:  # noqa: BLE001  This is ``_run_guarded``, inlined for speed.
-                self._on_error(error)
+    def shut_down(self) -> None:
+        """Ask the node to stop, as SIGTERM does."""
+        assert self._server is not None
+        self.loop.submit(self._server.shut_down)
 
     def pause(self) -> None:
-        self.paused = True
+        self.loop.is_paused = self.alive
 
     def resume(self) -> None:
-        self.paused = False
-        deferred = self._deferred
-        self._deferred = []
-        self.rng.shuffle(deferred)
-        for callback, argument in deferred:
-            callback(argument)
-
-    def finish(self, on_finished: Callable[[], None]) -> None:
-        """Stop the node gracefully, then call ``on_finished`` (see ``Host.finish``)."""
-        self._run_guarded(lambda: self.host.finish(on_finished))
+        self.loop.resume(self.rng)
 
     def kill(self) -> None:
-        """End this process: from now on nothing it does has any effect."""
-        self.alive = self.paused = False
-        self._deferred.clear()
+        """End this process, as SIGKILL does: a write under way gets as far as chance has it."""
+        if (job := self.loop.job) is not None:
+            self._is_being_killed = True
+            self.crash_at(CrashMoment.ANY, self.rng.randint(1, self.rng.choice(JOB_CRASH_POINTS)))
+            with suppress(Exception):  # The process does not live to see the error.
+                job()
+        self._exit(None)
 
     def crash_at(self, moment: CrashMoment, count: int) -> None:
-        """Make the node crash the ``count``-th time that it reaches ``moment`` (1: next time)."""
+        """Make the machine crash the ``count``-th time that it reaches ``moment`` (1: next time).
+
+        In half of the cases it also loses power.
+        """
         assert count >= 1, count
         self._crash_point = (moment, count)
 
     def cancel_crash(self) -> None:
-        """Cancel the crash that was scheduled with ``crash_at``."""
         self._crash_point = None
 
-    def on_clock_change(self) -> None:
-        self._timer.reschedule()
+    # --- the trace ---------------------------------------------------------------------
 
-    def _run_guarded(self, callback: Callable[[], None]) -> None:
-        """Call ``callback``.
+    def record(self, events: tuple[NodeEvent, ...]) -> None:
+        if self.alive:
+            machine, at = self._machine, self._world.scheduler.now
+            for event in events:
+                machine.trace.append(structs.replace(event, at=at))
+                if machine.on_trace is not None:
+                    machine.on_trace(event)
 
-        If it raises, end this process, as an uncaught error would end a process.
-        """
+    def close(self) -> None:
+        pass
+
+    # --- the process -------------------------------------------------------------------
+
+    async def _run(self) -> None:
+        """Do what ``runtime.__main__`` does."""
+        world, machine = self._world, self._machine
+        transport = SimulatedTransport(
+            machine.config.id,
+            switchboard=world.switchboard,
+            loop=self.loop,
+            observer=self._auditor,
+            round_trip=world.round_trip,
+            may_send=lambda: self._survives(CrashMoment.SEND),
+            on_stray_reply=lambda reply: server.receive(reply),  # noqa: PLW0108  It is made below.
+        )
+        environment = Environment(
+            files=self._files, transport=transport, open_trace=lambda *_: self, limits=world.limits
+        )
+        rebuilt = Incarnation(machine.start_count * INCARNATIONS_PER_START)
         try:
-            callback()
+            server = self._server = NodeServer(
+                world.configuration,
+                machine.config,
+                DataDirectory(DATA_DIRECTORY, self._files),
+                self.rng,
+                environment=environment,
+                parts=replace(
+                    world.parts, node=self._auditor.make_node, host=self._auditor.make_host
+                ),
+                rebuild_incarnation=rebuilt if machine.disk.is_damaged else None,
+            )
+            await server.start()
         except Exception as error:  # noqa: BLE001  The simulation survives any error of a node.
-            self._on_error(error)
+            has_no_room = self._files.lacks_space and isinstance(error, StorageError)
+            self._exit(None if has_no_room else error)
+            return
+        if self.alive:
+            machine.disk.is_damaged = False
+        await server.wait()
+        try:
+            await server.close()
+        except Exception as error:  # noqa: BLE001  The same.
+            self._exit(server.error or error)
+        self._exit(server.error)
 
-    def _on_error(self, error: Exception) -> None:
-        self.kill()
-        self._on_exit(error)
+    def _exit(self, error: Exception | None) -> None:
+        if self.alive:
+            self.loop.kill()
+            self._world.switchboard.servers.pop(self._machine.config.id, None)
+            # A node must stop if its disk fails (PROTOCOL rule 12).
+            is_expected = self._files.has_failed and isinstance(error, StorageError)
+            self._on_exit(None if is_expected else error)
 
-    def _survives_crash_point(self, moment: CrashMoment) -> bool:
-        """Note that the node has reached a possible crash point; return whether it is still alive.
-
-        ``crash_at`` schedules a crash for the n-th time that the node reaches a given
-        ``CrashMoment``.
-        """
-        if self._crash_point is not None:
+    def _survives(self, moment: CrashMoment) -> bool:
+        """Note that the node has reached a crash point; return whether it is still alive."""
+        if self._crash_point is not None and self.alive:
             target, count = self._crash_point
             if target is moment or target is CrashMoment.ANY:
                 self._crash_point = (target, count - 1)
                 if count == 1:
-                    self.kill()
-                    self._on_exit(None)
-        return self.alive
+                    if not self._is_being_killed and self.rng.random() < 0.5:
+                        self._machine.disk.lose_power(torn=True)
+                    self._exit(None)
+        return self.loop.is_alive
 
-    # --- ports -----------------------------------------------------------------------
-
-    def wake_at(self, time: Nanos, wake: Callable[[], None]) -> None:
-        self._timer.at(time, lambda: self._on_timer(wake))
-
-    def _on_timer(self, wake: Callable[[], None]) -> None:
-        if self.paused:
-            self._deferred.append((self._on_timer, wake))
-        elif self.alive:
-            self._run_guarded(wake)
-
-    def send(self, message: Message) -> None:
-        if self.alive and (
-            self._crash_point is None or self._survives_crash_point(CrashMoment.SEND)
-        ):
-            self._transmit(message)
-
-    def record(self, events: tuple[NodeEvent, ...]) -> None:
-        if self.alive:
-            at = self._scheduler.now
-            for event in events:
-                self._trace.append(structs.replace(event, at=at))
-
-    def load(self) -> DurableState:
-        return self._disk.load()
-
-    def persist(self, persist: Persist, on_durable: Callable[[], None]) -> None:
-        if self.alive and (
-            self._crash_point is None or self._survives_crash_point(CrashMoment.PERSIST)
-        ):
-            self._disk.persist(persist, lambda: self._on_synced(on_durable))
-
-    def _on_synced(self, on_durable: Callable[[], None]) -> None:
-        if self.paused:
-            self._deferred.append((self._on_synced, on_durable))
-        elif self.alive and (
-            self._crash_point is None or self._survives_crash_point(CrashMoment.PERSISTED)
-        ):
-            self._run_guarded(on_durable)
+    def _on_file_change(self, name: str, loses_name: bool) -> None:
+        if loses_name:
+            self._auditor.on_name_lost(name)
+        if self._machine.on_file_change is not None:
+            self._machine.on_file_change(name)

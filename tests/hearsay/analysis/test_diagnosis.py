@@ -327,7 +327,7 @@ def test_each_bug_of_the_zoo_keeps_its_headline_and_diagnosis(
         first = verdict.anomalies[0]
         assert first.nodes, path.stem
         assert first.at is not None, path.stem
-        assert rule_broken_by(first.kind), path.stem
+        assert first.rule or rule_broken_by(first.kind), path.stem
         lines += [f"{path.stem}, on {', '.join(first.nodes)} at {first.at / 1e9:.3f} s\n"]
         lines += [f"  {headline_of(first)}\n"]
         lines += [f"  Rule: {first.rule}\n"] if first.rule else []

@@ -110,11 +110,23 @@ def test_everything_is_done_once_and_failures_are_looked_into(file: Path) -> Non
         coordinator = Coordinator(directory, record, workers, Nobody())
         assert coordinator.run() is EndReason.COMPLETE
     assert isinstance(workers.did[0], CanaryJob)
-    assert numbers(workers.did) == list(range(10))
+    assert sorted(numbers(workers.did)) == list(range(10))
     (group,) = coordinator.groups()
     assert (len(group.members), group.rerun_failures, len(group.reruns)) == (2, 1, 2)
     assert (group.signature, group.fault_kinds) == ("raft: two leaders", ("kill",))
     assert sum(isinstance(item, ShrinkJob) for item in workers.did) == 1
+
+
+@pytest.mark.parametrize("groups", [0, 1])
+def test_failing_fast_ends_the_search_at_the_first_violation(file: Path, groups: int) -> None:
+    file.write_text("fail_fast = true\n" + TEXT.replace("reruns = 2", f"groups = {groups}"))
+    directory, record = opened(file)
+    workers = PretendingWorkers()
+    with directory:
+        assert Coordinator(directory, record, workers, Nobody()).run() is EndReason.ENOUGH_FAILURES
+    runs = [job.task.live for job in workers.did if isinstance(job, RunJob)]
+    assert runs == [False, True], "live runs fail"
+    assert [type(job) for job in workers.did[3:]] == [ShrinkJob] * groups
 
 
 @pytest.mark.deep

@@ -16,6 +16,7 @@ from hearsay.campaign.spec import Spec, choices_of, read_spec, tasks_of
 from hearsay.histories.call import Indeterminate, Ok, Transfer
 from hearsay.histories.op import ProcessId
 from hearsay.lab.cluster.system import system
+from hearsay.lab.exploration.ordered import VARIANTS, alone
 from hearsay.nemesis.kinds import with_variants
 from hearsay.nemesis.supported import catalogue_of
 from hearsay.workloads.catalogue import WORKLOADS
@@ -73,7 +74,7 @@ def test_every_fault_is_in_the_pool_of_a_live_matrix(names: tuple[str, ...]) -> 
 
 @pytest.mark.full
 @pytest.mark.parametrize("seed", [1, 2, 3])
-def test_an_hour_has_every_workload_and_fault_live_and_mostly_live_runs(seed: int) -> None:
+def test_an_hour_has_every_workload_and_fault_live(seed: int) -> None:
     spec = spec_of("nightly")
     tasks = [task for task in tasks_of(spec, seed, choices_of(spec)) if not task.is_probe]
     live = [task for task in tasks if task.live][:300]
@@ -85,9 +86,26 @@ def test_an_hour_has_every_workload_and_fault_live_and_mostly_live_runs(seed: in
     }
     untried = {kind for kind, forms in supported.items() if not tried.issuperset(forms)}
     assert untried == {"damage:truncate", "damage:restore"}  # No Raft node survives these.
-    simulated = [task for task in tasks[: live[-1].number] if not task.live]
-    live_s, simulated_s = (sum(it.expected_seconds for it in some) for some in (live, simulated))
-    assert live_s > 4 * simulated_s
+
+
+@pytest.mark.deep
+@pytest.mark.parametrize(
+    "name", ["campaign", "partitions", "crashes", "clocks", "disks", "nightly"]
+)
+def test_live_runs_have_over_a_third_of_each_session_and_short_ones_fail_fast(name: str) -> None:
+    spec = spec_of(name)
+    live = sum(matrix.share for matrix in spec.matrix if matrix.world == "live")
+    assert live > sum(matrix.share for matrix in spec.matrix) / 3
+    assert spec.fail_fast is (name != "nightly")
+
+
+@pytest.mark.deep
+def test_the_default_campaign_tries_every_variant_alone_and_strikes_at_events_at_once() -> None:
+    spec = spec_of("campaign")
+    tasks = [task for task in tasks_of(spec, 1234, choices_of(spec)) if not task.is_probe]
+    alone_faults = [alone(it.seed, {}).options.faults for it in tasks if it.explore == "alone"]
+    assert sorted(alone_faults) == sorted((variant,) for variant in VARIANTS)
+    assert next(task for task in tasks if task.live).given_options["at_events"]
 
 
 @pytest.mark.full

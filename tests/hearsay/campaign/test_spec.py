@@ -66,12 +66,6 @@ def test_an_option_that_simulated_runs_lack_goes_to_the_live_ones(tmp_path: Path
         read_spec(written(tmp_path, GOOD.rpartition("[[matrix]]")[0]), typed)
 
 
-def test_matrices_share_the_time_by_their_weights(tmp_path: Path) -> None:
-    matrix = '[[matrix]]\nworld = "simulated"\nseeds = "0..99"\nnodes = {}\nshare = {}\n'
-    first = tasks(tmp_path, matrix.format(3, 1) + matrix.format(5, 0.25))[:50]
-    assert Counter(task.given_options["nodes"] for task in first) == {3: 40, 5: 10}
-
-
 def test_a_matrix_is_every_combination_with_every_seed(tmp_path: Path) -> None:
     made = tasks(tmp_path)
     assert [task.number for task in made] == list(range(82))
@@ -87,8 +81,6 @@ def test_whenever_time_is_up_everything_was_looked_at_alike(tmp_path: Path) -> N
     for end in range(8, len(made)):
         counts = Counter(str(task.given_options) for task in made[:end] if not task.live).values()
         assert max(counts) - min(counts) <= 1
-    live = [task.number for task in made if task.live]
-    assert live == [4, 14], "17 s each, as 8 or 9 simulated runs of 2 s"
     seeds = [task.seed for task in made if not task.live]
     assert all(a <= b for a, b in pairwise(seeds))
 
@@ -190,7 +182,6 @@ MATRIX = '[[matrix]]\nworld = "simulated"\nseeds = "0..3"\n'
         ("[budget]\nseconds = 0\n" + MATRIX, "2: budget.seconds: 0 is too small"),
         ("[budget]\nminutes = 1\n" + MATRIX, "2: budget.minutes: unknown field"),
         ('canary = "owl"\n' + MATRIX, "1: canary: 'owl' is not a known bug"),
-        ('canary = "wal-forgets-offset"\n' + MATRIX, "1: canary: only live runs can have"),
         ('name = "../up"\n' + MATRIX, "1: name: '../up' may contain only letters"),
     ],
 )

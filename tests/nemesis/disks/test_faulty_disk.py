@@ -103,6 +103,29 @@ def test_only_a_quota_gives_back_the_room_of_a_deleted_file(tmp_path: Path, recl
         assert not program.failures
 
 
+@pytest.mark.parametrize(
+    ("write", "contents", "position"),
+    [
+        ("os.write(appended, b'abcdefgh')", b"sixsixabcd", 0),
+        ("os.writev(file, [b'abc', b'defgh'])", b"abcdix", 4),
+        ("os.pwrite(file, b'abcdefgh', 5)", b"sixsiabcd", 0),
+    ],
+)
+def test_a_full_disk_takes_a_part_of_a_write_before_it_fails(
+    tmp_path: Path, write: str, contents: bytes, position: int
+) -> None:
+    (directory := tmp_path / "n0").mkdir()
+    disk = FaultyDisk(directory, [Full()])
+    with supervised(directory, disk) as program:
+        assert program.do(PREPARE) == "ok"
+        disk.impose(Full())
+        assert program.do(f"assert {write} == 4") == "ok"
+        assert program.do(f"assert os.lseek(file, 0, os.SEEK_CUR) == {position}") == "ok"
+        assert program.do("os.write(appended, b'more')") == "ENOSPC"
+        assert (directory / "data").read_bytes() == contents
+        assert not program.failures
+
+
 def test_latencies_add_up_and_are_lifted_one_by_one(tmp_path: Path) -> None:
     disk, sync = FaultyDisk(tmp_path, [SLOW]), SystemCall("sync", os.getpid(), (0,) * 6)
     disk.impose(SLOW)

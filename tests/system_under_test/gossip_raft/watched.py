@@ -19,6 +19,7 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     Session,
     Term,
 )
+from hearsay.system_under_test.gossip_raft.runtime.parts import Parts
 from hearsay.system_under_test.gossip_raft.simulation.cluster import (
     ClusterOptions,
     SimulatedCluster,
@@ -63,7 +64,7 @@ class WatchedCluster(SimulatedCluster):
     ) -> None:
         """Start the cluster; ``node`` holds node settings that override or extend ``QUICK``."""
         options = ClusterOptions(nodes=nodes, node={**QUICK, **(node or {})})
-        super().__init__(options, lambda name: derive_rng(seed, name), rules=rules)
+        super().__init__(options, lambda name: derive_rng(seed, name), parts=Parts(rules=rules))
         self.heard: list[Message] = []
         self.answers: list[Body] = []
         self._requests = 0
@@ -105,10 +106,9 @@ class WatchedCluster(SimulatedCluster):
     def everybody_applied_the_same(self) -> bool:
         return len({(s.last, s.commit, s.applied) for s in self.statuses().values()}) == 1
 
-    def _deliver_to_node(self, node: NodeId, message: Message) -> None:
-        self.heard.append(message)
-        super()._deliver_to_node(node, message)
-
-    def _deliver_to_client(self, message: Message) -> None:
-        self.answers.append(message.body)
-        super()._deliver_to_client(message)
+    def _deliver(self, message: Message) -> None:
+        if message.target in self.nodes:
+            self.heard.append(message)
+        else:
+            self.answers.append(message.body)
+        super()._deliver(message)

@@ -66,7 +66,8 @@ class MembershipChanges:
     def __init__(self, state: NodeState, gossip: Gossip) -> None:
         self._state = state
         self._gossip = gossip
-        self._waiter: ChangeWaiter | None = None
+        self._waiters: dict[Position, ChangeWaiter] = {}
+        """A change may begin when the one before is committed but not yet applied, so two wait."""
         self._rounds: dict[NodeId, CatchUpRound] = {}
         state.step_down_callbacks.append(self._on_step_down)
 
@@ -84,7 +85,7 @@ class MembershipChanges:
         else:
             membership = without_member(state.membership, request.node)
         position = self._propose(membership)
-        self._waiter = ChangeWaiter(message.source, message.request, position)
+        self._waiters[position] = ChangeWaiter(message.source, message.request, position)
 
     def promote_learners(self) -> None:
         """Turn learners into voters once they have caught up (Ongaro 2014, 4.2.1)."""
@@ -113,9 +114,8 @@ class MembershipChanges:
 
     def on_applied(self, entry: Entry) -> None:
         """Answer the client that waits for ``entry``, and step down if that entry removed us."""
-        state, waiter = self._state, self._waiter
-        if waiter is not None and waiter.position == Position(entry.term, entry.index):
-            self._waiter = None
+        state = self._state
+        if (waiter := self._waiters.pop(Position(entry.term, entry.index), None)) is not None:
             results = Results(waiter.position, (Executed(),))
             state.outbox.answer(waiter.source, waiter.request, results)
         removed = state.id not in state.membership.voters
@@ -154,7 +154,7 @@ class MembershipChanges:
 
     def _on_step_down(self) -> None:
         self._rounds.clear()
-        waiter, self._waiter = self._waiter, None
-        if waiter is not None:
+        waiters, self._waiters = self._waiters, {}
+        for waiter in waiters.values():
             lost = Lost("leadership ended before the change was committed")
             self._state.outbox.answer(waiter.source, waiter.request, lost)

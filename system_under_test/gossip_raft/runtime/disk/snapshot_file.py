@@ -17,6 +17,7 @@ from hearsay.system_under_test.gossip_raft.core.log.durable_log import (
 from hearsay.system_under_test.gossip_raft.core.types import (
     Snapshot,
 )
+from hearsay.system_under_test.gossip_raft.runtime.disk.file_ops import FileOps
 from hearsay.system_under_test.gossip_raft.runtime.disk.write_ahead_log import (
     encode_owner,
     frame,
@@ -60,7 +61,7 @@ def snapshot_name(snapshot: Snapshot, data: bytes) -> SnapshotName:
     return SnapshotName(snapshot.position.index, zlib.crc32(data))
 
 
-def read_snapshot(directory: Path, name: SnapshotName) -> Snapshot:
+def read_snapshot(files: FileOps, directory: Path, name: SnapshotName) -> Snapshot:
     """Read the snapshot that the log refers to as ``name``.
 
     Raises:
@@ -68,9 +69,9 @@ def read_snapshot(directory: Path, name: SnapshotName) -> Snapshot:
         OSError: It cannot be read.
     """
     file = snapshot_path(directory, name.index)
-    if not file.exists():
+    if not files.exists(file):
         raise CorruptLog(file, 0, "the snapshot that the log starts from is missing")
-    data = file.read_bytes()
+    data = files.read(file)
     payload = payload_at(data, 0)
     if payload is None or zlib.crc32(data) != name.file_digest:
         raise CorruptLog(file, 0, "the snapshot is damaged: its checksum is wrong")

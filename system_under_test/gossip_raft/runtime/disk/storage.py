@@ -1,11 +1,10 @@
-"""Stable storage of a live node: a locked directory with a write-ahead log and a snapshot."""
+"""Stable storage of a node: a locked directory with a write-ahead log and a snapshot."""
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
 import errno
-import fcntl
 import os
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
@@ -28,8 +27,7 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     Incarnation,
     Snapshot,
 )
-from hearsay.system_under_test.gossip_raft.ports import Clock
-from hearsay.system_under_test.gossip_raft.runtime.clock import MonotonicClock
+from hearsay.system_under_test.gossip_raft.runtime.clock import MachineClock, TimeSource
 from hearsay.system_under_test.gossip_raft.runtime.disk.file_ops import FileOps
 from hearsay.system_under_test.gossip_raft.runtime.disk.snapshot_file import (
     encode_snapshot,
@@ -50,27 +48,19 @@ from hearsay.system_under_test.gossip_raft.runtime.errors import (
     NoSpace,
     StorageError,
 )
+from hearsay.system_under_test.gossip_raft.runtime.limits import Limits
 
-QUICK_SYNC_MAX: Final = Nanos(1_000_000)
-"""After a sync that was quicker than this, a small write runs in the event loop.
-
-Handing it to a thread would take longer.
-"""
 BUSY_GAP_MAX: Final = Nanos(1_000_000)
 """If the last write ended less than this long ago, even a small write runs in a thread.
 
 The event loop can then batch the next writes meanwhile.
-"""
-BALLAST_BYTES: Final = 4 * 1024 * 1024
-"""The size of the *ballast*, a file that reserves disk space.
-
-It is deleted when the disk is full, so that the node can still write its term and vote.
 """
 RETRY_S: Final = 0.5
 _DISK_FULL_ERRNOS: Final = frozenset({errno.ENOSPC, errno.EDQUOT})
 _APPEND_FLAGS: Final = os.O_RDWR | os.O_CREAT | os.O_APPEND
 
 
+WAL: Final = "wal.log"
 IDENTITY: Final = "identity"
 """Name of the file that is created at a node's first start, to show that it has run."""
 
@@ -85,28 +75,23 @@ class DataDirectory:
         StorageError: It cannot be made, or is not a directory.
     """
 
-    def __init__(self, path: Path) -> None:
+    def __init__(self, path: Path, files: FileOps = FileOps()) -> None:
         self.path: Final = path
-        self.wal: Final = path / "wal.log"
+        self.wal: Final = path / WAL
         self.identity: Final = path / IDENTITY
         self.ballast: Final = path / "ballast"
         self.trace: Final = path / "trace.jsonl"
         self.server_log: Final = path / "server.log"
+        self._files = files
         try:
-            if not path.is_dir():
-                path.mkdir(parents=True)
-                FileOps().sync_directory(path.parent)
-            self._lock = os.open(path / "lock", os.O_RDWR | os.O_CREAT, 0o644)
+            self._lock = files.lock(path)
+        except BlockingIOError as error:
+            raise DataDirectoryInUse(f"another process uses the data directory {path}") from error
         except OSError as error:
             raise StorageError(f"data directory {path}: {error.strerror}") from error
-        try:
-            fcntl.flock(self._lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError as error:
-            os.close(self._lock)
-            raise DataDirectoryInUse(f"another process uses the data directory {path}") from error
 
     def close(self) -> None:
-        os.close(self._lock)
+        self._files.close(self._lock)
 
 
 class FileStorage:
@@ -134,26 +119,28 @@ class FileStorage:
         directory: DataDirectory,
         owner: Owner,
         on_error: Callable[[StorageError], None],
-        clock: Clock | None = None,
+        clock: TimeSource | None = None,
         *,
         on_full: Callable[[bool], None] = lambda _: None,
         rebuild_incarnation: Incarnation | None = None,
-        files: FileOps | None = None,
+        files: FileOps = FileOps(),
+        limits: Limits = Limits(),
     ) -> None:
         self._directory = directory
         self._owner = owner
         self._on_error = on_error
         self._on_full = on_full
         self._rebuild_incarnation = rebuild_incarnation
-        self._files = FileOps() if files is None else files
+        self._files = files
+        self._limits = limits
         self._wal_fd = -1
         self._end_offset = 0
         self._state = DurableState()
         self._appended: list[Entry] = []
         self._snapshot_name: SnapshotName | None = None
         self._worker = ThreadPoolExecutor(max_workers=1, thread_name_prefix="storage")
-        self._clock: Clock = MonotonicClock() if clock is None else clock
-        self._sync_ns = QUICK_SYNC_MAX
+        self._clock = MachineClock() if clock is None else clock
+        self._sync_ns = limits.quick_sync_max_ns
         self._synced_at = Nanos(0)
         self._timer: asyncio.TimerHandle | None = None
         self._has_ballast = False
@@ -210,7 +197,7 @@ class FileStorage:
     def _should_write_inline(self, persist: Persist) -> bool:
         is_busy = self._clock.now() - self._synced_at < BUSY_GAP_MAX
         is_small = persist.snapshot is None and persist.compact_to is None
-        return is_small and self._sync_ns < QUICK_SYNC_MAX and not is_busy
+        return is_small and self._sync_ns < self._limits.quick_sync_max_ns and not is_busy
 
     def release_ballast(self) -> bool:
         """Delete the ballast, a file that only reserves disk space; return whether we did.
@@ -243,10 +230,10 @@ class FileStorage:
     def _open(self) -> bool:
         """Open the log and read the state from it. Return true if the log is new or empty."""
         path = self._directory.wal
-        if not path.exists():
+        if not self._files.exists(path):
             self._check_is_new()
         self._wal_fd = self._files.open(path, _APPEND_FLAGS)
-        data = path.read_bytes()
+        data = self._files.read(path)
         recovered = recover(data, path)
         if recovered.owner is None:
             self._check_is_new()
@@ -260,10 +247,9 @@ class FileStorage:
             self._files.truncate(self._wal_fd, self._end_offset)
         # The last record may be in the page cache only, and must be on disk before anybody relies
         # on it. If its sync had failed, Linux would skip it now, unless it is written again.
-        with path.open("r+b") as log:
-            log.seek(recovered.last_offset)
-            log.write(data[recovered.last_offset : recovered.end_offset])
-        os.fsync(self._wal_fd)
+        last_record = data[recovered.last_offset : recovered.end_offset]
+        self._files.overwrite(path, recovered.last_offset, last_record)
+        self._files.sync(self._wal_fd)
         self._files.sync_directory(self._directory.path)
         return recovered.owner is None
 
@@ -274,20 +260,20 @@ class FileStorage:
             CorruptLog: An identity file or a snapshot shows that the node ran here before.
         """
         identity, path = self._directory.identity, self._directory.path
-        if identity.exists() or any(map(is_snapshot, path.iterdir())):
+        if self._files.exists(identity) or any(map(is_snapshot, self._files.list_directory(path))):
             raise CorruptLog(self._directory.wal, 0, "the log is missing, but the node ran before")
 
     def _snapshot_of(self, recovered: RecoveredLog) -> Snapshot | None:
         if recovered.snapshot is None:
             return None
-        return read_snapshot(self._directory.path, recovered.snapshot)
+        return read_snapshot(self._files, self._directory.path, recovered.snapshot)
 
     def _quarantine_wal(self, incarnation: Incarnation) -> None:
         wal = self._directory.wal
         if self._wal_fd >= 0:
             self._files.close(self._wal_fd)
             self._wal_fd = -1
-        if wal.exists():
+        if self._files.exists(wal):
             backup = wal.with_name(f"{wal.name}.damaged-{incarnation}")
             self._files.remove(backup)
             self._files.link(wal, backup)
@@ -295,13 +281,13 @@ class FileStorage:
     def _write_identity(self) -> None:
         """Write the identity file, so that a later start can tell a lost log from a new node."""
         identity = self._directory.identity
-        if not identity.exists():
+        if not self._files.exists(identity):
             text = f"{self._owner.cluster} {self._owner.node}\n".encode()
             self._files.close(self._write_atomically(identity, text))
 
     def _remove_leftovers(self) -> None:
         known_files = (self._directory.wal, self._directory.identity)
-        for path in sorted(self._directory.path.iterdir()):
+        for path in self._files.list_directory(self._directory.path):
             is_old = is_snapshot(path) and (
                 self._snapshot_name is None or path != self._path_of(self._snapshot_name)
             )
@@ -407,7 +393,7 @@ class FileStorage:
                 return False
             raise
         try:
-            self._files.reserve(fd, BALLAST_BYTES)
+            self._files.reserve(fd, self._limits.ballast_bytes)
         except OSError as error:
             if error.errno not in _DISK_FULL_ERRNOS:
                 raise

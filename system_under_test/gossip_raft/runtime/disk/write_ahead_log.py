@@ -51,8 +51,6 @@ from hearsay.system_under_test.gossip_raft.runtime.wire.codec_data import (
 VERSION: Final = 1
 _HEADER: Final = struct.Struct("<II")
 _OFFSET: Final = struct.Struct("<Q")
-HEADER_BYTES: Final = _HEADER.size
-"""Size of the header before each payload."""
 
 
 def owner_record(owner: Owner) -> bytes:
@@ -139,6 +137,15 @@ def payload_at(data: bytes, offset: int) -> bytes | None:
         return None
     payload = data[start : start + length]
     return payload if _checksum(offset, payload) == checksum else None
+
+
+def last_record_offset(data: bytes) -> int:
+    """Return where the last of the intact records at the start of a log begins."""
+    start = end = 0
+    while (payload := payload_at(data, end)) is not None:
+        start = end
+        end += _HEADER.size + len(payload)
+    return start
 
 
 def _next_valid(data: bytes, start: int) -> int | None:

@@ -24,6 +24,7 @@ from hearsay.system_under_test.gossip_raft.core.types import RequestId, Term
 from hearsay.system_under_test.gossip_raft.runtime.clock import sleep_for
 from hearsay.system_under_test.gossip_raft.runtime.errors import CodecError, NoAnswer, NotConnected
 from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections
+from hearsay.system_under_test.gossip_raft.runtime.wire.rpc import GrpcTransport, Transport
 
 ADMIN_CLIENT_ID: Final = "administrator"
 STATUS_TIMEOUT_S: Final = 0.5
@@ -37,9 +38,11 @@ class AdminClient:
     with ``async with``, which closes its connections.
     """
 
-    def __init__(self, addresses: Mapping[NodeId, str], cluster: str) -> None:
+    def __init__(
+        self, addresses: Mapping[NodeId, str], cluster: str, transport: Transport = GrpcTransport()
+    ) -> None:
         self._cluster = cluster
-        self._connections = Connections(addresses, cluster)
+        self._connections = Connections(addresses, cluster, transport)
         self._requests = itertools.count(1)
 
     async def __aenter__(self) -> Self:

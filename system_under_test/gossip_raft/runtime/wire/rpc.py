@@ -7,7 +7,7 @@ import logging
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from dataclasses import dataclass
-from typing import Any, Final, TypeAlias
+from typing import Any, Final, Protocol, TypeAlias
 
 import grpc
 import grpc.aio
@@ -15,17 +15,18 @@ from google.protobuf.message import DecodeError
 from google.protobuf.message_factory import GetMessageClass
 
 from hearsay.protos.generated import gossip_raft_pb2 as wire
+from hearsay.system_under_test.gossip_raft.core.messages import Message
 from hearsay.system_under_test.gossip_raft.runtime.errors import CodecError, NoAnswer, PortInUse
-from hearsay.system_under_test.gossip_raft.runtime.wire.codec import WireMessage, WireRequest
+from hearsay.system_under_test.gossip_raft.runtime.wire.codec import (
+    MESSAGE_BYTES_MAX,
+    Codec,
+    WireMessage,
+    WireRequest,
+)
 
 GOSSIP_RAFT: Final = "GossipRaft"
 GATEWAY: Final = "Gateway"
 
-MESSAGE_BYTES_MAX: Final = 16 * 1024 * 1024
-"""The size limit of a message in bytes; it exceeds any batch of entries and any valid request.
-
-gRPC refuses larger ones (RESOURCE_EXHAUSTED, with both sizes) before it reads them.
-"""
 _SIZE_OPTIONS: Final = (
     ("grpc.max_send_message_length", MESSAGE_BYTES_MAX),
     ("grpc.max_receive_message_length", MESSAGE_BYTES_MAX),
@@ -59,6 +60,55 @@ RequestHandler: TypeAlias = Callable[[Any], Awaitable[WireMessage | wire.AckEntr
 If it raises ``CodecError``, the call ends as INVALID_ARGUMENT; if ``NoAnswer``, as ABORTED. gRPC
 cancels the handler when the caller leaves or the deadline passes.
 """
+
+
+class MessageCodec(Protocol):
+    """Converts messages to what a transport carries, and back; see ``Codec``."""
+
+    def encode(self, message: Message) -> Any: ...
+
+    def decode(self, message: Any) -> Message: ...
+
+    def acknowledgement(self, ack: Message) -> Any: ...
+
+
+class Channel(Protocol):
+    """A connection to one address; see ``Peer``."""
+
+    async def call(self, request: Any, timeout_s: float) -> Any: ...
+
+    async def wait_connected(self, timeout_s: float) -> bool: ...
+
+    async def close(self) -> None: ...
+
+
+class Server(Protocol):
+    async def stop(self, grace: float | None) -> None: ...
+
+
+class Transport(Protocol):
+    """The way in which one process makes and serves calls: by gRPC, or in a simulation."""
+
+    def codec(self, cluster: str) -> MessageCodec: ...
+
+    def connect(self, address: str) -> Channel: ...
+
+    async def listen(self, service: str, serve: RequestHandler, address: str) -> tuple[Server, int]:
+        """Pass the calls of ``service`` to ``serve``; see ``start_server``."""
+
+
+@dataclass(frozen=True, slots=True)
+class GrpcTransport:
+    codec_type: type[Codec] = Codec
+
+    def codec(self, cluster: str) -> Codec:
+        return self.codec_type(cluster)
+
+    def connect(self, address: str) -> Peer:
+        return Peer(address)
+
+    async def listen(self, service: str, serve: RequestHandler, address: str) -> tuple[Server, int]:
+        return await start_server(service, serve, address)
 
 
 @dataclass(frozen=True, slots=True)
@@ -123,6 +173,9 @@ class Peer:
                         await self.channel.wait_for_state_change(state)
                         state = self.channel.get_state(try_to_connect=True)
         return state is grpc.ChannelConnectivity.READY
+
+    async def close(self) -> None:
+        await self.channel.close()
 
 
 async def start_server(

@@ -281,7 +281,7 @@ def test_progress_is_a_line_a_minute_even_if_no_run_ends(
 ) -> None:
     coordinator = Mock(elapsed_s=0, tasks=(), results=CampaignResults())
     coordinator.spec.budget.seconds = limit
-    screen = CampaignProgress(Terminal())
+    screen = CampaignProgress(Terminal(), Path())
     screen.attach(coordinator, "small/1", None)
     screen.on_phase("running", 9)
     screen.on_record(Mock(TaskResult, verdict="valid", has_failed=False))
@@ -294,7 +294,7 @@ def test_a_terminal_gets_a_bar_that_fills_with_time() -> None:
     coordinator = Mock(elapsed_s=90, tasks=(), results=CampaignResults())
     coordinator.spec.budget.seconds = 180
     console = Console(file=(shown := io.StringIO()), force_terminal=True, no_color=True, width=99)
-    with CampaignProgress(console) as screen:
+    with CampaignProgress(console, Path()) as screen:
         screen.attach(coordinator, "small/1", None)
         screen.refresh()
     assert "0:01:30 of 0:03:00" in shown.getvalue()

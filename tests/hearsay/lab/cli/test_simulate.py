@@ -89,7 +89,10 @@ def test_seeds_form_a_campaign_whose_failures_can_be_repeated(tmp_path: Path) ->
     ("typed", "problem"),
     [
         (("--seeds", "0..1000000"), "--seeds: '0..1000000' holds more than 1,000,000 seeds"),
-        (("--explore", "luck"), "--explore: 'luck' is not one of random, pct"),
+        (
+            ("--explore", "luck"),
+            "--explore: 'luck' is not one of random, pct, alone, pairs, outages",
+        ),
     ],
 )
 def test_wrong_option_starts_no_campaign(

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import dataclasses
 from collections.abc import Iterable
 
 import pytest
@@ -15,7 +16,6 @@ from hearsay.histories.cluster.event import Settled, Wait
 from hearsay.lab.cluster.settling import pending_waits, unsettled_reason
 from hearsay.lab.exploration.explorers import plan_for_mutant
 from hearsay.lab.exploration.swarm import sample_plan
-from hearsay.lab.simulated import plan as plan_module
 from hearsay.lab.simulated.run import simulate
 from hearsay.system_under_test.gossip_raft.core.messages import GossipRecord, Status
 from hearsay.system_under_test.gossip_raft.core.types import (
@@ -181,16 +181,14 @@ def test_removed_nodes_learners_and_lost_disks_are_reported() -> None:
         ("waits-for-all", "has lost its disk and does not vote yet"),
     ],
 )
-def test_a_bug_that_keeps_a_cluster_from_rest_is_explained(
-    bug: str, message: str, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    # These clusters never settle, so a shorter wait saves time.
-    monkeypatch.setattr(plan_module, "SETTLE_MAX", Nanos(20 * SECOND))
+def test_a_bug_that_keeps_a_cluster_from_rest_is_explained(bug: str, message: str) -> None:
     for seed in range(40):
         plan = plan_for_mutant(seed, CATALOGUE[bug], guided=seed % 2 == 0)
         if "lost its disk" in message:
             plan = sample_plan(seed, {"bug": bug, "nodes": 3, "faults": ("damage:wipe",)})
-        simulated = simulate(plan)
+        # These clusters never settle, so a shorter wait saves time.
+        impatient = dataclasses.replace(plan.simulation, settle_max_ns=20 * SECOND)
+        simulated = simulate(dataclasses.replace(plan, simulation=impatient))
         verdict = check_liveness(simulated.events, simulated.traces)
         if isinstance(verdict, Invalid):
             (settled,) = (event for event in simulated.events if isinstance(event, Settled))

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from functools import partial
 from pathlib import Path
 
 import pytest
@@ -18,7 +17,7 @@ from tests.hearsay.lab.simulated.determinism import lines
 from tests.hearsay.stored import store_run
 from tests.tiers import full_after
 
-FRESH = partial(sample_plan, given={"workload": "register", "time_s": 5.0, "rate_hz": 50.0})
+GIVEN = {"workload": "register", "time_s": 5.0, "rate_hz": 50.0}
 
 
 @pytest.mark.deep
@@ -26,7 +25,7 @@ FRESH = partial(sample_plan, given={"workload": "register", "time_s": 5.0, "rate
 def test_correct_nodes_bear_priorities_and_a_stored_run_can_be_run_again(
     seed: int, tmp_path: Path
 ) -> None:
-    last = simulate(with_priorities(FRESH(seed)))
+    last = simulate(with_priorities(seed, GIVEN))
     assert not isinstance(last.verdict(Budget()), Invalid)
     stored = read_plan(store_run(tmp_path, last))
     assert stored == last.plan
@@ -44,13 +43,15 @@ def test_a_stored_run_with_broken_simulation_options_is_bad_input(tmp_path: Path
 def test_low_priorities_make_other_runs_and_end_with_the_faults() -> None:
     plan = next(
         plan
-        for plan in map(with_priorities, map(FRESH, range(100)))
+        for plan in (with_priorities(seed, GIVEN) for seed in range(100))
         if plan.simulation.network.priorities is not None
         and plan.simulation.network.priorities.delay_max_ns > 500_000_000
     )
     assert plan.simulation.network.priorities is not None
     assert plan.simulation.network.priorities.until_ns == plan.schedule.steps[-1].at_ns
-    assert list(lines(simulate(plan))) != list(lines(simulate(FRESH(plan.options.seed))))
+    assert list(lines(simulate(plan))) != list(
+        lines(simulate(sample_plan(plan.options.seed, GIVEN)))
+    )
 
 
 def test_an_explorer_that_there_is_not_is_refused() -> None:

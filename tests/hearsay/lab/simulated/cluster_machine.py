@@ -9,6 +9,7 @@ from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, 
 
 from hearsay.base.names import NodeId
 from hearsay.base.seeds import derive_rng
+from hearsay.base.tasks import spawn
 from hearsay.base.units import MS, Nanos
 from hearsay.checker.base import Budget
 from hearsay.checker.raft.monitor import RaftMonitor
@@ -24,10 +25,15 @@ from hearsay.nemesis.controls import Controls
 from hearsay.nemesis.errors import NemesisError
 from hearsay.nemesis.fault import Fault
 from hearsay.nemesis.inject import InjectedFault, heal_all, inject, undo
-from hearsay.system_under_test.gossip_raft.core.client_session import CallOutcome, SessionTimeouts
+from hearsay.system_under_test.gossip_raft.core.client_session import (
+    CallOutcome,
+    CallTimedOut,
+    SessionTimeouts,
+)
 from hearsay.system_under_test.gossip_raft.core.types import ClientId
 from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant
-from hearsay.system_under_test.gossip_raft.simulation.client import SimulatedClient
+from hearsay.system_under_test.gossip_raft.runtime.mutants import parts_of
+from hearsay.system_under_test.gossip_raft.simulation.clients import SimulatedClient
 from hearsay.system_under_test.gossip_raft.simulation.cluster import (
     ClusterOptions,
     SimulatedCluster,
@@ -79,10 +85,13 @@ class ClusterMachine(RuleBasedStateMachine):
         op, self.ops = self.ops, self.ops + 1
         self.events.append(Invoked(time=self._now, op=op, process=process, call=call))
 
-        def ended(ending: CallOutcome) -> None:
+        async def make_call() -> None:
+            ending = await client.call(request_of(call, self.workload.name))
+            if isinstance(ending, CallTimedOut):
+                await client.close()
             self._completed(worker, op, call, ending)
 
-        client.call(request_of(call, self.workload.name), ended)
+        self._cluster.clients.loop.submit(spawn, make_call())
 
     def _inject(self, fault: Fault, seed: int) -> None:
         self._step(f"{fault}")
@@ -150,8 +159,7 @@ class ClusterMachine(RuleBasedStateMachine):
         self.cluster = cluster = SimulatedCluster(
             cluster_options,
             lambda name: derive_rng(seed, "world", name),
-            rules=self.nodes.rules,
-            wrap_storage=self.nodes.storage,
+            parts=parts_of(self.nodes),
         )
         cluster.on_death = lambda node, status, _: self.deaths.append(f"{node}: {status}")
         for worker in range(WORKERS):
@@ -183,5 +191,4 @@ class ClusterMachine(RuleBasedStateMachine):
         self.events.append(Completed(time=self._now, op=op, process=process, outcome=outcome))
         self.busy.discard(worker)
         if isinstance(outcome, Indeterminate):
-            self._cluster.close_client(ClientId(f"p{process}"))
             self._open(worker, ProcessId(process + WORKERS))

@@ -7,8 +7,8 @@ import pytest
 from hearsay.base.units import MS
 from hearsay.lab.simulated.guarantees import ELECTION_ROUNDS_MIN, guarantees_of
 from hearsay.system_under_test.gossip_raft.simulation.cluster import ClusterOptions
+from hearsay.system_under_test.gossip_raft.simulation.disk import DiskOptions
 from hearsay.system_under_test.gossip_raft.simulation.network import NetworkOptions
-from hearsay.system_under_test.gossip_raft.simulation.storage import DiskOptions
 
 
 def rounds(nodes: int, least_ms: int, most_ms: int, *, slow_ms: int = 1) -> float:

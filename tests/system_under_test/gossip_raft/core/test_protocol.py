@@ -17,6 +17,7 @@ from hearsay.base.names import NodeId
 from hearsay.base.units import Nanos
 from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
 from hearsay.system_under_test.gossip_raft.core.messages import (
+    AddServer,
     Body,
     Consistency,
     Digest,
@@ -32,6 +33,7 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
     PutEntries,
     ReadKeys,
     RequestVote,
+    Results,
     SnapshotChunk,
     TimeoutNow,
     TimeoutNowReply,
@@ -233,6 +235,20 @@ def test_rule_7_a_new_leader_appends_a_no_op_at_once_and_earlier_entries_wait_fo
     assert driven.node.status.commit == ORIGIN
     driven.hear(sent_by(N1, UpdatePosition(), record(N1, counter=6, term=2, last=at(2, 2)), term=2))
     assert driven.node.status.commit == at(2, 2)
+
+
+def test_d12_a_change_is_answered_although_the_next_one_arrives_before_it_is_applied() -> None:
+    driven = Driven()
+    driven.lead()
+    driven.hear(sent_by(N1, UpdatePosition(), record(N1, at(1, 1), counter=5, term=1), term=1))
+    driven.hear(Message("first", N0, RequestId(1), Term(0), (), AddServer(NodeId("n3"), "a:1")))
+    driven.obey()
+    driven.hear(
+        sent_by(N1, UpdatePosition(), record(N1, at(1, 2), counter=6, term=1), term=1),
+        Message("second", N0, RequestId(1), Term(0), (), AddServer(NodeId("n4"), "a:2")),
+    )
+    answers = [m for r in driven.obey() for m in r.messages if m.target in {"first", "second"}]
+    assert [(m.target, type(m.body)) for m in answers] == [("first", Results)]
 
 
 def test_rule_9_gossip_about_the_leader_confirms_no_read() -> None:

@@ -52,7 +52,7 @@ async def node_in_process(
     root.setLevel(logging.INFO)
     server = None
     try:
-        server = NodeServer(configuration, n0, data, random.Random(1))
+        server = NodeServer(configuration, configuration.node_config(n0), data, random.Random(1))
         port, _ = await server.start()
         yield NodeInProcess(server, f"127.0.0.1:{port}", directory)
     finally:

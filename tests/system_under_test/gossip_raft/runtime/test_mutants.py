@@ -35,37 +35,39 @@ from hearsay.system_under_test.gossip_raft.runtime.configuration import FILE_NAM
 from hearsay.system_under_test.gossip_raft.runtime.disk.file_ops import FileOps
 from hearsay.system_under_test.gossip_raft.runtime.disk.storage import DataDirectory, FileStorage
 from hearsay.system_under_test.gossip_raft.runtime.errors import CorruptLog, NoAnswer, NotConnected
-from hearsay.system_under_test.gossip_raft.runtime.gateway.service import GatewayService
-from hearsay.system_under_test.gossip_raft.runtime.mutants import RUNTIME_CATALOGUE, with_bug
-from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections
-from hearsay.system_under_test.gossip_raft.runtime.wire.codec import Codec
+from hearsay.system_under_test.gossip_raft.runtime.mutants import RUNTIME_CATALOGUE, parts_with
+from hearsay.system_under_test.gossip_raft.runtime.parts import Parts
 from tests.system_under_test.gossip_raft.records import entry
 from tests.system_under_test.gossip_raft.runtime.failing_files import CrashingFiles
 from tests.system_under_test.gossip_raft.runtime.wire.test_client import REQUEST, FakeNode
 
 N0 = NodeId("n0")
 FIRST = Position(Term(1), LogIndex(1))
-PARTS = (Codec, FileStorage, Connections, GatewayService)
+
+
+def replaced_parts(bug: str | None) -> list[object]:
+    parts, correct = parts_with(bug), Parts()
+    names = ("codec", "storage", "connections", "gateway")
+    return [getattr(parts, it) for it in names if getattr(parts, it) is not getattr(correct, it)]
 
 
 @pytest.mark.parametrize("bug", RUNTIME_CATALOGUE)
 def test_a_bug_is_described_and_replaces_exactly_one_part(bug: str) -> None:
-    mutant = RUNTIME_CATALOGUE[bug]
     assert bug not in CATALOGUE
-    assert mutant.summary.endswith(".")
+    assert RUNTIME_CATALOGUE[bug].summary.endswith(".")
+    (part,) = replaced_parts(bug)
     for heading in ("Mechanism: ", "Needs: ", "Revealed by: "):
-        assert heading in (mutant.component.__doc__ or "")
-    assert {with_bug(part, bug) for part in PARTS} - set(PARTS) == {mutant.component}
+        assert heading in (part.__doc__ or "")
 
 
 @pytest.mark.parametrize("bug", [None, "stale-read"])
 def test_other_runs_have_the_correct_parts(bug: str | None) -> None:
-    assert tuple(with_bug(part, bug) for part in PARTS) == PARTS
+    assert replaced_parts(bug) == []
 
 
 @pytest.mark.parametrize(("bug", "commit"), [(None, ORIGIN), ("codec-swaps-positions", FIRST)])
 def test_the_commit_point_that_a_puller_hears(bug: str | None, commit: Position) -> None:
-    codec = with_bug(Codec, bug)("test")
+    codec = parts_with(bug).codec("test")
     pulled = PulledEntries(ORIGIN, (entry(1, 1),), last=FIRST, commit=ORIGIN)
     heard = codec.decode(codec.encode(Message("n0", "n1", RequestId(1), Term(1), (), pulled))).body
     assert isinstance(heard, PulledEntries)
@@ -107,7 +109,7 @@ async def test_the_error_of_a_request_that_a_node_got_but_does_not_answer(
     bug: str | None, error: type[Exception]
 ) -> None:
     async with FakeNode(None, silent=True).serving() as node:
-        connections = with_bug(Connections, bug)({N0: node.address}, "test")
+        connections = parts_with(bug).connections({N0: node.address}, "test")
         assert await connections._peer(N0).wait_connected(timeout_s=30)
         with pytest.raises(error):
             await connections.request(REQUEST, 1.0)
@@ -124,7 +126,7 @@ async def test_the_number_of_sessions_that_send_a_write_which_gets_no_answer(
     async with FakeNode(None).serving() as node:
         configuration = Configuration(tmp_path / FILE_NAME, "test", {N0: node.address})
         timeouts = SessionTimeouts(operation=Nanos(SECOND))
-        gateway = with_bug(GatewayService, bug)(configuration, timeouts)
+        gateway = parts_with(bug).gateway(configuration, timeouts)
         assert await gateway._connections._peer(N0).wait_connected(timeout_s=30)
         assert isinstance(await gateway.execute(Execute((Raw("{}"),))), CallTimedOut)
         await gateway.close()
@@ -135,9 +137,9 @@ async def test_the_number_of_sessions_that_send_a_write_which_gets_no_answer(
 
 
 @contextmanager
-def storage_in(path: Path, bug: str | None, files: FileOps | None = None) -> Iterator[FileStorage]:
+def storage_in(path: Path, bug: str | None, files: FileOps = FileOps()) -> Iterator[FileStorage]:
     with closing(DataDirectory(path)) as directory:
-        storage = with_bug(FileStorage, bug)(
+        storage = parts_with(bug).storage(
             directory, Owner("test", N0), lambda error: pytest.fail(str(error)), files=files
         )
         with closing(storage):

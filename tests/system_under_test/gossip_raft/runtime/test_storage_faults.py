@@ -30,6 +30,7 @@ from hearsay.system_under_test.gossip_raft.runtime.disk import storage as storag
 from hearsay.system_under_test.gossip_raft.runtime.disk.file_ops import FileOps
 from hearsay.system_under_test.gossip_raft.runtime.disk.storage import DataDirectory, FileStorage
 from hearsay.system_under_test.gossip_raft.runtime.errors import CorruptLog, StorageError
+from hearsay.system_under_test.gossip_raft.runtime.limits import Limits
 from tests.system_under_test.gossip_raft.runtime.failing_files import (
     Crash,
     CrashingFiles,
@@ -80,7 +81,9 @@ def opened(path: Path, files: FileOps | None = None, rebuild_as: int | None = No
 
     number = None if rebuild_as is None else Incarnation(rebuild_as)
     directory = DataDirectory(path)
-    return FileStorage(directory, OWNER, on_error, files=files, rebuild_incarnation=number)
+    return FileStorage(
+        directory, OWNER, on_error, files=files or FileOps(), rebuild_incarnation=number
+    )
 
 
 def close(storage: FileStorage) -> None:
@@ -255,13 +258,20 @@ def test_a_crash_while_rebuilding_never_leaves_a_node_that_does_not_know(
 class Heard:
     """A ``FileStorage`` whose callbacks are recorded: its errors, and whether its disk is full."""
 
-    def __init__(self, path: Path, files: FileOps) -> None:
+    def __init__(
+        self, path: Path, files: FileOps, limits: Limits = Limits(ballast_bytes=1000)
+    ) -> None:
         self.full: list[bool] = []
         self.errors: list[StorageError] = []
         self._event = asyncio.Event()
         directory = DataDirectory(path)
         self.storage = FileStorage(
-            directory, OWNER, self._on_error, on_full=self._on_full, files=files
+            directory,
+            OWNER,
+            self._on_error,
+            on_full=self._on_full,
+            files=files,
+            limits=limits,
         )
 
     def _on_full(self, full: bool) -> None:
@@ -295,7 +305,6 @@ class Heard:
 @pytest.fixture
 def quick(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(storage_module, "RETRY_S", 0.01)
-    monkeypatch.setattr(storage_module, "BALLAST_BYTES", 1000)
 
 
 @pytest.mark.usefixtures("quick")
@@ -395,7 +404,7 @@ async def test_a_disk_that_is_really_full_recovers_when_space_returns(
 ) -> None:
     monkeypatch.setattr(storage_module, "RETRY_S", 0.01)
     (tiny_disk / "filler").write_bytes(bytes(1024 * 1024))
-    heard = Heard(tiny_disk / "n0", FileOps())
+    heard = Heard(tiny_disk / "n0", FileOps(), Limits())
     heard.storage.load()
     big, index = "x" * 100_000, 0
     while not heard.full:

@@ -13,9 +13,9 @@ from hypothesis import strategies as st
 
 from hearsay.base.units import MS
 from hearsay.system_under_test.gossip_raft.simulation.cluster import ClockOptions, ClusterOptions
+from hearsay.system_under_test.gossip_raft.simulation.disk import DiskOptions
 from hearsay.system_under_test.gossip_raft.simulation.network import NetworkOptions
 from hearsay.system_under_test.gossip_raft.simulation.route import LinkNoise
-from hearsay.system_under_test.gossip_raft.simulation.storage import DiskOptions
 
 
 def node_settings() -> st.SearchStrategy[Mapping[str, int | str | None]]:

@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-import random
-
 from hearsay.base.units import SECOND, Nanos
 from hearsay.nemesis.conditions import Bumped, Drifting, Skewed, Strobing
-from hearsay.system_under_test.gossip_raft.simulation.clock import NodeTimer, SimulatedClock
+from hearsay.system_under_test.gossip_raft.simulation.clock import SimulatedClock
 from hearsay.system_under_test.gossip_raft.simulation.scheduler import Scheduler
 
 
@@ -38,41 +36,6 @@ def test_a_clock_that_is_reset_goes_on_from_where_it_is() -> None:
     clock.heal()
     scheduler.run_for(SECOND)
     assert clock.now() == 2 * SECOND
-
-
-def test_a_clock_never_goes_back_whatever_is_done_to_it() -> None:
-    for seed in range(50):
-        rng, scheduler = random.Random(seed), Scheduler()
-        clock = SimulatedClock(scheduler, rng.randrange(SECOND), rng.randint(-500, 500))
-        latest = clock.now()
-        for _ in range(100):
-            scheduler.run_for(rng.randrange(SECOND))
-            match rng.randrange(4):
-                case 0:
-                    clock.impose(Bumped(rng.randint(-SECOND, SECOND)))
-                case 1:
-                    clock.impose(Drifting(rng.randint(-500_000, 500_000)))
-                case 2:
-                    clock.heal()
-                case _:
-                    assert clock.now() >= latest
-                    latest = clock.now()
-
-
-def test_a_wake_up_comes_as_soon_as_the_clock_shows_its_time() -> None:
-    for seed in range(50):
-        rng, scheduler = random.Random(seed), Scheduler()
-        clock = SimulatedClock(scheduler, drift_ppm=rng.randint(-500_000, 500_000))
-        wake, woken = NodeTimer(scheduler, clock), list[tuple[int, int]]()
-        requested = Nanos(clock.now() + 5 * SECOND)
-        wake.at(requested, lambda: woken.append((scheduler.now, clock.now())))  # noqa: B023
-        for _ in range(rng.randrange(4)):
-            scheduler.run_for(rng.randrange(SECOND // 2))
-            clock.impose(rng.choice((Bumped, Drifting))(rng.randint(-400_000, 400_000)))
-            wake.reschedule()
-        scheduler.run_for(60 * SECOND)
-        ((at, shown),) = woken
-        assert requested <= shown <= requested + 400_000 + 2, f"seed {seed}: woken at {at}"
 
 
 def test_a_clock_that_is_off_is_set_right_again() -> None:

@@ -123,7 +123,7 @@ def test_node_that_lost_its_disk_votes_again_however_heartbeats_go(
     assert done(cluster.wipe_disk(lost)).description == "deleted all data on the disk"
     done(cluster.start(lost))
     cluster.scheduler.run_for(10 * SECOND)
-    assert not cluster.processes[lost].host.node.recovering
+    assert not cluster.processes[lost].node.recovering
     assert voters(cluster) == set(cluster.nodes)
 
 
@@ -136,19 +136,3 @@ def test_whoever_pulls_from_the_leader_is_hit_by_that_role() -> None:
     assert hit.detail == "node that pulls from the leader"
     assert sources[hit.nodes[0]] == leader
     assert break_with(cluster, Kill(ChainEnd())).detail == "chain end"
-
-
-@pytest.mark.deep
-def test_messages_for_a_paused_node_come_in_no_order_and_none_is_lost() -> None:
-    orders = set()
-    for seed in range(5):
-        cluster = cluster_of(3, seed)
-        node = cluster.nodes[0]
-        process, came = cluster.processes[node], list[int]()
-        done(cluster.pause(node))
-        for number in range(6):
-            process._deferred.append((came.append, number))
-        done(cluster.resume(node))
-        assert sorted(came) == list(range(6))
-        orders.add(tuple(came))
-    assert len(orders) > 1

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import random
 
+from hearsay.base.tasks import spawn
 from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.nemesis.conditions import CLIENTS, Link
 from hearsay.nemesis.links.conditions import (
@@ -15,10 +16,13 @@ from hearsay.nemesis.links.conditions import (
     SlowClose,
 )
 from hearsay.system_under_test.gossip_raft.core.client_session import (
+    DEFAULT_POLICY,
     CallAnswered,
     CallOutcome,
     CallRefused,
     CallTimedOut,
+    ClientPolicy,
+    Retries,
     SessionTimeouts,
 )
 from hearsay.system_under_test.gossip_raft.core.messages import Consistency, ReadKeys
@@ -47,7 +51,9 @@ class Alone:
         self.there, self.back = Link(CLIENTS, self.node), Link(self.node, CLIENTS)
         self._clients = 0
 
-    def request(self, client: str | None = None) -> list[tuple[int, CallOutcome]]:
+    def request(
+        self, client: str | None = None, policy: ClientPolicy = DEFAULT_POLICY
+    ) -> list[tuple[int, CallOutcome]]:
         """Begin a read by a new client, optionally named ``client``; return an empty list.
 
         When the read ends, the pair (duration, ``CallOutcome``) is appended to that list.
@@ -55,10 +61,13 @@ class Alone:
         self._clients += 1
         name = ClientId(client or f"p{self._clients}")
         began, ended = self.cluster.scheduler.now, list[tuple[int, CallOutcome]]()
-        requested = self.cluster.client(name, 0, TIMEOUT)
-        requested.call(
-            READ, lambda ending: ended.append((self.cluster.scheduler.now - began, ending))
-        )
+        requested = self.cluster.client(name, 0, TIMEOUT, policy)
+
+        async def read() -> None:
+            outcome = await requested.call(READ)
+            ended.append((self.cluster.scheduler.now - began, outcome))
+
+        self.cluster.clients.loop.submit(spawn, read())
         return ended
 
     def run(self, milliseconds: int = 1_000) -> None:
@@ -113,16 +122,13 @@ def test_the_end_of_a_node_is_heard_late_where_connections_close_slowly() -> Non
         done(env.cluster.impose([env.there], RpcFault(RpcFaultKind.DROP_REPLY)))
         if late_ms:
             done(env.cluster.impose([env.back], SlowClose(Nanos(late_ms * MS))))
-        client = env.cluster.client(ClientId("p0"), 0, TIMEOUT)
-        client.call(READ, lambda _: None)
+        ended = env.request(policy=ClientPolicy(retries=Retries.NONE))
         env.run(500)
-        (requested,) = client.in_flight_to(env.node)
         done(env.cluster.kill(env.node))
-        if late_ms:
-            env.run(late_ms - 1)
-            assert requested in client.in_flight_to(env.node)
-            env.run(1)
-        assert requested not in client.in_flight_to(env.node)
+        env.run(4_000)
+        ((took_ns, ending),) = ended
+        assert isinstance(ending, CallTimedOut)
+        assert took_ns // MS == 500 + late_ms, took_ns
 
 
 def test_a_failed_call_may_have_been_executed_for_all_its_client_knows() -> None:

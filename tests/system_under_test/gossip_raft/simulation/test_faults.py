@@ -8,6 +8,7 @@ import pytest
 
 from hearsay.base.names import NodeId
 from hearsay.base.units import MS, SECOND, Nanos
+from hearsay.histories.cluster.trace import Booted
 from hearsay.nemesis.conditions import CrashMoment
 from hearsay.nemesis.controls import Controls
 from hearsay.nemesis.fault import Fault, kind_of
@@ -40,18 +41,14 @@ ENDING: tuple[Fault, ...] = (
     CrashTorn(Leader()),
     FlipBit(Follower()),
     WipeDisk(Leader()),
-    CrashAt(Leader(), CrashMoment.PERSISTED),
+    CrashAt(Leader(), CrashMoment.AFTER_SYNC),
     CrashAt(Follower(), CrashMoment.SEND, 3),
+    CrashAt(Follower(), CrashMoment.BEFORE_WRITE),
     DiskReadOnly(Leader()),
     DiskFailSync(Follower()),
     ReplaceNode(Follower()),
 )
-FOUND = {
-    "crash:torn": "incomplete",
-    "damage:flip-bit": "rebuilt",
-    "damage:wipe": "rebuilt",
-    "membership:replace": "rebuilt",
-}
+REBUILT = ("damage:flip-bit", "damage:wipe", "membership:replace")
 
 
 class Writing(WatchedCluster):
@@ -60,7 +57,7 @@ class Writing(WatchedCluster):
     def __init__(self, nodes: int = 3) -> None:
         super().__init__(nodes)
         self.writes = 0
-        super().run(2_000)
+        super().run(800)
         for _ in range(5):
             self.run(50)
 
@@ -78,9 +75,9 @@ class Writing(WatchedCluster):
     def settles(self) -> bool:
         for _ in range(100):
             self.run(100)
-            recovering = any(process.host.node.recovering for process in self.processes.values())
+            recovering = any(process.node.recovering for process in self.processes.values())
             if not recovering and len(self.statuses()) == len(self.nodes):
-                super().run(1_000)
+                super().run(400)
                 return self.everybody_applied_the_same()
         return False
 
@@ -101,9 +98,10 @@ def test_faults_that_end_a_process_end_it_and_it_comes_back(fault: Fault) -> Non
     assert node in undone.description
     assert undone.effect, undone
     assert cluster.processes[node].alive
-    if (found := FOUND.get(kind_of(fault))) is not None:
-        assert found in cluster.repairs[node][-1]
+    booted = [event for event in cluster.traces[node] if isinstance(event, Booted)]
+    assert booted[-1].recovering is (kind_of(fault) in REBUILT)
     assert cluster.settles()
+    assert cluster.auditor.report.violation is None
 
 
 def test_whoever_is_asked_to_end_hands_its_leadership_over_first() -> None:
@@ -116,10 +114,10 @@ def test_a_paused_process_does_nothing_until_it_is_resumed() -> None:
     cluster = Writing()
     injected = cluster.broken_with(Pause(Follower()))
     (node,) = injected.nodes
-    last = cluster.processes[node].host.node.status.last
+    last = cluster.processes[node].node.status.last
     for _ in range(5):
         cluster.run(50)
-    assert cluster.processes[node].host.node.status.last == last
+    assert cluster.processes[node].node.status.last == last
     done(undo(injected, Controls.of(cluster)))
     assert cluster.settles()
 
@@ -178,12 +176,15 @@ def test_fault_that_ends_before_it_met_anything_had_no_effect(fault: Fault) -> N
 
 def test_a_full_disk_refuses_writes_until_there_is_room() -> None:
     cluster = Writing()
-    full = cluster.broken_with(DiskFull(All()))
+    full = cluster.broken_with(DiskFull(All(), reclaims=True))
+    for _ in range(5):  # A node learns that its disk is full only when a write does not fit.
+        cluster.run(50)
     cluster.answers.clear()
     cluster.run(500)
     assert [type(answer) for answer in cluster.answers] == [Unavailable]
     assert done(undo(full, Controls.of(cluster))).effect
     cluster.run(1_000)
+    cluster.run(200)
     assert Results in map(type, cluster.answers)
     assert cluster.settles()
 

@@ -37,7 +37,8 @@ def acknowledged_then_lost(rules: type[Rules], *, unnoticed: bool) -> WatchedClu
 
     done(cluster.kill(leader))
     done(cluster.kill(holder))
-    cluster.disks[holder].wipe(unnoticed=unnoticed)
+    cluster.disks[holder].wipe()
+    cluster.disks[holder].is_damaged = not unnoticed
     done(cluster.start(holder))
     done(cluster.heal())
     cluster.run(5_000)
@@ -56,7 +57,7 @@ def test_a_majority_that_lost_a_disk_waits_for_whoever_holds_what_was_acknowledg
     cluster = acknowledged_then_lost(Rules, unnoticed=False)
     assert isinstance(checked(cluster), Valid)
     assert cluster.everybody_applied_the_same()
-    assert not any(process.host.node.recovering for process in cluster.processes.values())
+    assert not any(process.node.recovering for process in cluster.processes.values())
 
 
 @pytest.mark.parametrize(("rules", "unnoticed"), [(VotesAnyway, False), (Rules, True)])

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import random
 from dataclasses import dataclass, field
-from functools import partial
 
 import pytest
 from hypothesis import given
@@ -48,6 +47,7 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     Term,
 )
 from hearsay.system_under_test.gossip_raft.simulation.network import (
+    ECHOES_MAX,
     NetworkOptions,
     SimulatedNetwork,
 )
@@ -68,7 +68,7 @@ class NetworkEnv:
     heard: list[tuple[str, Message]] = field(default_factory=list)
     times: list[int] = field(default_factory=list)
     options: NetworkOptions = field(default_factory=NetworkOptions)
-    bounced: list[tuple[Message, bool]] = field(default_factory=list)
+    bounced: list[Message] = field(default_factory=list)
     _requests: int = 0
 
     def __post_init__(self) -> None:
@@ -77,17 +77,13 @@ class NetworkEnv:
             random.Random(5),
             self.options,
             nodes=(A, B),
-            to_node=lambda node: partial(self._hear, node),
-            to_clients=partial(self._hear, CLIENTS),
-            on_reject=self._bounce,
+            deliver=self._hear,
+            on_reject=self.bounced.append,
         )
 
-    def _hear(self, who: str, message: Message) -> None:
-        self.heard.append((who, message))
+    def _hear(self, message: Message) -> None:
+        self.heard.append((message.target if message.target in (A, B) else CLIENTS, message))
         self.times.append(self.scheduler.now)
-
-    def _bounce(self, request: Message, *, is_definite: bool) -> None:
-        self.bounced.append((request, is_definite))
 
     def send(self, source: str, target: str, body: Body, request: int = 0) -> int:
         self._requests += 1
@@ -133,7 +129,7 @@ def test_a_refusal_is_certain_and_meets_requests_only(env: NetworkEnv) -> None:
     requested = env.send("p1", "b", READ)
     reply = env.send("a", "b", HEARTBEAT_REPLY)
     assert env.run() == [reply]
-    assert (requested, True) in [(message.request, sure) for message, sure in env.bounced]
+    assert requested in [message.request for message in env.bounced]
     assert "refused 2 requests on 2 links" in env.network.lift([AB, client], Refusing()).description
     assert env.passes()
     assert env.run_one("p1", "b", READ) == 1
@@ -320,7 +316,7 @@ def test_a_call_fails_and_nobody_can_be_sure_what_that_means(env: NetworkEnv) ->
     env.network.impose([link], RpcFault(RpcFaultKind.FAIL))
     requested = env.send("p1", "b", GetStatus())
     assert env.run() == []
-    assert [(message.request, sure) for message, sure in env.bounced] == [(requested, False)]
+    assert [message.request for message in env.bounced] == [requested]
 
 
 def test_conditions_are_lifted_one_by_one(env: NetworkEnv) -> None:
@@ -393,7 +389,7 @@ def test_no_request_of_a_client_arrives_twice_or_after_a_certain_refusal(
             held.add(step)
     env.network.heal()
     arrived += env.run(10_000)
-    refused = [message.request for message, is_definite in env.bounced if is_definite]
+    refused = [message.request for message in env.bounced]
     assert len({*arrived, *refused}) == len(arrived) + len(refused)
 
 
@@ -409,3 +405,11 @@ def test_more_entries_than_a_transport_carries_never_arrive() -> None:
     for count in (1, 3, 5, 50):
         env.send("a", "b", pulled(count), count)
     assert sorted(env.run()) == [1, 3]
+
+
+def test_rare_messages_of_nodes_are_echoed_but_no_request_of_a_client() -> None:
+    env = NetworkEnv(options=NetworkOptions(echo_max_ns=3_000 * MS))
+    pulls = [env.send(A, B, PULL) for _ in range(ECHOES_MAX + 1)]
+    reads = [env.send("p0", B, READ), env.send(A, B, READ)]
+    assert sorted(env.run()) == sorted(pulls + pulls[:ECHOES_MAX] + reads)
+    assert max(env.times) > 1_000 * MS

@@ -12,7 +12,7 @@ from hearsay.base.units import Nanos
 from hearsay.histories.cluster import trace
 from hearsay.histories.cluster.trace import UNSTAMPED
 from hearsay.system_under_test.gossip_raft.core.types import ClientId, Incarnation, LogIndex, Term
-from hearsay.system_under_test.gossip_raft.runtime.clock import MonotonicClock
+from hearsay.system_under_test.gossip_raft.runtime.clock import MachineClock, MonotonicClock
 from hearsay.system_under_test.gossip_raft.runtime.errors import StorageError
 from hearsay.system_under_test.gossip_raft.runtime.trace_recorder import TraceRecorder
 
@@ -59,7 +59,7 @@ def read(file: Path) -> list[trace.NodeEvent]:
 
 def test_every_event_is_written_as_the_trace_format_documents(tmp_path: Path) -> None:
     assert {type(event) for event in EVENTS} == set(get_args(trace.NodeEvent))
-    recorder = TraceRecorder(tmp_path / "trace.jsonl", MonotonicClock().now, unexpected)
+    recorder = TraceRecorder(tmp_path / "trace.jsonl", MachineClock().now, unexpected)
     recorder.record(EVENTS)
     recorder.close()
 
@@ -73,12 +73,12 @@ def test_every_event_is_written_as_the_trace_format_documents(tmp_path: Path) ->
 
 def test_a_trace_goes_on_after_a_restart_without_the_line_that_was_cut_off(tmp_path: Path) -> None:
     file = tmp_path / "trace.jsonl"
-    recorder = TraceRecorder(file, MonotonicClock().now, unexpected)
+    recorder = TraceRecorder(file, MachineClock().now, unexpected)
     recorder.record(EVENTS[:3])
     recorder.close()
     with file.open("ab") as half:
         half.write(b'{"type": "vot' + b"x" * 70_000)
-    recorder = TraceRecorder(file, MonotonicClock().now, unexpected)
+    recorder = TraceRecorder(file, MachineClock().now, unexpected)
     recorder.record(EVENTS[3:])
     recorder.close()
     assert len(read(file)) == len(EVENTS)
@@ -87,7 +87,7 @@ def test_a_trace_goes_on_after_a_restart_without_the_line_that_was_cut_off(tmp_p
 def test_a_file_of_one_unfinished_line_begins_afresh(tmp_path: Path) -> None:
     file = tmp_path / "trace.jsonl"
     file.write_bytes(b'{"type"')
-    recorder = TraceRecorder(file, MonotonicClock().now, unexpected)
+    recorder = TraceRecorder(file, MachineClock().now, unexpected)
     recorder.record(EVENTS)
     recorder.close()
     assert len(read(file)) == len(EVENTS)
@@ -95,7 +95,7 @@ def test_a_file_of_one_unfinished_line_begins_afresh(tmp_path: Path) -> None:
 
 def test_a_full_disk_is_reported_and_stops_what_was_to_follow() -> None:
     errors: list[StorageError] = []
-    recorder = TraceRecorder(Path("/dev/full"), MonotonicClock().now, errors.append)
+    recorder = TraceRecorder(Path("/dev/full"), MachineClock().now, errors.append)
     with pytest.raises(StorageError, match="/dev/full: No space left") as caught:
         recorder.record(EVENTS)
     recorder.close()

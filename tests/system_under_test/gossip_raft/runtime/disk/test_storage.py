@@ -120,6 +120,7 @@ async def test_page_cache_of_a_killed_process_is_synced_before_it_counts(
         synced.append(str(Path(f"/proc/self/fd/{descriptor}").readlink()))
 
     monkeypatch.setattr(os, "fsync", fsync)
+    monkeypatch.setattr(os, "fdatasync", fsync)
     second = Opened(tmp_path)
     assert second.storage.load().log == (entry(1),)
     second.close()

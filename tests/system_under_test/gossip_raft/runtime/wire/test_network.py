@@ -41,7 +41,11 @@ from hearsay.system_under_test.gossip_raft.runtime.errors import CodecError, Por
 from hearsay.system_under_test.gossip_raft.runtime.wire import network as module
 from hearsay.system_under_test.gossip_raft.runtime.wire import rpc
 from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections
-from hearsay.system_under_test.gossip_raft.runtime.wire.codec import Codec, WireRequest
+from hearsay.system_under_test.gossip_raft.runtime.wire.codec import (
+    MESSAGE_BYTES_MAX,
+    Codec,
+    WireRequest,
+)
 from hearsay.system_under_test.gossip_raft.runtime.wire.network import GrpcNetwork
 from hearsay.system_under_test.gossip_raft.runtime.wire.rpc import (
     GATEWAY,
@@ -76,7 +80,7 @@ class End:
     """One node's gRPC endpoint, with a queue of the messages that have arrived there."""
 
     def __init__(self, node: str, peers: Mapping[NodeId, str], cluster: str = "test") -> None:
-        self.network = GrpcNetwork(NodeId(node), peers, Codec(cluster), TIMEOUT)
+        self.network = GrpcNetwork(NodeId(node), peers, cluster, TIMEOUT)
         self.received: asyncio.Queue[Message] = asyncio.Queue()
         self.network.set_receiver(self.received.put_nowait)
         self.waiting = self.network._waiting = Waiting()
@@ -326,21 +330,22 @@ async def test_a_message_beyond_the_limit_is_refused_with_both_sizes(
 ) -> None:
     n0, n1 = ends
     address = n0.network._addresses[NodeId("n1")]
-    large = (Raw("x" * rpc.MESSAGE_BYTES_MAX),)
+    large = (Raw("x" * MESSAGE_BYTES_MAX),)
     body = PutEntries(Session(ClientId("c"), 1), large)
     connections = Connections({NodeId("n1"): address}, "test")
     try:
-        with pytest.raises(CodecError, match=f"at most {rpc.MESSAGE_BYTES_MAX:,} are allowed"):
+        with pytest.raises(CodecError, match=f"at most {MESSAGE_BYTES_MAX:,} are allowed"):
             await connections.request(message(body), 10.0)
         # A client written by somebody else may still send the oversized message.
         monkeypatch.setattr(rpc, "CHANNEL_OPTIONS", (("grpc.max_send_message_length", -1),))
         stranger = Peer(address)
-        encoded = Codec("test").encode(message(body))
+        encoded = Codec("test").encode(message(PutEntries(body.session, (Raw("x"),))))
         assert isinstance(encoded, WireRequest)
+        encoded.envelope.source = large[0].json
         with pytest.raises(grpc.aio.AioRpcError) as refused:
             await stranger.call(encoded, 10.0)
         assert refused.value.code() is grpc.StatusCode.RESOURCE_EXHAUSTED
-        assert str(rpc.MESSAGE_BYTES_MAX) in (refused.value.details() or "")
+        assert str(MESSAGE_BYTES_MAX) in (refused.value.details() or "")
         await stranger.channel.close()
     finally:
         await connections.close()

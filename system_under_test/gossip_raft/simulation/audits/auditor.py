@@ -1,0 +1,160 @@
+"""What the audits know about the whole cluster, and the record of what they find."""
+
+from __future__ import annotations
+
+import traceback
+from collections import Counter
+from collections.abc import Callable, Hashable, Sequence
+from pathlib import Path
+from typing import Any, Final, NamedTuple
+
+from hearsay.base.names import NodeId
+from hearsay.system_under_test.gossip_raft.core.log.image import Image
+from hearsay.system_under_test.gossip_raft.core.messages import GossipRecord, Message
+from hearsay.system_under_test.gossip_raft.core.types import (
+    ORIGIN,
+    DurableState,
+    Entry,
+    Membership,
+    Position,
+    Snapshot,
+)
+from hearsay.system_under_test.gossip_raft.runtime.errors import CodecError
+from hearsay.system_under_test.gossip_raft.runtime.limits import Limits
+from hearsay.system_under_test.gossip_raft.runtime.parts import Parts
+from hearsay.system_under_test.gossip_raft.simulation.audits.catalogue import (
+    Audit,
+    AuditReport,
+    Broken,
+    Violation,
+)
+from hearsay.system_under_test.gossip_raft.simulation.audits.differences import difference
+from hearsay.system_under_test.gossip_raft.simulation.scheduler import Scheduler
+
+
+class LogPrefix(NamedTuple):
+    """A log that ends with ``entry``, after the log that ends at ``previous``.
+
+    ``membership`` is the latest one in it, and ``change_index`` the index of the entry that set it.
+    """
+
+    entry: Entry | None
+    previous: Position
+    membership: Membership
+    change_index: int
+
+
+class Auditor:
+    """The history variables of a simulated cluster: what has really happened, on any node.
+
+    Only the first broken rule counts. Audits stop there, because each assumes that all rules have
+    held so far, as the step of an induction does.
+
+    Attributes:
+        logs: Every log that a leader has had, by its last position. Together they form a tree.
+        committed: The position of each entry that a leader has committed, by its index.
+        applied_index: The highest index that any node has applied.
+        states: The state machine at some of the indexes, as the first node to get there had it.
+        snapshots: Every snapshot that was taken.
+        latest_records: The last gossip record that each node has sent about itself.
+        on_disk: The states that each node may find when it starts: the one that is durable, and
+            the one that it is writing, if any.
+        trusts_clocks: False once a fault has hit a clock, after which a lease may be wrong.
+    """
+
+    def __init__(
+        self,
+        scheduler: Scheduler,
+        nodes: Sequence[NodeId],
+        cluster: str,
+        parts: Parts,
+        limits: Limits,
+    ) -> None:
+        self.scheduler: Final = scheduler
+        self.cluster: Final = cluster
+        self.parts: Final = parts
+        self.limits: Final = limits
+        self.logs: Final = {ORIGIN: LogPrefix(None, ORIGIN, Membership(tuple(nodes)), 0)}
+        self.committed: Final = [ORIGIN]
+        self.applied_index = 0
+        self.states: Final[dict[int, Image]] = {}
+        self.snapshots: Final[dict[Position, Snapshot]] = {}
+        self.latest_records: Final[dict[str, GossipRecord]] = {}
+        self.on_disk: Final[dict[NodeId, tuple[DurableState, ...]]] = dict.fromkeys(
+            nodes, (DurableState(),)
+        )
+        self.trusts_clocks = True
+        self.on_violation: Callable[[], None] = lambda: None
+        self._steps = 0
+        self._violation: Violation | None = None
+        self._crash = ""
+        self._is_on = True
+        self._occurrences: Counter[Hashable] = Counter()
+
+    @property
+    def report(self) -> AuditReport:
+        return AuditReport(steps=self._steps, violation=self._violation, crash=self._crash)
+
+    def distrust_clocks(self) -> None:
+        self.trusts_clocks = False
+
+    def run(self, culprit: str, audit: Callable[..., None], *args: Any) -> None:
+        """Call ``audit``, and record its failure instead of letting the cluster notice it."""
+        if not self._is_on:
+            return
+        self._steps += 1
+        try:
+            audit(*args)
+        except Broken as broken:
+            self._is_on = False
+            self._violation = Violation(
+                audit=broken.audit.title,
+                source=broken.audit.source,
+                rule=broken.audit.rule,
+                culprit=culprit,
+                at_ns=self.scheduler.now,
+                explanation=f"{culprit} {broken.problem}",
+            )
+            self.on_violation()
+        except Exception as error:  # noqa: BLE001  Our own bug must not pass for the node's.
+            self._is_on = False
+            frame = traceback.extract_tb(error.__traceback__)[-1]
+            where = f"{Path(frame.filename).name}:{frame.lineno}"
+            self._crash = f"{type(error).__name__}: {error} ({where})"
+
+    def is_due(self, situation: Hashable) -> bool:
+        """Return whether a costly audit is due: the 1st, 2nd, 4th, 8th ... time of ``situation``.
+
+        So rare situations are always audited, and common ones cost little.
+        """
+        count = self._occurrences[situation] = self._occurrences[situation] + 1
+        return count & (count - 1) == 0
+
+    def is_committed(self, position: Position) -> bool:
+        return position.index < len(self.committed) and self.committed[position.index] == position
+
+    def ancestor(self, position: Position, index: int) -> Position:
+        """Return the position at ``index`` in the log up to ``position``, or else its end."""
+        while position.index > index:
+            position = self.logs[position].previous
+        return position
+
+    def transmit(self, message: Message, round_trip: Callable[[Message], Message]) -> Message:
+        """Return ``message`` as its target decodes it, and audit that it is unchanged.
+
+        Raises:
+            CodecError: It cannot be encoded or decoded.
+        """
+        try:
+            decoded = round_trip(message)
+        except CodecError as error:
+            self.run(message.source, _fail_codec, message, str(error))
+            raise
+        if decoded is not message and decoded != message:
+            self.run(message.source, _fail_codec, message, difference(message, decoded, "message"))
+        return decoded
+
+
+def _fail_codec(message: Message, problem: str) -> None:
+    kind = type(message.body).__name__
+    raise Broken(Audit.CODEC, f"sent {kind} to {message.target}, but after the codec, {problem}")

@@ -1,0 +1,256 @@
+"""The audits by name, each with the rule that it checks."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from enum import Enum
+
+
+class Audit(Enum):
+    """A rule that every single step of a simulated cluster must obey.
+
+    The value is (name, the parts of 'hearsay docs protocol' that it follows from, the rule). A
+    wrong step seldom hurts a client, so these are the rules that the proof of safety relies on, and
+    not only those that it concludes (Ongaro 2014, appendix B).
+    """
+
+    DURABLE_BEFORE_SENT = (
+        "durable before sent",
+        "rule 1, D1",
+        "a node may only send a message once its term, vote, log and snapshot are written",
+    )
+    FILES_HOLD_WRITES = (
+        "the files hold what was written",
+        "rule 1, rule 14",
+        "once a write has ended, a restart after any power loss must find exactly what was written",
+    )
+    RESTART_IS_EQUAL = (
+        "a restart gives the same node",
+        "rule 11, rule 14",
+        "a node that starts from what was written must equal the running one, in all that it"
+        " derives from that",
+    )
+    RESTART_SUCCEEDS = (
+        "a restart succeeds at any moment",
+        "rule 11, rule 12",
+        "after every rename or removal, a restart must find the state before or after the write",
+    )
+    DISK_ERRORS = (
+        "disk errors are heeded",
+        "rule 12",
+        "a node must stop after a failed sync, and must notice when a full disk has room again",
+    )
+    TERMS = (
+        "higher terms win",
+        "rule 3, D12",
+        "a node must adopt the highest term that a member shows it, as a follower, and no other"
+        " term",
+    )
+    VOTES = (
+        "a vote is deserved",
+        "rule 2, D6, D8",
+        "only a voter with its disk may vote, once, for a candidate whose log is up to date",
+    )
+    CAMPAIGNS = (
+        "a campaign is justified",
+        "D6, D9, D13",
+        "only a voter without news of a leader may campaign, after a pre-vote or at the"
+        " leader's request",
+    )
+    ELECTED = (
+        "a leader has counted a majority",
+        "rule 2, rule 7, D6",
+        "a node may only lead with the durable votes of a majority, and must then append an entry",
+    )
+    PROMISES = (
+        "promises to the leader are kept",
+        "D7",
+        "a node must neither vote nor campaign for an election time-out after a leader's"
+        " heartbeat or a restart",
+    )
+    ELECTION_TIMER = (
+        "a silent leader is replaced",
+        "D6",
+        "a voter must campaign when it has had no news of a leader for the longest election"
+        " time-out",
+    )
+    CHECK_QUORUM = (
+        "a leader needs contact with a majority",
+        "D6",
+        "a leader must step down if it has lost contact with a majority, and not otherwise",
+    )
+    PULLS = (
+        "entries extend a matching log",
+        "rule 4, D2",
+        "a node may only send and append entries that follow the puller's last entry in a"
+        " leader's log",
+    )
+    PULLING = (
+        "a follower keeps pulling",
+        "D2, D3",
+        "a follower that is in contact with its leader must keep pulling",
+    )
+    TRUNCATION = (
+        "only a diverged tail is dropped",
+        "rule 5, D2",
+        "a node may only drop entries that a source with a newer last term does not have",
+    )
+    COMMIT = (
+        "a commit rests on reported positions",
+        "rule 6, rule 7, D4",
+        "a leader may only commit an entry of its term that a majority has reported as durable"
+        " in that term",
+    )
+    COMMIT_POINT = (
+        "a commit point is learned on its own branch",
+        "rule 8, D5",
+        "a follower may only commit what a leader has committed, and only if it knows that its"
+        " log leads there",
+    )
+    SNAPSHOTS = (
+        "a snapshot is the state at its position",
+        "rule 11, D11",
+        "a snapshot must hold the state and membership at a committed position, and installing"
+        " it must lose nothing",
+    )
+    SAME_STATE = (
+        "same index, same state",
+        "rule 10, rule 11",
+        "nodes that have applied the same index must have the same values, sessions and raw"
+        " entries",
+    )
+    MEMBERSHIP = (
+        "the log defines the membership",
+        "rule 13, D12",
+        "a node must use the latest membership in its log, and a leader may only make one safe"
+        " change at a time",
+    )
+    TRANSFER = (
+        "a transfer hands over a whole log",
+        "D13",
+        "a leader may only hand over to a voter that has its whole log, and must append nothing"
+        " meanwhile",
+    )
+    GOSSIP_IS_TRUE = (
+        "a gossip record is true",
+        "D8, D9",
+        "a node's record and envelope must state its real state, and a changed record must have"
+        " a higher version",
+    )
+    GOSSIP_MERGE = (
+        "the newer record wins",
+        "D8",
+        "a node must hold the newest whole record that it has received of each member",
+    )
+    RECOVERY = (
+        "a lost disk is recovered before it counts",
+        "rule 12, D8",
+        "a node that lost its disk may only count again once all know of that, and it has"
+        " caught up",
+    )
+    FRESH_READS = (
+        "a strong read is fresh",
+        "rule 9",
+        "a strong read must reflect everything that any node had applied when it arrived",
+    )
+    CONFIRMED_READS = (
+        "a strong read is confirmed",
+        "rule 9, D7",
+        "a leader may only answer a strong read with a lease, or after a majority has confirmed"
+        " it since",
+    )
+    LEASE = (
+        "a lease rests on promises",
+        "D7",
+        "a leader may only rely on a lease while the promises of a majority certainly last",
+    )
+    ANSWERS = (
+        "an answer tells the truth",
+        "rule 10, Flow control",
+        "a node may only acknowledge a request that is committed, and only refuse one that it"
+        " has not appended",
+    )
+    REFUSALS = (
+        "a refusal has a reason",
+        "Flow control",
+        "a request may only be refused if a limit is really reached, and limits must hold",
+    )
+    NO_REQUEST_WAITS = (
+        "every request is answered",
+        "Flow control, D13",
+        "a node must answer each request by its deadline, or when it stops leading",
+    )
+    SESSIONS = (
+        "a session names one write",
+        "rule 10",
+        "all attempts at a write must have one session and sequence number, which no other"
+        " write has",
+    )
+    OUTCOMES = (
+        "a client reports what it knows",
+        "RPCs",
+        "a client may only report a write as done if it is committed, and as refused if no"
+        " attempt is in doubt",
+    )
+    CODEC = (
+        "a message arrives as it was sent",
+        "RPCs",
+        "a message must be decoded as it was before it was encoded",
+    )
+    CALLS = (
+        "a message is passed on",
+        "RPCs, D2",
+        "each message of a node must be sent in order, with a fresh ID and enough time, unless"
+        " too many are under way",
+    )
+    TIMERS = (
+        "timers follow the clock",
+        "rule 14",
+        "a node must act on the time of its monotonic clock, and be woken when it asked to be",
+    )
+
+    @property
+    def title(self) -> str:
+        return self.value[0]
+
+    @property
+    def source(self) -> str:
+        return self.value[1]
+
+    @property
+    def rule(self) -> str:
+        return self.value[2]
+
+
+class Broken(Exception):
+    """An audit has failed; ``problem`` is the rest of a sentence that begins with the culprit."""
+
+    def __init__(self, audit: Audit, problem: str) -> None:
+        super().__init__(problem)
+        self.audit = audit
+        self.problem = problem
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Violation:
+    """The first step of a run that broke a rule.
+
+    ``audit``, ``source`` and ``rule`` are the texts of an ``Audit``. ``culprit`` is a node or a
+    client, and ``at_ns`` the true virtual time.
+    """
+
+    audit: str
+    source: str
+    rule: str
+    culprit: str
+    at_ns: int
+    explanation: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class AuditReport:
+    """What the audits of a run have found in ``steps`` steps; ``crash`` is a bug of their own."""
+
+    steps: int
+    violation: Violation | None = None
+    crash: str = ""

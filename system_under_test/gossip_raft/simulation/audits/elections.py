@@ -1,0 +1,223 @@
+"""Audit terms, votes and campaigns, and the timers and promises that govern them."""
+
+from __future__ import annotations
+
+from hearsay.system_under_test.gossip_raft.core.messages import (
+    Body,
+    Heartbeat,
+    Message,
+    RequestVote,
+    TimeoutNow,
+    Vote,
+)
+from hearsay.system_under_test.gossip_raft.core.state import Role
+from hearsay.system_under_test.gossip_raft.core.types import ORIGIN, RequestId
+from hearsay.system_under_test.gossip_raft.simulation.audits.catalogue import Audit, Broken
+from hearsay.system_under_test.gossip_raft.simulation.audits.gossip import GossipAudit
+from hearsay.system_under_test.gossip_raft.simulation.audits.node_audit import (
+    NodeAudit,
+    NodeView,
+    Summary,
+    entry_at,
+    is_majority,
+    lacks_majority,
+    milliseconds,
+)
+
+
+class ElectionAudit(NodeAudit):
+    """The audits of a node as a voter and as a candidate. Times are on its own clock."""
+
+    def __init__(self, view: NodeView, gossip: GossipAudit) -> None:
+        super().__init__(view)
+        self._gossip = gossip
+        has_run = self.state.id in self.auditor.latest_records
+        self._promised_at = self.state.now if has_run else None
+        """The time of the last promise to a leader; a restart counts as one (PROTOCOL D7)."""
+        self._postponed_at = self.state.now
+        """The last time that the node had a reason, other than news, to restart its timer."""
+        self._round: tuple[RequestVote, RequestId] | None = None
+        """The request of the running election or pre-vote, and its first ID."""
+        self._supporters: set[str] = set()
+
+    def on_message(self, message: Message) -> None:
+        view, state, body = self.view, self.state, message.body
+        if state.term < view.seen_term and message.source in view.peers:
+            raise Broken(
+                Audit.TERMS,
+                f"stayed in term {state.term}, although {message.source} showed it term"
+                f" {view.seen_term}",
+            )
+        if type(body) is Heartbeat:
+            is_from_leader = message.gossip[0].leader == message.source
+            if is_from_leader and message.term == state.term:
+                self._promised_at = self._postponed_at = state.now
+        elif type(body) is Vote and body.granted and view.is_accepted and self._round is not None:
+            request, first_id = self._round
+            is_same_round = (body.term, body.pre_vote) == (request.term, request.pre_vote)
+            if is_same_round and message.request >= first_id:
+                self._supporters.add(message.source)
+
+    def on_change(self, before: Summary, after: Summary) -> None:
+        if after.role is not before.role:
+            self._postponed_at = self.state.now
+        if after.term != before.term and after.vote == self.state.id:
+            self._check_election(before, after)
+        elif after.term != before.term:
+            self._check_adoption(before, after)
+        elif before.vote not in (None, after.vote):
+            raise Broken(Audit.VOTES, f"forgot its vote for {before.vote} in term {after.term}")
+        if after.role is Role.LEADER and before.role is not Role.LEADER:
+            self._check_victory(before, after)
+
+    def on_send(self, target: str, request: RequestId, body: Body) -> None:
+        if type(body) is Vote and body.granted:
+            self._check_vote(target, body)
+        elif type(body) is RequestVote and (self._round is None or self._round[0] is not body):
+            self._check_campaign(body)
+            self._round, self._supporters = (body, request), set()
+            self._postponed_at = self.state.now
+
+    def on_tick(self) -> None:
+        state, news = self.state, self._gossip.leader_news
+        if state.is_leader or state.recovering or state.id not in state.membership.voters:
+            self._postponed_at = state.now
+        waited_ns = state.now - max(self._postponed_at, 0 if news is None else news[1])
+        if waited_ns > self.config.election_timeout_max_ns:
+            raise Broken(
+                Audit.ELECTION_TIMER,
+                f"has had no news of a leader for {milliseconds(waited_ns)}, which is more than its"
+                " longest election time-out, but does not campaign",
+            )
+
+    def _check_adoption(self, before: Summary, after: Summary) -> None:
+        view, message = self.view, self.view.message
+        if message is None or after.term != view.seen_term or after.term < before.term:
+            raise Broken(
+                Audit.TERMS,
+                f"went from term {before.term} to {after.term}, which no node showed it",
+            )
+        if after.role is not Role.FOLLOWER:
+            raise Broken(Audit.TERMS, f"adopted term {after.term}, but stayed {after.role.value}")
+        if after.vote is not None and type(message.body) is not RequestVote:
+            raise Broken(
+                Audit.TERMS, f"took its vote for {after.vote} along into term {after.term}"
+            )
+        if message.source not in view.peers:
+            last = message.gossip[0].last if message.gossip else ORIGIN
+            if before.role is Role.LEADER or self._has_news(before.term) or last <= before.last:
+                raise Broken(
+                    Audit.TERMS,
+                    f"adopted term {after.term} from {message.source}, which is not a member,"
+                    " although that node is not ahead of it or there is a live leader",
+                )
+
+    def _check_vote(self, candidate: str, vote: Vote) -> None:
+        state, request = self.state, self.view.body
+        assert isinstance(request, RequestVote), request
+        granted = (
+            f"gave {candidate} its {'pre-vote' if vote.pre_vote else 'vote'} in term {vote.term}"
+        )
+        problem = self._reason_to_abstain()
+        if (vote.term, vote.pre_vote) != (request.term, request.pre_vote):
+            problem = f"the request was {request}"
+        elif request.last < state.log.last:
+            problem = (
+                f"its own log ends with {entry_at(state.log.last)}, and the candidate's with"
+                f" {entry_at(request.last)}"
+            )
+        elif vote.term <= state.recovery_term:
+            problem = f"it may have voted in any term up to {state.recovery_term} on its lost disk"
+        elif vote.pre_vote and vote.term <= state.term:
+            problem = f"it is in term {state.term} already"
+        elif vote.pre_vote and (state.is_leader or self._has_news(state.term)):
+            problem = "it knows of a live leader"
+        elif not vote.pre_vote and (state.term, state.vote) != (vote.term, candidate):
+            problem = f"it has recorded the vote {state.vote} in term {state.term}"
+        if problem:
+            raise Broken(Audit.VOTES, f"{granted}, although {problem}")
+        if vote.pre_vote and state.term == self.view.before.term:
+            if state.vote != self.view.before.vote:
+                raise Broken(Audit.VOTES, f"{granted}, and recorded that as a vote")
+        elif not vote.pre_vote:
+            self._postponed_at = state.now
+        if not request.transfer:
+            self._check_promise(granted)
+
+    def _check_campaign(self, request: RequestVote) -> None:
+        state = self.state
+        asked = f"asked for {'pre-votes' if request.pre_vote else 'votes'} in term {request.term}"
+        is_transfer = type(self.view.body) is TimeoutNow
+        problem = self._reason_to_abstain()
+        term = state.term + 1 if request.pre_vote else state.term
+        if (request.term, request.last) != (term, state.log.last):
+            problem = (
+                f"it is in term {state.term}, and its log ends with {entry_at(state.log.last)} and"
+                f" not with {entry_at(request.last)}"
+            )
+        elif request.transfer != is_transfer:
+            problem = (
+                f"its request says wrongly that this is {'not ' if is_transfer else ''}a transfer"
+            )
+        elif request.pre_vote and self._has_news(state.term):
+            problem = "it has had news of a live leader within its election time-out"
+        if problem:
+            raise Broken(Audit.CAMPAIGNS, f"{asked}, although {problem}")
+        if not is_transfer:
+            self._check_promise(asked)
+
+    def _check_election(self, before: Summary, after: Summary) -> None:
+        """Audit the start of an election: a majority or the leader has asked for it."""
+        body, began = self.view.body, f"began an election for term {after.term}"
+        if type(body) is TimeoutNow:
+            if body.term != after.term - 1:
+                raise Broken(Audit.CAMPAIGNS, f"{began}, as the leader of term {body.term} asked")
+            return
+        supporters = {self.state.id} | self._supporters_of(after.term, pre_vote=True)
+        if after.term != before.term + 1 or not is_majority(supporters, after.membership):
+            raise Broken(
+                Audit.CAMPAIGNS,
+                f"{began} with the pre-votes of {lacks_majority(supporters, after.membership)}",
+            )
+
+    def _check_victory(self, before: Summary, after: Summary) -> None:
+        supporters = self._supporters_of(after.term, pre_vote=False)
+        hard = self.view.durable.hard
+        if (hard.term, hard.vote) == (after.term, self.state.id):
+            supporters = supporters | {self.state.id}
+        if not is_majority(supporters, before.membership):
+            raise Broken(
+                Audit.ELECTED,
+                f"became the leader of term {after.term} with the durable votes of"
+                f" {lacks_majority(supporters, before.membership)}",
+            )
+        if after.last.term != after.term:
+            raise Broken(Audit.ELECTED, f"began to lead term {after.term} without a first entry")
+
+    def _supporters_of(self, term: int, *, pre_vote: bool) -> set[str]:
+        if self._round is None or (self._round[0].term, self._round[0].pre_vote) != (
+            term,
+            pre_vote,
+        ):
+            return set()
+        return self._supporters
+
+    def _check_promise(self, action: str) -> None:
+        if self._promised_at is not None:
+            left_ns = self._promised_at + self.config.election_timeout_min_ns - self.state.now
+            if left_ns > 0:
+                raise Broken(
+                    Audit.PROMISES,
+                    f"{action}, although its promise to the leader, made at a heartbeat or implied"
+                    f" by a restart, lasts for another {milliseconds(left_ns)}",
+                )
+
+    def _reason_to_abstain(self) -> str:
+        if self.state.recovering:
+            return "it has not yet recovered from the loss of its disk"
+        return "" if self.state.id in self.state.membership.voters else "it is not a voter"
+
+    def _has_news(self, term: int) -> bool:
+        """Return whether the node has had news of the leader of ``term`` within a time-out."""
+        news, timeout_ns = self._gossip.leader_news, self.config.election_timeout_min_ns
+        return news is not None and news[0] == term and self.state.now - news[1] < timeout_ns

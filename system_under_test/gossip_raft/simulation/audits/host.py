@@ -1,0 +1,151 @@
+"""Audit what lies between a node and the world: its host, its timers and its calls."""
+
+from __future__ import annotations
+
+from collections import Counter, deque
+from collections.abc import Sequence
+
+from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
+from hearsay.system_under_test.gossip_raft.core.log.log import bytes_of_commands
+from hearsay.system_under_test.gossip_raft.core.messages import (
+    REPLIES,
+    AckEntries,
+    Message,
+    PullEntries,
+    PutEntries,
+    Unavailable,
+)
+from hearsay.system_under_test.gossip_raft.core.ready import Ready
+from hearsay.system_under_test.gossip_raft.core.types import Membership
+from hearsay.system_under_test.gossip_raft.simulation.audits.auditor import Auditor
+from hearsay.system_under_test.gossip_raft.simulation.audits.catalogue import Audit, Broken
+from hearsay.system_under_test.gossip_raft.simulation.audits.node_audit import milliseconds
+from hearsay.system_under_test.gossip_raft.simulation.clock import SimulatedClock
+
+
+class HostAudit:
+    def __init__(self, auditor: Auditor, config: NodeConfig, clock: SimulatedClock) -> None:
+        self._auditor = auditor
+        self._config = config
+        self._clock = clock
+        self._unsent: deque[Message] = deque()
+        """The messages that the node has handed over, and its host has not yet sent."""
+        self._queued_count = self._queued_bytes = 0
+        """The messages that have arrived since the node last handled any, and their commands."""
+        self._refused: set[tuple[str, int]] = set()
+        self._overdue_at: set[int] = set()
+        """The times at which the node has gone idle although a tick was due."""
+        self._last_request = 0
+        self._open_calls: Counter[str] = Counter()
+        self._ended_calls: tuple[int, Counter[str]] = (0, Counter())
+        """The true time at which a call last ended, and the calls that ended then, by target."""
+        self._owed: dict[int, tuple[int, Message]] = {}
+        """The requests that must become calls, with the true time at which they were sent."""
+
+    # --- the host --------------------------------------------------------------------------
+
+    def on_arrival(self, messages: Sequence[Message]) -> None:
+        self._queued_count += len(messages)
+        for message in messages:
+            if type(message.body) is PutEntries:
+                self._queued_bytes += bytes_of_commands(message.body.commands)
+
+    def on_input(self, message: Message | None, now: int) -> None:
+        """Audit that the node is given ``message``, or a tick if that is ``None``."""
+        if now != self._clock.now():
+            off = milliseconds(abs(now - self._clock.now()))
+            raise Broken(Audit.TIMERS, f"acted on a time that is {off} off its monotonic clock")
+        if message is None:
+            self._overdue_at.clear()
+            return
+        self._queued_count = self._queued_bytes = 0
+        is_request = type(message.body) not in REPLIES
+        if self._refused and is_request and (message.source, message.request) in self._refused:
+            raise Broken(
+                Audit.ANSWERS, f"handled a request of {message.source} that it had refused"
+            )
+
+    def on_ready(self, ready: Ready) -> None:
+        if self._unsent:
+            raise Broken(Audit.CALLS, f"never sent {_name(self._unsent[0])}")
+        self._unsent.extend(ready.messages)
+        for sent_at, request in self._owed.values():
+            if sent_at < self._auditor.scheduler.now:
+                raise Broken(
+                    Audit.CALLS,
+                    f"dropped {_name(request)}, although only {self._open_calls[request.target]}"
+                    " calls to that node are under way",
+                )
+        if ready.is_last:
+            self._check_timer(ready.wake_at)
+
+    def _check_timer(self, wake_at: int) -> None:
+        now, interval_ns = self._clock.now(), self._config.heartbeat_interval_ns
+        if wake_at > now + interval_ns:
+            raise Broken(Audit.TIMERS, "asked to be woken only after its next heartbeat is due")
+        if wake_at >= now:
+            self._overdue_at.clear()
+            return
+        self._overdue_at.add(now)
+        # A message, and the write that it causes, may come before a timer that is due.
+        if len(self._overdue_at) > 2 and now - min(self._overdue_at) > interval_ns:
+            late = milliseconds(now - wake_at)
+            raise Broken(Audit.TIMERS, f"handles messages, but its timer is {late} overdue")
+
+    def on_leave(self, message: Message, membership: Membership) -> bool:
+        """Audit a message that the host sends; return whether it is the node's and not its own."""
+        if self._unsent and message is self._unsent[0]:
+            self._unsent.popleft()
+            # The address of a node that was added is known only for as long as it is a member.
+            has_address = (
+                message.target in self._config.members or message.target in membership.members
+            )
+            if type(message.body) is AckEntries or (
+                has_address and type(message.body) not in REPLIES
+            ):
+                self._expect_call(message)
+            return True
+        is_full = (
+            self._queued_count > self._config.inbox_max
+            or self._queued_bytes > self._auditor.limits.inbox_bytes_max
+        )
+        if type(message.body) is not Unavailable:
+            raise Broken(Audit.CALLS, f"sent {_name(message)} out of turn")
+        if not is_full:
+            raise Broken(
+                Audit.REFUSALS, f"refused a request of {message.target} with room to queue it"
+            )
+        self._refused.add((message.target, message.request))
+        return False
+
+    # --- the transport ---------------------------------------------------------------------
+
+    def _expect_call(self, request: Message) -> None:
+        now, target = self._auditor.scheduler.now, request.target
+        if request.request <= self._last_request:
+            raise Broken(Audit.CALLS, f"gave {_name(request)} an ID that it has used before")
+        self._last_request = request.request
+        # The network learns of the end of a call a little later, but at the same virtual time.
+        ended = self._ended_calls[1][target] if self._ended_calls[0] == now else 0
+        unstarted = sum(owed.target == target for _, owed in self._owed.values())
+        if self._open_calls[target] + ended + unstarted < self._auditor.limits.calls_in_flight_max:
+            self._owed[request.request] = (now, request)
+
+    def on_call(self, request: Message, timeout_s: float) -> None:
+        self._owed.pop(request.request, None)
+        self._open_calls[request.target] += 1
+        if self._open_calls[request.target] > self._auditor.limits.calls_in_flight_max:
+            raise Broken(Audit.CALLS, f"has too many calls to {request.target} under way")
+        wait_ns = request.body.wait if type(request.body) is PullEntries else 0
+        if round(timeout_s * 1e9) < wait_ns + self._config.request_timeout_ns:
+            raise Broken(Audit.CALLS, f"gives up {_name(request)} before its answer is overdue")
+
+    def on_call_end(self, request: Message) -> None:
+        self._open_calls[request.target] -= 1
+        if self._ended_calls[0] != self._auditor.scheduler.now:
+            self._ended_calls = (self._auditor.scheduler.now, Counter())
+        self._ended_calls[1][request.target] += 1
+
+
+def _name(message: Message) -> str:
+    return f"{type(message.body).__name__} to {message.target}"

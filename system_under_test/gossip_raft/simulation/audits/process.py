@@ -1,0 +1,229 @@
+"""Watch one incarnation of a node, and show each of its steps to the audits."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from typing import Any, Final
+
+from hearsay.base.units import Nanos
+from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
+from hearsay.system_under_test.gossip_raft.core.messages import CLIENT_REQUESTS, Body, Message
+from hearsay.system_under_test.gossip_raft.core.node import Node
+from hearsay.system_under_test.gossip_raft.core.ready import Ready
+from hearsay.system_under_test.gossip_raft.core.types import DurableState, Entry, RequestId
+from hearsay.system_under_test.gossip_raft.host import Host
+from hearsay.system_under_test.gossip_raft.ports import Network
+from hearsay.system_under_test.gossip_raft.simulation.audits.auditor import Auditor
+from hearsay.system_under_test.gossip_raft.simulation.audits.durability import DurabilityAudit
+from hearsay.system_under_test.gossip_raft.simulation.audits.elections import ElectionAudit
+from hearsay.system_under_test.gossip_raft.simulation.audits.gossip import GossipAudit
+from hearsay.system_under_test.gossip_raft.simulation.audits.host import HostAudit
+from hearsay.system_under_test.gossip_raft.simulation.audits.leadership import LeadershipAudit
+from hearsay.system_under_test.gossip_raft.simulation.audits.node_audit import (
+    NodeAudit,
+    NodeView,
+    Summary,
+    summarize,
+)
+from hearsay.system_under_test.gossip_raft.simulation.audits.replication import (
+    PullingAudit,
+    RecoveryAudit,
+    ReplicationAudit,
+)
+from hearsay.system_under_test.gossip_raft.simulation.audits.requests import RequestAudit
+from hearsay.system_under_test.gossip_raft.simulation.clock import SimulatedClock
+from hearsay.system_under_test.gossip_raft.simulation.disk import FaultyFiles, SimulatedDisk
+from hearsay.system_under_test.gossip_raft.simulation.loop import SimulatedLoop
+
+
+class ProcessAuditor:
+    """Runs all audits of one process; ``make_node`` and ``make_host`` are its ``Parts``."""
+
+    node: Node
+    """The node, once its host has started it."""
+
+    def __init__(
+        self,
+        auditor: Auditor,
+        config: NodeConfig,
+        *,
+        clock: SimulatedClock,
+        disk: SimulatedDisk,
+        files: FaultyFiles,
+        loop: SimulatedLoop,
+    ) -> None:
+        self._auditor = auditor
+        self._name = config.id
+        self._files = files
+        self._loop = loop
+        self._durability = DurabilityAudit(auditor, config, disk, files, loop)
+        self._host: Final = HostAudit(auditor, config, clock)
+        self._sends_seen = 0
+        """The number of messages in the node's outbox that the audits have seen."""
+
+    def audit(self, audit: Callable[..., None], *args: Any) -> None:
+        if self._loop.is_alive:
+            self._auditor.run(self._name, audit, *args)
+
+    def make_node(
+        self, config: NodeConfig, durable: DurableState, *args: Any, **options: Any
+    ) -> Node:
+        self.node = _ObservedNode(self, config, durable, *args, **options)
+        self.audit(self._on_boot, durable)
+        return self.node
+
+    def make_host(self, *args: Any, network: Network, **options: Any) -> Host:
+        return _ObservedHost(self, *args, network=_ObservedNetwork(self, network), **options)
+
+    # --- the disk and the transport ----------------------------------------------------------
+
+    def on_name_lost(self, name: str) -> None:
+        self.audit(self._durability.on_name_lost, name)
+
+    def on_encode(self, message: Message, round_trip: Callable[[Message], Message]) -> Message:
+        return self._auditor.transmit(message, round_trip)
+
+    def on_call(self, request: Message, timeout_s: float) -> None:
+        self.audit(self._host.on_call, request, timeout_s)
+
+    def on_call_end(self, request: Message, reply: Message | None) -> None:
+        del reply
+        self.audit(self._host.on_call_end, request)
+
+    # --- the steps; each is called through ``audit`` -------------------------------------------
+
+    def _on_boot(self, durable: DurableState) -> None:
+        self._durability.on_boot(durable)
+        view = self._view = NodeView(self.node, durable, self._auditor)
+        gossip = self._gossip = GossipAudit(view)
+        self._replication = ReplicationAudit(view, gossip)
+        leadership = LeadershipAudit(view, gossip)
+        # Later audits use what earlier ones have noted about the same step.
+        audits = (
+            gossip,
+            ElectionAudit(view, gossip),
+            self._replication,
+            PullingAudit(view, gossip),
+            RecoveryAudit(view, gossip),
+            leadership,
+            RequestAudit(view, leadership, lambda: self._files.lacks_space),
+        )
+        self._on_message = _overridden(audits, "on_message")
+        self._on_change = _overridden(audits, "on_change")
+        self._on_send = _overridden(audits, "on_send")
+        self._on_tick = _overridden(audits, "on_tick")
+        self._on_ready = _overridden(audits, "on_ready")
+
+    def on_arrival(self, messages: tuple[Message, ...]) -> None:
+        self._host.on_arrival(messages)
+
+    def after_step(self, message: Message, now: Nanos) -> None:
+        self._host.on_input(message, now)
+        view = self._view
+        view.message = message
+        is_member = message.source in view.peers
+        if is_member or type(message.body) not in CLIENT_REQUESTS:
+            view.seen_term = max([message.term, *[record.term for record in message.gossip]])
+            view.is_accepted = is_member or self.node.state.term >= view.seen_term
+        for on_message in self._on_message:
+            on_message(message)
+        self._end_step()
+
+    def after_tick(self, now: Nanos) -> None:
+        self._host.on_input(None, now)
+        self._end_step()
+        for on_tick in self._on_tick:
+            on_tick()
+        self._durability.on_tick(self._view)
+
+    def after_persisted(self) -> None:
+        self._durability.on_persisted(self._view)
+        self._end_step()
+
+    def after_apply(self, entry: Entry) -> None:
+        self._replication.on_applied(entry)
+        self._end_step()
+
+    def after_ready(self, ready: Ready) -> None:
+        messages = ready.messages
+        self._end_step([(it.target, it.request, it.body) for it in messages[self._sends_seen :]])
+        self._host.on_ready(ready)
+        if messages or ready.persist is not None:
+            self._durability.on_ready(self._view, ready)
+            for on_ready in self._on_ready:
+                on_ready()
+            for message in messages:
+                if message.gossip:
+                    self._gossip.check_envelope(message)
+
+    def on_leave(self, message: Message) -> None:
+        if self._host.on_leave(message, self.node.membership):
+            self._durability.on_leave()
+            if message.gossip:
+                self._gossip.check_version(message.gossip[0])
+
+    def _end_step(self, sends: list[tuple[str, RequestId, Body]] | None = None) -> None:
+        view, state = self._view, self.node.state
+        before = after = view.before
+        if (fields := summarize(state)) != before:
+            after = Summary(*fields)
+            for on_change in self._on_change:
+                on_change(before, after)
+        for send in state.outbox.sends[self._sends_seen :] if sends is None else sends:
+            for on_send in self._on_send:
+                on_send(*send)
+        self._sends_seen = len(state.outbox.sends)
+        view.before, view.peers = after, state.peers
+        view.message, view.is_accepted, view.seen_term = None, False, 0
+
+
+def _overridden(audits: Iterable[NodeAudit], name: str) -> list[Callable[..., None]]:
+    """Return the methods called ``name``, less the empty ones, which would only cost time."""
+    return [getattr(audit, name) for audit in audits if name in vars(type(audit))]
+
+
+class _ObservedNode(Node):
+    def __init__(self, auditor: ProcessAuditor, *args: Any, **options: Any) -> None:
+        super().__init__(*args, **options)
+        self._auditor = auditor
+
+    def step(self, message: Message, now: Nanos) -> None:
+        super().step(message, now)
+        self._auditor.audit(self._auditor.after_step, message, now)
+
+    def tick(self, now: Nanos) -> None:
+        super().tick(now)
+        self._auditor.audit(self._auditor.after_tick, now)
+
+    def on_persisted(self) -> None:
+        super().on_persisted()
+        self._auditor.audit(self._auditor.after_persisted)
+
+    def apply(self, entry: Entry, *, is_stopping: bool = False) -> None:
+        super().apply(entry, is_stopping=is_stopping)
+        self._auditor.audit(self._auditor.after_apply, entry)
+
+    def take_ready(self) -> Ready:
+        ready = super().take_ready()
+        self._auditor.audit(self._auditor.after_ready, ready)
+        return ready
+
+
+class _ObservedHost(Host):
+    def __init__(self, auditor: ProcessAuditor, *args: Any, **options: Any) -> None:
+        super().__init__(*args, **options)
+        self._auditor = auditor
+
+    def receive(self, *messages: Message) -> None:
+        self._auditor.audit(self._auditor.on_arrival, messages)
+        super().receive(*messages)
+
+
+class _ObservedNetwork:
+    def __init__(self, auditor: ProcessAuditor, network: Network) -> None:
+        self._auditor = auditor
+        self._network = network
+
+    def send(self, message: Message) -> None:
+        self._auditor.audit(self._auditor.on_leave, message)
+        self._network.send(message)

@@ -1,0 +1,334 @@
+"""Audit the changes of a node's log, commit point, snapshot and state machine."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from hearsay.system_under_test.gossip_raft.core.messages import (
+    Body,
+    Digest,
+    Message,
+    PulledEntries,
+    PullEntries,
+    PullMismatch,
+    PullSnapshot,
+    SnapshotChunk,
+)
+from hearsay.system_under_test.gossip_raft.core.state import Role
+from hearsay.system_under_test.gossip_raft.core.types import (
+    Entry,
+    Position,
+    RequestId,
+    SetMembership,
+)
+from hearsay.system_under_test.gossip_raft.simulation.audits.auditor import LogPrefix
+from hearsay.system_under_test.gossip_raft.simulation.audits.catalogue import Audit, Broken
+from hearsay.system_under_test.gossip_raft.simulation.audits.differences import difference
+from hearsay.system_under_test.gossip_raft.simulation.audits.gossip import GossipAudit
+from hearsay.system_under_test.gossip_raft.simulation.audits.node_audit import (
+    NodeAudit,
+    NodeView,
+    Summary,
+    entry_at,
+    is_majority,
+    lacks_majority,
+    milliseconds,
+)
+
+STATE_INTERVAL: Final = 16
+"""States are compared at each snapshot, and at every index that is a multiple of this."""
+
+
+class ReplicationAudit(NodeAudit):
+    def __init__(self, view: NodeView, gossip: GossipAudit) -> None:
+        super().__init__(view)
+        self._gossip = gossip
+        self._check_membership()
+
+    def on_change(self, before: Summary, after: Summary) -> None:
+        is_installed = (
+            after.snapshot is not before.snapshot and type(self.view.body) is SnapshotChunk
+        )
+        if is_installed:
+            self._check_installation(before, after)
+        elif after.last != before.last:
+            self._check_log(before, after)
+        if after.last != before.last or after.membership is not before.membership:
+            self._check_membership()
+        if after.commit_index != before.commit_index and not is_installed:
+            self._check_commit(before, after)
+        if after.snapshot is not before.snapshot:
+            self._check_snapshot()
+
+    def on_send(self, target: str, request: RequestId, body: Body) -> None:
+        del request
+        log = self.state.log
+        if type(body) is PulledEntries:
+            is_sound = (
+                log.find_position(body.previous.index) == body.previous
+                and log.entries_after(body.previous.index, len(body.entries)) == body.entries
+                and self.auditor.is_committed(body.commit)
+                and body.commit.index <= self.state.known_commit_index
+            )
+            if not is_sound:
+                raise Broken(
+                    Audit.PULLS,
+                    f"sent {target} the entries after {entry_at(body.previous)}, and"
+                    f" {entry_at(body.commit)} as its commit point, which contradicts its log",
+                )
+        elif type(body) is SnapshotChunk:
+            asked, snapshot = self.view.body, self.state.snapshot
+            assert isinstance(asked, PullSnapshot), asked
+            if body.position not in (asked.position, snapshot and snapshot.position):
+                raise Broken(
+                    Audit.SNAPSHOTS,
+                    f"sent {target} a snapshot up to {entry_at(body.position)}, which is neither"
+                    " the one that was asked for nor its newest",
+                )
+        elif type(body) is PullMismatch and body.last != log.last:
+            raise Broken(Audit.PULLS, f"told {target} that its log ends with {entry_at(body.last)}")
+
+    def on_applied(self, entry: Entry) -> None:
+        auditor = self.auditor
+        auditor.applied_index = max(auditor.applied_index, entry.index)
+        if entry.index % STATE_INTERVAL == 0:
+            self._check_state()
+
+    # --- the log -------------------------------------------------------------------------
+
+    def _check_log(self, before: Summary, after: Summary) -> None:
+        body, log = self.view.body, self.state.log
+        if after.last.index <= before.last.index:
+            self._check_truncation(before, after)
+        elif after.role is Role.LEADER:
+            self._record_proposals(before)
+        elif type(body) is not PulledEntries or body.previous != before.last:
+            raise Broken(
+                Audit.PULLS,
+                f"appended entries that no source sent to follow {entry_at(before.last)}",
+            )
+        else:
+            previous = before.last
+            for entry in log.entries_after(previous.index, len(log)):
+                position = Position(entry.term, entry.index)
+                known = self.auditor.logs.get(position)
+                if known is None or known.previous != previous or known.entry != entry:
+                    raise Broken(
+                        Audit.PULLS,
+                        f"appended {entry_at(position)} after {entry_at(previous)}, which no leader"
+                        " has done",
+                    )
+                previous = position
+
+    def _record_proposals(self, before: Summary) -> None:
+        logs, log, previous = self.auditor.logs, self.state.log, before.last
+        for entry in log.entries_after(previous.index, len(log)):
+            position = Position(entry.term, entry.index)
+            if entry.term != self.state.term or position in logs:
+                raise Broken(Audit.PULLS, f"leads, but appended {entry_at(position)}, an old one")
+            _, _, membership, change_index = logs[previous]
+            for command in entry.commands:
+                if isinstance(command, SetMembership):
+                    membership, change_index = command.membership, entry.index
+            logs[position] = LogPrefix(entry, previous, membership, change_index)
+            previous = position
+
+    def _check_truncation(self, before: Summary, after: Summary) -> None:
+        body = self.view.body
+        dropped = f"dropped its entries after {after.last.index}, up to {entry_at(before.last)}"
+        if type(body) is not PullMismatch or body.last.term <= before.last.term:
+            raise Broken(Audit.TRUNCATION, f"{dropped}, although no source has shown a newer log")
+        first = self.auditor.ancestor(before.last, after.last.index + 1)
+        if first == self.auditor.ancestor(body.last, first.index):
+            raise Broken(Audit.TRUNCATION, f"{dropped}, although its source has {entry_at(first)}")
+
+    def _check_membership(self) -> None:
+        expected = self.auditor.logs[self.state.log.last].membership
+        if self.state.membership != expected:
+            raise Broken(
+                Audit.MEMBERSHIP,
+                "does not use the latest membership in its log:"
+                f" {difference(expected, self.state.membership, 'membership')}",
+            )
+
+    # --- commits -------------------------------------------------------------------------
+
+    def _check_commit(self, before: Summary, after: Summary) -> None:
+        if after.commit_index < before.commit_index:
+            raise Broken(Audit.COMMIT_POINT, f"moved its commit index back to {after.commit_index}")
+        position = self.state.log.position_at(after.commit_index)
+        is_committed = self.auditor.is_committed(position)
+        # The message that elects a node may also tell it of a commit.
+        if after.role is Role.LEADER and (before.role is Role.LEADER or not is_committed):
+            self._check_count(position)
+        elif not is_committed:
+            raise Broken(
+                Audit.COMMIT_POINT, f"took {entry_at(position)} for committed, which it is not"
+            )
+        elif self._provable_index(before) < position.index:
+            raise Broken(
+                Audit.COMMIT_POINT,
+                f"took {entry_at(position)} for committed without knowing that its log leads to a"
+                " commit point",
+            )
+
+    def _provable_index(self, before: Summary) -> int:
+        """Return up to which index the message shows the log to be committed (PROTOCOL D5)."""
+        message, log = self.view.message, self.state.log
+        if message is None:
+            return 0
+        commits = [
+            record.commit
+            for record in (*message.gossip, *self._gossip.records.values())
+            if record.commit.term == before.last.term or log.matches(record.commit)
+        ]
+        if type(message.body) is PulledEntries and message.body.previous == before.last:
+            commits.append(message.body.commit)
+        return max((commit.index for commit in commits), default=0)
+
+    def _check_count(self, position: Position) -> None:
+        state, auditor, durable = self.state, self.auditor, self.view.durable
+        holders = {
+            node
+            for node, record in self._gossip.records.items()
+            if record.term == record.last.term == state.term
+            and record.last.index >= position.index
+            and not record.recovering
+        }
+        if durable.base.index + len(durable.log) >= position.index:
+            holders.add(state.id)
+        committed = f"committed {entry_at(position)} as the leader of term {state.term}"
+        if position.term != state.term:
+            raise Broken(Audit.COMMIT, f"{committed}, by counting the copies of an older entry")
+        if not is_majority(holders, state.membership):
+            raise Broken(
+                Audit.COMMIT,
+                f"{committed}, although {lacks_majority(holders, state.membership)} had reported it"
+                " as durable in that term",
+            )
+        known = min(position.index, len(auditor.committed) - 1)
+        if auditor.ancestor(position, known) != auditor.committed[known]:
+            raise Broken(
+                Audit.COMMIT, f"{committed}, but lacks {entry_at(auditor.committed[known])}"
+            )
+        auditor.committed.extend(map(state.log.position_at, range(known + 1, position.index + 1)))
+
+    # --- snapshots and states --------------------------------------------------------------
+
+    def _check_installation(self, before: Summary, after: Summary) -> None:
+        assert after.snapshot is not None
+        position = after.snapshot.position
+        installed = f"installed a snapshot up to {entry_at(position)}"
+        if position.index <= before.commit_index:
+            raise Broken(
+                Audit.SNAPSHOTS, f"{installed}, although it had committed {before.commit_index}"
+            )
+        has_entry = self.auditor.ancestor(before.last, position.index) == position
+        last = before.last if has_entry else position
+        if after.last != last or after.commit_index != position.index:
+            raise Broken(
+                Audit.SNAPSHOTS,
+                f"{installed}. Its log should now end with {entry_at(last)}, but ends with"
+                f" {entry_at(after.last)}, and its commit index is {after.commit_index}",
+            )
+
+    def _check_snapshot(self) -> None:
+        snapshot, auditor = self.state.snapshot, self.auditor
+        assert snapshot is not None
+        position = snapshot.position
+        has = f"has a snapshot up to {entry_at(position)}"
+        if not auditor.is_committed(position) or position.index != self.state.applied_index:
+            raise Broken(
+                Audit.SNAPSHOTS,
+                f"{has}, but has applied the entries up to {self.state.applied_index}",
+            )
+        if snapshot.membership != (expected := auditor.logs[position].membership):
+            problem = difference(expected, snapshot.membership, "membership")
+            raise Broken(Audit.SNAPSHOTS, f"{has}, whose {problem}")
+        if snapshot != (first := auditor.snapshots.setdefault(position, snapshot)):
+            problem = difference(first, snapshot, "snapshot")
+            raise Broken(Audit.SNAPSHOTS, f"{has} that differs from an earlier one: {problem}")
+        self._check_state()
+
+    def _check_state(self) -> None:
+        index, contents = self.state.applied_index, self.view.node.machine.contents
+        if contents != (first := self.auditor.states.setdefault(index, contents)):
+            raise Broken(
+                Audit.SAME_STATE,
+                f"has another state at index {index} than the first node that got there:"
+                f" {difference(first, contents, 'state')}",
+            )
+
+
+class PullingAudit(NodeAudit):
+    """Audits that a follower which is in contact with its leader does not stop pulling."""
+
+    def __init__(self, view: NodeView, gossip: GossipAudit) -> None:
+        super().__init__(view)
+        self._gossip = gossip
+        self._idle_intervals: set[int] = set()
+        """The heartbeat intervals in which it has run without pulling; a pause adds none."""
+
+    def on_message(self, message: Message) -> None:
+        if message.source == self.state.leader and not message.hears:
+            self._idle_intervals.clear()
+
+    def on_send(self, target: str, request: RequestId, body: Body) -> None:
+        del target, request
+        if type(body) is PullEntries or type(body) is PullSnapshot:
+            self._idle_intervals.clear()
+
+    def on_tick(self) -> None:
+        state, config = self.state, self.config
+        heard_at = self._gossip.heard_at.get(state.leader or "")
+        is_in_contact = heard_at and state.now - heard_at <= config.election_timeout_min_ns
+        if state.role is not Role.FOLLOWER or state.disk_is_full or not is_in_contact:
+            self._idle_intervals.clear()
+            return
+        self._idle_intervals.add(state.now // config.heartbeat_interval_ns)
+        # A pull may go unanswered, and its source is then avoided for at most an election time-out.
+        limit_ns = config.pull_wait_ns + config.request_timeout_ns + config.election_timeout_max_ns
+        if len(self._idle_intervals) * config.heartbeat_interval_ns > 2 * limit_ns:
+            raise Broken(
+                Audit.PULLING,
+                f"is in contact with its leader {state.leader}, but has not pulled for"
+                f" {milliseconds(2 * limit_ns)}",
+            )
+
+
+class RecoveryAudit(NodeAudit):
+    """Audits the two steps by which a node without its disk regains its vote (PROTOCOL D8.6)."""
+
+    def __init__(self, view: NodeView, gossip: GossipAudit) -> None:
+        super().__init__(view)
+        self._gossip = gossip
+        self._informed: set[str] = set()
+        self._target_index: int | None = None
+
+    def on_message(self, message: Message) -> None:
+        state = self.state
+        if not state.recovering:
+            return
+        if any(self._is_current(digest) for digest in message.digest):
+            self._informed.add(message.source)
+        if self._target_index is None and self._informed.issuperset(self.view.peers):
+            for node, record in self._gossip.records.items():
+                if record.leader == node and record.term == record.commit.term == state.term:
+                    self._target_index = record.commit.index
+
+    def on_change(self, before: Summary, after: Summary) -> None:
+        state = self.state
+        if after.recovering or not before.recovering:
+            return
+        problem = ""
+        if uninformed := sorted(set(state.peers) - self._informed):
+            problem = f"{', '.join(uninformed)} had not shown that they know its new incarnation"
+        elif self._target_index is None or state.commit_index < self._target_index:
+            problem = "it had not reached a commit point that the leader announced after that"
+        elif state.recovery_term < state.term:
+            problem = f"it would vote again in term {state.term}"
+        if problem:
+            raise Broken(Audit.RECOVERY, f"ended its recovery from a lost disk, although {problem}")
+
+    def _is_current(self, digest: Digest) -> bool:
+        return (digest.node, digest.incarnation) == (self.state.id, self.state.incarnation)

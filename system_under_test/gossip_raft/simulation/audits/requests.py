@@ -1,0 +1,253 @@
+"""Audit how a node answers the requests of clients and administrators."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass
+
+from hearsay.system_under_test.gossip_raft.core.log.log import bytes_of_commands, count_operations
+from hearsay.system_under_test.gossip_raft.core.messages import (
+    AckEntries,
+    AddServer,
+    Body,
+    Consistency,
+    Forwarded,
+    Lost,
+    Message,
+    NotLeader,
+    PutEntries,
+    ReadKeys,
+    RemoveServer,
+    Results,
+    TransferLeadership,
+    Unavailable,
+    Values,
+)
+from hearsay.system_under_test.gossip_raft.core.state import Role
+from hearsay.system_under_test.gossip_raft.core.types import NEVER, RequestId, Session
+from hearsay.system_under_test.gossip_raft.simulation.audits.catalogue import Audit, Broken
+from hearsay.system_under_test.gossip_raft.simulation.audits.differences import difference
+from hearsay.system_under_test.gossip_raft.simulation.audits.leadership import LeadershipAudit
+from hearsay.system_under_test.gossip_raft.simulation.audits.node_audit import (
+    NodeAudit,
+    NodeView,
+    Summary,
+    entry_at,
+    is_majority,
+    lacks_majority,
+)
+
+_AUDITED = frozenset({PutEntries, ReadKeys, AddServer, RemoveServer, TransferLeadership})
+_ANSWERS = frozenset({Results, Values, NotLeader, Unavailable, Lost})
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _Request:
+    """A request that the node has not yet answered, and the state of affairs when it arrived.
+
+    Attributes:
+        deadline_ns: The time, on the node's clock, from which it must be given up.
+        applied_index: The highest index that any node had applied.
+        last_heartbeat: The ID of the node's newest heartbeat.
+    """
+
+    message: Message
+    term: int
+    arrived_ns: int
+    deadline_ns: int
+    applied_index: int
+    last_heartbeat: int
+
+
+class RequestAudit(NodeAudit):
+    """The audits of answers. ``lacks_space`` returns whether the disk may seem full to the node."""
+
+    def __init__(
+        self, view: NodeView, leadership: LeadershipAudit, lacks_space: Callable[[], bool]
+    ) -> None:
+        super().__init__(view)
+        self._leadership = leadership
+        self._lacks_space = lacks_space
+        self._waiting: dict[tuple[str, int], _Request] = {}
+
+    def on_message(self, message: Message) -> None:
+        body, state = message.body, self.state
+        if type(body) not in _AUDITED:
+            return
+        limit_ns = getattr(body, "expires_in", None)
+        if type(body) is TransferLeadership:
+            limit_ns = self.config.election_timeout_min_ns
+        self._waiting[message.source, message.request] = _Request(
+            message=message,
+            term=state.term,
+            arrived_ns=state.now,
+            deadline_ns=NEVER if limit_ns is None else state.now + limit_ns,
+            applied_index=self.auditor.applied_index,
+            last_heartbeat=self._leadership.last_heartbeat,
+        )
+
+    def on_change(self, before: Summary, after: Summary) -> None:
+        is_leader = before.role is after.role is Role.LEADER
+        if is_leader and after.last != before.last and self._is_transferring():
+            raise Broken(Audit.TRANSFER, f"appended {entry_at(after.last)} during a transfer")
+
+    def on_send(self, target: str, request: RequestId, body: Body) -> None:
+        if type(body) in _ANSWERS:
+            if (waiting := self._waiting.pop((target, request), None)) is not None:
+                self._check_answer(waiting, body)
+        elif type(body) is AckEntries:
+            self._check_answer(self._pop_write(body.session, body.answer), body.answer)
+        elif type(body) is PutEntries:
+            forwarded = self._pop_write(body.session, Forwarded(self.state.id)).message
+            if forwarded is not self.view.message or forwarded.source in self.view.peers:
+                raise Broken(
+                    Audit.ANSWERS, "forwarded a write that was forwarded or accepted before"
+                )
+            if body != forwarded.body:
+                problem = difference(forwarded.body, body, "request")
+                raise Broken(Audit.SESSIONS, f"changed a write as it forwarded it: {problem}")
+
+    def on_tick(self) -> None:
+        # The node looks once in each heartbeat interval.
+        overdue_ns = self.state.now - self.config.heartbeat_interval_ns
+        for waiting in self._waiting.values():
+            if waiting.deadline_ns < overdue_ns:
+                raise Broken(
+                    Audit.NO_REQUEST_WAITS, f"has let {_name(waiting)} outlast its deadline"
+                )
+
+    def on_ready(self) -> None:
+        state, config = self.state, self.config
+        for waiting in () if state.is_leader else self._waiting.values():
+            if type(waiting.message.body) is not TransferLeadership:
+                raise Broken(
+                    Audit.NO_REQUEST_WAITS, f"does not lead, but lets {_name(waiting)} wait"
+                )
+        for kind, limit in (
+            (PutEntries, config.writes_waiting_max),
+            (ReadKeys, config.reads_waiting_max),
+        ):
+            if len(self._waiting) > limit and self._count(kind) > limit:
+                raise Broken(Audit.REFUSALS, f"lets more than {limit} of {kind.__name__} wait")
+
+    def _pop_write(self, session: Session, answer: Body) -> _Request:
+        """Remove a waiting write of ``session``; a refusal is meant for the one that just came."""
+        writes = [
+            key
+            for key, waiting in self._waiting.items()
+            if type(body := waiting.message.body) is PutEntries and body.session == session
+        ]
+        if not writes:
+            raise Broken(Audit.ANSWERS, f"sent {answer} for {session}, of which no write waits")
+        is_current = self._waiting[writes[-1]].message is self.view.message
+        if is_current:
+            return self._waiting.pop(writes[-1])
+        return self._waiting.pop(min(writes, key=lambda key: self._waiting[key].deadline_ns))
+
+    def _check_answer(self, waiting: _Request, answer: Body) -> None:
+        request = waiting.message.body
+        match request, answer:
+            case ReadKeys(), Values():
+                self._check_values(waiting, request, answer)
+            case ReadKeys(), Unavailable():
+                is_justified = (
+                    self.state.now >= waiting.deadline_ns
+                    or not self.state.is_leader
+                    or self._count(ReadKeys) >= self.config.reads_waiting_max
+                )
+                self._check_reason(waiting, answer, is_justified=is_justified)
+            case PutEntries() | AddServer() | RemoveServer(), Results():
+                self._check_results(waiting, answer)
+            case PutEntries() | AddServer() | RemoveServer(), Unavailable() | NotLeader():
+                has_appended = self.state.log.last != self.view.before.last
+                if waiting.message is not self.view.message or has_appended:
+                    raise Broken(
+                        Audit.ANSWERS, f"refused {_name(waiting)}, which is in its log: {answer}"
+                    )
+                if type(request) is PutEntries and type(answer) is Unavailable:
+                    self._check_reason(waiting, answer, is_justified=self._may_refuse(request))
+            case TransferLeadership(), Results() if self.state.is_leader:
+                raise Broken(Audit.ANSWERS, "reported a transfer as done, but still leads")
+            case _:
+                pass
+
+    def _check_results(self, waiting: _Request, results: Results) -> None:
+        auditor, request = self.auditor, waiting.message.body
+        entry = auditor.logs[results.position].entry if results.position in auditor.logs else None
+        session = request.session if type(request) is PutEntries else None
+        if entry is None or entry.session != session or not auditor.is_committed(results.position):
+            raise Broken(
+                Audit.ANSWERS,
+                f"acknowledged {_name(waiting)} as {entry_at(results.position)}, which is not that"
+                " request or not committed",
+            )
+
+    def _check_values(self, waiting: _Request, read: ReadKeys, values: Values) -> None:
+        state, leadership, membership = self.state, self._leadership, self.view.before.membership
+        answered = f"answered a {read.consistency.value} read of {waiting.message.source}"
+        own = Values(state.applied_index, read.consistency, self.view.node.machine.read(read.keys))
+        if values != own:
+            problem = difference(own, values, "answer")
+            raise Broken(Audit.ANSWERS, f"{answered}, but not from its state: {problem}")
+        if read.consistency is Consistency.LOCAL:
+            return
+        is_lease = read.consistency is Consistency.LEASE
+        if values.index < waiting.applied_index and (self.auditor.trusts_clocks or not is_lease):
+            raise Broken(
+                Audit.FRESH_READS,
+                f"{answered} as of index {values.index}, although a node had applied index"
+                f" {waiting.applied_index} when the read arrived",
+            )
+        confirmers = leadership.confirmers(waiting.last_heartbeat)
+        problem = ""
+        if not state.is_leader or state.term != waiting.term:
+            problem = f"it no longer leads term {waiting.term}"
+        elif state.log.position_at(state.applied_index).term != state.term:
+            problem = "it has not yet applied an entry of its own term"
+        elif not is_majority(confirmers, membership):
+            problem = (
+                f"{lacks_majority(confirmers, membership)} had confirmed it since the read arrived"
+            )
+            if is_lease and not leadership.lease_problem(waiting.arrived_ns, membership):
+                problem = ""
+        if problem:
+            raise Broken(Audit.CONFIRMED_READS, f"{answered}, although {problem}")
+
+    def _may_refuse(self, put: PutEntries) -> bool:
+        state, config = self.state, self.config
+        log, size_bytes = state.log, bytes_of_commands(put.commands)
+        uncommitted = log.entries_after(state.commit_index, len(log))
+        commands = tuple(command for entry in uncommitted for command in entry.commands)
+        return (
+            (put.expires_in is not None and put.expires_in <= 0)
+            or size_bytes > config.request_bytes_max
+            or self._lacks_space()
+            or self._is_transferring()
+            or self._count(PutEntries) >= config.writes_waiting_max
+            or (
+                bool(uncommitted)
+                and (
+                    log.bytes_after(state.commit_index) + size_bytes > config.uncommitted_bytes_max
+                    or count_operations(commands + put.commands) > config.uncommitted_operations_max
+                )
+            )
+        )
+
+    def _check_reason(self, waiting: _Request, refusal: Unavailable, *, is_justified: bool) -> None:
+        if not is_justified:
+            raise Broken(
+                Audit.REFUSALS, f"refused {_name(waiting)} for an untrue reason: {refusal.reason}"
+            )
+
+    def _is_transferring(self) -> bool:
+        return any(
+            type(waiting.message.body) is TransferLeadership and waiting.term == self.state.term
+            for waiting in self._waiting.values()
+        )
+
+    def _count(self, kind: type) -> int:
+        return sum(type(waiting.message.body) is kind for waiting in self._waiting.values())
+
+
+def _name(waiting: _Request) -> str:
+    return f"{type(waiting.message.body).__name__} of {waiting.message.source}"

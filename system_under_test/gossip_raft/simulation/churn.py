@@ -1,0 +1,82 @@
+"""An administrator who keeps changing a simulated cluster, whatever faults are under way.
+
+The nemesis makes one change at a time and waits for it, so its changes are few, and hardly ever
+meet a rollback, a snapshot or a restart. These changes are so frequent that they meet everything,
+and harmless: a learner that never runs joins and leaves again, and leadership is handed over.
+"""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from typing import Final
+
+from hearsay.base.names import NodeId
+from hearsay.system_under_test.gossip_raft.core.messages import (
+    AddServer,
+    AdminRequest,
+    Message,
+    RemoveServer,
+    Status,
+    TransferLeadership,
+)
+from hearsay.system_under_test.gossip_raft.core.types import RequestId, Term
+from hearsay.system_under_test.gossip_raft.runtime.wire.admin_client import ADMIN_CLIENT_ID
+from hearsay.system_under_test.gossip_raft.simulation.scheduler import Scheduler
+from hearsay.system_under_test.gossip_raft.simulation.transport import Switchboard, address_of
+
+SPARE: Final = NodeId("n99")
+TRANSFER_SHARE: Final = 0.15
+_FIRST_REQUEST: Final = 2**32
+"""Our requests have the administrator's name, so they must not have the IDs of its requests."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ChurnOptions:
+    """Until ``until_ns``, each node that leads gets a request about every ``interval_ns``."""
+
+    interval_ns: int
+    until_ns: int
+
+
+class Churn:
+    """Sends the requests, and waits for no answer. In the end it removes the learner for good."""
+
+    def __init__(
+        self,
+        scheduler: Scheduler,
+        switchboard: Switchboard,
+        rng: random.Random,
+        options: ChurnOptions,
+        statuses: Callable[[], Mapping[NodeId, Status]],
+    ) -> None:
+        self._scheduler = scheduler
+        self._switchboard = switchboard
+        self._rng = rng
+        self._options = options
+        self._statuses = statuses
+        self._last_request = _FIRST_REQUEST
+        self._plan_next()
+
+    def _plan_next(self) -> None:
+        wait_ns = self._rng.randrange(2 * self._options.interval_ns)
+        self._scheduler.call_at(self._scheduler.now + wait_ns, self._send)
+
+    def _send(self, _: object) -> None:
+        for node, status in self._statuses().items():
+            if status.role == "leader" and (request := self._choose(status)) is not None:
+                self._last_request += 1
+                request_id = RequestId(self._last_request)
+                self._switchboard.send(
+                    Message(ADMIN_CLIENT_ID, node, request_id, Term(0), (), request)
+                )
+        self._plan_next()
+
+    def _choose(self, leader: Status) -> AdminRequest | None:
+        is_over = self._scheduler.now >= self._options.until_ns
+        if not is_over and self._rng.random() < TRANSFER_SHARE:
+            return TransferLeadership(self._rng.choice((None, *leader.membership.members)))
+        if SPARE in leader.membership.members:
+            return RemoveServer(SPARE)
+        return None if is_over else AddServer(SPARE, address_of(SPARE))

@@ -1,0 +1,192 @@
+"""The real clients, gateway and administrator of a simulated cluster, in one process."""
+
+from __future__ import annotations
+
+from collections.abc import Coroutine
+from typing import Any, Final, TypeVar
+
+from hearsay.base.names import NodeId
+from hearsay.base.tasks import spawn
+from hearsay.base.units import MS, Nanos
+from hearsay.system_under_test.gossip_raft.core.client_session import (
+    CallAnswered,
+    CallOutcome,
+    CallRefused,
+    ClientPolicy,
+    Request,
+    Retries,
+    SessionTimeouts,
+)
+from hearsay.system_under_test.gossip_raft.core.messages import (
+    AdminRequest,
+    LogEntries,
+    Lost,
+    ReadLog,
+    Results,
+    Unavailable,
+)
+from hearsay.system_under_test.gossip_raft.core.types import (
+    ClientId,
+    Compacted,
+    Entry,
+    LogIndex,
+    Raw,
+    Term,
+)
+from hearsay.system_under_test.gossip_raft.runtime.clock import sleep_for
+from hearsay.system_under_test.gossip_raft.runtime.errors import NotConnected
+from hearsay.system_under_test.gossip_raft.runtime.gateway.service import GatewayService
+from hearsay.system_under_test.gossip_raft.runtime.wire.admin_client import (
+    ADMIN_CLIENT_ID,
+    AdminClient,
+)
+from hearsay.system_under_test.gossip_raft.runtime.wire.client import GrpcClient
+from hearsay.system_under_test.gossip_raft.simulation.audits.clients import ClientAuditor
+from hearsay.system_under_test.gossip_raft.simulation.clock import SimulatedClock
+from hearsay.system_under_test.gossip_raft.simulation.loop import new_loop
+from hearsay.system_under_test.gossip_raft.simulation.process import World
+from hearsay.system_under_test.gossip_raft.simulation.scheduler import StopFlag
+from hearsay.system_under_test.gossip_raft.simulation.transport import SimulatedTransport
+
+ADMIN_TIMEOUT_S: Final = 5.0
+GATEWAY_ADDRESS: Final = "127.0.0.1:8000"
+GATEWAY_LATENCY: Final = Nanos(MS)
+"""The time of HTTP. Without it, a client could be refused again and again at the same instant."""
+
+_Result = TypeVar("_Result")
+
+
+class Clients:
+    """The process in which all clients run. No fault hits it, and its clock is right.
+
+    The administrator's requests bypass all link faults, as in a live run.
+    """
+
+    def __init__(self, world: World) -> None:
+        self.loop: Final = new_loop(world.scheduler, SimulatedClock(world.scheduler))
+        self.names: Final[list[ClientId]] = []
+        """The clients that are not closed, the oldest first."""
+        self._world = world
+        self.auditor: Final = ClientAuditor(world.auditor)
+        self._gateway: GatewayService | None = None
+        configuration = world.configuration
+        self._administrator = AdminClient(
+            configuration.addresses, configuration.cluster, self._transport(ADMIN_CLIENT_ID)
+        )
+
+    def connect(
+        self,
+        name: ClientId,
+        contact: NodeId,
+        timeouts: SessionTimeouts,
+        policy: ClientPolicy,
+        *,
+        through_gateway: bool,
+    ) -> SimulatedClient:
+        """Return a client that first tries the node ``contact``, or else one of the gateway."""
+        world = self._world
+        self.names.append(name)
+        with self.loop.running():
+            if through_gateway:
+                return SimulatedClient(self, name, self._started_gateway(timeouts), may_resend=True)
+            connections = world.parts.connections(
+                world.configuration.addresses, world.configuration.cluster, self._transport(name)
+            )
+            client = GrpcClient(name, connections, contact, timeouts, policy=policy)
+        return SimulatedClient(self, name, client, may_resend=policy.retries is not Retries.NONE)
+
+    def administer(self, request: AdminRequest) -> Results | Unavailable | Lost:
+        """Ask the leader for a change, and run the simulation until it has answered or not."""
+        try:
+            return self.run(self._administrator.request(request, ADMIN_TIMEOUT_S))
+        except NotConnected:
+            return Lost("no leader was found in time, so the change was not made")
+
+    def run(self, coroutine: Coroutine[Any, Any, _Result]) -> _Result:
+        """Run the simulation until ``coroutine`` has ended on ``loop``; return its result."""
+        done = StopFlag()
+        task = self.loop.create_task(coroutine)
+        self.loop.submit(task.add_done_callback, lambda _: setattr(done, "is_set", True))
+        self._world.scheduler.run(done)
+        result: _Result = task.result()
+        return result
+
+    def disconnect(self, name: ClientId) -> None:
+        self.names.remove(name)
+        self._world.switchboard.network.forget(name)
+
+    def _started_gateway(self, timeouts: SessionTimeouts) -> GatewayService:
+        if self._gateway is None:
+            world = self._world
+            self._gateway = world.parts.gateway(
+                world.configuration,
+                timeouts,
+                self._transport(GATEWAY_ADDRESS),
+                world.limits,
+                name="gateway",
+            )
+            self.loop.submit(spawn, self._gateway.start(ack_address=GATEWAY_ADDRESS))
+        return self._gateway
+
+    def _transport(self, name: str) -> SimulatedTransport:
+        return SimulatedTransport(
+            name,
+            switchboard=self._world.switchboard,
+            loop=self.loop,
+            observer=self.auditor,
+            round_trip=self._world.round_trip,
+        )
+
+
+class SimulatedClient:
+    """A client whose operations are audited; it uses a session of its own, or the gateway."""
+
+    def __init__(
+        self,
+        clients: Clients,
+        name: ClientId,
+        carrier: GrpcClient | GatewayService,
+        *,
+        may_resend: bool,
+    ) -> None:
+        self._clients = clients
+        self._name = name
+        self._carrier = carrier
+        self._may_resend = may_resend
+
+    @property
+    def last_target(self) -> None:
+        """Return nothing: a simulated run is repeated to learn where its requests went."""
+
+    async def call(self, request: Request) -> CallOutcome:
+        auditor, carrier = self._clients.auditor, self._carrier
+        if isinstance(carrier, GatewayService):
+            await sleep_for(GATEWAY_LATENCY)
+        auditor.on_begin(self._name, request, may_resend=self._may_resend)
+        outcome = None
+        try:
+            if isinstance(carrier, GrpcClient):
+                outcome = await carrier.call(request)
+            elif isinstance(request, ReadLog):
+                outcome = await _read_log(carrier)
+            else:
+                outcome = await carrier.execute(request)
+        finally:
+            if self._clients.loop.is_alive:
+                auditor.on_end(request, outcome)
+        return outcome
+
+    async def close(self) -> None:
+        self._clients.disconnect(self._name)
+        if isinstance(self._carrier, GrpcClient):
+            await self._carrier.close()
+
+
+async def _read_log(gateway: GatewayService) -> CallOutcome:
+    """Read the raw log through the gateway, and return it as if it were one entry."""
+    raw = await gateway.log()
+    if raw is None:
+        return CallRefused("no node answers")
+    nowhere = LogIndex(0)
+    entry = Entry(Term(0), nowhere, None, tuple(map(Raw, raw.texts)))
+    return CallAnswered(LogEntries((entry,), nowhere, Compacted(nowhere, raw.first)))

@@ -1,0 +1,293 @@
+"""The disk of one simulated machine, and the faults that a process meets when it uses it."""
+
+from __future__ import annotations
+
+import errno
+import os
+import random
+from collections.abc import Callable
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Final
+
+from hearsay.base.units import MS
+from hearsay.nemesis.conditions import (
+    CrashMoment,
+    DiskCondition,
+    FailingSync,
+    Full,
+    ReadOnly,
+    SlowToSync,
+    Tearing,
+)
+from hearsay.nemesis.evidence import Evidence
+from hearsay.system_under_test.gossip_raft.runtime.disk.snapshot_file import is_snapshot
+from hearsay.system_under_test.gossip_raft.runtime.disk.storage import WAL
+from hearsay.system_under_test.gossip_raft.runtime.disk.write_ahead_log import last_record_offset
+from hearsay.system_under_test.gossip_raft.simulation.files import (
+    Directory,
+    File,
+    MemoryFiles,
+    os_error,
+)
+
+DATA_DIRECTORY: Final = Path("data")
+ROOM_MAX_BYTES: Final = 200
+"""A disk that fills up still has room for up to this many bytes, so that a write ends midway."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class DiskOptions:
+    """The speed of simulated disks.
+
+    Attributes:
+        sync_min_ns, sync_max_ns: The shortest and longest time that a write and its sync take in a
+            thread. In the event loop they take no time.
+        hiccup, hiccup_max_ns: The probability that a sync takes longer, and by how much at most.
+    """
+
+    sync_min_ns: int = 200_000
+    sync_max_ns: int = 3 * MS
+    hiccup: float = 0.0
+    hiccup_max_ns: int = 4_000 * MS
+
+
+class SimulatedDisk:
+    """A node's data directory, which outlives its processes, and the conditions imposed on it.
+
+    Attributes:
+        is_damaged: True from a fault that destroyed durable data until the node has started again.
+        room_bytes: The free space; ``None`` if there is plenty.
+    """
+
+    def __init__(self, rng: random.Random, options: DiskOptions) -> None:
+        self.directory = Directory()
+        self.is_damaged = False
+        self.room_bytes: int | None = None
+        self.rng: Final = rng
+        self._options = options
+        self._conditions: list[tuple[DiskCondition, int]] = []
+        """The active conditions, each with the value of ``_affected`` when it was imposed."""
+        self._affected = 0
+        """The number of operations that were slowed or failed so far."""
+        self._fails_next_sync = False
+
+    def sample_sync_ns(self) -> int:
+        options, sample = self._options, self.rng.random
+        latency_ns = options.sync_min_ns + (options.sync_max_ns - options.sync_min_ns) * sample()
+        if sample() < options.hiccup:
+            latency_ns += options.hiccup_max_ns * sample()
+        for condition, _ in self._conditions:
+            if isinstance(condition, SlowToSync):
+                self._affected += 1
+                latency_ns += condition.latency_ns
+        return int(latency_ns)
+
+    # --- conditions --------------------------------------------------------------------
+
+    def impose(self, condition: DiskCondition) -> None:
+        self._conditions.append((condition, self._affected))
+        self._fails_next_sync |= isinstance(condition, FailingSync)
+        if isinstance(condition, Full):
+            self.room_bytes = self.rng.randrange(ROOM_MAX_BYTES)
+
+    def lift(self, condition: DiskCondition) -> int:
+        """Undo one ``impose``, if any; return how many operations were slowed or failed since."""
+        imposed = next((each for each in self._conditions if each[0] == condition), None)
+        if imposed is None:
+            return 0
+        self._conditions.remove(imposed)
+        self._fails_next_sync &= self._has(FailingSync())
+        if not (self._has(Full()) or self._has(Full(reclaims=True))):
+            self.room_bytes = None
+        return self._affected - imposed[1]
+
+    def repair(self) -> None:
+        """Remove all conditions; damaged or lost data stay that way."""
+        while self._conditions:
+            self.lift(self._conditions[0][0])
+
+    def check_writable(self) -> None:
+        if self._conditions and self._has(ReadOnly()):
+            raise self._failure(errno.EROFS)
+
+    def check_sync(self, file: File) -> None:
+        """Raise ``OSError`` if this sync fails; its data are then on disk, or never will be."""
+        if self._fails_next_sync:
+            self._fails_next_sync = False
+            if self.rng.random() < 0.3:
+                file.sync()
+            file.fail_sync()
+            raise self._failure(errno.EIO)
+
+    def allocate(self, least_bytes: int, most_bytes: int) -> int:
+        """Take as much space as there is, within the limits; raise ``OSError`` if it is less."""
+        if self.room_bytes is None:
+            return most_bytes
+        if self.room_bytes < least_bytes:
+            raise self._failure(errno.ENOSPC)
+        taken_bytes = min(most_bytes, self.room_bytes)
+        self.room_bytes -= taken_bytes
+        return taken_bytes
+
+    def free(self, size_bytes: int) -> None:
+        if self.room_bytes is not None and not self._has(Full()):
+            self.room_bytes += size_bytes
+
+    def _has(self, condition: DiskCondition) -> bool:
+        return any(active == condition for active, _ in self._conditions)
+
+    def _failure(self, number: int) -> OSError:
+        self._affected += 1
+        return os_error(number)
+
+    # --- faults while no process runs ------------------------------------------------------
+
+    def lose_power(self, torn: Tearing) -> None:
+        rng = self.rng
+        self.directory = self.directory.after_power_loss(rng, torn, lambda _: rng.random() < 0.5)
+
+    def tear_log(self) -> None:
+        """Make the log end in an incomplete record, as a kill during a write may."""
+        if (wal := self.directory.files.get(WAL)) is not None:
+            record = wal.data[last_record_offset(bytes(wal.data)) :]
+            wal.write(len(wal.data), bytes(record[: len(record) // 2]))
+
+    def flip_bit(self) -> Evidence:
+        """Damage the log or a snapshot; return what was hit.
+
+        The log's last record is never hit. Damage there looks like an unfinished write (law 3 of
+        ``core.log.durable_log``), so the node would drop the record without noticing the loss.
+        """
+        contents = {name: file.data for name, file in self.directory.files.items()}
+        sizes = {name: len(data) for name, data in contents.items() if is_snapshot(Path(name))}
+        sizes[WAL] = last_record_offset(bytes(contents.get(WAL, b"")))
+        names = sorted(name for name, size_bytes in sizes.items() if size_bytes)
+        if not names:
+            return Evidence(
+                "damaged nothing: a flip in the log's only record would pass for a torn write",
+                effect=False,
+            )
+        name = self.rng.choice(names)
+        offset = self.rng.randrange(sizes[name])
+        contents[name][offset] ^= 1 << self.rng.randrange(8)
+        # The page cache is written out, or a later power loss could make that record the last.
+        self.directory = Directory({name: File(data) for name, data in contents.items()})
+        self.is_damaged = True
+        return Evidence(f"flipped a bit of {name} at byte {offset:,}", effect=True)
+
+    def wipe(self) -> None:
+        self.directory = Directory()
+        self.is_damaged = True
+
+
+class FaultyFiles(MemoryFiles):
+    """The file operations of one process on a disk that may fail. Each change is a crash point.
+
+    ``survives`` is called at each crash point, and returns whether the process is still alive.
+    ``on_change`` gets the name of each file that was written, renamed to or removed, and whether
+    the directory lost a name by that.
+
+    Attributes:
+        has_failed: True once the disk has failed an operation, other than for lack of space.
+        lacks_space: True from an operation that found the disk full until space was reserved.
+    """
+
+    def __init__(
+        self,
+        disk: SimulatedDisk,
+        survives: Callable[[CrashMoment], bool],
+        on_change: Callable[[str, bool], None],
+    ) -> None:
+        super().__init__(disk.directory)
+        self.has_failed = self.lacks_space = False
+        self._disk = disk
+        self._survives = survives
+        self._on_change = on_change
+        self._names: dict[File, str] = {}
+
+    def open(self, path: Path, flags: int) -> int:
+        self._begin(CrashMoment.ANY)
+        if flags & os.O_CREAT and not self.exists(path):
+            self._allocate(1, 1)
+        fd = super().open(path, flags)
+        self._names[self.opened(fd)] = path.name
+        return fd
+
+    def write(self, fd: int, data: memoryview) -> int:
+        self._begin(CrashMoment.BEFORE_WRITE)
+        size_bytes = len(data)
+        if self._disk.rng.random() < 0.02:  # POSIX lets any write end early.
+            size_bytes = (size_bytes + 1) // 2
+        written_bytes = super().write(fd, data[: self._allocate(1, size_bytes)])
+        self._on_change(self._names[self.opened(fd)], False)
+        self._reach(CrashMoment.AFTER_WRITE)
+        return written_bytes
+
+    def overwrite(self, path: Path, offset: int, data: bytes) -> None:
+        self._begin(CrashMoment.BEFORE_WRITE)
+        super().overwrite(path, offset, data)
+
+    def sync(self, fd: int) -> None:
+        self._reach(CrashMoment.BEFORE_SYNC)
+        file = self.opened(fd)
+        try:
+            self._disk.check_sync(file)
+        except OSError:
+            self.has_failed = True
+            raise
+        file.sync()
+        self._reach(CrashMoment.AFTER_SYNC)
+
+    def truncate(self, fd: int, size_bytes: int) -> None:
+        self._begin(CrashMoment.ANY)
+        self._disk.free(max(0, len(self.opened(fd).data) - size_bytes))
+        super().truncate(fd, size_bytes)
+
+    def reserve(self, fd: int, size_bytes: int) -> None:
+        self._begin(CrashMoment.ANY)
+        missing_bytes = max(0, size_bytes - self.opened(fd).reserved_bytes)
+        self._allocate(missing_bytes, missing_bytes)
+        super().reserve(fd, size_bytes)
+        self.lacks_space = False
+
+    def rename(self, source: Path, target: Path) -> None:
+        self._begin(CrashMoment.BEFORE_RENAME)
+        super().rename(source, target)
+        self._names[self.directory.files[target.name]] = target.name
+        self._on_change(target.name, True)
+        self._reach(CrashMoment.AFTER_RENAME)
+
+    def remove(self, path: Path) -> None:
+        self._begin(CrashMoment.ANY)
+        if (file := self.directory.files.get(path.name)) is not None:
+            self._disk.free(len(file.data) + file.reserved_bytes)
+            super().remove(path)
+            self._on_change(path.name, True)
+
+    def link(self, source: Path, target: Path) -> None:
+        self._begin(CrashMoment.ANY)
+        super().link(source, target)
+
+    def sync_directory(self, path: Path) -> None:
+        self._reach(CrashMoment.BEFORE_SYNC)
+        super().sync_directory(path)
+
+    def _reach(self, moment: CrashMoment) -> None:
+        if not self._survives(moment):
+            raise os_error(errno.ESRCH)  # What a dead process does with this has no effect.
+
+    def _begin(self, moment: CrashMoment) -> None:
+        self._reach(moment)
+        try:
+            self._disk.check_writable()
+        except OSError:
+            self.has_failed = True
+            raise
+
+    def _allocate(self, least_bytes: int, most_bytes: int) -> int:
+        try:
+            return self._disk.allocate(least_bytes, most_bytes)
+        except OSError:
+            self.lacks_space = True
+            raise

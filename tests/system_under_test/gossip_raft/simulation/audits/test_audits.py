@@ -1,0 +1,198 @@
+"""Each audit names a mistake when it is made, and none blames a correct cluster."""
+
+from __future__ import annotations
+
+import inspect
+import re
+import textwrap
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any, Final, NamedTuple
+
+import pytest
+
+from hearsay.checker.base import Budget
+from hearsay.checker.causes import Cause
+from hearsay.checker.verdict import Inconclusive, Invalid
+from hearsay.lab.exploration.ordered import PAIRED, alone, outages, pairs
+from hearsay.lab.simulated.audits import AUDITS
+from hearsay.lab.simulated.run import simulate
+from hearsay.lab.simulated.store import analyze_simulated
+from hearsay.library.run_result import analyze_run
+from hearsay.runs.store import RunStore
+from hearsay.system_under_test.gossip_raft.core.client_session import ClientSession
+from hearsay.system_under_test.gossip_raft.core.gossip.gossip import Gossip
+from hearsay.system_under_test.gossip_raft.core.leadership.election import Elections
+from hearsay.system_under_test.gossip_raft.core.leadership.quorum import Quorum
+from hearsay.system_under_test.gossip_raft.core.leadership.transfer import LeadershipTransfer
+from hearsay.system_under_test.gossip_raft.core.log.log import Log
+from hearsay.system_under_test.gossip_raft.core.replication.puller import Puller
+from hearsay.system_under_test.gossip_raft.core.replication.recovery import Recovery
+from hearsay.system_under_test.gossip_raft.core.requests.reads import Reads
+from hearsay.system_under_test.gossip_raft.core.requests.writes import Writes
+from hearsay.system_under_test.gossip_raft.core.rules import Rules
+from hearsay.system_under_test.gossip_raft.core.state import NodeState
+from hearsay.system_under_test.gossip_raft.core.state_machine import StateMachine
+from hearsay.system_under_test.gossip_raft.host import Host
+from hearsay.system_under_test.gossip_raft.runtime.disk.storage import FileStorage
+from hearsay.system_under_test.gossip_raft.runtime.wire.codec import Codec
+from hearsay.system_under_test.gossip_raft.runtime.wire.network import GrpcNetwork
+from hearsay.system_under_test.gossip_raft.simulation.audits.catalogue import Audit
+from hearsay.system_under_test.gossip_raft.simulation.audits.gossip import GossipAudit
+from tests.golden_files import GoldenFiles
+from tests.tiers import full_after
+
+ROOT: Final = Path(__file__).parents[5]
+END_NS: Final = 5_000_000_000
+
+
+class Mistake(NamedTuple):
+    """In the source of ``method``, ``right`` becomes ``wrong``, and ``fault`` makes it matter."""
+
+    method: Callable[..., Any]
+    right: str
+    wrong: str
+    fault: str = "partition:isolate"
+
+    def plant(self, monkeypatch: pytest.MonkeyPatch) -> None:
+        source = textwrap.dedent(inspect.getsource(self.method))
+        assert self.right in source, f"{self.method.__qualname__} has changed; adapt the mistake"
+        defined: dict[str, Any] = {}
+        changed = "from __future__ import annotations\n" + source.replace(self.right, self.wrong)
+        exec(changed, self.method.__globals__, defined)  # noqa: S102  It is our own source.
+        monkeypatch.setattr(self.method, "__code__", defined[self.method.__name__].__code__)
+
+
+MISTAKES: Final = {
+    Audit.DURABLE_BEFORE_SENT: Mistake(NodeState.append, "self.is_unsaved = True", "pass"),
+    Audit.FILES_HOLD_WRITES: Mistake(FileStorage._append, "self._files.sync(self._wal_fd)", "pass"),
+    Audit.RESTART_IS_EQUAL: Mistake(Log.compact, ">= base.index", ">= 0"),
+    Audit.RESTART_SUCCEEDS: Mistake(
+        FileStorage._write_atomically,
+        "self._files.sync(fd)",
+        "'identity' in path.name and self._files.sync(fd)",
+    ),
+    Audit.DISK_ERRORS: Mistake(
+        FileStorage._on_write_done, "if error is not None", "if False", "disk:fail-sync"
+    ),
+    Audit.TERMS: Mistake(Rules.adopts_term, "seen_term > term", "seen_term > term + 1"),
+    Audit.VOTES: Mistake(Rules.log_is_up_to_date, "candidate_last >= own_last", "True"),
+    Audit.CAMPAIGNS: Mistake(Rules.needs_pre_vote, "not is_transfer", "False"),
+    Audit.ELECTED: Mistake(Elections._tally_votes, "state.propose(session=None, commands=())", ""),
+    Audit.PROMISES: Mistake(Rules.may_have_granted_lease, "incarnation > 1", "False", "kill:loop"),
+    Audit.ELECTION_TIMER: Mistake(Rules.campaigns_on_timeout, "return True", "return term == 0"),
+    Audit.CHECK_QUORUM: Mistake(Quorum.tick, "contact >= since", "True"),
+    Audit.PULLS: Mistake(Rules.log_matches, "puller_last == found", "found is not None"),
+    Audit.PULLING: Mistake(
+        Puller._denylist_source, "now + backoff", "now + 100 * backoff", "calls:drop-reply"
+    ),
+    Audit.TRUNCATION: Mistake(
+        Puller.on_mismatch, "state.truncate(keep)", "state.truncate(state.commit_point)"
+    ),
+    Audit.COMMIT: Mistake(Rules.commit_point_from_positions, "[quorum - 1]", "[0]"),
+    Audit.COMMIT_POINT: Mistake(
+        Puller.on_pulled_entries, "pulled.commit.index", "pulled.last.index"
+    ),
+    Audit.SNAPSHOTS: Mistake(Rules.membership_in_snapshot, "return current", "return Membership()"),
+    Audit.SAME_STATE: Mistake(StateMachine.restore, "self._answers = dict(decoded.answers)", ""),
+    Audit.MEMBERSHIP: Mistake(NodeState.truncate, "self._on_membership_change()", "pass"),
+    Audit.TRANSFER: Mistake(Rules.may_transfer_to, "record.last == last", "True", "transfer-cut"),
+    Audit.GOSSIP_IS_TRUE: Mistake(Gossip.refresh_own_record, "self._counter += 1", "pass"),
+    Audit.GOSSIP_MERGE: Mistake(Rules.merge_records, "return old", "return new", "lossy"),
+    Audit.RECOVERY: Mistake(
+        Recovery.maybe_finish,
+        "self._state.commit_index >= self._target_index",
+        "True",
+        "damage:wipe",
+    ),
+    Audit.FRESH_READS: Mistake(
+        Reads.on_read,
+        "state.rules.is_local_read(read.consistency)",
+        "not state.is_leader and 20 < state.applied_index < state.log.last.index",
+    ),
+    Audit.CONFIRMED_READS: Mistake(Reads.on_read, "state.outbox.next_request_id", "0"),
+    Audit.LEASE: Mistake(
+        LeadershipTransfer.advance, "self._lease.release()", "pass", "membership:transfer"
+    ),
+    Audit.ANSWERS: Mistake(Rules.answer_on_step_down, "return Lost(", "return Unavailable("),
+    Audit.REFUSALS: Mistake(Writes.on_applied, "self._waiter_count -= len(waiters)", "pass"),
+    Audit.NO_REQUEST_WAITS: Mistake(Rules.drops_reads_on_step_down, "return True", "return False"),
+    Audit.SESSIONS: Mistake(ClientSession.begin, "self._sequence += 1", "self._sequence = 1"),
+    Audit.OUTCOMES: Mistake(ClientSession._give_up, " or operation.in_doubt", ""),
+    Audit.CODEC: Mistake(Codec._fill_envelope, "envelope.hears = message.hears", "pass"),
+    Audit.CALLS: Mistake(GrpcNetwork._end_call, "self._in_flight[address] -= 1", "pass"),
+    Audit.TIMERS: Mistake(Host._drain_inbox, "node.tick(now)", "node.tick(now + 1_000_000)"),
+}
+
+
+@pytest.mark.deep
+@pytest.mark.parametrize("audit", Audit, ids=lambda audit: audit.name.lower())
+def test_an_audit_names_its_mistake(audit: Audit, monkeypatch: pytest.MonkeyPatch) -> None:
+    mistake = MISTAKES[audit]
+    mistake.plant(monkeypatch)
+    found = set()
+    for seed in range(40):
+        plan = pairs(seed, {"faults": (mistake.fault,), "workload": "register", "nodes": 3})
+        report = simulate(plan, audit_until_ns=END_NS).audits
+        assert not report.crash
+        found.add(report.violation and report.violation.audit)
+        if audit.title in found:
+            return
+    pytest.fail(f"it was not found; the audits reported {found}")
+
+
+@pytest.mark.deep
+@pytest.mark.parametrize("seed", full_after(8, range(len(PAIRED))))
+def test_no_check_blames_a_correct_cluster(seed: int) -> None:
+    verdicts = simulate((outages if seed % 30 == 7 else pairs)(seed, {})).verdicts(Budget())
+    assert not isinstance(verdicts[AUDITS], Inconclusive), verdicts[AUDITS]
+    assert not [verdict for verdict in verdicts.values() if isinstance(verdict, Invalid)]
+
+
+@pytest.mark.deep
+def test_a_stored_run_names_the_rule_and_the_node_and_no_node_dies_of_an_audit(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    MISTAKES[Audit.FILES_HOLD_WRITES].plant(monkeypatch)
+    store, plan = (
+        RunStore(tmp_path),
+        alone(0, {"faults": ("slow:uniform",), "workload": "register"}),
+    )
+    result = analyze_simulated(store, simulate(plan), "", check_seconds=60)
+    (anomaly,) = result.anomalies
+    assert (anomaly.kind, anomaly.rule) == (
+        Audit.FILES_HOLD_WRITES.title,
+        Audit.FILES_HOLD_WRITES.rule,
+    )
+    assert f"{anomaly.nodes[0]} took a write for durable" in anomaly.explanation
+    assert result.directory is not None
+    (result.directory.path / "audits.json").unlink()
+    again = analyze_run(store, result.directory, Budget()).overall
+    assert isinstance(again, Inconclusive), "without its audits, the run must not become valid"
+
+
+def test_a_bug_in_an_audit_is_not_blamed_on_the_cluster(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(GossipAudit, "check_version", lambda *_: 1 // 0)
+    simulated = simulate(alone(0, {}), audit_until_ns=100_000_000)
+    verdict = simulated.verdict_of(AUDITS, Budget())
+    assert isinstance(verdict, Inconclusive)
+    assert verdict.cause is Cause.CHECKER_CRASHED
+
+
+def test_every_rule_of_the_protocol_has_an_audit_and_the_page_lists_them(
+    golden: GoldenFiles,
+) -> None:
+    protocol = (ROOT / "docs" / "protocol.md").read_text(encoding="utf-8")
+    parts = [f"rule {number}" for number in re.findall(r"^(\d+)\. \*\*", protocol, re.MULTILINE)]
+    parts += re.findall(r"^\*\*(D\d+) ", protocol, re.MULTILINE)
+    parts.remove("D10")  # It gives advice, and states no rule.
+    rows = ["| part of the protocol | audits |", "|---|---|"]
+    for part in (*parts, "RPCs", "Flow control"):
+        titles = [audit.title for audit in Audit if part in audit.source.split(", ")]
+        assert titles, part
+        rows.append(f"| {part} | {'; '.join(titles)} |")
+    rows += ["", "| audit | rule |", "|---|---|"]
+    rows += [f"| {it.title} | {it.rule[0].upper()}{it.rule[1:]}. |" for it in Audit]
+    page = ROOT / "docs" / "audits.md"
+    text, marker, _ = page.read_text(encoding="utf-8").partition("<!-- tables -->\n")
+    golden.check(page, "\n".join((text + marker, *rows, "")))
