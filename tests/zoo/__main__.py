@@ -11,8 +11,7 @@ from hearsay.cli.command_classes import install_command_classes
 from hearsay.cli.help import OUTPUT
 from hearsay.cli.main import main
 from hearsay.cli.options import DEFAULT_STORE, EPILOG, JobsOption, StoreOption, duration_option
-from hearsay.lab.cli.commands import ExploreOption
-from tests.zoo.command import ZooOptions, run_zoo
+from tests.zoo.command import STRATEGIES, ZooOptions, run_zoo
 
 app = typer.Typer(rich_markup_mode=None, add_completion=False)
 
@@ -37,7 +36,13 @@ def zoo(
         float, duration_option(help="Give up a hunt after about this much CPU time.")
     ] = 60.0,
     jobs: JobsOption = 0,
-    explore: ExploreOption = "random",
+    explore: Annotated[
+        str,
+        typer.Option(
+            help="Strategies that choose the runs; each gets the budget until one catches the bug.",
+            metavar="A,B",
+        ),
+    ] = STRATEGIES,
     json: Annotated[
         Path | None,
         typer.Option(

@@ -120,7 +120,7 @@ def hunt(
     spent: Callable[[], float],
     checking: Callable[[], Budget],
     *,
-    explorer: Explorer = sample_plan,
+    explorers: Iterable[Explorer] = (sample_plan,),
 ) -> Hunt:
     """Simulate runs on nodes with ``bug`` until one catches it or ``budget`` is used up.
 
@@ -128,32 +128,35 @@ def hunt(
         number: Chooses the seeds; each hunt for the same bug has a different number.
         spent: Returns the CPU seconds that this process has used so far.
         checking: Returns the budget of the checkers for one run.
-        explorer: Chooses the runs.
+        explorers: They choose the runs, one after the other; each has the whole ``budget``.
     """
     mutant = None if bug == CORRECT else ZOO[bug]
     first, began, virtual_ns, runs = number * SEEDS_PER_HUNT, spent(), 0, 0
     found: tuple[str, ...] = ()
     false_alarms = 0
-    plan: Plan | None = None
-    for seed in range(first, first + budget.runs_max):
-        simulated = simulate(plan_for_mutant(seed, mutant, guided=seed % 4 != 1, explorer=explorer))
-        found = anomaly_labels(simulated.verdicts(checking()))
-        virtual_ns += simulated.time
-        runs += 1
-        if found and mutant is not None and _blames_correct(simulated.plan, checking()):
-            found, false_alarms = (), false_alarms + 1
-        plan = simulated.plan if found else None
-        if found or spent() - began >= budget.seconds_max:
+    for explorer in explorers:
+        deadline = spent() + budget.seconds_max
+        for seed in range(first, first + budget.runs_max):
+            plan = plan_for_mutant(seed, mutant, guided=seed % 4 != 1, explorer=explorer)
+            simulated = simulate(plan)
+            found = anomaly_labels(simulated.verdicts(checking()))
+            virtual_ns += simulated.time
+            runs += 1
+            if found and mutant is not None and _blames_correct(plan, checking()):
+                found, false_alarms = (), false_alarms + 1
+            if found or spent() >= deadline:
+                break
+        if found:
             break
     return Hunt(
         bug=bug,
-        seed=first + runs - 1 if found else None,
+        seed=seed if found else None,
         found=found,
         runs=runs,
         virtual_ns=virtual_ns,
         seconds=spent() - began,
         false_alarms=false_alarms,
-        plan=plan,
+        plan=plan if found else None,
     )
 
 

@@ -23,7 +23,6 @@ from hearsay.cli.terminal import Terminal
 from hearsay.histories.formatting import format_count
 from hearsay.lab.cli.shrink import trial_budget
 from hearsay.lab.exploration.explorers import explorer_of
-from hearsay.lab.exploration.swarm import sample_plan
 from hearsay.lab.shrinking.regression import (
     read_regression,
     shrink_to_regression,
@@ -49,6 +48,9 @@ SHRUNK: Final = Path(__file__).parent / "shrunk"
 
 TRANSCRIPTS: Final = Path(__file__).parent / "transcripts"
 """The directory of directed schedules, one file for each bug."""
+
+STRATEGIES: Final = "random,pairs"
+"""The default of ``--explore``. Each of the two finds bugs that the other misses."""
 
 STEPS_WANTED: Final = 12
 """Stop shrinking a bug's runs once one has at most this many steps (operations plus faults)."""
@@ -77,7 +79,9 @@ class ZooOptions:
         for bug in self.bugs:
             if bug not in ZOO and bug != CORRECT:
                 raise BadInput(unknown_bug_message(bug, ZOO))
-        if explorer_of(self.explore) is not sample_plan and self.live:
+        for name in self.explore.split(","):
+            explorer_of(name)
+        if self.explore != STRATEGIES and self.live:
             raise BadInput(f"--explore: {self.explore} needs simulated runs; omit --live")
 
 
@@ -146,7 +150,8 @@ def _spread(
 
 def _hunt(budget: HuntBudget, explore: str, item: tuple[str, int]) -> Hunt:
     bug, number = item
-    return hunt(bug, number, budget, cpu_seconds, trial_budget, explorer=explorer_of(explore))
+    explorers = map(explorer_of, explore.split(","))
+    return hunt(bug, number, budget, cpu_seconds, trial_budget, explorers=explorers)
 
 
 def _shrink(chosen: ZooOptions, row: HuntSummary) -> None:

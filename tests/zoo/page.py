@@ -37,50 +37,18 @@ Each text states the bug, and then what prevents it.
 
 MISSED: Final[Mapping[str, str]] = MappingProxyType(
     {
-        "answers-without-term": "The buggy leader overlooks a new term in answers, but not in"
-        " requests. So the bug shows only if a deposed leader gets answers to its heartbeats, but"
-        " no request from another node. The window is short: the old leader steps down at about"
-        " the time when a new one can first be elected.",
-        "former-leader-postpones": "The bug shows only if three faults coincide: a former leader"
-        " can send but not receive, its clock is slow, and its successor stays down for a long"
-        " time.",
-        "any-request-postpones": "The bug shows only if three faults coincide: a candidate can"
-        " send but not receive, its clock is fast, and the leader stays down for a long time."
-        " Also, Hearsay does not check availability while links are cut in only one direction.",
-        "counts-any-term": "For the bug to show, a node must vote for a new leader, then pull an"
-        " entry from the old leader and confirm it to the old leader, all before that leader steps"
-        " down or learns of the new term.",
-        "adoption-is-a-vote": "For the bug to show, a voter must receive an entry from the old"
-        " leader between a candidate's pre-vote and its real vote request. But the voter must also"
-        " have missed that leader's heartbeats for a whole election time-out, because a node"
-        " refuses to vote while it hears a leader.",
         "forgets-vote-for-leader": "The bug shows only if the loser of an election asks for a vote"
         " within a short window. The voter must already know who won, but must not yet have pulled"
         " the winner's first entry; after that, it would reject the loser's log as too old. The"
         " voter must also have stopped getting the winner's heartbeats, because a node refuses to"
         " vote while it hears a leader.",
-        "read-outlives-leadership": "For the bug to show, a leader must be deposed while a read is"
-        " pending, and be re-elected within the client's one-second time-out. Its successor must"
-        " also crash before announcing its commit point; otherwise the read returns current data.",
-        "source-guard": "As with counts-any-term, a node must vote for a new leader and then still"
-        " pull an entry of the old leader. In addition, that entry must come through an"
-        " intermediate node.",
+        "skips-while-stopping": "The bug shows only if a write is under way when a node begins"
+        " to drain its work. But a node drains only after it has tried to hand over the"
+        " leadership, and the answer to that request comes when a write has just ended. The next"
+        " write would have to begin in between, and in a simulation computing takes no time.",
     }
 )
 """The bugs that random runs miss, each with the rare circumstances that it needs to show."""
-
-EXPLORED: Final[Mapping[str, int]] = MappingProxyType(
-    {
-        "answers-without-term": 6,
-        "counts-any-term": 4,
-        "adoption-is-a-vote": 4,
-        "source-guard": 6,
-    }
-)
-"""The bugs that random runs miss but the exhaustive search finds.
-
-Each value is the number of steps in a shortest schedule that shows the bug.
-"""
 
 _PAGE = """\
 # The bug zoo
@@ -103,12 +71,13 @@ nox -s zoo -- stale-read --hunts 1       # how many random runs it takes to catc
 |---|---|
 | a hand-written [schedule](changing.md#a-directed-schedule) for each bug, in \
 `tests/zoo/transcripts/` | {simulated} |
-| random [simulated runs](exploration.md), for up to a minute a bug | {random} |
-| those, and [the exhaustive search](exploration.md#every-schedule-of-a-small-cluster) | {found} |
+| random [simulated runs](exploration.md), for up to two minutes a bug | {random} |
 
 Each bug lists what it *needs*, such as delayed messages or frequent snapshots, and `nox -s zoo`
-adapts three out of four runs to these needs. A failing run counts only if the same run passes with
-correct nodes. `--live` makes live runs instead, for the bugs that they can show.
+adapts three out of four runs to these needs. If a minute of those misses the bug, it tries
+[the faults in pairs](exploration.md#faults-in-order) for another. A failing run counts only if the
+same run passes with correct nodes. `--live` makes live runs instead, for the bugs that they can
+show.
 
 ## Bugs of the runtime
 
@@ -121,8 +90,8 @@ simulated runs find them all; they have no hand-written schedules, which run no 
 
 ## Missed by random runs
 
-| bug | why random runs miss it | steps in the exhaustive search |
-|---|---|---|
+| bug | why random runs miss it |
+|---|---|
 {missed}
 """
 
@@ -130,10 +99,7 @@ simulated runs find them all; they have no hand-written schedules, which run no 
 def zoo_page() -> str:
     """Return docs/zoo.md as Markdown."""
     random = sum(mutant.found_by_random_runs for mutant in CATALOGUE.values())
-    rows = (
-        f"| `{name}` | {reason} | {EXPLORED.get(name, 'not found')} |"
-        for name, reason in MISSED.items()
-    )
+    rows = (f"| `{name}` | {reason} |" for name, reason in MISSED.items())
     runtime = (
         f"| `{name}` | {mutant.summary} | `{mutant.arguments}` |"
         for name, mutant in RUNTIME_CATALOGUE.items()
@@ -142,7 +108,6 @@ def zoo_page() -> str:
         all=len(ZOO),
         simulated=len(CATALOGUE),
         random=random,
-        found=random + len(EXPLORED),
         runtime="\n".join(runtime),
         missed="\n".join(rows),
     )

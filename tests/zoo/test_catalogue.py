@@ -73,7 +73,7 @@ def test_the_page_says_what_the_catalogue_does(golden: GoldenFiles) -> None:
 
 
 def test_the_catalogue_believes_what_the_hunts_have_shown() -> None:
-    """Compare it with the results of ``nox -s zoo -- --json docs/zoo.json``."""
+    """Compare it with the results of ``nox -s zoo -- --hunts 1 --json docs/zoo.json``."""
     for row in json.loads(HUNTS.read_text()):
         if (name := row["bug"]) in CATALOGUE:
             assert CATALOGUE[name].found_by_random_runs == (

@@ -222,7 +222,6 @@ MUTANTS = (
             "committed entries are never truncated",
             "acknowledged entries are kept",
         ),
-        found_by_random_runs=False,
         rules=CountsAnyTerm,
     ),
     Mutant(
@@ -240,7 +239,6 @@ MUTANTS = (
             "committed entries are never truncated",
             "acknowledged entries are kept",
         ),
-        found_by_random_runs=False,
         rules=GuardsSourceInstead,
     ),
     Mutant(

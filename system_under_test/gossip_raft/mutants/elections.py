@@ -410,7 +410,6 @@ MUTANTS = (
             Need.DELAY_PAST_ELECTION,
         ),
         revealed_by=("linearizability",),
-        found_by_random_runs=False,
         rules=IgnoresTermsOfAnswers,
     ),
     Mutant(
@@ -475,7 +474,6 @@ MUTANTS = (
         needs=(Need.ELECTION, Need.ONE_WAY_PARTITION, Need.CRASH, Need.FAULT_FREE_PERIOD),
         nodes_min=5,
         revealed_by=("claim",),
-        found_by_random_runs=False,
         rules=WaitsForFormerLeader,
     ),
     Mutant(
@@ -504,7 +502,6 @@ MUTANTS = (
         needs=(Need.CRASH, Need.PARTITION, Need.FAULT_FREE_PERIOD),
         nodes_min=5,
         revealed_by=("claim",),
-        found_by_random_runs=False,
         rules=AnyRequestPostpones,
     ),
     Mutant(

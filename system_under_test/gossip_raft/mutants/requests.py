@@ -348,7 +348,6 @@ MUTANTS = (
             Need.FLAPPING,
         ),
         revealed_by=("linearizability",),
-        found_by_random_runs=False,
         rules=ReadsOutliveLeadership,
     ),
     Mutant(

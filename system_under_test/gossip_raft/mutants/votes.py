@@ -113,7 +113,6 @@ MUTANTS = (
             "leader completeness",
             "acknowledged entries are kept",
         ),
-        found_by_random_runs=False,
         rules=TakesAdoptionForVote,
     ),
     Mutant(
