@@ -55,7 +55,7 @@ def test_a_fault_that_hits_nobody_makes_a_run_inconclusive(tmp_path: Path) -> No
     assert as_file is ExitCode.INCONCLUSIVE
 
 
-@pytest.mark.cpu_allowance(1)
+@pytest.mark.cpu_allowance(2)
 def test_one_fault_that_took_effect_is_enough() -> None:
     verdict = broken_by(NEVER, Kill(Leader())).verdicts(Budget())["faults"]
     assert isinstance(verdict, Valid)

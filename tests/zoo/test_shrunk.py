@@ -16,7 +16,8 @@ from tests.golden_files import GoldenFiles
 from tests.tiers import deep_after
 from tests.zoo.command import SHRUNK
 
-FILES = tuple(sorted(SHRUNK.glob("*.json")))
+FILES = tuple(sorted(SHRUNK.glob("*.json"), key=lambda path: (path.stat().st_size, path)))
+"""The shortest runs come first, because the first ones are in the quick tier."""
 
 
 @pytest.mark.parametrize("path", deep_after(10, FILES), ids=[path.stem for path in FILES])

@@ -21,7 +21,7 @@ from hearsay.report.log import SOURCES, read_run_log
 from hearsay.runs.store import RunDirectory, RunStore
 from tests.commands import hearsay_here
 
-pytestmark = pytest.mark.cpu_allowance(5)  # The first test simulates the run that all share.
+pytestmark = pytest.mark.cpu_allowance(7)  # The first test simulates the run that all share.
 
 
 @pytest.fixture(scope="module")

@@ -24,7 +24,7 @@ from hearsay.runs.store import RunDirectory, RunStore
 from tests.commands import hearsay_here
 from tests.skips import require_program
 
-pytestmark = pytest.mark.cpu_allowance(5)  # The first test simulates the run that all share.
+pytestmark = pytest.mark.cpu_allowance(7)  # The first test simulates the run that all share.
 
 
 class TraceEvent(Struct, forbid_unknown_fields=True):

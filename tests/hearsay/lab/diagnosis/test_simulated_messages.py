@@ -65,6 +65,7 @@ def test_every_pull_goes_to_the_source_that_the_node_recorded(
         assert pull.target in {*before[-1:], *meanwhile}
 
 
+@pytest.mark.cpu_allowance(1)
 def test_every_answered_operation_has_a_trail_that_ends_with_an_answer(
     heard: tuple[SimulationResult, CapturedMessages],
 ) -> None:

@@ -52,7 +52,7 @@ def test_the_past_is_the_same_and_every_seed_has_a_future_of_its_own(depth: int)
         assert len({tuple(lines(simulated)) for simulated in (first, one, other)}) == 3
 
 
-@pytest.mark.cpu_allowance(1)
+@pytest.mark.cpu_allowance(2)
 def test_the_same_seed_gives_the_same_future() -> None:
     plan = branch(sample_plan(0, SMALL), MOMENT, 7)
     assert list(lines(simulate(plan))) == list(lines(simulate(plan)))

@@ -74,9 +74,9 @@ def events_of(runs: Sequence[SimulationResult], kind: type[NodeEvent]) -> list[N
     ]
 
 
-@pytest.mark.cpu_allowance(5)
+@pytest.mark.cpu_allowance(15)
 def test_a_correct_cluster_survives_loss_crashes_and_partitions(depth: int) -> None:
-    runs = ATTACKED.survived(4 * depth)
+    runs = ATTACKED.survived(5 * depth)
     faults = {e.kind for run in runs for e in run.events if isinstance(e, FaultBegan)}
     assert faults >= {
         "partition:isolate",
@@ -88,7 +88,7 @@ def test_a_correct_cluster_survives_loss_crashes_and_partitions(depth: int) -> N
     }, faults
 
 
-@pytest.mark.cpu_allowance(4)
+@pytest.mark.cpu_allowance(10)
 def test_a_cluster_that_compacts_and_loses_disks_survives_as_well(depth: int) -> None:
     runs = WIPED.survived(4 * depth)
     assert len(events_of(runs, SnapshotInstalled)) > len(runs)

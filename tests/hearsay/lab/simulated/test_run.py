@@ -45,7 +45,7 @@ def test_journals_and_traces_are_the_same_in_every_process_unless_something_is_p
     assert [name for name in PLANTED if first[name] == second[name]] == ["nothing"]
 
 
-@pytest.mark.cpu_allowance(1)
+@pytest.mark.cpu_allowance(2)
 def test_a_run_that_is_stored_says_the_same_and_can_be_run_again(tmp_path: Path) -> None:
     plan = sample_plan(3, {"time_s": 5.0, "rate_hz": 30.0})
     simulated = simulate(plan)

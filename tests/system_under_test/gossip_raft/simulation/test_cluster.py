@@ -109,6 +109,7 @@ def test_no_removal_and_no_lost_disk_leaves_less_than_a_majority_with_sound_disk
     assert voters(cluster) == set(cluster.nodes)
 
 
+@pytest.mark.cpu_allowance(1)
 @pytest.mark.parametrize(
     "settings",
     [{}, {"shape": "star"}, {"heartbeats": "plain", "shape": "star"}],

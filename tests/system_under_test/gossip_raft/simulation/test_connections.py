@@ -16,17 +16,18 @@ from hearsay.nemesis.links.conditions import (
     SlowClose,
 )
 from hearsay.system_under_test.gossip_raft.core.client_session import (
-    DEFAULT_POLICY,
     CallAnswered,
     CallOutcome,
     CallRefused,
     CallTimedOut,
     ClientPolicy,
+    Execute,
+    Request,
     Retries,
     SessionTimeouts,
 )
 from hearsay.system_under_test.gossip_raft.core.messages import Consistency, ReadKeys
-from hearsay.system_under_test.gossip_raft.core.types import ClientId
+from hearsay.system_under_test.gossip_raft.core.types import ClientId, Put
 from hearsay.system_under_test.gossip_raft.simulation.cluster import (
     ClusterOptions,
     SimulatedCluster,
@@ -52,22 +53,22 @@ class Alone:
         self._clients = 0
 
     def request(
-        self, client: str | None = None, policy: ClientPolicy = DEFAULT_POLICY
+        self, client: str | None = None, request: Request = READ
     ) -> list[tuple[int, CallOutcome]]:
-        """Begin a read by a new client, optionally named ``client``; return an empty list.
+        """Begin a request by a new client, optionally named ``client``; return an empty list.
 
-        When the read ends, the pair (duration, ``CallOutcome``) is appended to that list.
+        When it ends, the pair (duration, ``CallOutcome``) is appended to that list.
         """
         self._clients += 1
         name = ClientId(client or f"p{self._clients}")
         began, ended = self.cluster.scheduler.now, list[tuple[int, CallOutcome]]()
-        requested = self.cluster.client(name, 0, TIMEOUT, policy)
+        requested = self.cluster.client(name, 0, TIMEOUT, ClientPolicy(retries=Retries.NONE))
 
-        async def read() -> None:
-            outcome = await requested.call(READ)
+        async def call() -> None:
+            outcome = await requested.call(request)
             ended.append((self.cluster.scheduler.now - began, outcome))
 
-        self.cluster.clients.loop.submit(spawn, read())
+        self.cluster.clients.loop.submit(spawn, call())
         return ended
 
     def run(self, milliseconds: int = 1_000) -> None:
@@ -119,10 +120,10 @@ def test_on_a_half_open_connection_a_client_waits_in_vain_and_a_new_one_does_not
 def test_the_end_of_a_node_is_heard_late_where_connections_close_slowly() -> None:
     for late_ms in (0, 3_000):
         env = Alone()
-        done(env.cluster.impose([env.there], RpcFault(RpcFaultKind.DROP_REPLY)))
+        done(env.cluster.pause(env.node))
         if late_ms:
             done(env.cluster.impose([env.back], SlowClose(Nanos(late_ms * MS))))
-        ended = env.request(policy=ClientPolicy(retries=Retries.NONE))
+        ended = env.request(request=Execute((Put("x", 1),)))
         env.run(500)
         done(env.cluster.kill(env.node))
         env.run(4_000)

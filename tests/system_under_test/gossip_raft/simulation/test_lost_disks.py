@@ -60,6 +60,7 @@ def test_a_majority_that_lost_a_disk_waits_for_whoever_holds_what_was_acknowledg
     assert not any(process.node.recovering for process in cluster.processes.values())
 
 
+@pytest.mark.cpu_allowance(1)
 @pytest.mark.parametrize(("rules", "unnoticed"), [(VotesAnyway, False), (Rules, True)])
 def test_a_node_that_votes_in_spite_of_a_lost_disk_does_harm(
     rules: type[Rules], unnoticed: bool
