@@ -228,7 +228,11 @@ def _apply_diagnosis(diagnosis: Diagnosis, anomaly: Anomaly, *, is_first: bool) 
     if at_ns is not None:
         anomaly = replace(anomaly, at=at_ns, until=anomaly.at)
     return replace(
-        anomaly, diagnosis=description, nodes=nodes or anomaly.nodes, rule=rule, hint=hint
+        anomaly,
+        diagnosis=description,
+        nodes=nodes or anomaly.nodes,
+        rule=rule or anomaly.rule,
+        hint=hint,
     )
 
 

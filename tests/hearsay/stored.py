@@ -2,12 +2,18 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from pathlib import Path
 
 from hearsay.lab.simulated.run import SimulationResult
 from hearsay.lab.simulated.store import write_run
 from hearsay.runs.provenance import new_record
 from hearsay.runs.store import RunDirectory, RunStore
+
+
+def without_audits(simulated: SimulationResult) -> SimulationResult:
+    """Return the run with only the evidence that a live run has: its history and its traces."""
+    return replace(simulated, audits=replace(simulated.audits, violation=None))
 
 
 def store_run(store: Path, simulated: SimulationResult) -> RunDirectory:

@@ -41,17 +41,19 @@ def test_no_schedule_breaks_the_built_in_cluster(
     assert run
 
 
-@pytest.mark.deep
+@pytest.mark.full
 def test_a_planted_bug_is_found_and_shrunk_to_one_kill(tmp_path: Path) -> None:
     options = SIMULATED | {"workload": "register", "time": 4, "store": tmp_path}
     options["seed"] = 2  # With some seeds, nodes also crash without a planned fault.
 
     def fails(schedule: Schedule) -> bool:
-        return hearsay.run(schedule=schedule, bug="nothing-on-disk", **options).word == "invalid"
+        # An audit would notice the bug without any fault.
+        result = hearsay.run(schedule=schedule, bug="nothing-on-disk", **options)
+        return any(anomaly.kind == "terms never go back" for anomaly in result.anomalies)
 
     smallest = find(schedules(simulated=True, faults="all", time=4), fails, settings=FOUND)
     (step,) = smallest.steps[:-1]
-    assert (step.fault, step.at_ns, step.duration_ns) == (Kill(Leader()), 0, 0)
+    assert (step.fault, step.at_ns, step.duration_ns) == (Kill(Leader()), 500_000_000, 0)
     assert hearsay.run(schedule=smallest, **options)
 
 

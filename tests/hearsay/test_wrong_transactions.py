@@ -34,5 +34,5 @@ def test_a_wrong_executor_is_caught_by_name(bug: str, names: set[str]) -> None:
 
 
 def test_the_correct_executor_is_strict_serializable() -> None:
-    plan = sample_plan(1, {"workload": "append", "faults": ("partition", "kill"), "rate_hz": 50.0})
-    assert isinstance(simulate(plan).verdicts(Budget())["transactions"], Valid)
+    given = {"workload": "append", "faults": ("partition", "kill"), "rate_hz": 50.0, "nodes": 3}
+    assert isinstance(simulate(sample_plan(1, given)).verdicts(Budget())["transactions"], Valid)

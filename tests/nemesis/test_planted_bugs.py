@@ -51,6 +51,8 @@ def put(*arguments, put=Store.put):
     except OSError:
         ctypes.string_at(0) if HAS_BUG else os._exit(1)
 Store.put = put
+if (log := Path("store.log")).exists():  # A full disk may have taken a part of the last line.
+    os.truncate(log, log.read_bytes().rfind(b"\\n") + 1)
 """
 LOG_IS_DAMAGED = """
 if Path("store.log").exists() and b"\\0" in Path("store.log").read_bytes():

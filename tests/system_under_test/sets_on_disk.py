@@ -48,11 +48,15 @@ class Sets:
         return content + crc32(content).to_bytes(4, "little") if self.checksums else content
 
     def add(self, key: int, element: int) -> None:
+        record, size = self.record(key, element), os.fstat(self.log).st_size
         try:
-            os.write(self.log, self.record(key, element))
+            while record:  # A disk that fills up takes a part.
+                record = record[os.write(self.log, record) :]
         except OSError as error:
             if not self.stays:
                 sys.exit(f"the log cannot be written: {error}")
+            if os.fstat(self.log).st_size > size:
+                os.ftruncate(self.log, size)
             raise
         if self.syncs:
             os.fsync(self.log)

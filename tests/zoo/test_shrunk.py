@@ -13,21 +13,26 @@ from msgspec.structs import replace
 from hearsay.lab.shrinking.regression import encode, read_regression
 from hearsay.lab.shrinking.shrink import describe_steps
 from tests.golden_files import GoldenFiles
-from tests.tiers import deep_after
+from tests.tiers import deep_after, full_after
 from tests.zoo.command import SHRUNK
 
 FILES = tuple(sorted(SHRUNK.glob("*.json"), key=lambda path: (path.stat().st_size, path)))
-"""The shortest runs come first, because the first ones are in the quick tier."""
+"""The shortest runs come first."""
 
 
-@pytest.mark.parametrize("path", deep_after(10, FILES), ids=[path.stem for path in FILES])
+def in_tiers(quick: int, deep: int) -> list[object]:
+    """Return ``FILES`` as test parameters; so many are in these tiers, and the rest in ``full``."""
+    return [*deep_after(quick, FILES[: quick + deep]), *full_after(0, FILES[quick + deep :])]
+
+
+@pytest.mark.parametrize("path", in_tiers(10, 50), ids=[path.stem for path in FILES])
 def test_a_shrunk_run_fails_with_its_bug(path: Path) -> None:
     regression = read_regression(path)
     assert regression.options.bug == path.stem
     assert regression.fails()
 
 
-@pytest.mark.parametrize("path", deep_after(5, FILES), ids=[path.stem for path in FILES])
+@pytest.mark.parametrize("path", in_tiers(5, 25), ids=[path.stem for path in FILES])
 def test_a_shrunk_run_passes_without_its_bug(path: Path) -> None:
     assert not read_regression(path).fails_on_correct_nodes()
 

@@ -25,12 +25,14 @@ from hearsay.lab.diagnosis.blame import RULE_REPORT_MISMATCH
 from hearsay.lab.diagnosis.stalls import RULE_SEND_ENTRIES
 from hearsay.lab.diagnosis.wrong_answers import RULE_DEFINITE_FAILURE, TraceDiagnoser
 from hearsay.lab.shrinking.regression import read_regression
+from hearsay.lab.simulated.audits import AUDITS
 from hearsay.lab.simulated.run import simulate
 from hearsay.lab.simulated.store import analyze_simulated
 from hearsay.report.data import AnomalySpan, span_of
 from hearsay.runs.store import RunStore
 from tests.fake_system import cuts_in
 from tests.golden_files import GoldenFiles
+from tests.hearsay.stored import without_audits
 from tests.tiers import deep_after
 from tests.zoo.command import SHRUNK
 
@@ -321,7 +323,10 @@ def test_each_bug_of_the_zoo_keeps_its_headline_and_diagnosis(
 ) -> None:
     lines = []
     for path in sorted(SHRUNK.glob("*.json")):
-        simulated = simulate(read_regression(path).plan)
+        regression = read_regression(path)
+        simulated = simulate(regression.plan)
+        if regression.checker != AUDITS:  # An audit would come first, and hide the diagnosis.
+            simulated = without_audits(simulated)
         verdict = analyze_simulated(RunStore(tmp_path), simulated, "", check_seconds=600).overall
         assert isinstance(verdict, Invalid), path.stem
         first = verdict.anomalies[0]
@@ -364,7 +369,7 @@ def test_planted_bugs_are_diagnosed(
     ids=["who told of the commit", "how the pulls failed"],
 )
 def test_nodes_record_what_it_takes_to_blame_a_source(tmp_path: Path, bug: str, rule: str) -> None:
-    simulated = simulate(read_regression(SHRUNK / f"{bug}.json").plan)
+    simulated = without_audits(simulate(read_regression(SHRUNK / f"{bug}.json").plan))
     verdict = analyze_simulated(RunStore(tmp_path), simulated, "", check_seconds=60).overall
     assert isinstance(verdict, Invalid)
     assert verdict.anomalies[0].rule == rule

@@ -386,7 +386,7 @@ def test_a_valid_run_names_the_campaign(tmp_path: Path) -> None:
     assert f"hearsay campaign {shlex.join(system)} --budget 5m" in done.stdout
 
 
-POOL = '[[matrix]]\nworld = "live"\nrandomize = true\nseeds = "1..30"\nfault_pool = {}\n'
+POOL = '[[matrix]]\nworld = "live"\nrandomize = true\nseeds = "1..45"\nfault_pool = {}\n'
 
 
 def pooled(tmp_path: Path, pool: str, **typed: Any) -> list[Task]:

@@ -233,7 +233,7 @@ async def test_a_node_cannot_write_while_its_disk_is_full(tmp_path: Path) -> Non
         did = await undo(full, system.controls)
         assert did.effect
         assert did.description.startswith(
-            "repaired the disk of n0; calls that failed: 1, first write of"
+            "repaired the disk of n0; calls that failed: 2, first write of"  # One took a part.
         )
         assert await system.add(0, 51)
         assert await system.read(0) == (*ELEMENTS, 51)

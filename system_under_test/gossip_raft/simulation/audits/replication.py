@@ -174,13 +174,12 @@ class ReplicationAudit(NodeAudit):
 
     def _provable_index(self, before: Summary) -> int:
         """Return up to which index the message shows the log to be committed (PROTOCOL D5)."""
-        message, log = self.view.message, self.state.log
-        if message is None:
+        if (message := self.view.message) is None:
             return 0
         commits = [
             record.commit
             for record in (*message.gossip, *self._gossip.records.values())
-            if record.commit.term == before.last.term or log.matches(record.commit)
+            if record.commit.term == before.last.term
         ]
         if type(message.body) is PulledEntries and message.body.previous == before.last:
             commits.append(message.body.commit)

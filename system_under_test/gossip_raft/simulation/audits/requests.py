@@ -201,7 +201,7 @@ class RequestAudit(NodeAudit):
         confirmers = leadership.confirmers(waiting.last_heartbeat)
         problem = ""
         if not state.is_leader or state.term != waiting.term:
-            problem = f"it no longer leads term {waiting.term}"
+            problem = f"it does not lead term {waiting.term}, in which the read arrived"
         elif state.log.position_at(state.applied_index).term != state.term:
             problem = "it has not yet applied an entry of its own term"
         elif not is_majority(confirmers, membership):

@@ -12,7 +12,7 @@ from hearsay.base.exit_codes import ExitCode
 from hearsay.cli.main import app
 from hearsay.lab.exploration.swarm import sample_plan
 from hearsay.lab.simulated.run import simulate
-from tests.hearsay.stored import store_run
+from tests.hearsay.stored import store_run, without_audits
 
 COMMANDS = get_command(app)
 HISTORY = "0: txn { read a; read b } -> 7 | 3 [0, 1]\n0: txn { read a; read b } -> 4 | 6 [2, 3]\n"
@@ -54,7 +54,7 @@ def test_a_weaker_model_excuses_the_answers_of_a_run_but_not_its_nodes(
     tmp_path: Path, bug: str, faults: tuple[str, ...], code: ExitCode
 ) -> None:
     given = {"workload": "register", "nodes": 3, "bug": bug, "faults": faults, "time_s": 8.0}
-    run = store_run(tmp_path, simulate(sample_plan(0, given)))
+    run = store_run(tmp_path, without_audits(simulate(sample_plan(0, given))))
     assert check(str(run.path)) == ExitCode.INVALID
     stored = run.verdict.read_bytes()
     weaker = ("--consistency-model", "bounded-staleness", "--staleness-max", "60")

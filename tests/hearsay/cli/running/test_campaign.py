@@ -38,6 +38,8 @@ seeds = "0..2"
 """
 BOTH = (
     SIMULATED.replace("0..2", "0..1")
+    .replace("forgets-vote", "forgets-the-wipe")  # This bug needs a fault, even for the audits.
+    .replace("kill", "damage:wipe")
     .replace("[budget]", 'keep = "all"\n[budget]')
     .replace("shrink_seconds = 1", "shrink_seconds = 5")
     + """
@@ -245,9 +247,12 @@ def test_options_add_to_a_file_and_a_failure_is_reported_once(tmp_path: Path) ->
     )
     failed = hearsay(*arguments, "--bug", "stale-read")
     assert failed.returncode == 1, failed
-    signature = "linearizable: nonlinearizable: stale-read"
+    signature = "audits: a strong read is confirmed"
+    at_once, _, summary = failed.stdout.partition("\nversions")
+    for part in (at_once, summary):
+        assert part.count("Invalid: At ") == part.count("report.html") == 1
     for fact in (
-        "Invalid: Stale read",
+        "The rule",
         signature,
         "Diagnosis",
         " invalid: simulated",

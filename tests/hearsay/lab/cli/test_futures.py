@@ -21,14 +21,14 @@ from hearsay.shrinking.bisection import Bisection
 from tests.commands import hearsay_here
 from tests.hearsay.stored import store_run
 
-BAD_SEED = 4
-"""The seed of a future in which the leader commits without a majority, and is then cut off."""
+BAD_SEED = 1
+"""The seed of a future in which the isolated leader still leads when it hears of a new term."""
 
 
 def stored(store: Path) -> RunDirectory:
-    """Store a simulated run that passes, although its nodes have the bug ``minority-commit``."""
-    given = {"workload": "register", "nodes": 3, "faults": ("partition", "kill"), "time_s": 5.0}
-    plan = sample_plan(2, {**given, "rate_hz": 50.0, "bug": "minority-commit"})
+    """Store a simulated run that passes, although its nodes have the bug ``keeps-leading``."""
+    given = {"workload": "register", "nodes": 3, "faults": ("partition:isolate",), "time_s": 5.0}
+    plan = sample_plan(2, {**given, "rate_hz": 50.0, "bug": "keeps-leading"})
     return store_run(store, simulate(plan))
 
 
@@ -37,9 +37,9 @@ def test_futures_that_fail_are_counted_and_can_be_repeated(tmp_path: Path) -> No
     run = stored(tmp_path)
     seeds = f"{BAD_SEED - 1}..{BAD_SEED}"
     here = ("--jobs", "1", "--store", tmp_path)
-    done = hearsay_here("replay", run.path.name, "--until", "3.2", "--then", seeds, *here)
+    done = hearsay_here("replay", run.path.name, "--until", "0.5", "--then", seeds, *here)
     assert done.returncode == ExitCode.INVALID, done
-    assert "1 of 2 futures that branch off at 3.2 s fail: commit rule 1" in done.stdout
+    assert "1 of 2 futures that branch off at 0.5 s fail: higher terms win 1" in done.stdout
     (command,) = re.findall("repeat  hearsay (.*)", done.stdout)
     failed = RunStore(tmp_path).find("latest-failed")
 
@@ -85,8 +85,8 @@ def test_a_future_with_another_past_gets_no_verdict(tmp_path: Path) -> None:
 
 @pytest.mark.full
 def test_a_bisection_finds_the_fault_that_a_bug_needs(tmp_path: Path) -> None:
-    given = {"workload": "register", "nodes": 3, "faults": ("kill",), "time_s": 4.0}
-    plan = sample_plan(2, {**given, "rate_hz": 20.0, "bug": "nothing-on-disk"})
+    given = {"workload": "register", "nodes": 3, "faults": ("damage:wipe",), "time_s": 4.0}
+    plan = sample_plan(2, {**given, "rate_hz": 20.0, "bug": "forgets-the-wipe"})
     run = store_run(tmp_path, simulated := simulate(plan))
     hearsay_here("check", run.path, "--store", tmp_path)
     assert 'id="futures"' not in run.report.read_text()
@@ -94,5 +94,5 @@ def test_a_bisection_finds_the_fault_that_a_bug_needs(tmp_path: Path) -> None:
     assert done.returncode == ExitCode.INVALID, done
     begin_ns, end_ns = read_json(run.bisection, Bisection).interval_ns() or (0, 0)
     assert begin_ns <= simulated.history().faults[0].began <= end_ns
-    assert "fault 0 begins: kill" in run.report.read_text().partition('id="interval"')[2]
+    assert "fault 0 begins: damage:wipe" in run.report.read_text().partition('id="interval"')[2]
     assert list(RunStore(tmp_path).runs()) == [run]

@@ -26,6 +26,7 @@ from hearsay.system_under_test.gossip_raft.core.types import (
 )
 from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from tests.system_under_test.gossip_raft.records import at, record
+from tests.tiers import full_after
 
 pytestmark = pytest.mark.deep
 
@@ -175,11 +176,14 @@ def test_removed_nodes_learners_and_lost_disks_are_reported() -> None:
 
 @pytest.mark.parametrize(
     ("bug", "message"),
-    [
-        ("no-second-election", "does not campaign"),
-        ("no-rollback", "it pulls from"),
-        ("waits-for-all", "has lost its disk and does not vote yet"),
-    ],
+    full_after(
+        1,
+        [
+            ("no-second-election", "does not campaign"),
+            ("no-rollback", "it pulls from"),
+            ("waits-for-all", "has lost its disk and does not vote yet"),
+        ],
+    ),
 )
 def test_a_bug_that_keeps_a_cluster_from_rest_is_explained(bug: str, message: str) -> None:
     for seed in range(40):

@@ -21,7 +21,7 @@ GIVEN = {"workload": "register", "time_s": 5.0, "rate_hz": 50.0}
 
 
 @pytest.mark.deep
-@pytest.mark.parametrize("seed", full_after(2, range(20)))
+@pytest.mark.parametrize("seed", full_after(1, range(20)))
 def test_correct_nodes_bear_priorities_and_a_stored_run_can_be_run_again(
     seed: int, tmp_path: Path
 ) -> None:

@@ -87,6 +87,7 @@ def test_requests_are_few_and_faults_overlap_where_that_is_needed() -> None:
     assert {plan.options.at_once for plan in plans(Need.FLAPPING)} == {1}
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("bug", "checker"),
     full_after(

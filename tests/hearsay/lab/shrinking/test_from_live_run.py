@@ -79,6 +79,7 @@ def test_other_worlds_differ_in_their_luck_only(live: RunDirectory) -> None:
     assert first.schedule == second.schedule
 
 
+@pytest.mark.full
 def test_a_live_run_is_replayed_live_and_simulated_and_shrunk(
     store: Path, live: RunDirectory
 ) -> None:

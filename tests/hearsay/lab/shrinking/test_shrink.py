@@ -58,7 +58,7 @@ from hearsay.runs.options import RunOptions
 from hearsay.shrinking.simplification import simpler_faults, without_triggers
 from hearsay.system_under_test.gossip_raft.simulation.cluster import ClusterOptions
 from hearsay.workloads.generators.scripted import ScriptedCall, script_of
-from tests.hearsay.stored import store_run
+from tests.hearsay.stored import store_run, without_audits
 from tests.zoo.command import SHRUNK
 
 
@@ -87,7 +87,8 @@ def padded() -> SimulationResult:
 
 
 def search_from(simulated: SimulationResult) -> Shrinker:
-    failures = failures_in(simulated.verdicts(Budget()))
+    # The audits notice these bugs without any call or fault, which would leave nothing to test.
+    failures = failures_in(without_audits(simulated).verdicts(Budget()))
     shrinking = Shrinker(
         simulated.plan, failures, make_budget=Budget, should_continue=lambda _: True
     )
@@ -177,7 +178,7 @@ def test_shrunk_plan_fails_and_without_any_one_step_it_does_not() -> None:
         assert failure not in failures_in(simulate(plan).verdicts(Budget()))
 
 
-@pytest.mark.deep
+@pytest.mark.full
 def test_written_down_a_run_is_the_same_until_its_final_reads() -> None:
     plan = written_down()
     end = round(plan.options.time_s * 1e9)
@@ -198,7 +199,7 @@ def test_final_reads_are_shrunk_and_reported_like_other_calls() -> None:
 
 @pytest.mark.deep
 def test_a_search_that_is_cut_short_keeps_the_best_so_far() -> None:
-    failures = failures_in(padded().verdicts(Budget()))
+    failures = failures_in(without_audits(padded()).verdicts(Budget()))
     shrinking = Shrinker(
         padded().plan, failures, make_budget=Budget, should_continue=lambda now: now.runs < 12
     )
@@ -323,4 +324,4 @@ def test_a_failure_with_another_signature_is_none() -> None:
 def test_whom_a_settled_run_blames_is_reported_once() -> None:
     found = failures_in(planted().verdicts(Budget()))
     assert len(found) == len(set(found))
-    assert found[0].checker == "raft"
+    assert [failure.checker for failure in found[:2]] == ["audits", "raft"]

@@ -38,7 +38,7 @@ def past(simulated: SimulationResult, until: int = MOMENT) -> list[bytes]:
     return [*map(encode_event, earlier), *map(encode_event, traced)]
 
 
-@pytest.mark.deep
+@pytest.mark.full
 def test_the_past_is_the_same_and_every_seed_has_a_future_of_its_own(depth: int) -> None:
     for seed in range(2 * depth):  # Seeds vary the workload, faults and number of nodes.
         plan = sample_plan(seed, {"time_s": 5.0})

@@ -117,7 +117,7 @@ def test_reads_by_lease_are_never_stale_while_clocks_drift_within_bounds(depth: 
     ) > 100 * len(runs)
 
 
-@pytest.mark.deep
+@pytest.mark.full
 @pytest.mark.parametrize(
     "node",
     [

@@ -134,7 +134,7 @@ def test_every_seed_leaves_its_cluster_time_without_faults() -> None:
     assert waiting > 10
 
 
-@pytest.mark.deep
+@pytest.mark.full
 def test_correct_nodes_pass_whatever_a_seed_draws_and_faults_do_occur(depth: int) -> None:
     kinds = set()
     for seed in range(5 * depth):
@@ -144,7 +144,7 @@ def test_correct_nodes_pass_whatever_a_seed_draws_and_faults_do_occur(depth: int
     assert len(kinds) > 5, kinds
 
 
-@pytest.mark.deep
+@pytest.mark.full
 def test_nodes_leave_and_come_back_under_load_and_all_are_voters_in_the_end(depth: int) -> None:
     given = {"workload": "register", "faults": ("membership", "kill"), "time_s": 10.0}
     removed = added = valid = 0

@@ -38,7 +38,7 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     Term,
 )
 from hearsay.system_under_test.gossip_raft.runtime.errors import CodecError, PortInUse
-from hearsay.system_under_test.gossip_raft.runtime.wire import network as module
+from hearsay.system_under_test.gossip_raft.runtime.limits import Limits
 from hearsay.system_under_test.gossip_raft.runtime.wire import rpc
 from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections
 from hearsay.system_under_test.gossip_raft.runtime.wire.codec import (
@@ -244,16 +244,14 @@ async def test_message_not_meant_for_a_node_does_not_reach_it(
     await n1.network.close()
 
 
-async def test_calls_to_a_silent_peer_are_bounded(
-    ends: tuple[End, End], monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_calls_to_a_silent_peer_are_bounded(ends: tuple[End, End]) -> None:
     n0, n1 = ends
-    monkeypatch.setattr(module, "IN_FLIGHT_MAX", 3)
+    most = Limits().calls_in_flight_max
     pull = message(PullEntries(ORIGIN, ORIGIN, 1, Nanos(60_000_000_000)))
-    for request in range(10):
+    for request in range(most + 7):
         n0.network.send(structs.replace(pull, request=RequestId(request)))
-    assert {(await n1.next()).request for _ in range(3)} == {0, 1, 2}
-    assert len(n0.network._calls) == 3
+    assert {(await n1.next()).request for _ in range(most)} == set(range(most))
+    assert len(n0.network._calls) == most
 
 
 async def test_after_falling_silent_nothing_enters_or_leaves(ends: tuple[End, End]) -> None:

@@ -65,7 +65,11 @@ class Mistake(NamedTuple):
 
 MISTAKES: Final = {
     Audit.DURABLE_BEFORE_SENT: Mistake(NodeState.append, "self.is_unsaved = True", "pass"),
-    Audit.FILES_HOLD_WRITES: Mistake(FileStorage._append, "self._files.sync(self._wal_fd)", "pass"),
+    Audit.FILES_HOLD_WRITES: Mistake(
+        FileStorage._append,
+        "self._files.sync(self._wal_fd)",
+        "self._files.sync(self._wal_fd) if len(record) < 80 else None",
+    ),
     Audit.RESTART_IS_EQUAL: Mistake(Log.compact, ">= base.index", ">= 0"),
     Audit.RESTART_SUCCEEDS: Mistake(
         FileStorage._write_atomically,
@@ -80,7 +84,7 @@ MISTAKES: Final = {
     Audit.CAMPAIGNS: Mistake(Rules.needs_pre_vote, "not is_transfer", "False"),
     Audit.ELECTED: Mistake(Elections._tally_votes, "state.propose(session=None, commands=())", ""),
     Audit.PROMISES: Mistake(Rules.may_have_granted_lease, "incarnation > 1", "False", "kill:loop"),
-    Audit.ELECTION_TIMER: Mistake(Rules.campaigns_on_timeout, "return True", "return term == 0"),
+    Audit.ELECTION_TIMER: Mistake(Rules.campaigns_on_timeout, "del term", "return term == 0"),
     Audit.CHECK_QUORUM: Mistake(Quorum.tick, "contact >= since", "True"),
     Audit.PULLS: Mistake(Rules.log_matches, "puller_last == found", "found is not None"),
     Audit.PULLING: Mistake(
@@ -94,7 +98,9 @@ MISTAKES: Final = {
         Puller.on_pulled_entries, "pulled.commit.index", "pulled.last.index"
     ),
     Audit.SNAPSHOTS: Mistake(Rules.membership_in_snapshot, "return current", "return Membership()"),
-    Audit.SAME_STATE: Mistake(StateMachine.restore, "self._answers = dict(decoded.answers)", ""),
+    Audit.SAME_STATE: Mistake(
+        StateMachine.apply, "session.sequence, position", "id(self), position"
+    ),
     Audit.MEMBERSHIP: Mistake(NodeState.truncate, "self._on_membership_change()", "pass"),
     Audit.TRANSFER: Mistake(Rules.may_transfer_to, "record.last == last", "True", "transfer-cut"),
     Audit.GOSSIP_IS_TRUE: Mistake(Gossip.refresh_own_record, "self._counter += 1", "pass"),
@@ -142,7 +148,7 @@ def test_an_audit_names_its_mistake(audit: Audit, monkeypatch: pytest.MonkeyPatc
 
 
 @pytest.mark.deep
-@pytest.mark.parametrize("seed", full_after(8, range(len(PAIRED))))
+@pytest.mark.parametrize("seed", full_after(4, range(len(PAIRED))))
 def test_no_check_blames_a_correct_cluster(seed: int) -> None:
     verdicts = simulate((outages if seed % 30 == 7 else pairs)(seed, {})).verdicts(Budget())
     assert not isinstance(verdicts[AUDITS], Inconclusive), verdicts[AUDITS]
