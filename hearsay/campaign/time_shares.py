@@ -28,7 +28,7 @@ class TimeShares:
         for task in tasks:
             queues[task.matrix].append(task)
         while queues:
-            number = min(queues, key=lambda it: (self._world_load(it), self._load([it])))
+            number = min(queues, key=lambda it: self._rank(queues[it][0]))
             yield queues[number].popleft()
             if not queues[number]:
                 del queues[number]
@@ -41,15 +41,18 @@ class TimeShares:
         self._measured_s[task.matrix] += seconds
         self._measured_count[task.matrix] += 1
 
-    def _world_load(self, number: int) -> float:
-        world = self._matrices[number].world
-        return self._load([it for it, matrix in enumerate(self._matrices) if matrix.world == world])
+    def _rank(self, task: Task) -> tuple[float, float]:
+        own = self._matrices[task.matrix]
+        world = [it for it, matrix in enumerate(self._matrices) if matrix.world == own.world]
+        world_load = sum(map(self._spent_s, world)) / sum(self._matrices[it].share for it in world)
+        # Half of the run counts in advance, so that a small share does not delay the first runs.
+        return world_load, (self._spent_s(task.matrix) + self._expected_s(task) / 2) / own.share
 
-    def _load(self, numbers: Sequence[int]) -> float:
-        """Return the seconds per share that some matrices have had, runs under way included."""
-        seconds = sum(self._measured_s[number] for number in numbers)
-        for task in self._running.values():
-            if task.matrix in numbers:
-                count = self._measured_count[task.matrix]
-                seconds += self._measured_s[task.matrix] / count if count else task.expected_seconds
-        return seconds / sum(self._matrices[number].share for number in numbers)
+    def _spent_s(self, number: int) -> float:
+        """Return the seconds that a matrix has had, with the whole of its runs under way."""
+        running = (task for task in self._running.values() if task.matrix == number)
+        return self._measured_s[number] + sum(map(self._expected_s, running))
+
+    def _expected_s(self, task: Task) -> float:
+        count = self._measured_count[task.matrix]
+        return self._measured_s[task.matrix] / count if count else task.expected_seconds

@@ -43,6 +43,11 @@ def test_a_matrix_that_is_done_leaves_its_time_to_its_own_world() -> None:
     assert (done, done + rest, live) == (5, 200, 100)
 
 
+def test_a_small_share_does_not_come_before_the_first_runs_of_a_large_one() -> None:
+    matrices = [matrix("simulated", 0.05), matrix("simulated", 1)]
+    assert spent_s(matrices, [(50, 5.0), (50, 1.0)], 10) == [0, 10]
+
+
 def test_a_run_under_way_keeps_its_matrix_from_taking_every_worker() -> None:
     shares = TimeShares([matrix("live", 1), matrix("simulated", 1)])
     tasks = [
@@ -53,4 +58,4 @@ def test_a_run_under_way_keeps_its_matrix_from_taking_every_worker() -> None:
     for task in islice(shares.in_turn(tasks), 3):
         shares.on_start(task)
         began.append(task.live)
-    assert began == [True, False, False]
+    assert began == [False, True, False]

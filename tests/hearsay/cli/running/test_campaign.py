@@ -262,7 +262,9 @@ def test_options_add_to_a_file_and_a_failure_is_reported_once(tmp_path: Path) ->
     assert "…" not in failed.stdout
 
     known = tmp_path / "known.toml"
-    known.write_text(f'[[known]]\nsignature = "{signature}"\nreason = "x"\nfaults = ["partition"]')
+    signatures = (signature, "linearizable: nonlinearizable: stale-read")
+    entry = '[[known]]\nsignature = "{}"\nreason = "x"\nfaults = ["partition"]\n'
+    known.write_text("".join(map(entry.format, signatures)))
     excused = hearsay(*arguments, "--bug", "stale-read", "--known", known)
     assert excused.returncode == 0, excused
     assert f'{signature} if faults = ["partition"], seen in 2 runs' in excused.stdout

@@ -21,14 +21,14 @@ from hearsay.shrinking.bisection import Bisection
 from tests.commands import hearsay_here
 from tests.hearsay.stored import store_run
 
-BAD_SEED = 1
-"""The seed of a future in which the isolated leader still leads when it hears of a new term."""
+BAD_SEED = 2
+"""The seed of a future in which a node first learns of a new term from an answer."""
 
 
 def stored(store: Path) -> RunDirectory:
-    """Store a simulated run that passes, although its nodes have the bug ``keeps-leading``."""
+    """Store a simulated run that passes, although its nodes have the bug ``answers-without-term``."""
     given = {"workload": "register", "nodes": 3, "faults": ("partition:isolate",), "time_s": 5.0}
-    plan = sample_plan(2, {**given, "rate_hz": 50.0, "bug": "keeps-leading"})
+    plan = sample_plan(2, {**given, "rate_hz": 50.0, "bug": "answers-without-term"})
     return store_run(store, simulate(plan))
 
 
