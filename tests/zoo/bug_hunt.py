@@ -134,29 +134,31 @@ def hunt(
     first, began, virtual_ns, runs = number * SEEDS_PER_HUNT, spent(), 0, 0
     found: tuple[str, ...] = ()
     false_alarms = 0
+    plan: Plan | None = None
     for explorer in explorers:
         deadline = spent() + budget.seconds_max
         for seed in range(first, first + budget.runs_max):
-            plan = plan_for_mutant(seed, mutant, guided=seed % 4 != 1, explorer=explorer)
-            simulated = simulate(plan)
+            guided = seed % 4 != 1
+            simulated = simulate(plan_for_mutant(seed, mutant, guided=guided, explorer=explorer))
             found = anomaly_labels(simulated.verdicts(checking()))
             virtual_ns += simulated.time
             runs += 1
-            if found and mutant is not None and _blames_correct(plan, checking()):
+            if found and mutant is not None and _blames_correct(simulated.plan, checking()):
                 found, false_alarms = (), false_alarms + 1
+            plan = simulated.plan if found else None
             if found or spent() >= deadline:
                 break
         if found:
             break
     return Hunt(
         bug=bug,
-        seed=seed if found else None,
+        seed=None if plan is None else plan.options.seed,
         found=found,
         runs=runs,
         virtual_ns=virtual_ns,
         seconds=spent() - began,
         false_alarms=false_alarms,
-        plan=plan if found else None,
+        plan=plan,
     )
 
 

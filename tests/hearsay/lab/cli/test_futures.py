@@ -26,7 +26,7 @@ BAD_SEED = 2
 
 
 def stored(store: Path) -> RunDirectory:
-    """Store a simulated run that passes, although its nodes have the bug ``answers-without-term``."""
+    """Store a simulated run that passes, although it has the bug ``answers-without-term``."""
     given = {"workload": "register", "nodes": 3, "faults": ("partition:isolate",), "time_s": 5.0}
     plan = sample_plan(2, {**given, "rate_hz": 50.0, "bug": "answers-without-term"})
     return store_run(store, simulate(plan))
