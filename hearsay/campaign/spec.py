@@ -314,6 +314,8 @@ def _with_options(matrix: Matrix, raw_options: Mapping[str, Any]) -> Matrix:
     changes = dict(raw_options)
     if raw_options.keys() & {"faults", "schedule"}:
         changes["fault_pool"] = None
+    if raw_options.keys() & {"schedule", "fault_time"}:
+        changes.setdefault("failover_time", None)  # It would pace the faults in another way.
     if (seed := changes.pop("seed", None)) is not None and isinstance(matrix.seeds, str):
         changes["seeds"] = f"{seed}..{seed + len(parse_seeds(matrix.seeds)) - 1}"
     for option, name, values in _axes(matrix):

@@ -101,6 +101,8 @@ def _election_rounds(simulation: ClusterOptions, node: NodeConfig) -> int | None
     if vote_request_ns >= spread_ns:
         return None
     p_no_split = (1 - vote_request_ns / spread_ns) ** (simulation.nodes - 1)
+    if p_no_split == 1:  # As with a single node.
+        return ELECTION_ROUNDS_MIN
     return max(
         ELECTION_ROUNDS_MIN, math.ceil(math.log(FALSE_ALARM_PROBABILITY) / math.log1p(-p_no_split))
     )

@@ -88,12 +88,14 @@ class Clients:
         self.names.append(name)
         with self.loop.running():
             if through_gateway:
-                return SimulatedClient(self, name, self._started_gateway(timeouts), may_resend=True)
+                gateway = self._started_gateway(timeouts)
+                return SimulatedClient(self, name, gateway, timeouts, may_resend=True)
             connections = world.parts.connections(
                 world.configuration.addresses, world.configuration.cluster, self._transport(name)
             )
             client = GrpcClient(name, connections, contact, timeouts, policy=policy)
-        return SimulatedClient(self, name, client, may_resend=policy.retries is not Retries.NONE)
+        may_resend = policy.retries is not Retries.NONE
+        return SimulatedClient(self, name, client, timeouts, may_resend=may_resend)
 
     def administer(self, request: AdminRequest) -> Results | Unavailable | Lost:
         """Ask the leader for a change, and run the simulation until it has answered or not."""
@@ -146,12 +148,14 @@ class SimulatedClient:
         clients: Clients,
         name: ClientId,
         carrier: GrpcClient | GatewayService,
+        timeouts: SessionTimeouts,
         *,
         may_resend: bool,
     ) -> None:
         self._clients = clients
         self._name = name
         self._carrier = carrier
+        self._has_time = timeouts.operation >= timeouts.send_margin
         self._may_resend = may_resend
 
     @property
@@ -162,7 +166,7 @@ class SimulatedClient:
         auditor, carrier = self._clients.auditor, self._carrier
         if isinstance(carrier, GatewayService):
             await sleep_for(GATEWAY_LATENCY)
-        auditor.on_begin(self._name, request, may_resend=self._may_resend)
+        auditor.on_begin(self._name, request, may_resend=self._may_resend, has_time=self._has_time)
         outcome = None
         try:
             if isinstance(carrier, GrpcClient):

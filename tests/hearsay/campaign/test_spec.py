@@ -66,6 +66,13 @@ def test_an_option_that_simulated_runs_lack_goes_to_the_live_ones(tmp_path: Path
         read_spec(written(tmp_path, GOOD.rpartition("[[matrix]]")[0]), typed)
 
 
+def test_a_given_length_of_faults_replaces_the_pace_of_the_file(tmp_path: Path) -> None:
+    file = written(tmp_path, '[[matrix]]\nworld = "live"\nfailover_time = 4\nseeds = "1"\n')
+    (task,) = tasks_of(read_spec(file, {"fault_time": "1s"})[0], 0)
+    assert task.given_options["fault_time"] == "1s"
+    assert "failover_time_s" not in task.given_options
+
+
 def test_a_matrix_is_every_combination_with_every_seed(tmp_path: Path) -> None:
     made = tasks(tmp_path)
     assert [task.number for task in made] == list(range(82))

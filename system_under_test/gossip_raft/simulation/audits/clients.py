@@ -31,6 +31,7 @@ class _Write:
     """A write under way.
 
     Attributes:
+        has_time: False if its time-out is too short for any transmission.
         is_overload: True if the gateway had too much under way to take it.
         session: The session of its transmissions; ``None`` before the first.
         in_doubt: The transmissions that have left and were not refused, by (sender, request ID).
@@ -39,6 +40,7 @@ class _Write:
     client: str
     commands: tuple[Command, ...]
     may_resend: bool
+    has_time: bool
     is_overload: bool
     session: Session | None = None
     in_doubt: set[tuple[str, int]] = field(default_factory=set)
@@ -57,7 +59,7 @@ class ClientAuditor:
         self._retired: set[str] = set()
         """The clients of the sessions that have ended a write without knowing its outcome."""
 
-    def on_begin(self, client: str, request: Request, *, may_resend: bool) -> None:
+    def on_begin(self, client: str, request: Request, *, may_resend: bool, has_time: bool) -> None:
         if isinstance(request, Execute):
             under_way = (write.commands for write in self._writes.values() if not write.is_overload)
             operations = sum(map(count_operations, (request.commands, *under_way)))
@@ -65,6 +67,7 @@ class ClientAuditor:
                 client=client,
                 commands=request.commands,
                 may_resend=may_resend,
+                has_time=has_time,
                 is_overload=operations > self._auditor.limits.gateway_operations_max,
             )
 
@@ -132,7 +135,7 @@ class ClientAuditor:
                     " and was not refused",
                 )
             case CallRefused(reason=reason):
-                if write.session is None and not write.is_overload:
+                if write.session is None and write.has_time and not write.is_overload:
                     raise Broken(Audit.REFUSALS, f"refused a write for an untrue reason: {reason}")
             case _:
                 if write.session is not None:

@@ -31,7 +31,7 @@ def rounds(nodes: int, least_ms: int, most_ms: int, *, slow_ms: int = 1) -> floa
 
 
 def test_where_time_outs_are_drawn_from_much_hardly_any_election_is_waited_for() -> None:
-    assert rounds(3, 500, 1000) == ELECTION_ROUNDS_MIN
+    assert rounds(3, 500, 1000) == rounds(1, 500, 1000) == ELECTION_ROUNDS_MIN
 
 
 def test_the_more_may_divide_the_votes_the_longer_it_may_take() -> None:

@@ -14,6 +14,7 @@ import pytest
 from hearsay.checker.base import Budget
 from hearsay.checker.causes import Cause
 from hearsay.checker.verdict import Inconclusive, Invalid
+from hearsay.histories.cluster.event import NodeDied
 from hearsay.lab.exploration.ordered import PAIRED, alone, outages, pairs
 from hearsay.lab.simulated.audits import AUDITS
 from hearsay.lab.simulated.run import simulate
@@ -175,6 +176,17 @@ def test_a_stored_run_names_the_rule_and_the_node_and_no_node_dies_of_an_audit(
     (result.directory.path / "audits.json").unlink()
     again = analyze_run(store, result.directory, Budget()).overall
     assert isinstance(again, Inconclusive), "without its audits, the run must not become valid"
+
+
+def test_a_client_without_the_time_to_send_may_refuse_its_writes() -> None:
+    plan = alone(0, {"nodes": 3, "workload": "register", "operation_timeout_ms": 19})
+    assert simulate(plan, audit_until_ns=300_000_000).audits.violation is None
+
+
+def test_a_node_that_cannot_be_built_dies_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(Puller, "__init__", lambda *_: 1 // 0)
+    simulated = simulate(alone(0, {"nodes": 3}), audit_until_ns=100_000_000)
+    assert [event.time for event in simulated.events if isinstance(event, NodeDied)] == [0, 0, 0]
 
 
 def test_a_bug_in_an_audit_is_not_blamed_on_the_cluster(monkeypatch: pytest.MonkeyPatch) -> None:
