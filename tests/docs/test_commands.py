@@ -24,6 +24,8 @@ from tests.processes import ROOT, TIMEOUT_S
 
 STARTING = frozenset({"bisect", "campaign", "replay", "run", "shrink", "simulate"})
 """The commands that get a process of their own; the others run in the test's, which is quicker."""
+BY_CHANCE = frozenset({("hearsay", "run"), ("nox", "-s")})
+"""The commands that may miss a bug, since timing can hide it."""
 LINKED = ("campaigns", "docs", "examples", "tests")
 """The folders of a clone that commands may name."""
 _IN_PROSE = re.compile(r"`(hearsay [a-z][^`]*)`")
@@ -56,11 +58,11 @@ def execute(args: tuple[str, ...], folder: Path) -> subprocess.CompletedProcess[
 
 
 def attempt(command: ShellCommand, folder: Path) -> subprocess.CompletedProcess[str]:
-    """Run a command; repeat a live run that must fail until it does: timing can hide a bug."""
+    """Run a command; repeat one that must find a bug ``BY_CHANCE`` until it does."""
     args, over = shortened(command.argv), deadline_after(TIMEOUT_S)
     while True:
         done = execute(args, folder)
-        is_missed = args[:2] == ("hearsay", "run") and (command.code, done.returncode) == (1, 0)
+        is_missed = args[:2] in BY_CHANCE and (command.code, done.returncode) == (1, 0)
         if not is_missed or over():
             return done
 

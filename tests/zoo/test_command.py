@@ -24,11 +24,11 @@ def zoo(*arguments: str | Path) -> subprocess.CompletedProcess[str]:
 
 @pytest.mark.full
 def test_a_stored_run_that_fails_no_more_is_replaced_however_short(tmp_path: Path) -> None:
-    path = tmp_path / "minority-commit.json"
+    path = tmp_path / "stale-read.json"
     write_regression(path, msgspec.structs.replace(read_regression(SHRUNK / path.name), calls=()))
     assert not read_regression(path).fails()
     # Allow almost no time for shrinking, so that the machine's speed does not matter.
-    zoo("minority-commit", "--hunts", "1", "--shrink-budget", "0.01", "--golden", tmp_path)
+    zoo("stale-read", "--hunts", "1", "--shrink-budget", "0.01", "--golden", tmp_path)
     assert read_regression(path).fails()
 
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from itertools import pairwise
 from typing import Final
 
 from msgspec.structs import replace
@@ -124,8 +123,6 @@ class TraceDiagnoser:
         if anomaly.cycle:  # No single answer is wrong.
             return self._diagnose_cycle(answered, describer)
         if (found := self._diagnose_double_apply(anomaly, entries, describer)) is not NO_DIAGNOSIS:
-            return found
-        if (found := self._diagnose_wrong_client_id(anomaly, ops, describer)) is not NO_DIAGNOSIS:
             return found
         before = next((entry for entry in entries if precedes(entry.op, culprit)), None)
         return self._diagnose_answer(
@@ -280,37 +277,6 @@ class TraceDiagnoser:
             (entry.node,),
             None if entry.node in self._node_diagnoser.skewed_nodes else copies[second],
         )
-
-    def _diagnose_wrong_client_id(
-        self, anomaly: Anomaly, ops: Sequence[Op], describer: OpDescriber
-    ) -> Diagnosis:
-        """Explain a duplicate list element, if a node forwarded the append with a wrong client ID.
-
-        Retries are recognized by client ID, so the client's retry is then executed a second time.
-        Return ``NO_DIAGNOSIS`` if the traces do not show this.
-        """
-        appends = [op for op in ops if isinstance(op.call, Append)]
-        if anomaly.symptom != DUPLICATE or len(appends) != 1 or self._node_diagnoser.skewed_nodes:
-            return NO_DIAGNOSIS
-        clients = {each.client for sent in self._attempts.values() for each in sent}
-        for attempt, retry in pairwise(self._attempts.get(appends[0].index, ())):
-            for node in sorted(self._traces.keys() - {attempt.node}):
-                for event in self._traces[node]:
-                    if (
-                        isinstance(event, Answered)
-                        and event.client not in clients
-                        and attempt.departed <= event.at <= retry.departed
-                    ):
-                        return Diagnosis(
-                            f"{attempt.node} forwarded {op_phrase(appends[0], describer)}"
-                            " under the wrong"
-                            f' client name "{event.client}"; {node} executed it as entry'
-                            f" {event.index}, and so took the client's retry for a new request",
-                            (attempt.node,),
-                            attempt.departed,
-                            "a node keeps the client's name on a request that it forwards",
-                        )
-        return NO_DIAGNOSIS
 
     def _describe_retry(self, anomaly: Anomaly, ops: Sequence[Op], describer: OpDescriber) -> str:
         """Explain a duplicate list element by a client's retry; "" if there was no retry."""

@@ -56,5 +56,5 @@ def test_exit_code_does_not_depend_on_the_reader(
 
 @pytest.mark.full
 def test_a_simulation_goes_on_and_stores_its_failure(tmp_path: Path) -> None:
-    assert unread(tmp_path, "simulate", "--seeds", "1..1", "--bug", "votes-twice")[0] == 1
+    assert unread(tmp_path, "simulate", "--seeds", "1..1", "--bug", "minority-commit")[0] == 1
     assert list(tmp_path.glob("runs/*/*/verdict.json"))

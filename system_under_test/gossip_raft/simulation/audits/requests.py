@@ -98,14 +98,14 @@ class RequestAudit(NodeAudit):
         elif type(body) is AckEntries:
             self._check_answer(self._pop_write(body.session, body.answer), body.answer)
         elif type(body) is PutEntries:
+            if type(self.view.body) is PutEntries and body != self.view.body:
+                problem = difference(self.view.body, body, "request")
+                raise Broken(Audit.SESSIONS, f"changed a write as it forwarded it: {problem}")
             forwarded = self._pop_write(body.session, Forwarded(self.state.id)).message
             if forwarded is not self.view.message or forwarded.source in self.view.peers:
                 raise Broken(
                     Audit.ANSWERS, "forwarded a write that was forwarded or accepted before"
                 )
-            if body != forwarded.body:
-                problem = difference(forwarded.body, body, "request")
-                raise Broken(Audit.SESSIONS, f"changed a write as it forwarded it: {problem}")
 
     def on_tick(self) -> None:
         # The node looks once in each heartbeat interval.

@@ -97,7 +97,7 @@ def test_requests_are_few_and_faults_overlap_where_that_is_needed() -> None:
             ("same-timeout", "availability: election time-outs are not random"),
             ("wraps-empty-anew", "raft: log matching"),
             ("unbounded-queue", "backlog: unbounded backlog"),
-            ("believes-failed-sync", "liveness: forgets"),
+            ("believes-failed-sync", "audits: disk errors are heeded"),
             ("forwards-as-new", "linearizable: nonlinearizable"),
             ("partial-transaction", "transactions: G1a"),
         ],

@@ -137,11 +137,20 @@ def test_hundreds_of_operations_and_eight_faults_shrink_to_a_handful_that_fails(
     shrinking = search_from(planted())
     best = shrinking.best
     assert count_steps(best) <= 8
-    assert best.options.nodes == 3
     assert best.options.workload_options == {}
     regression = regression_of(best, shrinking.failure)
     assert regression.fails()
     assert not regression.fails_on_correct_nodes()
+
+
+@pytest.mark.full
+def test_the_same_run_shrinks_to_three_idle_nodes_if_an_audit_may_name_the_mistake() -> None:
+    failures = failures_in(planted().verdicts(Budget()))
+    shrinking = Shrinker(
+        planted().plan, failures, make_budget=Budget, should_continue=lambda _: True
+    )
+    shrinking.search()
+    assert (shrinking.best.options.nodes, count_steps(shrinking.best)) == (3, 0)
 
 
 @pytest.mark.deep

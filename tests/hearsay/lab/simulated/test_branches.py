@@ -78,11 +78,11 @@ def test_correct_nodes_have_no_failing_future(futures: int) -> None:
 
 @pytest.mark.full
 def test_a_run_that_was_valid_by_luck_has_failing_futures() -> None:
-    plan = sample_plan(2, {**SMALL, "bug": "minority-commit"})
+    plan = sample_plan(2, {**SMALL, "bug": "old-term-commit"})
     assert isinstance(simulate(plan).verdict(Budget()), Valid)
     kinds: set[type[Verdict]] = set()
     for seed in range(40):
-        kinds.add(type(simulate(branch(plan, MOMENT, seed)).verdict(Budget())))
+        kinds.add(type(simulate(branch(plan, SECOND, seed)).verdict(Budget())))
         if kinds == {Valid, Invalid}:
             return
     pytest.fail(f"all futures are alike: {kinds}")

@@ -4,6 +4,7 @@ import asyncio
 import os
 import resource
 import signal
+from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -23,6 +24,7 @@ from hearsay.system_under_test.gossip_raft.core.client_session import (
 )
 from hearsay.system_under_test.gossip_raft.core.types import Cas, ClientId, Put
 from hearsay.system_under_test.gossip_raft.runtime.cluster import NodeProcess, NodeSpec
+from hearsay.system_under_test.gossip_raft.runtime.disk.storage import DataDirectory
 from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections, GrpcClient
 from hearsay.system_under_test.processes.errors import ProcessFailed
 from hearsay.system_under_test.processes.ports import ReservedPort
@@ -129,8 +131,12 @@ async def test_a_node_that_cannot_start_says_why(tmp_path: Path) -> None:
     port = ReservedPort()
     first = lone(tmp_path / "first", port.address)
     await first.start()
-    with pytest.raises(ProcessFailed, match=r"exit code 4.*another process uses .*first"):
-        await lone(tmp_path / "first", "127.0.0.1:0").start()
+    # The test holds this directory, since a running node would go on writing to the same log.
+    with (
+        closing(DataDirectory(tmp_path / "held")),
+        pytest.raises(ProcessFailed, match=r"exit code 4.*another process uses .*held"),
+    ):
+        await lone(tmp_path / "held", "127.0.0.1:0").start()
     with pytest.raises(ProcessFailed, match=rf"exit code 4.*listen on {port.address}"):
         await lone(tmp_path / "second", port.address).start()
     with pytest.raises(ProcessFailed, match=r"exit code 2.*timing: .*fanout"):
