@@ -24,6 +24,7 @@ from hearsay.checker.raft.polls import record_polls
 from hearsay.checker.verdict import Invalid, Valid, Verdict
 from hearsay.histories.cluster.poll import NodePoll, StatusPoll
 from hearsay.lab.exploration.explorers import plan_for_mutant
+from hearsay.lab.simulated.audits import AUDITS
 from hearsay.lab.simulated.checks import trace_checks
 from hearsay.lab.simulated.plan import Plan
 from hearsay.lab.simulated.run import SimulationResult, simulate
@@ -78,6 +79,7 @@ def levels_that_object(plan: Plan) -> set[str]:
     run, polls = polled(plan)
     verdicts = run.verdicts(Budget())
     of_traces = trace_checks(run.events, run.traces, plan.simulation, Budget())
+    del verdicts[AUDITS]  # They are no level, since only a simulation has them.
     by_level: dict[str, list[Verdict | None]] = {
         "clients": [verdict for name, verdict in verdicts.items() if name not in of_traces],
         "status": [run_check(run, [poll for poll in polls if isinstance(poll, StatusPoll)])],

@@ -230,12 +230,14 @@ class Coordinator:
     def check_deadline(self) -> None:
         """End ``run`` if the time is over; call this while it waits.
 
-        A run that has begun is always awaited: its worker interrupts it if it takes too long.
+        A run that has begun is always awaited: its worker interrupts it if it takes too long. So is
+        the shrinking with which a campaign fails fast, which has a time limit of its own.
         """
         limit_s = self.spec.budget.seconds or math.inf
         if (
             self.elapsed_s > OVERRUN_FACTOR * limit_s
             and self._started <= self.results.by_task.keys()
+            and not self._is_search_over
         ):
             raise _OutOfTime
 
@@ -352,11 +354,13 @@ class Coordinator:
         )
 
     def _first_shrink(self) -> Job:
-        """Return the shrinking of the violation that has ended the search, if there is time."""
-        for job in self._triage_jobs(self.groups()):
-            if isinstance(job, ShrinkJob):
-                self._urgent_signatures.add(job.signature)
-                return job
+        """Return the shrinking of the violation that has ended the search, however late it is."""
+        for result in pending_shrinks(self.groups(), self.spec.budget.groups):
+            signature, jobs = result.found[0], min(self._workers.count, default_jobs())
+            self._urgent_signatures.add(signature)
+            return ShrinkJob(
+                task=self.tasks[result.task], signature=signature, run=result.run, jobs=jobs
+            )
         raise _FailedFast
 
     def _urgent_shrink(self) -> Job | None:

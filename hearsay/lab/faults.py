@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from contextlib import suppress
 from dataclasses import replace
 from typing import Final
 
 from hearsay.base.units import SECOND
+from hearsay.nemesis.errors import ImpossiblePlan
 from hearsay.nemesis.faults.clock import ClockRate, ClockSkew
 from hearsay.nemesis.faults.membership import TransferLeadership
 from hearsay.nemesis.faults.network import Isolate, OneWay
 from hearsay.nemesis.faults.process import Kill, Pause
-from hearsay.nemesis.kinds import FaultKind, Simultaneous, fixed_templates
+from hearsay.nemesis.kinds import SAMPLE_NODES, FaultKind, Simultaneous, fixed_templates
 from hearsay.nemesis.links.conditions import RpcFault, RpcFaultKind
 from hearsay.nemesis.simulator_catalogue import SIMULATOR_CATALOGUE
 from hearsay.nemesis.target import All, Follower, Leader
@@ -97,3 +100,16 @@ SIMULATED_FAULTS: Final = replace(
     ),
 )
 """All faults that the simulator injects."""
+
+
+def _nodes_needed() -> Iterator[tuple[str, int]]:
+    for kind in SIMULATED_FAULTS.kinds:
+        for count in range(1, len(SAMPLE_NODES) + 1):
+            with suppress(ImpossiblePlan):
+                SIMULATED_FAULTS.templates(kind, SAMPLE_NODES[:count])
+                yield kind, count
+                break
+
+
+NODES_MIN: Final = dict(_nodes_needed())
+"""Each kind and variant that the simulator has, with the size of the smallest cluster for it."""

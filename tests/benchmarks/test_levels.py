@@ -6,10 +6,10 @@ import pytest
 
 from benchmarks.levels import LEVELS, levels_that_object, polled, run_check
 from hearsay.checker.verdict import Valid
-from hearsay.lab.exploration.explorers import plan_for_mutant
 from hearsay.lab.exploration.swarm import sample_plan
+from hearsay.lab.shrinking.regression import read_regression
 from hearsay.lab.simulated.run import simulate
-from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
+from tests.zoo.command import SHRUNK
 
 
 @pytest.mark.deep
@@ -22,8 +22,5 @@ def test_correct_nodes_are_valid_and_undisturbed(seed: int) -> None:
 
 
 @pytest.mark.full
-def test_every_level_finds_a_deposed_leader_that_goes_on_leading() -> None:
-    plans = (
-        plan_for_mutant(seed, CATALOGUE["heartbeat-skips-role"], guided=True) for seed in range(2)
-    )
-    assert {level for plan in plans for level in levels_that_object(plan)} == set(LEVELS)
+def test_every_level_finds_two_leaders_of_one_term() -> None:
+    assert levels_that_object(read_regression(SHRUNK / "votes-twice.json").plan) == set(LEVELS)

@@ -42,10 +42,6 @@ MISSED: Final[Mapping[str, str]] = MappingProxyType(
         " the winner's first entry; after that, it would reject the loser's log as too old. The"
         " voter must also have stopped getting the winner's heartbeats, because a node refuses to"
         " vote while it hears a leader.",
-        "skips-while-stopping": "The bug shows only if a write is under way when a node begins"
-        " to drain its work. But a node drains only after it has tried to hand over the"
-        " leadership, and the answer to that request comes when a write has just ended. The next"
-        " write would have to begin in between, and in a simulation computing takes no time.",
     }
 )
 """The bugs that random runs miss, each with the rare circumstances that it needs to show."""

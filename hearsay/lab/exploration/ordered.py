@@ -9,8 +9,7 @@ of a cluster with small limits, in which only the eighth variant strikes, a few 
 from __future__ import annotations
 
 import random
-from collections.abc import Collection, Iterator
-from contextlib import suppress
+from collections.abc import Collection
 from dataclasses import replace
 from functools import partial
 from typing import Any, Final
@@ -21,10 +20,9 @@ from hearsay.base.seeds import derive_rng
 from hearsay.base.units import MS, SECOND
 from hearsay.lab.exploration.guided_swarm import NodeSettings, PlanDraft
 from hearsay.lab.exploration.swarm import sample_plan
-from hearsay.lab.faults import SIMULATED_FAULTS
+from hearsay.lab.faults import NODES_MIN
 from hearsay.lab.simulated.plan import Plan
-from hearsay.nemesis.errors import ImpossiblePlan
-from hearsay.nemesis.kinds import SAMPLE_NODES, faults_of, variants_of, without_variant
+from hearsay.nemesis.kinds import variants_of, without_variant
 from hearsay.nemesis.plan import FaultTiming
 from hearsay.runs.options import GivenOptions
 from hearsay.system_under_test.gossip_raft.core.raw_log import Retention
@@ -36,18 +34,8 @@ from hearsay.system_under_test.gossip_raft.simulation.network import NetworkOpti
 from hearsay.system_under_test.gossip_raft.simulation.route import NO_NOISE, LinkNoise
 from hearsay.workloads.register import DELETES_PERCENT
 
-
-def _nodes_needed() -> Iterator[tuple[str, int]]:
-    """Yield each variant that the simulator has, with the size of the smallest cluster for it."""
-    for kind in SIMULATED_FAULTS.kinds:
-        if not variants_of(kind):
-            with suppress(ImpossiblePlan):
-                faults = faults_of(SIMULATED_FAULTS.templates(kind, SAMPLE_NODES))
-                yield kind, max(getattr(fault, "nodes_min", 1) for fault in faults)
-
-
-_NODES_MIN: Final = dict(_nodes_needed())
-VARIANTS: Final = tuple(derive_rng(0, "variants").sample(list(_NODES_MIN), len(_NODES_MIN)))
+_VARIANTS: Final = [kind for kind in NODES_MIN if not variants_of(kind)]
+VARIANTS: Final = tuple(derive_rng(0, "variants").sample(_VARIANTS, len(_VARIANTS)))
 """Every variant of a fault that the simulator has; shuffled, so that similar ones are far apart."""
 
 _STATEFUL: Final = ("crash", "damage", "disk", "membership", "power", "transfer-cut")
@@ -144,10 +132,11 @@ def _dense_plan(
     is_long: bool = False,
 ) -> Plan:
     rng = derive_rng(seed, "ordered")
-    nodes = max(rng.choice((3, 3, 3, 3, 3, 3, 4, 5)), *map(_NODES_MIN.__getitem__, faults))
+    nodes = max(rng.choice((3, 3, 3, 3, 3, 3, 4, 5)), *map(NODES_MIN.__getitem__, faults))
     chosen: dict[str, Any] = {"nodes": nodes, **options}
     if given.get("schedule") is None:
-        chosen["faults"] = tuple(dict.fromkeys(faults))
+        size = given.get("nodes") or chosen["nodes"]
+        chosen["faults"] = tuple(kind for kind in dict.fromkeys(faults) if NODES_MIN[kind] <= size)
     # These two use what no other workload does: the deletion of keys, and the raw log.
     workload = rng.choice(("register", "register", "log", None, None, None))
     if workload is not None and given.get("workload") is None:

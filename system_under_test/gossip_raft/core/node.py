@@ -249,7 +249,7 @@ class Node:
     def apply(self, entry: Entry, *, is_stopping: bool = False) -> None:
         """Execute a committed entry. The answers to clients are in the next ``Ready``.
 
-        ``is_stopping`` is true if the node is shutting down and only finishing its pending work.
+        ``is_stopping`` is true once the node has been asked to shut down.
         """
         state = self._state
         assert entry.index == state.applied_index + 1 <= state.commit_index, (

@@ -185,7 +185,6 @@ MUTANTS = (
         needs=(Need.STOP, Need.COMPACTION),
         revealed_by=("a snapshot equals the replayed log",),
         rules=SkipsWhileStopping,
-        found_by_random_runs=False,
     ),
     Mutant(
         name="read-skew",

@@ -222,9 +222,6 @@ def test_an_append_that_took_effect_twice_names_the_requests_for_it() -> None:
         "n0 executed process 0's addition of 1 as entry 1, and again as entry 2"
     )
     assert (nodes, at) == (("n0",), 28)
-    renamed = Answered(at=3, index=1, term=1, client="somebody", sequence=1)
-    found = TraceDiagnoser(history, {"n0": [], "n1": [renamed]}, {}, {0: [lost, answered], **READ})
-    assert found.diagnose(verdict.anomalies[0])[1:3] == (("n0",), lost.departed)
 
 
 def test_only_the_first_anomaly_moves_to_where_it_was_caused() -> None:

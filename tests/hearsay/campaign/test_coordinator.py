@@ -130,6 +130,25 @@ def test_failing_fast_ends_the_search_at_the_first_violation(file: Path, groups:
 
 
 @pytest.mark.deep
+def test_a_campaign_that_fails_fast_shrinks_even_if_its_time_is_over(
+    file: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def fail_late(job: Job) -> None:
+        if isinstance(job, RunJob) and job.task.live:
+            monkeypatch.setattr(Coordinator, "elapsed_s", 200.0)
+
+    file.write_text("fail_fast = true\n" + TEXT.replace("reruns = 2", "seconds = 100"))
+    directory, record = opened(file)
+    workers = PretendingWorkers(before=fail_late)
+    with directory:
+        coordinator = Coordinator(directory, record, workers, Nobody())
+        assert coordinator.run() is EndReason.ENOUGH_FAILURES
+        coordinator.check_deadline()
+    assert isinstance(last := workers.did[-1], ShrinkJob)
+    assert last.seconds_left is None
+
+
+@pytest.mark.deep
 @pytest.mark.parametrize("when", range(0, 15, 2))
 def test_a_campaign_goes_on_wherever_it_was_broken_off(file: Path, when: int) -> None:
     def interrupts(_: Job) -> None:

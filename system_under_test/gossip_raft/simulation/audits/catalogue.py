@@ -88,7 +88,8 @@ class Audit(Enum):
     PULLING = (
         "a follower keeps pulling",
         "D2, D3",
-        "a follower that is in contact with its leader must keep pulling",
+        "a follower must keep pulling while it is in contact with its leader, or with a node that"
+        " is ahead and pulls from the leader",
     )
     TRUNCATION = (
         "only a diverged tail is dropped",

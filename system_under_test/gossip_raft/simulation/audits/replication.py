@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import Final
 
+from hearsay.base.names import NodeId
+from hearsay.system_under_test.gossip_raft.core.config import ReplicationShape
 from hearsay.system_under_test.gossip_raft.core.messages import (
     Body,
     Digest,
@@ -260,17 +262,21 @@ class ReplicationAudit(NodeAudit):
 
 
 class PullingAudit(NodeAudit):
-    """Audits that a follower which is in contact with its leader does not stop pulling."""
+    """Audits that a follower which has a node to pull from does not stop pulling."""
 
     def __init__(self, view: NodeView, gossip: GossipAudit) -> None:
         super().__init__(view)
         self._gossip = gossip
+        self._deaf: set[str] = set()
+        """The nodes whose last message said that they do not hear this one."""
         self._idle_intervals: set[int] = set()
         """The heartbeat intervals in which it has run without pulling; a pause adds none."""
 
     def on_message(self, message: Message) -> None:
-        if message.source == self.state.leader and not message.hears:
-            self._idle_intervals.clear()
+        if message.hears:
+            self._deaf.discard(message.source)
+        elif message.source in self.view.peers:
+            self._deaf.add(message.source)
 
     def on_send(self, target: str, request: RequestId, body: Body) -> None:
         del target, request
@@ -279,20 +285,34 @@ class PullingAudit(NodeAudit):
 
     def on_tick(self) -> None:
         state, config = self.state, self.config
-        heard_at = self._gossip.heard_at.get(state.leader or "")
-        is_in_contact = heard_at and state.now - heard_at <= config.election_timeout_min_ns
-        if state.role is not Role.FOLLOWER or state.disk_is_full or not is_in_contact:
+        source = next(filter(self._is_source, state.peers), None)
+        if state.role is not Role.FOLLOWER or state.disk_is_full or source is None:
             self._idle_intervals.clear()
             return
         self._idle_intervals.add(state.now // config.heartbeat_interval_ns)
         # A pull may go unanswered, and its source is then avoided for at most an election time-out.
         limit_ns = config.pull_wait_ns + config.request_timeout_ns + config.election_timeout_max_ns
         if len(self._idle_intervals) * config.heartbeat_interval_ns > 2 * limit_ns:
+            reason = "its leader" if source == state.leader else "which is ahead of it"
             raise Broken(
                 Audit.PULLING,
-                f"is in contact with its leader {state.leader}, but has not pulled for"
+                f"is in contact with {source}, {reason}, but has not pulled for"
                 f" {milliseconds(2 * limit_ns)}",
             )
+
+    def _is_source(self, node: NodeId) -> bool:
+        """Return whether ``node`` is in contact, and leads or is a link to the leader."""
+        state, record = self.state, self._gossip.records.get(node)
+        heard_at = self._gossip.heard_at.get(node)
+        if record is None or heard_at is None or node in self._deaf or state.leader is None:
+            return False
+        is_link = (
+            self.config.shape is not ReplicationShape.STAR
+            and record.source == state.leader
+            and record.last > state.log.last
+        )
+        is_recent = state.now - heard_at <= self.config.election_timeout_min_ns
+        return is_recent and (node == state.leader or is_link)
 
 
 class RecoveryAudit(NodeAudit):

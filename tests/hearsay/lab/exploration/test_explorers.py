@@ -10,6 +10,7 @@ from hearsay.base.errors import BadInput
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Invalid
 from hearsay.lab.exploration.explorers import explorer_of, with_priorities
+from hearsay.lab.exploration.ordered import PAIRED
 from hearsay.lab.exploration.swarm import sample_plan
 from hearsay.lab.simulated.plan import read_plan
 from hearsay.lab.simulated.run import simulate
@@ -30,6 +31,17 @@ def test_correct_nodes_bear_priorities_and_a_stored_run_can_be_run_again(
     stored = read_plan(store_run(tmp_path, last))
     assert stored == last.plan
     assert list(lines(simulate(stored))) == list(lines(last))
+
+
+@pytest.mark.deep
+@pytest.mark.parametrize("explorer", ["random", "alone", "pairs", "outages"])
+@pytest.mark.parametrize("nodes", [1, 2, 3])
+def test_a_seed_chooses_only_faults_that_are_possible_with_the_given_nodes(
+    explorer: str, nodes: int
+) -> None:
+    plans = [explorer_of(explorer)(seed, {"nodes": nodes}, ()) for seed in range(len(PAIRED))]
+    assert {plan.options.nodes for plan in plans} == {nodes}
+    assert any(plan.options.faults for plan in plans)
 
 
 def test_a_stored_run_with_broken_simulation_options_is_bad_input(tmp_path: Path) -> None:
