@@ -64,6 +64,7 @@ Isolation is the most frequent, since nothing else makes logs diverge as often.
 LONG_OUTAGES: Final = (
     "partition:isolate",
     "partition:one-way",
+    "partition:non-transitive",
     "kill:once",
     "pause",
     "disk:full",

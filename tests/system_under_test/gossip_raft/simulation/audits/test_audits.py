@@ -11,6 +11,7 @@ from typing import Any, Final, NamedTuple
 
 import pytest
 
+from hearsay.base.units import SECOND
 from hearsay.checker.base import Budget
 from hearsay.checker.causes import Cause
 from hearsay.checker.verdict import Inconclusive, Invalid
@@ -146,6 +147,16 @@ def test_an_audit_names_its_mistake(audit: Audit, monkeypatch: pytest.MonkeyPatc
         if audit.title in found:
             return
     pytest.fail(f"it was not found; the audits reported {found}")
+
+
+@pytest.mark.deep
+def test_a_follower_that_cannot_reach_its_leader_must_pull_from_one_that_can(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    Mistake(Puller._may_chain, "self._is_usable(peer)", "False").plant(monkeypatch)
+    plans = (outages(seed, {"faults": ("partition:non-transitive",)}) for seed in range(10))
+    violations = (simulate(plan, audit_until_ns=60 * SECOND).audits.violation for plan in plans)
+    assert any(it and "which is ahead of it" in it.explanation for it in violations)
 
 
 @pytest.mark.deep
