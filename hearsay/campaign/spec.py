@@ -104,8 +104,7 @@ class Spec(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
         known: The file that lists known failures.
         canary: The self-test's bug, or "none"; by default only the built-in cluster has one.
         keep: The runs that stay in the store.
-        fail_fast: End the search at the first violation, and shrink that, even if the budget is
-            spent.
+        fail_fast: End the search at the first violation, and shrink that, even after the budget.
         no_effect_percent: The campaign is inconclusive if no fault took effect in more runs.
     """
 
