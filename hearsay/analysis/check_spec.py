@@ -54,6 +54,10 @@ CONSISTENCY_MODELS: Final = tuple(dict.fromkeys((*CONDITIONS, *IMPLIES)))
 """The values of ``--consistency-model``: for single objects, and then for transactions."""
 UNKNOWN: Final = "unknown"
 """The value of ``--initial`` that allows the objects to begin in any state."""
+ABSENT: Final = "absent"
+IGNORED: Final = "ignored"
+NIL_READS: Final = (ABSENT, IGNORED)
+"""The values of ``--nil-reads``."""
 
 InitialValues: TypeAlias = Mapping[str, Value] | Value
 """The initial values of objects: a map from key to value, or one value that all keys share."""
@@ -71,6 +75,7 @@ class CheckOptions:
         checkers: Functions that check, too; or alone, if there is no model and no workload.
         options: Options of the workload, each "NAME=VALUE".
         initial: The initial contents of objects, as JSON, or "unknown".
+        nil_reads: One of ``NIL_READS``: the meaning of a read of nil, if the file leaves it open.
         staleness_max_seconds: The staleness that a read may have, for bounded staleness.
         jobs: The number of keys that are searched in parallel.
         consistency_models: One condition for single objects, such as "sequential"; or the isolation
@@ -86,6 +91,7 @@ class CheckOptions:
     checkers: tuple[CheckerFunction, ...] = ()
     options: tuple[str, ...] = ()
     initial: str | None = None
+    nil_reads: str | None = None
     staleness_max_seconds: float | None = None
     jobs: int = 1
     consistency_models: tuple[str, ...] = ()
@@ -185,6 +191,8 @@ def check_spec_of(requested: CheckOptions, opened: JournalHeader | None = None) 
     is_bounded = Condition.BOUNDED_STALENESS.value in requested.consistency_models
     if requested.staleness_max_seconds is not None and not is_bounded:
         raise BadInput("--staleness-max needs --consistency-model bounded-staleness")
+    if requested.nil_reads not in (None, *NIL_READS):
+        raise BadOption("--nil-reads", not_one_of(requested.nil_reads or "", NIL_READS))
     journal_workload = "" if opened is None else opened.workload
     if requested.checkers:
         others = replace(requested, checkers=())
@@ -212,7 +220,9 @@ def check_spec_of(requested: CheckOptions, opened: JournalHeader | None = None) 
 
 
 def _apply_initial(requested: CheckOptions, spec: CheckSpec) -> CheckSpec:
-    """Return ``spec`` with the objects' initial values set from ``--initial``, if given."""
+    """Return ``spec`` with ``--initial`` and ``--nil-reads`` applied, if they are given."""
+    if requested.nil_reads == ABSENT:
+        spec = replace(spec, codec=NilIsAbsent(spec.codec))
     if requested.initial is None:
         return spec
     if (user_model := spec.user_model) is not None:
@@ -229,6 +239,8 @@ def _apply_initial(requested: CheckOptions, spec: CheckSpec) -> CheckSpec:
     initial = _parse_initial(requested.initial)
     if initial is None:
         # The user says that objects began empty, so a read of nil means "absent", not "unknown".
+        if requested.nil_reads == IGNORED:
+            raise BadInput("--initial null and --nil-reads ignored: give only one of them")
         return replace(spec, initial=None, codec=NilIsAbsent(spec.codec))
     return replace(spec, initial=initial)
 

@@ -114,6 +114,16 @@ FormatOption = Annotated[
         rich_help_panel=READING,
     ),
 ]
+NilReadsOption = Annotated[
+    str | None,
+    typer.Option(
+        help="Meaning of a read of null or 'key does not exist', if the file leaves it open: "
+        "absent or ignored. By default a history must be valid in both readings.",
+        autocompletion=completer_for("analysis.check_spec:NIL_READS"),
+        metavar="MEANING",
+        rich_help_panel=READING,
+    ),
+]
 TimeUnitOption = Annotated[
     str | None,
     typer.Option(

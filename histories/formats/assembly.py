@@ -15,6 +15,7 @@ from hearsay.histories.formats.codec import (
     LeftOut,
     unknown_field,
 )
+from hearsay.histories.formats.codecs.base import NIL_READ, NO_KEY_READ
 from hearsay.histories.formats.entry import HistoryEntry
 from hearsay.histories.formats.nemesis_entries import faults_of
 from hearsay.histories.formats.times import Times, times_of
@@ -43,6 +44,7 @@ class Assembled(NamedTuple):
     timed: bool
     time_unit: str | None
     alternatives: tuple[Alternative, ...]
+    with_nil_reads: tuple[Alternative, ...]
 
 
 def assemble(
@@ -90,12 +92,18 @@ def assemble(
     spans.sort()
     next_process = max((entry.process for entry in entries), default=0) + 1
     faults = faults_of(nemesis, entries, times)
-    variants: list[Alternative] = []
-    for each in (adapted, *(adapted.alternatives() if isinstance(adapted, AmbiguousCodec) else ())):
-        unused = left_out.copy()
-        ops = tuple(_operations(spans, each, next_process, unused))
-        variants.append(Alternative(History(ops, faults), tuple(unused.items())))
-    return Assembled(*variants[0], notes, times.measured, times.unit, tuple(variants[1:]))
+
+    def variants(first: Codec) -> Iterator[Alternative]:
+        for each in (first, *(first.alternatives() if isinstance(first, AmbiguousCodec) else ())):
+            unused = left_out.copy()
+            ops = tuple(_operations(spans, each, next_process, unused))
+            yield Alternative(History(ops, faults), tuple(unused.items()))
+
+    best, *others = variants(adapted)
+    with_nil_reads: tuple[Alternative, ...] = ()
+    if any(LeftOut(reason) in (NIL_READ, NO_KEY_READ) for reason, _ in best.left_out):
+        with_nil_reads = tuple(variants(codec.adapt_to(entries, nil_is_absent=True)))
+    return Assembled(*best, notes, times.measured, times.unit, tuple(others), with_nil_reads)
 
 
 def count_unknown_fields(unused: Iterable[str]) -> Counter[str]:

@@ -71,6 +71,8 @@ class ParsedHistory:
         time_unit: The unit of the file's times; ``None`` if nothing shows it.
         events: A journal's events, such as faults.
         alternatives: The other sensible ways to read the file, if it is ambiguous.
+        with_nil_reads: If reads of nil were left out, the ways to read the file in which they mean
+            that the key was absent.
     """
 
     history: History
@@ -82,6 +84,7 @@ class ParsedHistory:
     time_unit: str | None = "ns"
     events: Sequence[Event] = ()
     alternatives: tuple[Alternative, ...] = ()
+    with_nil_reads: tuple[Alternative, ...] = ()
 
 
 def read_history(

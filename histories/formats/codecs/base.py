@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Hashable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from typing import ClassVar, Final, Self, TypeGuard, cast
+
+from msgspec import structs
 
 from hearsay.histories.call import (
     Call,
@@ -32,10 +35,18 @@ from hearsay.histories.formats.entry import Data, EdnSet, HistoryEntry, freeze_d
 
 UNFINISHED: Final = Indeterminate("no completion was recorded")
 NIL_READ: Final = LeftOut("reads that answered nil")
+NO_KEY_READ: Final = LeftOut("errors of reads that say that the key does not exist")
 ANSWERED_FALSE: Final = LeftOut("calls that answered false, taken as failed")
 
 READS: Final = ("read", "get")
 DELETES: Final = ("delete", "del")
+
+_NO_KEY: Final = re.compile(
+    r"(^|key[ _-]?)(does[ _-]?not[ _-]?exist|not[ _-]?found)|no[ _-]?such[ _-]?key"
+    r"|^no[ _-]?node\b"  # ZooKeeper
+    r"|^20$|code=20\b",  # Maelstrom
+    re.IGNORECASE,
+)
 
 
 class KeyNames:
@@ -92,6 +103,11 @@ class ObjectCodec:
 
     def read(self, invocation: HistoryEntry, completion: HistoryEntry | None) -> Iterable[Decoded]:
         key, argument = self.split_key(invocation)
+        if invocation.f in READS and completion is not None and finds_no_key(completion):
+            if self.nil_is_absent:
+                completion = structs.replace(completion, type="ok", value=None)
+            else:
+                yield NO_KEY_READ
         if completion is None or completion.type != "ok":
             yield DecodedOp(
                 self.decode_call(key, argument, invocation), outcome_without_answer(completion)
@@ -165,6 +181,11 @@ class ObjectCodec:
             invocation,
             "f",
         )
+
+
+def finds_no_key(completion: HistoryEntry) -> bool:
+    """Return whether a call did not end "ok", with an error that says that its key is absent."""
+    return completion.type != "ok" and _NO_KEY.search(completion.error) is not None
 
 
 def decoded_ok(call: Call, *values: Value) -> tuple[Decoded]:

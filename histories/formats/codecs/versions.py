@@ -12,6 +12,7 @@ from hearsay.histories.formats.codecs.base import (
     KeyNames,
     ObjectCodec,
     fills_in,
+    finds_no_key,
     is_integer,
     outcome_without_answer,
     require_int,
@@ -101,7 +102,7 @@ class VersionedRegisterCodec(ObjectCodec):
                     f"a put ends :ok, but with the error {error.strip()!r}", completion
                 )
             return DecodedOp(call, Ok(output is not False))
-        if "nokey" in error:
+        if "nokey" in error or finds_no_key(completion):
             return DecodedOp(call, Ok(None))
         if completion.type != "ok":
             return DecodedOp(call, outcome_without_answer(completion))
