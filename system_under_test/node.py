@@ -5,10 +5,12 @@ from __future__ import annotations
 import os
 import subprocess
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Final, TypeVar
 
+from hearsay.histories.cluster.assertions import without_sdk_banner
+from hearsay.system_under_test.assertion_files import OUTPUT_ENV_VAR, AssertionFiles
 from hearsay.system_under_test.command import Command
 from hearsay.system_under_test.images.image import Image
 from hearsay.system_under_test.images.sandbox import host_command
@@ -60,6 +62,7 @@ class Node:
             start it with other options, so that it fetches its data from the others.
         process: In ``System.connect``, the number of the process that needs the client.
         images: The unpacked ``System.images``, which ``run`` needs.
+        assertions: Gives each program that Hearsay starts a file for its assertions.
     """
 
     name: str
@@ -79,6 +82,7 @@ class Node:
     is_damaged: bool = field(default=False, compare=False)
     process: int | None = None
     images: Mapping[str, Image] = field(default_factory=dict, repr=False)
+    assertions: AssertionFiles = field(default_factory=AssertionFiles, compare=False, repr=False)
 
     @property
     def trace(self) -> Path:
@@ -128,7 +132,9 @@ class Node:
             RuntimeError: It failed; the message has its last lines.
         """
         given = command[0] if isinstance(command[0], Command) else Command(command)
-        program = host_command(given, self.images, self.directory)
+        assertions = self.assertions.add(self.directory, "run", self.user)
+        given = replace(given, env={OUTPUT_ENV_VAR: assertions, **given.env})
+        program = host_command(given, self.images, self.directory, [assertions])
         account = subprocess_user_args(self.user)
         variables = {name: str(value) for name, value in program.env.items()}
         account["env"] = account.get("env", os.environ) | variables
@@ -142,13 +148,14 @@ class Node:
             check=False,
             **account,
         )
+        self.assertions.release(assertions)
         if result.returncode != 0:
             lines = (result.stdout + result.stderr).strip().splitlines()[-_LINES_MAX:]
             name = given.argv[0] if given.argv else given.image
             raise RuntimeError(
                 "\n".join((f"{name} ended with exit code {result.returncode}", *lines))
             )
-        return result.stdout
+        return without_sdk_banner(result.stdout)
 
 
 def _lookup_port(ports: Mapping[str, Value], name: str | None) -> Value:

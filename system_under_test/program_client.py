@@ -4,13 +4,16 @@ from __future__ import annotations
 
 import os
 from collections.abc import Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
 from hearsay.base.errors import HearsayError
 from hearsay.histories.call import Call, Indeterminate, Outcome
+from hearsay.histories.cluster.assertions import is_sdk_banner
 from hearsay.histories.journal import LINE_BYTES_MAX
 from hearsay.histories.op_classes import PROGRAM_ENDED
+from hearsay.system_under_test.assertion_files import OUTPUT_ENV_VAR
 from hearsay.system_under_test.client_lines import READY_LINE, decode_outcome, encode_call, is_ready
 from hearsay.system_under_test.command import Command
 from hearsay.system_under_test.images.sandbox import host_command
@@ -54,6 +57,7 @@ class ProgramClient:
         self.silence: str | None = f"did not print and flush {READY_LINE} in time"
         """What the program did instead of answering; ``None`` once it has answered a call."""
         self._process: PipedProcess | None = None
+        self._assertions: Path | None = None
         self._call_id = 0
         self._line = b""
 
@@ -91,6 +95,8 @@ class ProgramClient:
     async def close(self) -> None:
         if self._process is not None:
             await self._process.kill()
+        if self._assertions is not None:
+            self._node.assertions.release(self._assertions)
 
     def reject_line(self, problem: str) -> ProgramError:
         """Return the error for a ``problem`` with the program's latest line."""
@@ -102,7 +108,11 @@ class ProgramClient:
     def _spawn(self) -> PipedProcess:
         # In an image, all clients share this folder, and see no node's.
         directory = self._node.directory.with_name("clients")
-        command = host_command(self._command, self._node.images, directory)
+        self._assertions = self._node.assertions.add(self._node.directory, "client", None)
+        command = replace(
+            self._command, env={OUTPUT_ENV_VAR: self._assertions, **self._command.env}
+        )
+        command = host_command(command, self._node.images, directory, [self._assertions])
         argv = [str(argument) for argument in command.argv]
         env = os.environ | {name: str(value) for name, value in command.env.items()}
         return PipedProcess(argv, env, self.log, _LINE_BYTES_MAX)
@@ -111,6 +121,10 @@ class ProgramClient:
         """Read the next line; return whether it is whole, which it is unless the program ended."""
         try:
             self._line = await process.stdout.readline()
+            # The Antithesis SDK for Python prints its banner on stdout, and then an empty line.
+            if is_sdk_banner(self._line.decode(errors="replace").rstrip()):
+                self._line = (await process.stdout.readline()).removeprefix(b"\n")
+                self._line = self._line or await process.stdout.readline()
         except ValueError as error:
             problem = f"the client program printed a line of over {_LINE_BYTES_MAX:,} bytes"
             raise ProgramError(problem) from error

@@ -40,7 +40,6 @@ from hearsay.system_under_test.hosts.host import HARNESS
 from hearsay.system_under_test.images.image import Image
 from hearsay.system_under_test.maelstrom_network import MaelstromNetwork
 from hearsay.system_under_test.node import LOG_FILE
-from hearsay.system_under_test.nodes.assertions import AssertionFiles
 from hearsay.system_under_test.nodes.logs import AlarmScanner, LogFollower
 from hearsay.system_under_test.nodes.nodes import POLL_INTERVAL_S, Nodes
 from hearsay.system_under_test.nodes.polling import Poller
@@ -138,7 +137,7 @@ class LiveSystem:
         )
         self.nodes.on_start = self.events.on_node_start
         self._alarms = AlarmScanner(self.logs, system.logs.alarms)
-        self.assertions = AssertionFiles()
+        self.assertions = self._views.assertions
         self._attach_injectors(faults, rng)
         self._pending_connects: dict[int, list[Connections]] = {n: [] for n in range(nodes)}
         """The connections that closed clients were still making, by their contact node."""
@@ -167,7 +166,7 @@ class LiveSystem:
         clocks = Clocks(self.names, faults)
         self._supervisors = Supervisors(self.disks.handlers, clocks.handlers)
         network_hooks = [self._network] if isinstance(self._network, StdioNetwork) else []
-        nodes.hooks = (self.assertions, operator, self.disks, self._supervisors, *network_hooks)
+        nodes.hooks = (operator, self.disks, self._supervisors, *network_hooks)
         roles = nodes_by_role(system)
         self._client_nodes = [node for role in system.clients.roles for node in roles[role]]
         self.controls = Controls(

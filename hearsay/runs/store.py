@@ -157,7 +157,7 @@ class RunDirectory:
         return {path.stem: path for path in found if path.stat().st_size}
 
     def assertions(self) -> list[Path]:
-        """Return the files to which the nodes wrote their assertions, one for each start."""
+        """Return the files to which programs wrote their assertions, one for each start."""
         return self._glob_nodes(f"*{ASSERTIONS_SUFFIX}")
 
     def _glob_nodes(self, pattern: str) -> list[Path]:

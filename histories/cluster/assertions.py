@@ -10,14 +10,17 @@ import msgspec
 from msgspec import Struct
 
 from hearsay.base.units import Nanos
-from hearsay.histories.cluster.event import AssertionFailed
+from hearsay.histories.cluster.event import AssertionFailed, Program
 
 ASSERTIONS_SUFFIX: Final = ".assertions"
-"""The second start of n0 writes to ``n0.2.assertions``, beside the node's directory."""
+"""The second start of n0 writes to ``n0.2.assertions``, beside the node's directory.
+
+Its second client writes to ``n0.client.2.assertions``, and ``Node.run`` to ``n0.run.2.assertions``.
+"""
 
 DETAILS_MAX_CHARS: Final = 2_000
 
-_BANNER: Final = re.compile(rf'[^{{]*/n\d+\.\d+{re.escape(ASSERTIONS_SUFFIX)}"')
+_BANNER: Final = re.compile(rf'[^{{\n]*/n\d+(\.\w+)?\.\d+{re.escape(ASSERTIONS_SUFFIX)}"')
 
 
 class Location(Struct, frozen=True, kw_only=True):
@@ -40,6 +43,7 @@ class Assertion(Struct, frozen=True, kw_only=True):
         display_type: "Always", "AlwaysOrUnreachable", "Sometimes", "Reachable" or "Unreachable".
         message: Identifies the assertion.
         must_hit: True if some run should reach it.  This tells Reachable from Unreachable.
+        program: The program whose file has it; Hearsay sets this.
     """
 
     assert_type: Literal["always", "sometimes", "reachability"]
@@ -50,6 +54,7 @@ class Assertion(Struct, frozen=True, kw_only=True):
     condition: bool
     location: Location | None = None
     details: Any = None
+    program: Program = "node"
 
     @property
     def is_true(self) -> bool:
@@ -70,6 +75,7 @@ class Assertion(Struct, frozen=True, kw_only=True):
             node=node,
             kind=self.display_type,
             message=self.message,
+            program=self.program,
             location=str(self.location or ""),
             details=details,
             excuse=excuse,
@@ -96,6 +102,11 @@ def parse_assertion(line: bytes) -> Assertion | None:
 def is_sdk_banner(line: str) -> bool:
     """Return whether an SDK has printed ``line`` to say which file it writes to."""
     return _BANNER.fullmatch(line) is not None
+
+
+def without_sdk_banner(output: str) -> str:
+    """Return a program's standard output without an SDK's banner, and the empty line after it."""
+    return re.sub(rf"(?m)^{_BANNER.pattern}\n\n?", "", output)
 
 
 class _Record(Struct, frozen=True):

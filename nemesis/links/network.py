@@ -8,7 +8,7 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack, closing
 from dataclasses import replace
 from pathlib import Path
-from typing import Protocol
+from typing import Final, Protocol
 
 from hearsay.base.names import NodeId
 from hearsay.histories.op import ProcessId
@@ -17,6 +17,7 @@ from hearsay.nemesis.links.layer import LinkLayer
 from hearsay.nemesis.links.proxy.connection import Address
 from hearsay.nemesis.links.proxy.peers import CallerLookup
 from hearsay.nemesis.links.proxy.proxy_layer import ProxyLayer
+from hearsay.system_under_test.assertion_files import AssertionFiles
 from hearsay.system_under_test.definition import nodes_by_role
 from hearsay.system_under_test.hosts.host import Host
 from hearsay.system_under_test.images.image import Image
@@ -116,6 +117,7 @@ class NodeViews:
         self._directory = directory
         self._workload = workload
         self._images = images
+        self.assertions: Final = AssertionFiles()
         self._services = tuple(system.ports)
         self._roles = nodes_by_role(system)
 
@@ -141,6 +143,7 @@ class NodeViews:
             roles=self._roles,
             version=next(iter(self._system.versions), ""),
             images=self._images,
+            assertions=self.assertions,
         )
 
     def of_node(self, node: Node) -> tuple[Node, ...]:

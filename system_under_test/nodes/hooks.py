@@ -11,7 +11,6 @@ from collections.abc import (
 )
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
-from pathlib import Path
 
 from hearsay.base.names import NodeId
 from hearsay.system_under_test.node import Node
@@ -20,15 +19,11 @@ from hearsay.system_under_test.processes.child import ChildProcess, UnexpectedEx
 
 @dataclass(frozen=True, slots=True)
 class LaunchOptions:
-    """More options for ``launcher``, the descriptors that they name, and the node's variables.
-
-    ``files`` are those beside its directory that the node must be able to write, even in an image.
-    """
+    """More options for ``launcher``, the descriptors that they name, and the node's variables."""
 
     arguments: Sequence[str] = ()
     descriptors: Sequence[int] = ()
     environment: Mapping[str, str] = field(default_factory=dict)
-    files: Sequence[Path] = ()
 
 
 class NodeHooks:

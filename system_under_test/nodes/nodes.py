@@ -33,6 +33,7 @@ from hearsay.base.user_errors import UserCodeFailed
 from hearsay.base.wall_clock import loop_deadline, pause
 from hearsay.histories.cluster.log_lines import normalize_line
 from hearsay.histories.formats.traces import RESTART_MARKER
+from hearsay.system_under_test.assertion_files import OUTPUT_ENV_VAR
 from hearsay.system_under_test.command import Command
 from hearsay.system_under_test.hosts.host import HARNESS, Host, on_host
 from hearsay.system_under_test.images.sandbox import host_command, make_volumes
@@ -609,10 +610,10 @@ class Nodes:
         command = command or await self._command(node)
         # Before the hooks: a power loss could undo what is made after them.
         make_volumes(command, node.images, node.directory)
-        environment = {TRACE_ENV_VAR: str(node.trace)}
+        assertions = node.assertions.add(node.directory, "node", node.user)
+        environment = {TRACE_ENV_VAR: str(node.trace), OUTPUT_ENV_VAR: str(assertions)}
         member.is_in_image = command.image is not None
         arguments = ["--sandboxed"] if member.is_in_image else []
-        files = [node.trace]
         descriptors: list[int] = []
         async with AsyncExitStack() as launching:
             for hook in self.hooks:
@@ -620,9 +621,8 @@ class Nodes:
                 arguments += extra.arguments
                 descriptors += extra.descriptors
                 environment |= extra.environment
-                files += extra.files
             command = replace(command, env={**environment, **command.env})
-            command = host_command(command, node.images, node.directory, files)
+            command = host_command(command, node.images, node.directory, [node.trace, assertions])
             arguments += ["--command", json.dumps(command.argv)]
             arguments += ["--environment", json.dumps(command.env)]
             member.transition("launch")

@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 import hearsay
-from hearsay import Add, Defaults, Files, Node, Ok
+from hearsay import Add, Defaults, Files, Node, Ok, ProgramClient
 from hearsay.analysis.assertions import read_assertions
 from hearsay.base.units import Nanos
 from hearsay.checker.impact import Impact
@@ -26,7 +26,12 @@ from hearsay.nemesis.faults.disk import PowerLoss
 from hearsay.nemesis.inject import inject, undo
 from hearsay.nemesis.target import All
 from hearsay.runs.store import RunDirectory
-from hearsay.system_under_test.nodes.assertions import OUTPUT_ENV_VAR, AssertionFollower
+from hearsay.system_under_test.assertion_files import (
+    OUTPUT_ENV_VAR,
+    AssertionFiles,
+    AssertionFollower,
+)
+from hearsay.system_under_test.client_lines import READY_LINE
 from tests.commands import hearsay as run_command
 from tests.nemesis.disks.test_supervised_nodes import request
 from tests.skips import require_supervisor
@@ -80,7 +85,7 @@ class Asserting(SetsOnDisk):
 
 class FailsLast(SetsOnDisk):
     def teardown(self, nodes: Sequence[Node]) -> None:
-        nodes[0].directory.with_name("n0.1.assertions").write_text(violation("late"))
+        nodes[0].run(*sdk_program(violation("late"), ""))
 
 
 class FailsFirst(SetsOnDisk):
@@ -147,6 +152,38 @@ def test_a_violation_is_reported_once_when_its_line_is_complete(output: Path) ->
     assert messages(follower) == []
     output.write_text(violation("truncated") + text)
     assert messages(follower) == ["truncated"]
+
+
+def sdk_program(text: str, stdout: str) -> list[str]:
+    """Return a program that writes ``text`` as the SDK for Python would, and prints ``stdout``."""
+    banner = f'echo "Assertion output will be sent to: \\"${OUTPUT_ENV_VAR}\\""; echo'
+    return ["sh", "-c", f'{banner}; printf %s "$0" > ${OUTPUT_ENV_VAR}; echo "$1"', text, stdout]
+
+
+@pytest.mark.parametrize("text", [violation("a"), ""])
+async def test_each_client_and_each_program_of_a_node_has_a_file(tmp_path: Path, text: str) -> None:
+    node = Node(name="n0", ports={}, directory=tmp_path / "n0")
+    node.directory.mkdir()
+    for _ in range(2):
+        assert node.run(*sdk_program(text, "done")) == "done\n"
+    client = ProgramClient(node, sdk_program(text, READY_LINE))
+    await client.start()
+    await client.close()
+    found = [it.as_event(name, Nanos(1)) for name, it in node.assertions.new_violations()]
+    expected = [("n0", "run"), ("n0", "run"), ("n0", "client")]
+    assert [(it.node, it.program) for it in found] == (expected if text else [])
+    node.assertions.close()
+    assert node.directory.with_name("n0.run.2.assertions").exists() == bool(text)
+
+
+def test_a_released_file_is_read_once_more_at_the_end(tmp_path: Path) -> None:
+    files = AssertionFiles()
+    files.release(path := files.add(tmp_path / "n0", "run", None))
+    assert files.new_violations() == []
+    path.write_text(violation("by a daemon"))
+    assert files.new_violations() == []
+    files.close()
+    assert [it.message for _, it in files.new_violations()] == ["by a daemon"]
 
 
 @pytest.mark.parametrize("line", ['{"anti', "[]", '{"antithesis_assert": {"hit": true}}'])

@@ -48,6 +48,11 @@ def run(archive: Path, script: str, network: str = "proxies") -> hearsay.RunResu
     )
 
 
+def test_a_program_in_an_image_can_write_its_assertions(archive: Path) -> None:
+    shell(archive, "echo {} > $ANTITHESIS_SDK_LOCAL_OUTPUT")
+    assert (archive.parent / "nodes/n0.run.1.assertions").read_text() == "{}\n"
+
+
 def test_the_configuration_of_the_image_applies(archive: Path) -> None:
     assert shell(archive) == "default"
     script = "echo $COLOUR $SIZE $PWD $(id -u) $PYTEST_CURRENT_TEST"

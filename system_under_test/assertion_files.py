@@ -1,68 +1,71 @@
-"""Give each start of a node a file for its assertions, and watch the files for violations."""
+"""Give each program that a run starts a file for its assertions, and watch them for violations."""
 
 from __future__ import annotations
 
+import itertools
 import os
 import pwd
-from collections import Counter
-from collections.abc import AsyncIterator, Iterator
-from contextlib import asynccontextmanager, suppress
+from collections.abc import Iterator
+from contextlib import suppress
 from pathlib import Path
 from typing import Final
+
+from msgspec import structs
 
 from hearsay.base.files import wrap_os_errors
 from hearsay.base.names import NodeId
 from hearsay.histories.cluster.assertions import ASSERTIONS_SUFFIX, Assertion, parse_assertion
-from hearsay.system_under_test.node import Node
-from hearsay.system_under_test.nodes.hooks import LaunchOptions, NodeHooks
-from hearsay.system_under_test.processes.child import ChildProcess
+from hearsay.histories.cluster.event import Program
 
 OUTPUT_ENV_VAR: Final = "ANTITHESIS_SDK_LOCAL_OUTPUT"
 
 
-class AssertionFiles(NodeHooks):
-    """The files of one run.  Starts cannot share one, because most SDKs truncate it."""
+class AssertionFiles:
+    """The files of one run.  Programs cannot share one, because most SDKs truncate it.
+
+    Any thread may call ``add`` and ``release``: they change the containers only in atomic steps.
+    """
 
     def __init__(self) -> None:
-        self._nodes: dict[str, Node] = {}
-        self._starts = Counter[NodeId]()  # A wipe resets ``Node.starts``.
-        self._followers: dict[NodeId, AssertionFollower] = {}
-        self._pending: list[tuple[NodeId, Assertion]] = []
+        self._numbers: dict[str, Iterator[int]] = {}
+        self._files: dict[Path, tuple[NodeId, Program, AssertionFollower]] = {}
+        self._released: set[Path] = set()
+        self._idle: set[Path] = set()
+        """The released files that have been read since; a run may have thousands of them."""
 
-    def prepare(self, node: Node) -> None:
-        self._nodes[node.name] = node
-
-    @asynccontextmanager
-    async def launching(self, node: NodeId, process: ChildProcess) -> AsyncIterator[LaunchOptions]:
-        del process
-        if (previous := self._followers.get(node)) is not None:
-            self._catch_up(node)
-            previous.delete_if_empty()
-        self._starts[node] += 1
-        info = self._nodes[node]
-        path = info.directory.with_name(f"{node}.{self._starts[node]}{ASSERTIONS_SUFFIX}")
-        self._followers[node] = AssertionFollower(path)
-        if info.user is not None:  # That user may not create files here.
-            account = pwd.getpwnam(info.user)
+    def add(self, directory: Path, program: Program, user: str | None) -> Path:
+        """Return a new file for a ``program`` that ``user`` runs for the node in ``directory``."""
+        node = NodeId(directory.name)
+        prefix = node if program == "node" else f"{node}.{program}"
+        number = next(self._numbers.setdefault(prefix, itertools.count(1)))
+        path = directory.with_name(f"{prefix}.{number}{ASSERTIONS_SUFFIX}")
+        if user is not None:  # That user may not create files here.
+            account = pwd.getpwnam(user)
             with wrap_os_errors(path):
                 path.touch()
                 os.chown(path, account.pw_uid, account.pw_gid)
-        yield LaunchOptions(environment={OUTPUT_ENV_VAR: str(path)}, files=[path])
+        self._files[path] = node, program, AssertionFollower(path)
+        return path
+
+    def release(self, path: Path) -> None:
+        """Note that the program of ``path`` has ended, so that the file need not be watched."""
+        self._released.add(path)
 
     def new_violations(self) -> list[tuple[NodeId, Assertion]]:
         """Return the violations since the last call; raise ``EnvironmentFailure`` if that fails."""
-        for node in self._followers:
-            self._catch_up(node)
-        violations, self._pending = self._pending, []
-        return violations
+        idle, self._idle = self._idle, self._released.copy()
+        return [
+            (node, structs.replace(assertion, program=program))
+            for path, (node, program, follower) in self._files.copy().items()
+            if path not in idle
+            for assertion in follower.new_violations()
+        ]
 
     def close(self) -> None:
         """Delete the files that stayed empty; the others can still be read."""
-        for follower in self._followers.values():
+        self._idle.clear()  # A program may have left a daemon behind, which wrote on.
+        for *_, follower in self._files.copy().values():
             follower.delete_if_empty()
-
-    def _catch_up(self, node: NodeId) -> None:
-        self._pending += ((node, it) for it in self._followers[node].new_violations())
 
 
 class AssertionFollower:
