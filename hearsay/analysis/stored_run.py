@@ -15,6 +15,7 @@ from hearsay.analysis.coverage_warnings import coverage_warnings
 from hearsay.analysis.harness_stalls import check_discounting_stalls
 from hearsay.analysis.inspector import Inspector, call_inspector, load_inspector
 from hearsay.analysis.metrics import limit_verdicts, metrics_of
+from hearsay.analysis.refusals import lead_with_refusals
 from hearsay.analysis.requested_checkers import checkers_of
 from hearsay.analysis.traces import NO_INVARIANT_WARNING, invariant_verdicts, read_run_traces
 from hearsay.base.errors import BadInput
@@ -172,7 +173,7 @@ def analyze(
         checkers=checkers,
         events=journal.events,
         history=history,
-        verdicts=verdicts,
+        verdicts=lead_with_refusals(verdicts, cluster_events),
         metrics=metrics,
         impact=impact,
         timeline=cluster_timeline(traces),

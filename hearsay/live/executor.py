@@ -33,7 +33,7 @@ from hearsay.driver.effects import (
 from hearsay.driver.nemesis_runner import NemesisRunner
 from hearsay.histories.call import Call, Indeterminate, Ok, Outcome, Txn
 from hearsay.histories.cluster.assertions import Assertion
-from hearsay.histories.cluster.event import Completed, Event, Note, Stuck
+from hearsay.histories.cluster.event import Completed, Event, Note, Stuck, Topic
 from hearsay.histories.journal import JournalWriter
 from hearsay.histories.op import ProcessId
 from hearsay.histories.op_classes import PROGRAM_STARTING
@@ -181,9 +181,9 @@ class LiveRun:
         self._streams.reseed(seed)
         self._driver.reseed(derive_rng(seed, "workload"), new_faults=new_faults)
 
-    def record_note(self, text: str) -> None:
+    def record_note(self, text: str, topic: Topic = "") -> None:
         """Write ``text`` into the journal."""
-        self._apply_and_wake(self._driver.record_note(text, self._clock.now()))
+        self._apply_and_wake(self._driver.record_note(text, self._clock.now(), topic))
 
     def on_log_alarm(self, node: str, line: str, pattern: str) -> None:
         """Record that a node has logged a line that matches an alarm pattern."""

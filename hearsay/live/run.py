@@ -217,6 +217,7 @@ def _wire_callbacks(live: LiveRun, live_system: LiveSystem, schedule: Schedule) 
     """Let ``live`` learn of what happens at the nodes from now on."""
     live_system.guarded.on_user_error = live.interrupt
     live_system.disks.on_note = live.record_note
+    live_system.disks.on_refusal = lambda text: live.record_note(text, "refusal")
     live_system.on_alarm = live.on_log_alarm
     live_system.on_failed_assertion = live.on_failed_assertion
     trigger_types = {type(step.when) for step in schedule.steps if step.when is not None}

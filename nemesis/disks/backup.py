@@ -59,6 +59,7 @@ class Backup:
         self._copy = directory.with_name(f"{directory.name}.undamaged")
         self._patches: list[Overwrite] = []
         self._has_lost_data = False
+        self._was_ready = False
         self._is_irreversible = False
         """True if the files will never be as they would have been without damage."""
 
@@ -70,7 +71,7 @@ class Backup:
     def prepare_for_loss(self) -> None:
         """Prepare for damage that takes data away; the node must be down."""
         self._copy_directory()
-        self._has_lost_data = self._is_irreversible = True
+        self._has_lost_data = True
 
     def _copy_directory(self) -> None:
         self.is_damaged = True
@@ -82,11 +83,22 @@ class Backup:
         if result.returncode:
             raise EnvironmentFailure(f"cannot copy {self._directory}: {result.stderr.strip()}")
 
-    def empty_directory(self) -> None:
+    def wipe(self) -> None:
+        """Delete the node's files, and with them all their damage."""
+        self._empty_directory()
+        self._drop_copy()
+        self._patches.clear()
+        self.is_damaged = self._is_irreversible = False
+
+    def _empty_directory(self) -> None:
         """Delete all that the node has in its directory, but nothing behind a link or a mount."""
         mounts.clear_directory(
             self._directory, keep=[self._directory / name for name in self._excluded]
         )
+
+    def record_ready(self) -> None:
+        """Note that the node became ready; the copy may lack what it has told others since."""
+        self._was_ready = True
 
     def accept_damage(self) -> None:
         """Note that the node runs with the damage, which may spread from now on."""
@@ -96,9 +108,9 @@ class Backup:
     def repair(self) -> bool:
         """Undo as much damage as is possible while the node is down; return whether any was."""
         reverted = self._revert()
-        self._is_irreversible |= not all(reverted)
         if needs_copy := self._copy.exists() and (self._has_lost_data or not all(reverted)):
-            self.empty_directory()
+            self._is_irreversible |= self._was_ready
+            self._empty_directory()
             mounts.move_into(self._directory, self._copy)
             self._revert()  # Some patches may be older than the copy.
         self._drop_copy()
@@ -111,7 +123,7 @@ class Backup:
         return [patch.path in own and patch.revert() for patch in reversed(self._patches)]
 
     def _drop_copy(self) -> None:
-        self._has_lost_data = False
+        self._has_lost_data = self._was_ready = False
         mounts.remove_tree(self._copy)
 
 

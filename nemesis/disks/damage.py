@@ -127,8 +127,7 @@ class DataFiles:
     def wipe(self) -> Evidence:
         """Delete everything in the node's directory but its output."""
         sizes = [_size(path) for path in DataFiles(self._directory, ("**/*",)).find()]
-        self.backup.prepare_for_loss()
-        self.backup.empty_directory()
+        self.backup.wipe()
         return Evidence(f"deleted all files: {len(sizes):,}, with {sum(sizes):,} bytes", True)
 
     def find(self, glob: str = "") -> list[Path]:

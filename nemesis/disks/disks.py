@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import random
-import re
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Container, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
@@ -28,6 +27,7 @@ from hearsay.nemesis.disks.crash_points import CrashPoints
 from hearsay.nemesis.disks.damage import DataFiles
 from hearsay.nemesis.disks.faulty_disk import FaultyDisk
 from hearsay.nemesis.disks.power.supply import PowerSupply, stall_all_syncs
+from hearsay.nemesis.disks.refusal import is_cpu_fault, is_refusal, reports_bug, reports_cpu_fault
 from hearsay.nemesis.evidence import Evidence, merge_evidence
 from hearsay.nemesis.fault import Fault
 from hearsay.nemesis.faults.disk import CrashTorn, DiskConditionFault, PowerLoss
@@ -37,10 +37,8 @@ from hearsay.system_under_test.node import Node
 from hearsay.system_under_test.nodes.hooks import LaunchOptions, NodeHooks
 from hearsay.system_under_test.nodes.logs import AlarmScanner, LogFollower, LoggedLine
 from hearsay.system_under_test.nodes.nodes import POLL_INTERVAL_S, Nodes
-from hearsay.system_under_test.processes.child import CPU_FAULTS, ChildProcess, UnexpectedExit
+from hearsay.system_under_test.processes.child import ChildProcess, UnexpectedExit
 from hearsay.system_under_test.processes.errors import ProcessFailed
-from hearsay.system_under_test.processes.linux import SIGNAL_EXIT_BASE
-from hearsay.system_under_test.processes.parent import LOG_PREFIX
 from hearsay.system_under_test.system import overrides
 
 DAMAGED_START_TIMEOUT_S: Final = 10.0
@@ -53,11 +51,6 @@ It may open its port first, and notice the damage and exit only afterwards.
 RESTORE_AGE_S: Final = 1.0
 """The age, in seconds, of the copies that ``damage:restore`` puts back."""
 _LINE_MAX_CHARS: Final = 200
-_LOGGED_CPU_FAULT: Final = re.compile(
-    r"\bSIG(SEGV|BUS|ILL|FPE)\b(?! handler)|nil pointer dereference"
-    r"|Segmentation fault|Bus error|Illegal instruction|Floating.point exception"
-)
-"""How Go, Java, a shell or a parent process reports one, before it exits in another way."""
 
 
 @dataclass(slots=True)
@@ -73,6 +66,7 @@ class Disks(NodeHooks):
     Attributes:
         absent: The nodes that are down because of their damaged files; the run goes on without.
         on_note: Gets what the journal should say about a node's start or exit.
+        on_refusal: Gets a message with what a node logged, when it has refused its damaged files.
     """
 
     def __init__(
@@ -88,8 +82,10 @@ class Disks(NodeHooks):
         """Prepare for the ``planned`` faults; ``removed`` has the nodes that are no members now."""
         self.absent: Final[set[str]] = set()
         self.on_note: Callable[[str], None] = lambda _: None
+        self.on_refusal: Callable[[str], None] = lambda _: None
         self._nodes = nodes
         self._settings = nodes.guarded.system.files
+        self._log_patterns = nodes.guarded.system.logs
         self._rng = rng
         self._logs = logs
         self._alarms = alarms
@@ -169,7 +165,7 @@ class Disks(NodeHooks):
         try:
             await start()
         except ProcessFailed as failure:
-            if _is_cpu_fault(failure):
+            if is_cpu_fault(failure):
                 self._reset_errors(node)
             if not self._had_error(node):
                 raise
@@ -194,7 +190,7 @@ class Disks(NodeHooks):
                 death.cause, death.last_log_lines, death.exit_status
             )
             return True
-        if _is_cpu_fault(death):
+        if is_cpu_fault(death):
             self._reset_errors(node)
             return False
         # It may have served on for a while before it gave up; but no signal is such a decision.
@@ -208,13 +204,16 @@ class Disks(NodeHooks):
             return True
         if not self._is_damaged(node) or self._nodes.is_expected_exit(death):
             return False
+        if not is_refusal(self._log_patterns, death):
+            return False
+        self.skip_explained_alarms(node)  # After the repair, nothing would explain them.
         if is_repaired := self._files[node].backup.repair():
             self._nodes.restart(node)
         else:
             self.absent.add(node)
         outcome = "the damage was undone" if is_repaired else "it stays down"
         reason = _summarize_failure(death.cause, death.last_log_lines)
-        self._report(node, f"{node} exited with damaged files, so {outcome}: {reason}")
+        self._report_refusal(node, f"{node} exited with damaged files, so {outcome}: {reason}")
         return True
 
     def _report(self, node: NodeId, message: str) -> None:
@@ -223,6 +222,11 @@ class Disks(NodeHooks):
             self._start_messages[node] = message
         else:
             self.on_note(message)
+
+    def _report_refusal(self, node: NodeId, message: str) -> None:
+        self.on_refusal(message)
+        if node in self._start_messages:
+            self._start_messages[node] = message
 
     # --- failing calls ---------------------------------------------------------
 
@@ -250,8 +254,10 @@ class Disks(NodeHooks):
 
     def skip_explained_alarms(self, node: NodeId) -> None:
         """Discard the alarms in the log of ``node`` that a fault of its disk explains."""
-        if self._had_error(node) or self._is_damaged(node):
-            self._alarms.skip(node, unless=_LOGGED_CPU_FAULT)
+        if self._had_error(node):
+            self._alarms.skip(node, unless=reports_cpu_fault)
+        elif self._is_damaged(node):
+            self._alarms.skip(node, unless=partial(reports_bug, self._log_patterns))
 
     def possible_cause(self, node: NodeId) -> str:
         """Say why an injected error may have caused the present trouble of ``node``; or ""."""
@@ -271,7 +277,7 @@ class Disks(NodeHooks):
     def _forget_errors(self, node: NodeId) -> None:
         """Hold ``node`` responsible again for what it does from now on."""
         if self._had_error(node):
-            self._alarms.skip(node, unless=_LOGGED_CPU_FAULT)
+            self._alarms.skip(node, unless=reports_cpu_fault)
             self._disks[node].failed_at_ns = None
 
     def _reset_errors(self, node: NodeId) -> None:
@@ -340,6 +346,8 @@ class Disks(NodeHooks):
         if evidence.effect:
             self._ever_damaged.add(node)
             nodes.record_damage(node, is_wiped=how is None)
+        if how is None:  # It has nothing left to refuse, so it must start like a new node.
+            self.absent.discard(node)
         return evidence
 
     async def start_damaged(self, *nodes: NodeId) -> Evidence:
@@ -370,16 +378,17 @@ class Disks(NodeHooks):
         does not help, the node stays down.
         """
         backup = self._files[node].backup
-        message = f"{node} started despite its damaged files"
         refusal = await self._try_start(node)
         if refusal is not None and self._fails_calls(node):
             self._report(node, f"{node} does not start before its disk is repaired: {refusal}")
             return True
-        if refusal is not None and await asyncio.to_thread(backup.repair):
+        if refusal is None:
+            self._report(node, f"{node} started despite its damaged files")
+        elif await asyncio.to_thread(backup.repair):
             message = f"{node} refused to start, so the damage was undone: {refusal}"
+            self._report_refusal(node, message)
             if not backup.is_damaged:
                 self.absent.discard(node)
-                self._report(node, message)
                 return False
             refusal = await self._try_start(node)
         if refusal is None:
@@ -389,15 +398,15 @@ class Disks(NodeHooks):
             message = (
                 f"{node} does not start since its files were damaged, and stays down: {refusal}"
             )
+            self._report_refusal(node, message)
             self.absent.add(node)
-        self._report(node, message)
         return True
 
     async def _try_start(self, node: NodeId) -> str | None:
         """Start ``node``. Return ``None`` if it becomes ready; otherwise kill it and return why.
 
         Raises:
-            ProcessFailed: It crashed, which is no refusal.
+            ProcessFailed: It crashed or broke an invariant, which is no refusal.
         """
         self._start_attempts[node] = attempt = _StartAttempt()
         problem = None
@@ -412,6 +421,7 @@ class Disks(NodeHooks):
                     break
                 await pause(POLL_INTERVAL_S)
             if problem is None:
+                self._files[node].backup.record_ready()
                 await pause(UPTIME_MIN_S)
         except ProcessFailed as failure:
             attempt.exit = attempt.exit or failure
@@ -419,28 +429,24 @@ class Disks(NodeHooks):
             del self._start_attempts[node]
         if problem is not None or attempt.exit:
             await self._nodes.kill_process(node)
-            self._alarms.skip(node, unless=_LOGGED_CPU_FAULT)  # It may log why it refuses.
+            self.skip_explained_alarms(node)  # It may log why it refuses.
         else:
             self._nodes.admit_clients(node)  # Only now: repairing would take back their writes.
         if attempt.exit is None:
-            return problem
-        if _is_cpu_fault(attempt.exit):
+            return problem and _summarize_failure(problem, self._nodes.last_log_lines(node))
+        if is_cpu_fault(attempt.exit):
             self._reset_errors(node)
             raise attempt.exit
+        if not (is_refusal(self._log_patterns, attempt.exit) or self._had_error(node)):
+            raise attempt.exit
         return _summarize_failure(attempt.exit.problem, attempt.exit.last_log_lines)
-
-
-def _is_cpu_fault(end: UnexpectedExit | ProcessFailed) -> bool:
-    """Return whether a process ended by a segmentation fault or the like, which nothing excuses."""
-    is_signalled = any(end.exit_status in (it.name, SIGNAL_EXIT_BASE + it) for it in CPU_FAULTS)
-    return is_signalled or any(map(_LOGGED_CPU_FAULT.search, end.last_log_lines))
 
 
 def _summarize_failure(cause: str, lines: Sequence[str]) -> str:
     """Summarize a node's failure in one line, such as "exit status 1: bad checksum".
 
-    ``cause`` is the first part. The second is the last line that the node itself wrote among
-    ``lines``, an excerpt of its log.
+    ``cause`` is the first part. The second is the line that says why, among ``lines``, an excerpt
+    of its log.
     """
-    node_lines = [line.strip() for line in lines if not line.strip().startswith(LOG_PREFIX)]
-    return ": ".join((cause, *(message_of(line)[:_LINE_MAX_CHARS] for line in node_lines[-1:])))
+    message = message_of(fatal_line(lines)).strip()[:_LINE_MAX_CHARS]
+    return f"{cause}: {message}" if message else cause

@@ -87,13 +87,13 @@ class AlarmScanner:
         if self._patterns:
             logs.listeners.append(self._scan)
 
-    def skip(self, node: str, *, unless: re.Pattern[str]) -> None:
-        """Discard the new alarms of ``node``, except those whose lines match ``unless``."""
+    def skip(self, node: str, *, unless: Callable[[str], bool]) -> None:
+        """Discard the new alarms of ``node``, except if ``unless`` is true of their lines."""
         self._logs.catch_up(node)
         self._pending = {
             key: alarm
             for key, alarm in self._pending.items()
-            if alarm.node != node or unless.search(alarm.line)
+            if alarm.node != node or unless(alarm.line)
         }
 
     def new_alarms(self) -> Iterator[Alarm]:

@@ -298,6 +298,11 @@ class Nodes:
             if member.process is not None and member.process.running
         }
 
+    def last_log_lines(self, node: NodeId) -> tuple[str, ...]:
+        """Return the end of what ``node`` has logged since its last start."""
+        process = self._members[node].process
+        return () if process is None else process.last_log_lines()
+
     def reports_leader(self) -> bool:
         """Return whether ``leader`` would name the leader, if there is one."""
         return overrides(self.guarded.system, "leader") or self._polling.knows_roles()
@@ -685,7 +690,7 @@ class Nodes:
     def describe_write_to_image(self, node: NodeId) -> str:
         """Say if ``node`` has just failed to write into its image, which Docker allows; or ""."""
         member = self._members[node]
-        lines = member.process.last_log_lines() if member.process and member.is_in_image else ()
+        lines = self.last_log_lines(node) if member.is_in_image else ()
         if _read_only_errors(lines) <= member.harmless_errors:
             return ""
         return (

@@ -57,7 +57,8 @@ TRIALS: Final = (
     Trial("--system etcd --faults kill,pause,partition,power --at-events --time 40"),
     Trial("--system etcd --workload watch --faults compact,defragment,snapshot,partition"),
     Trial("--system etcd --faults membership --set snapshot_count=10 --time 40"),
-    Trial("--system etcd --faults damage --time 30"),
+    # A wiped member of etcd does not start until it is replaced.
+    Trial("--system etcd --faults damage:zero-block,damage:truncate,damage:restore --time 30"),
     Trial("--system etcd --faults membership:storm,kill --time 40"),
     Trial(
         f"{_ETCD_ON_HOSTS} --faults partition,slow,connections:reset,slow:random,slow:throttle,"

@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from hearsay import Files, Node, Reconfigurable, Settling, System
+from hearsay import Files, Logs, Node, Reconfigurable, Settling, System
 from hearsay.base.names import NodeId
 from hearsay.base.wall_clock import pause
 from hearsay.histories.call import Add, Ok, Read
@@ -30,6 +30,7 @@ from hearsay.nemesis.inject import heal_all, inject, undo
 from hearsay.nemesis.target import All, AnyNode, Named
 from hearsay.planning.system_file import load_system
 from hearsay.system_under_test.definition import with_settings
+from hearsay.system_under_test.processes.errors import ProcessFailed
 from tests.commands import hearsay_here
 from tests.processes import ROOT
 from tests.system_under_test.sets_on_disk import SetsOnDisk
@@ -109,6 +110,41 @@ async def test_a_node_that_refuses_damaged_files_gets_them_fixed(tmp_path: Path)
         )
         assert did.description.endswith("is damaged"), "the node's last line"
         assert await system.read(0) == tuple(ELEMENTS)
+
+
+class Fragile(SetsOnDisk):
+    """A node that logs ``last_words`` and exits, once a fault has touched its files."""
+
+    last_words = ""
+    logs = Logs(alarms=("panic",))
+
+    def command(self, node: Node) -> list[str]:
+        if not node.is_damaged:
+            return super().command(node)
+        return ["sh", "-c", 'echo "$0"; exit 1', self.last_words]
+
+
+@pytest.mark.parametrize(
+    ("fault", "last_words", "refusal_count"),
+    [
+        (WipeDisk, "no data", 0),
+        (FlipBit, "panic: index out of range", 0),
+        (TruncateFile, "panic: bad checksum", 1),  # But not again, when its files are whole.
+    ],
+)
+async def test_a_node_that_does_not_start_is_dead_unless_it_refuses_damaged_files(
+    tmp_path: Path, fault: type[WipeDisk | FlipBit], last_words: str, refusal_count: int
+) -> None:
+    fragile, rng, refusals, deaths = Fragile(), random.Random(1), list[str](), list[object]()
+    fragile.last_words = last_words
+    async with Watched(fragile, 1, tmp_path, rng) as system:
+        system.nodes.on_death = lambda *death: deaths.append(death)
+        system.disks.on_refusal = refusals.append
+        assert await system.add(0, *ELEMENTS)
+        with pytest.raises(ProcessFailed, match=last_words):
+            await undo(await inject(fault(All()), system.controls, rng), system.controls)
+    assert (len(refusals), len(deaths)) == (refusal_count, 1)
+    assert all(it.endswith(last_words) for it in refusals)
 
 
 class Removable(SetsOnDisk, Reconfigurable):
@@ -197,7 +233,7 @@ async def test_a_damaged_node_may_die_later(
 ) -> None:
     async with sets(tmp_path, nodes=2, checksums="no") as system:
         notes = asyncio.Queue[str]()
-        system.disks.on_note = notes.put_nowait
+        system.disks.on_refusal = notes.put_nowait
         await undo(
             await inject(fault(Named((NodeId("n1"),))), system.controls, random.Random(1)),
             system.controls,

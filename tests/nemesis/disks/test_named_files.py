@@ -144,15 +144,30 @@ def test_an_older_copy_is_put_back_if_it_differs(log: Path, node: Path, tmp_path
     assert log.read_bytes() == TEXT
 
 
-def test_a_lost_disk_keeps_the_output_and_can_come_back(log: Path, node: Path) -> None:
+def test_a_lost_disk_keeps_the_output_and_leaves_no_damage(log: Path, node: Path) -> None:
     log.write_bytes(TEXT)
     files = DataFiles(node, ("*.other",))
+    files.backup.prepare_for_loss()
     assert files.wipe().description == "deleted all files: 1, with 11 bytes"
     assert list(node.iterdir()) == [node / LOG_FILE]
-    (node / "new").touch()
-    assert files.backup.repair()
-    assert (log.read_bytes(), (node / "new").exists()) == (TEXT, False)
+    assert not files.backup.is_damaged
+    assert not files.backup.repair()
     assert list(node.parent.iterdir()) == [node]
+
+
+@pytest.mark.parametrize("was_ready", [False, True])
+def test_restored_files_are_whole_unless_the_node_was_ready_meanwhile(
+    log: Path, node: Path, was_ready: bool
+) -> None:
+    log.write_bytes(TEXT * 100)
+    files = DataFiles(node, PATTERNS)
+    assert files.truncate(random.Random(1)).effect
+    (node / "new").touch()
+    if was_ready:
+        files.backup.record_ready()
+    assert files.backup.repair()
+    assert (log.read_bytes(), (node / "new").exists()) == (TEXT * 100, False)
+    assert files.backup.is_damaged == was_ready
 
 
 def test_data_that_a_refusing_node_has_dropped_come_back(log: Path, node: Path) -> None:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import re
 from pathlib import Path
 
 from hearsay.system_under_test.nodes.logs import Alarm, AlarmScanner, LogFollower
@@ -39,7 +38,7 @@ def test_skipped_output_is_never_reported(tmp_path: Path) -> None:
     logs = {"n0": tmp_path / "n0.log"}
     watch = AlarmScanner(LogFollower(logs), ("panic:",))
     logs["n0"].write_text("panic: my files are damaged\n")
-    watch.skip("n0", unless=re.compile("SIGSEGV"))
+    watch.skip("n0", unless=lambda line: "SIGSEGV" in line)
     assert list(watch.new_alarms()) == []
     with logs["n0"].open("a") as log:
         log.write("panic: out of range\n")

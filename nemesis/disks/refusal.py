@@ -1,0 +1,57 @@
+"""Tell a node that refuses its damaged files from one that breaks because of them."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable
+from typing import Final
+
+from hearsay.histories.cluster.log_lines import fatal_line, message_of
+from hearsay.system_under_test.processes.child import CPU_FAULTS, UnexpectedExit
+from hearsay.system_under_test.processes.errors import ProcessFailed
+from hearsay.system_under_test.processes.linux import SIGNAL_EXIT_BASE
+from hearsay.system_under_test.settings import Logs
+
+_CPU_FAULT: Final = re.compile(
+    r"\bSIG(SEGV|BUS|ILL|FPE)\b(?! handler)|nil pointer dereference"
+    r"|Segmentation fault|Bus error|Illegal instruction|Floating.point exception"
+)
+"""How Go, Java, a shell or a parent process reports one, before it exits in another way."""
+_FAILED_ASSERTION: Final = re.compile(
+    r"AssertionError|InvariantViolation|(?i:\bassert(ion)?\b.*\bfail|failed assertion)"
+    r"|\] Check failed: "  # glog
+)
+_DAMAGE: Final = re.compile(
+    r"corrupt|damage|checksum|crc|truncated|malformed|\btorn\b|unexpected (eof|end of)",
+    re.IGNORECASE,
+)
+
+
+def reports_cpu_fault(line: str) -> bool:
+    return _CPU_FAULT.search(line) is not None
+
+
+def is_cpu_fault(end: UnexpectedExit | ProcessFailed) -> bool:
+    """Return whether a process ended by a segmentation fault or the like, which nothing excuses."""
+    is_signalled = any(end.exit_status in (it.name, SIGNAL_EXIT_BASE + it) for it in CPU_FAULTS)
+    return is_signalled or any(map(reports_cpu_fault, end.last_log_lines))
+
+
+def reports_bug(logs: Logs, line: str) -> bool:
+    """Return whether a line of a node's log reports trouble that damaged files do not excuse."""
+    if reports_cpu_fault(line):
+        return True
+    if _matches(logs.refusals, line):
+        return False
+    if _FAILED_ASSERTION.search(line):
+        return True
+    return _matches(logs.alarms, line) and not _DAMAGE.search(message_of(line))
+
+
+def is_refusal(logs: Logs, end: UnexpectedExit | ProcessFailed) -> bool:
+    """Return whether a node with damaged files has ended in a way that these excuse."""
+    return not (is_cpu_fault(end) or reports_bug(logs, fatal_line(end.last_log_lines)))
+
+
+def _matches(patterns: Iterable[str], line: str) -> bool:
+    return any(re.search(pattern, line) for pattern in patterns)

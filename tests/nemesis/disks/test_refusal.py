@@ -1,0 +1,46 @@
+"""Damaged files excuse a node that refuses them, and no other end; its words lead the verdict."""
+
+from __future__ import annotations
+
+import pytest
+
+from hearsay import Logs
+from hearsay.analysis.refusals import lead_with_refusals
+from hearsay.base.units import Nanos
+from hearsay.checker.causes import Cause
+from hearsay.checker.verdict import Anomaly, Inconclusive, Invalid, Verdict
+from hearsay.histories.cluster.event import Note
+from hearsay.nemesis.disks.refusal import is_refusal
+from hearsay.runs.verdict_file import describe_verdict
+from hearsay.system_under_test.processes.errors import ProcessFailed
+
+LOGS = Logs(alarms=("panic",), refusals=("page header",))
+
+
+@pytest.mark.parametrize(
+    ("line", "status", "expected"),
+    [
+        ("cannot open the log", 1, True),
+        ("panic: wal: crc mismatch", 2, True),
+        ("panic: assertion failed: page header is 0", 2, True),
+        ("panic: index out of range", 2, False),
+        ("AssertionError: the log is corrupt", 1, False),
+        ("store: log.c:12: load: Assertion `n > 0' failed.", "SIGABRT", False),
+        ("bad page header", "SIGSEGV", False),
+    ],
+)
+def test_only_an_orderly_end_is_a_refusal(line: str, status: int | str, expected: bool) -> None:
+    assert is_refusal(LOGS, ProcessFailed("ended", ("starting", line), status)) == expected
+
+
+@pytest.mark.parametrize(
+    ("verdict", "expected"),
+    [
+        (Invalid((Anomaly("stuck", "n1 hangs", at=9),)), "n0 said no; after that: n1 hangs"),
+        (Invalid((Anomaly("stuck", "n1 hangs", at=1),)), "n1 hangs"),
+        (Inconclusive(Cause.NOT_SERVING, "no reads"), "not serving: n0 said no; after that: no"),
+    ],
+)
+def test_a_refusal_leads_the_verdicts_that_follow(verdict: Verdict, expected: str) -> None:
+    notes = Note(time=Nanos(5), text="n0 said no", topic="refusal"), Note(time=Nanos(6), text="x")
+    assert describe_verdict(lead_with_refusals({"it": verdict}, notes)["it"]).startswith(expected)
