@@ -81,7 +81,8 @@ RULES: Final[Mapping[Cause, Rule]] = {
     ),
     Cause.LITTLE_TESTED: Rule(
         "A campaign tolerated too many runs, made no live or no simulated run, saw no failover,"
-        " never reached some version, or saw no effect of a kind of fault that you named."
+        " checked hardly any answers, never reached some version, or saw no effect of a kind of"
+        " fault that you named."
     ),
     Cause.SELF_TEST_FAILED: Rule("A campaign's checkers missed the bug of its self-test."),
 }

@@ -25,11 +25,13 @@ class FaultOutcome:
 
     Attributes:
         took_effect: True if it took effect; ``None`` if that is unknown.
+        has_begun: False if it was left out, or could not be injected.
         description: A description of the fault, with the reason if it had no effect: "fault 3 (kill
             the leader) left out: no node runs".
     """
 
     took_effect: bool | None
+    has_begun: bool = True
     description: str
 
 
@@ -83,7 +85,8 @@ def fault_outcomes(events: Iterable[Event]) -> tuple[FaultOutcome, ...]:
     for fault, what in enumerate(planned):
         name = f"fault {fault} ({what})"
         if fault in skipped and fault not in began:
-            found.append(FaultOutcome(took_effect=False, description=f"{name} {skipped[fault]}"))
+            description = f"{name} {skipped[fault]}"
+            found.append(FaultOutcome(took_effect=False, has_begun=False, description=description))
         elif fault not in began:
             continue
         elif fault in ended and ended[fault].effect is False:

@@ -40,7 +40,6 @@ class Impact(Struct, frozen=True, kw_only=True):
         exercised: The answer of ``Inspector.exercised``.
         assertions: Whether each Sometimes, Reachable and Always that the nodes have declared or
             evaluated came true at least once: ``{"Sometimes 'a snapshot is sent'": False}``.
-        assertion_warning: Says which of their lines were malformed; for many runs, in the first.
     """
 
     faults: int = 0
@@ -55,7 +54,6 @@ class Impact(Struct, frozen=True, kw_only=True):
     change_stall_ns: int = 0
     exercised: dict[str, int] = {}
     assertions: dict[str, bool] = {}
-    assertion_warning: str = ""
 
     def __add__(self, other: Impact) -> Impact:
         return Impact(
@@ -77,7 +75,6 @@ class Impact(Struct, frozen=True, kw_only=True):
                 name: self.assertions.get(name, False) or other.assertions.get(name, False)
                 for name in self.assertions | other.assertions
             },
-            assertion_warning=self.assertion_warning or other.assertion_warning,
         )
 
     def __str__(self) -> str:

@@ -10,6 +10,7 @@ from operator import attrgetter
 from typing import Final, NamedTuple
 
 from hearsay.base.units import SECOND
+from hearsay.checker.fault_outcomes import fault_outcomes
 from hearsay.histories.call import Ok
 from hearsay.histories.cluster.event import Event, Note, without_calls
 from hearsay.histories.formatting import format_count, list_names
@@ -18,6 +19,7 @@ from hearsay.histories.op import Op
 from hearsay.histories.pairing import UNFINISHED
 from hearsay.runs.options import RunOptions
 from hearsay.runs.record import RunRecord
+from hearsay.runs.run_warnings import RunWarning, WarningKind
 
 RECOVERY_NS: Final = 2 * SECOND
 """A fault excuses missing answers for this long after its end, and for one time-out more."""
@@ -29,23 +31,29 @@ RATE_SHARE_MIN: Final = 0.8
 RATE_SIGMAS: Final = 6
 """Chance explains a lack of this many times the square root of the expected number of calls."""
 
+SKIPPED_FAULTS_MAX: Final = 5
+"""Name at most this many faults that never began, so that the verdict stays on the screen."""
+
 
 class _Span(NamedTuple):
     start_ns: int
     end_ns: int
 
 
-def coverage_warnings(record: RunRecord, events: Sequence[Event], history: History) -> list[str]:
+def coverage_warnings(
+    record: RunRecord, events: Sequence[Event], history: History
+) -> list[RunWarning]:
     """Say if the rate was missed, a node answered nothing, or nothing succeeded during the faults.
 
-    Also repeat the journal's notes about stalls, missing polls and stuck clients.
+    Also repeat the journal's notes about stalls, missing polls, stuck clients and skipped faults.
 
-    Only the main phase counts.  A simulated run gets no warnings.  Cost: O(calls * faults).
+    Only the main phase counts.  A simulated run gets only the last kind.  Cost: O(calls * faults).
     """
     notes = [event for event in without_calls(events) if isinstance(event, Note)]
     marks = [note.time for note in notes if note.topic == "main-phase"]
+    skipped = WarningKind.SKIPPED_FAULT.of(_skipped_faults(events))
     if record.is_simulated or len(marks) < 2:
-        return []
+        return skipped
     options = record.options
     main = _Span(marks[0], marks[1])
     calls = [op for op in history.ops if op.invoked <= main.end_ns and op.outcome is not UNFINISHED]
@@ -56,12 +64,23 @@ def coverage_warnings(record: RunRecord, events: Sequence[Event], history: Histo
     stalls = [note for note in notes if note.stalled_ns]
     seconds = sum(ended - began for began, ended in fault_free) / SECOND
     return [
-        *(note.text for note in stalls[:1]),
-        *(() if stalls else _missed_rate(options, len(fault_free_calls), seconds)),
-        *_silent_nodes(options, calls, fault_free_calls),
-        *_unavailable_during_faults(history.effective_faults, calls),
-        *(note.text for note in notes if note.topic in ("polls", "clients")),
+        *skipped,
+        *WarningKind.STALL.of(note.text for note in stalls[:1]),
+        *WarningKind.MISSED_RATE.of(
+            () if stalls else _missed_rate(options, len(fault_free_calls), seconds)
+        ),
+        *WarningKind.SILENT_NODE.of(_silent_nodes(options, calls, fault_free_calls)),
+        *WarningKind.UNAVAILABLE.of(_unavailable_during_faults(history.effective_faults, calls)),
+        *WarningKind.MISSING_POLLS.of(note.text for note in notes if note.topic == "polls"),
+        *WarningKind.STUCK_CLIENTS.of(note.text for note in notes if note.topic == "clients"),
     ]
+
+
+def _skipped_faults(events: Sequence[Event]) -> Iterator[str]:
+    skipped = [fault.description for fault in fault_outcomes(events) if not fault.has_begun]
+    yield from skipped[:SKIPPED_FAULTS_MAX]
+    if more := len(skipped[SKIPPED_FAULTS_MAX:]):
+        yield f"{format_count(more, 'more fault')} never began"
 
 
 def _fault_free_spans(

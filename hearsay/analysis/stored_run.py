@@ -38,6 +38,7 @@ from hearsay.nemesis.kinds import without_variant
 from hearsay.runs.options import RunOptions
 from hearsay.runs.project import resolve_in_project
 from hearsay.runs.record import RunRecord
+from hearsay.runs.run_warnings import RunWarning, WarningKind
 from hearsay.runs.store import RunDirectory
 from hearsay.runs.user_objects import NO_OBJECTS, UserObjects
 from hearsay.runs.workload_file import workload_of
@@ -73,12 +74,16 @@ class Analysis:
     impact: Impact | None = None
     timeline: ClusterTimeline
     traces: Mapping[str, Sequence[NodeEvent]]
-    warnings: tuple[str, ...]
+    warnings: tuple[RunWarning, ...]
     inspector: Inspector
 
     @property
     def verdict(self) -> Verdict:
         return combine(self.verdicts.values())
+
+    @property
+    def warning_texts(self) -> tuple[str, ...]:
+        return tuple(warning.text for warning in self.warnings)
 
 
 def analyze(
@@ -108,13 +113,15 @@ def analyze(
         **node_traces.events(),
         **call_inspector(inspector.traces, returns=Mapping, value_type=Sequence),
     }
-    warnings = list(map(str, call_inspector(inspector.warnings, returns=list | tuple)))
+    warnings = WarningKind.INSPECTOR.of(
+        map(str, call_inspector(inspector.warnings, returns=list | tuple))
+    )
     if journal.torn is not None:
-        warnings.insert(0, f"{journal.file}: {journal.torn}")
+        warnings.insert(0, RunWarning(WarningKind.TORN_JOURNAL, f"{journal.file}: {journal.torn}"))
     assertions, malformed = read_assertions(run)
     warnings += [
-        *node_traces.warnings,
-        *malformed,
+        *WarningKind.TRACES.of(node_traces.warnings),
+        *WarningKind.MALFORMED_ASSERTIONS.of(malformed),
         *coverage_warnings(record, cluster_events, history),
     ]
     # This check takes linear time, so it comes before the searches that may use up the budget.
@@ -145,7 +152,6 @@ def analyze(
             impact_of(cluster_events, history, nodes, stalls),
             exercised=dict(call_inspector(inspector.exercised, returns=Mapping, value_type=int)),
             assertions=assertions,
-            assertion_warning="".join(malformed),
         )
         if not record.options.automatic_failover:
             impact = structs.replace(impact, attempts=())
@@ -158,11 +164,13 @@ def analyze(
         if is_paced and failover_verdict is not None:
             verdicts["failover"] = failover_verdict
         elif impact.attempt_kinds and not impact.failovers:
-            warnings.append(no_failover_warning(impact.attempt_kinds))
+            warnings.append(
+                RunWarning(WarningKind.NO_FAILOVER, no_failover_warning(impact.attempt_kinds))
+            )
         if record.options.stall_max_s is not None:
             verdicts[STALLS] = check_stalls(stalls, history, record.options.stall_max_s)
     if (node_traces.steps or run.polls.exists()) and "raft" not in verdicts:
-        warnings.append(NO_INVARIANT_WARNING)
+        warnings.append(RunWarning(WarningKind.NO_INVARIANT, NO_INVARIANT_WARNING))
     for name, verdict in call_inspector(
         inspector.check, budget, returns=Mapping, value_type=Verdict
     ).items():

@@ -259,6 +259,9 @@ def _task_result(
         effective=_effective_faults(run),
         goals=_goals(task, run) if task.live else {},
         impact=run.impact,
+        calls_requested=round(run.options.rate_hz * run.options.time_s) if task.live else 0,
+        # Only the simulated runs that are stored have warnings, so a count of those would mislead.
+        warnings=run.typed_warnings if task.live else (),
         checked=tuple(name for name in decided if name not in _META_CHECKERS),
         invariants=tuple(name for it in decided.values() if it.scope for name in it.scope.checked),
     )

@@ -31,6 +31,7 @@ from hearsay.campaign.spec import Spec
 from hearsay.campaign.task import Task
 from hearsay.checker.causes import RULES, Cause
 from hearsay.checker.impact import Impact
+from hearsay.runs.run_warnings import RunWarning
 
 SCHEMA_VERSION: Final = 2
 
@@ -64,6 +65,8 @@ class TaskResult(Struct, frozen=True, kw_only=True, tag="Ran"):
         effective: Those of ``faults`` that took effect; in an invalid run, all that may have.
         goals: What a live run was to test, such as "power faults", and whether it did.
         impact: What the faults of a live run did.
+        calls_requested: The number of calls that the rate and the time of a live run ask for.
+        warnings: The warnings of a live run.
         is_bad_input: True if it could not be run for an error in the user's code or options.
         logs: The path, like ``run``, of a run that ended in an error.  It is kept for its logs.
         at: The age of the campaign in seconds when this result came.
@@ -86,6 +89,8 @@ class TaskResult(Struct, frozen=True, kw_only=True, tag="Ran"):
     effective: tuple[str, ...] = ()
     goals: dict[str, bool] = {}
     impact: Impact | None = None
+    calls_requested: int = 0
+    warnings: tuple[RunWarning, ...] = ()
     is_bad_input: bool = False
     logs: str = ""
     at: float = 0.0

@@ -36,6 +36,7 @@ from hearsay.checker.impact import Impact
 from hearsay.checker.verdict import Inconclusive
 from hearsay.histories.formatting import format_count
 from hearsay.runs.options import RunOptions
+from hearsay.runs.run_warnings import WarningKind
 from hearsay.runs.store import CAMPAIGNS
 
 SCHEMA_VERSION: Final = 2
@@ -44,6 +45,15 @@ MEMBERS_MAX: Final = 20
 
 STEPS_MAX: Final = 12
 """List at most this many steps of a shrunk run; an unfinished shrink may leave hundreds."""
+
+ANSWERS_MIN: Final = 300
+ANSWERED_SHARE_MIN: Final = 0.25
+"""A system got hardly any test if its live runs stay below both of these, in all.
+
+A store with stale reads passed with 164 answers, because its clients kept restarting.  A system
+that is merely slow reaches the number in time: in half a minute, at ten answers a second.  A small
+campaign reaches the share of the calls that it asks for, even if faults spoil half of them.
+"""
 
 VERDICTS: Final = (*EXIT_CODES, KNOWN, NO_EFFECT, TOLERATED)
 NOT_RUN: Final = "not run"
@@ -119,6 +129,14 @@ class KnownSummary(Struct, frozen=True, kw_only=True):
     run: str
 
 
+class WarningSummary(Struct, frozen=True, kw_only=True):
+    """The number of live runs that had a warning of one kind, and the first such warning."""
+
+    kind: WarningKind
+    runs: int
+    example: str
+
+
 class CanarySummary(Struct, frozen=True, kw_only=True):
     bug: str
     caught: bool
@@ -163,6 +181,7 @@ class Summary(Struct, frozen=True, kw_only=True):
         invariants: The invariants that were checked in any run.
         seed: The seed from which runs were generated, if any were.
         doubts: The reasons why the campaign cannot be valid, even if all its runs are.
+        warnings: The warnings of the live runs, the most frequent kind first.
     """
 
     schema_version: int = SCHEMA_VERSION
@@ -185,6 +204,7 @@ class Summary(Struct, frozen=True, kw_only=True):
     checked: dict[str, int]
     invariants: tuple[str, ...]
     doubts: tuple[InconclusiveReason, ...] = ()
+    warnings: tuple[WarningSummary, ...] = ()
     canary: CanarySummary | None
     groups: tuple[FailureGroup, ...]
     table: tuple[SummaryRow, ...]
@@ -255,6 +275,7 @@ def summarize(
         checked=Counter(sorted(name for result in runs for name in result.checked)),
         invariants=tuple(sorted({name for result in runs for name in result.invariants})),
         doubts=reasons,
+        warnings=tuple(_warning_summaries(runs)),
         canary=None
         if canary is None
         else CanarySummary(
@@ -310,6 +331,7 @@ def _inconclusive_reasons(
     gaps = _coverage_gaps(table, record.spec.no_effect_percent)
     yield from (InconclusiveReason(Cause.LITTLE_TESTED, gap) for gap in gaps)
     yield from _missed_goals(tasks, results)
+    yield from _too_few_answers(tasks, results)
     canary = results.canary
     if record.spec.canary != NO_CANARY and (canary is None or canary.seed is None):
         what = "was not made" if canary is None else "failed"
@@ -367,6 +389,25 @@ def _missed_goals(tasks: Sequence[Task], results: CampaignResults) -> Iterator[I
         yield InconclusiveReason(Cause.LITTLE_TESTED, detail, headline=headline)
 
 
+def _too_few_answers(
+    tasks: Sequence[Task], results: CampaignResults
+) -> Iterator[InconclusiveReason]:
+    answered, requested = Counter[str](), Counter[str]()
+    for result in results.by_task.values():
+        if result.impact is not None:
+            system = tasks[result.task].system_name
+            answered[system] += result.impact.served_during + result.impact.served_between
+            requested[system] += result.calls_requested
+    for system, count in answered.items():
+        if count < min(ANSWERS_MIN, ANSWERED_SHARE_MIN * requested[system]):
+            headline = "hardly any answers were checked"
+            detail = (
+                f"{headline}: {system} answered {format_count(count, 'call')} in all, and --rate"
+                f" asks for {requested[system]:,}; raise --budget or --concurrency"
+            )
+            yield InconclusiveReason(Cause.LITTLE_TESTED, detail, headline=headline)
+
+
 def is_finished(path: Path) -> bool:
     """Return whether the campaign in the directory ``path`` ended without an interruption."""
     try:
@@ -394,6 +435,16 @@ def _verdict_counts(results: Iterable[TaskResult]) -> dict[str, int]:
 
 def _fault_counts(runs: Iterable[TaskResult]) -> dict[str, int]:
     return Counter(sorted(kind for result in runs for kind in result.faults))
+
+
+def _warning_summaries(runs: Iterable[TaskResult]) -> Iterator[WarningSummary]:
+    counts, examples = Counter[WarningKind](), dict[WarningKind, str]()
+    for result in runs:
+        counts.update({warning.kind: 1 for warning in result.warnings})
+        for kind, text in result.warnings:
+            examples.setdefault(kind, text)
+    for kind, count in counts.most_common():
+        yield WarningSummary(kind=kind, runs=count, example=examples[kind])
 
 
 def _known_summaries(record: CampaignRecord, results: CampaignResults) -> Iterator[KnownSummary]:

@@ -139,8 +139,10 @@ def warnings(summary: Summary) -> list[str]:
         for coverage in summary.coverage
         for value, reason in coverage.dropped.items()
     ]
-    if summary.impact.assertion_warning:
-        lines.append(f"a run {summary.impact.assertion_warning}")
+    lines += [
+        f"in {format_count(it.runs, 'live run')}{', such as' if it.runs > 1 else ''}: {it.example}"
+        for it in summary.warnings
+    ]
     return [f"warning: {line}" for line in lines]
 
 

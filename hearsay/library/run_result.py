@@ -22,6 +22,7 @@ from hearsay.report.text import reason_lines
 from hearsay.report.writing import StoreResult, store_verdict
 from hearsay.runs.options import RunOptions
 from hearsay.runs.project import resolve_in_project
+from hearsay.runs.run_warnings import RunWarning
 from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.runs.user_objects import NO_OBJECTS, UserObjects
 from hearsay.runs.verdict_file import exit_code_of
@@ -44,6 +45,7 @@ class RunResult(Result):
         impact: What the faults of a live run did: `impact.failovers`, `impact.restarts` ...
         incomplete: The `reason` why it ended early, if it did.
         unsaved: The reason why its verdict could not be stored; else "".
+        typed_warnings: The `warnings`, each with its `kind` and its `text`.
     """
 
     options: RunOptions
@@ -51,6 +53,7 @@ class RunResult(Result):
     impact: Impact | None = None
     incomplete: Incomplete | None = None
     unsaved: str = ""
+    typed_warnings: tuple[RunWarning, ...] = ()
 
     @property
     def verdict(self) -> Self:
@@ -121,7 +124,8 @@ def analyze_run(
         history=restore_calls(analysis.history, analysis.workload),
         metrics=analysis.metrics,
         events=analysis.events,
-        warnings=analysis.warnings,
+        warnings=analysis.warning_texts,
+        typed_warnings=analysis.warnings,
         command=analysis.record.command,
         report=run.report if save and not stored.report_error else None,
         no_report=stored.report_error,

@@ -75,9 +75,11 @@ def reason_lines(reasons: Sequence[Reason]) -> Iterator[str]:
 
 
 def ineffective_fault_lines(events: Sequence[Event]) -> Iterator[str]:
-    """Yield a line for each planned fault that had no effect, with the reason."""
+    """Yield a line for each fault that began but had no effect, with the reason."""
     ineffective = [
-        fault.description for fault in fault_outcomes(events) if fault.took_effect is False
+        fault.description
+        for fault in fault_outcomes(events)
+        if fault.has_begun and fault.took_effect is False
     ]
     yield from (
         f"  {shorten(description, _WIDTH_MAX)}" for description in ineffective[:_FAULTS_MAX]

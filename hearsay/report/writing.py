@@ -93,7 +93,7 @@ def store_verdict(store: RunStore, run: RunDirectory, analysis: Analysis) -> Sto
 def _save(store: RunStore, run: RunDirectory, analysis: Analysis) -> str:
     """Write the run's verdict file. Return "", or an error message if the store is read-only."""
     try:
-        write_verdicts(run.verdict, analysis.verdicts, analysis.warnings, analysis.metrics)
+        write_verdicts(run.verdict, analysis.verdicts, analysis.warning_texts, analysis.metrics)
         store.record_verdict(run, analysis.verdict)
     except OSError as error:
         if error.errno not in _READ_ONLY_ERRNOS:
@@ -169,7 +169,7 @@ def _write_report(
             bisection=bisection,
             bisection_narrative=bisection_narrative,
             notes=tuple(event for event in events if isinstance(event, Note)),
-            warnings=analysis.warnings,
+            warnings=analysis.warning_texts,
             versions=version_lines(record.options, events),
             metrics=analysis.metrics,
             messages=messages,

@@ -64,7 +64,7 @@ def explain_run(name: str, store: Path, *, as_json: bool) -> ExitCode:
     for line in (*metric_lines(metrics), *reason_lines(reasons_of(history))):
         console.print(line)
     console.print(_fault_table(history.faults) if history.faults else "No fault was injected.")
-    warnings = (f"warning: {it}" for it in coverage_warnings(record, journal.events, history))
+    warnings = (f"warning: {it.text}" for it in coverage_warnings(record, journal.events, history))
     for line in (*ineffective_fault_lines(journal.events), *warnings):
         console.print(line, style="yellow")
     console.print()
@@ -96,7 +96,7 @@ def summary_of(run: RunDirectory) -> dict[str, object]:
         "verdict": None if verdict is None else verdict_name(verdict),
         "sentence": None if verdict is None else verdict_message(verdict),
         "notes": {name: each.note for name, each in verdicts.items() if isinstance(each, Valid)},
-        "warnings": coverage_warnings(record, journal.events, history),
+        "warnings": [it.text for it in coverage_warnings(record, journal.events, history)],
         "operations": {"ok": counts.ok, "failed": counts.failed, "unknown": counts.unknown},
         "metrics": {name: asdict(metric) for name, metric in metrics.items()},
         "reasons": [asdict(reason) for reason in reasons_of(history)],

@@ -10,7 +10,15 @@ import pytest
 
 from hearsay.base.units import SECOND, Nanos
 from hearsay.histories.call import Failed, Ok, Write
-from hearsay.histories.cluster.event import Completed, Event, FaultBegan, FaultEnded, Invoked, Note
+from hearsay.histories.cluster.event import (
+    Completed,
+    Event,
+    FaultBegan,
+    FaultEnded,
+    Invoked,
+    JournalHeader,
+    Note,
+)
 from hearsay.histories.journal import JournalWriter
 from hearsay.histories.op import ProcessId
 from hearsay.runs.options import RunOptions
@@ -26,6 +34,7 @@ def stored(
     is_made: Callable[[float], bool] = lambda _: True,
     concurrency: int = 3,
     rate_hz: float = 20,
+    skipped: int = 0,
 ) -> RunDirectory:
     """Store a run of 15 s on three nodes, with 20 calls a second and a fault from 5 s to 8 s.
 
@@ -37,6 +46,7 @@ def stored(
         FaultEnded(time=Nanos(8 * SECOND), fault=0, evidence="", effect=True),
         Note(time=Nanos(15 * SECOND), text="main phase over", topic="main-phase"),
     ]
+    events += [Note(time=Nanos(1), text="left out: why", fault=1 + it) for it in range(skipped)]
     for op, tick in enumerate(tick for tick in range(300) if is_made(tick / 20)):
         time, node = Nanos(tick * SECOND // 20 + 1), tick % concurrency
         outcome = Failed("not now") if fails(tick / 20, node) else Ok()
@@ -46,7 +56,7 @@ def stored(
         ]
     options = RunOptions(seed=1, system="x.py", rate_hz=rate_hz, concurrency=concurrency)
     run = RunStore(store).create(new_record(options, "hearsay run", (), 0))
-    with JournalWriter(run.journal) as journal:
+    with JournalWriter(run.journal, JournalHeader(faults=("pause n0",) * (1 + skipped))) as journal:
         for event in sorted(events, key=lambda event: event.time):  # type: ignore[union-attr]
             journal.write(event)
     return run
@@ -90,3 +100,8 @@ def test_a_standstill_during_the_faults_is_reported_wherever_the_verdict_is(
     assert f"warning: {warning}" in hearsay_here("check", run.path).stdout
     assert json.loads(run.verdict.read_text())["warnings"] == [warning]
     assert warning in run.report.read_text(encoding="utf-8")
+
+
+def test_faults_that_never_began_are_named_and_the_others_counted(tmp_path: Path) -> None:
+    first, *_, last = warnings_of(stored(tmp_path, skipped=7))
+    assert (first, last) == ("fault 1 (pause n0) left out: why", "2 more faults never began")

@@ -26,6 +26,7 @@ from hearsay.campaign.wording import describe_results, warnings
 from hearsay.checker.failover import FailoverAttempt
 from hearsay.checker.impact import Impact
 from hearsay.cli.running.campaign_output import print_summary
+from hearsay.runs.run_warnings import WarningKind
 from hearsay.web.campaign_page import render_campaign_page
 from tests.hearsay.campaign.findings import again, failing, findings, shrunk, task, task_result
 
@@ -342,6 +343,32 @@ def test_a_campaign_needs_a_failover_and_every_form_has_the_same_warnings(
         cases,
     ):
         assert warning in shown
+
+
+def test_the_warnings_of_runs_are_counted_by_kind() -> None:
+    rate, silent = WarningKind.MISSED_RATE, WarningKind.SILENT_NODE
+    first = replace(task_result(0), warnings=(*silent.of(["n0", "n1"]), *rate.of(["14 a second"])))
+    made = summary(first, replace(task_result(1), warnings=tuple(rate.of(["9 a second"]))), CAUGHT)
+    assert made.exit_code == 0
+    assert warnings(made) == [
+        "warning: in 2 live runs, such as: 14 a second",
+        "warning: in 1 live run: n0",
+    ]
+    assert warnings(summary(task_result(0), task_result(1), CAUGHT)) == []
+
+
+@pytest.mark.parametrize(
+    ("answered", "requested", "code"),
+    [
+        pytest.param(82, 2_000, 3, id="hardly any"),
+        pytest.param(200, 20_000, 0, id="slow"),
+        pytest.param(40, 100, 0, id="small"),
+    ],
+)
+def test_a_campaign_needs_answers(answered: int, requested: int, code: int) -> None:
+    impact = Impact(served_during=10, served_between=answered - 10)
+    runs = (replace(task_result(it), impact=impact, calls_requested=requested) for it in (0, 1))
+    assert summary(*runs, CAUGHT).exit_code == code
 
 
 def test_the_failover_of_one_system_says_nothing_of_another() -> None:

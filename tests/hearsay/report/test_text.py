@@ -11,7 +11,7 @@ from hearsay.base.units import Nanos
 from hearsay.checker.causes import Cause
 from hearsay.checker.raft.violations import Invariant
 from hearsay.checker.verdict import Anomaly, Inconclusive, Invalid, InvariantScope, Verdict
-from hearsay.histories.cluster.event import JournalHeader, Note
+from hearsay.histories.cluster.event import Event, FaultBegan, FaultEnded, JournalHeader, Note
 from hearsay.histories.notation_parser import parse_history
 from hearsay.report.text import (
     explanation_lines,
@@ -83,9 +83,13 @@ def test_a_screen_has_the_line_that_names_the_error(
 
 
 def test_faults_without_effect_are_named_and_the_others_counted() -> None:
-    missed = (Note(time=Nanos(0), text="was left out", fault=number) for number in range(12))
-    first, *_, last = ineffective_fault_lines([JournalHeader(faults=("kill n0",) * 20), *missed])
-    assert first == "  fault 0 (kill n0) was left out"
+    events: list[Event] = [JournalHeader(faults=("kill n0",) * 20)]
+    events.append(Note(time=Nanos(0), text="was left out, which is a warning", fault=0))
+    for fault in range(1, 13):
+        events.append(FaultBegan(time=Nanos(0), fault=fault, kind="kill", nodes=(), detail=""))
+        events.append(FaultEnded(time=Nanos(0), fault=fault, evidence="it was down", effect=False))
+    first, *_, last = ineffective_fault_lines(events)
+    assert first == "  fault 1 (kill n0) had no effect: it was down"
     assert last == "  ... and 2 more faults had no effect"
 
 

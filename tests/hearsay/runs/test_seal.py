@@ -56,7 +56,8 @@ def test_a_trace_that_is_not_whole_is_evidence_of_nothing(
     assert isinstance(verdict, Inconclusive)
     assert verdict.cause is Cause.INCOMPLETE_EVIDENCE
     assert (
-        "the trace of n1 was changed or lost after the run, so it is left out" in analysis.warnings
+        "the trace of n1 was changed or lost after the run, so it is left out"
+        in analysis.warning_texts
     )
 
 

@@ -1,0 +1,32 @@
+"""The warnings of a run.  Each has a kind, so that a campaign can count them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from enum import Enum
+from typing import NamedTuple
+
+
+class WarningKind(Enum):
+    STALL = "stall"
+    MISSED_RATE = "missed rate"
+    SILENT_NODE = "silent node"
+    UNAVAILABLE = "unavailable during faults"
+    SKIPPED_FAULT = "skipped fault"
+    MISSING_POLLS = "missing polls"
+    STUCK_CLIENTS = "stuck clients"
+    NO_FAILOVER = "no failover"
+    NO_INVARIANT = "no invariant"
+    TORN_JOURNAL = "torn journal"
+    TRACES = "traces"
+    MALFORMED_ASSERTIONS = "malformed assertions"
+    INSPECTOR = "inspector"
+
+    def of(self, texts: Iterable[str]) -> list[RunWarning]:
+        """Return a warning of this kind for each of ``texts``."""
+        return [RunWarning(self, text) for text in texts]
+
+
+class RunWarning(NamedTuple):
+    kind: WarningKind
+    text: str
