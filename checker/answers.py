@@ -2,28 +2,23 @@
 
 from __future__ import annotations
 
-from bisect import bisect_left
 from collections.abc import Sequence
 from typing import Final, final
 
-from hearsay.base.units import SECOND
 from hearsay.checker.causes import Cause
+from hearsay.checker.fault_timeline import UndisturbedPeriods
 from hearsay.checker.reasons import reasons_of
 from hearsay.checker.verdict import Anomaly, Inconclusive, Observations, Verdict, conclude
-from hearsay.histories.call import Dequeue, Indeterminate, Ok, Read, Txn, function_of
+from hearsay.histories.call import Code, Dequeue, Indeterminate, Ok, Read, Txn, function_of
 from hearsay.histories.cluster.event import Completed, Event
 from hearsay.histories.history import History
-from hearsay.histories.op import FOREVER, Op
-
-RECOVERY_MIN_NS: Final = 2 * SECOND
-RECOVERY_MAX_NS: Final = 30 * SECOND
-"""A node recovers from a fault until it answers a call again, but within these limits."""
-
-FAULT_ONSET_SLACK_NS: Final = SECOND // 2
-"""A fault may act this long before its beginning is confirmed."""
+from hearsay.histories.op import Op
 
 UNDISTURBED_CALLS_MIN: Final = 10
 """Fewer calls than this say nothing about most calls."""
+
+CRASHES_MIN: Final = 3
+"""A client keeps crashing if it does so this often."""
 
 
 @final
@@ -46,7 +41,7 @@ def check_answers(history: History, events: Sequence[Event] = ()) -> Verdict:
     malformed = [
         Anomaly("malformed-answer", op.outcome.reason, ops=[op])
         for op in history.ops
-        if isinstance(op.outcome, Indeterminate) and op.outcome.is_malformed
+        if isinstance(op.outcome, Indeterminate) and op.outcome.code is Code.MALFORMED
     ]
     answered = {function_of(op.call) for op in history.ops if isinstance(op.outcome, Ok)}
     others = {function_of(op.call) for op in history.ops if not isinstance(op.outcome, Ok)}
@@ -60,7 +55,7 @@ def check_answers(history: History, events: Sequence[Event] = ()) -> Verdict:
     final_reads = History(
         tuple(
             op
-            for op in history.ops
+            for op in history.through_final_reads().ops
             if op.invoked >= history.last_reads_from > 0
             and isinstance(op.call, Read | Txn | Dequeue)
         )
@@ -99,29 +94,33 @@ def _explain_mostly_indeterminate(history: History, events: Sequence[Event]) -> 
 
 
 def _undisturbed_ops(history: History, events: Sequence[Event]) -> list[Op]:
-    """Return the ended calls that overlap neither a fault nor their node's recovery from one."""
+    """Return the calls that ended, and overlap neither a fault nor the recovery from one."""
     ended = {event.op: event.time for event in events if type(event) is Completed}
-    calls: dict[str, list[Op]] = {}
-    for op in history.ops:
-        if op.index in ended:
-            calls.setdefault(op.node, []).append(op)
-    undisturbed: list[Op] = []
-    for node, node_ops in calls.items():
-        # If the node of a call is unknown, the answer of any node ends the recovery.
-        answered = [op for op in (node_ops if node else history.ops) if isinstance(op.outcome, Ok)]
-        faults = sorted(history.faults, key=lambda fault: -fault.began)
-        recovered_ns = -1
-        for op in sorted(node_ops, key=lambda op: ended[op.index]):
-            while faults and faults[-1].began - FAULT_ONSET_SLACK_NS <= ended[op.index]:
-                healed_ns = faults.pop().ended
-                index = bisect_left(answered, healed_ns, key=lambda op: op.invoked)
-                recovery_ns = (
-                    answered[index].completed if index < len(answered) else FOREVER
-                ) - healed_ns
-                recovered_ns = max(
-                    recovered_ns,
-                    healed_ns + min(max(recovery_ns, RECOVERY_MIN_NS), RECOVERY_MAX_NS),
-                )
-            if op.invoked > recovered_ns:
-                undisturbed.append(op)
-    return undisturbed
+    periods = UndisturbedPeriods(events)
+    return [
+        op for op in history.ops if op.index in ended and periods.cover(op.invoked, ended[op.index])
+    ]
+
+
+def check_clients(history: History, events: Sequence[Event]) -> Inconclusive | None:
+    """Return the verdict on a run whose clients kept crashing although nothing disturbed them."""
+    crashes = [
+        op
+        for op in history.ops
+        if not isinstance(op.outcome, Ok) and op.outcome.code is Code.CLIENT_CRASHED
+    ]
+    if len(crashes) < CRASHES_MIN:
+        return None
+    # A client that has lived through a fault may find its connection dead much later.
+    first_calls = {op.process: op.invoked for op in reversed(history.ops)}
+    ended = {event.op: event.time for event in events if type(event) is Completed}
+    periods = UndisturbedPeriods(events)
+    crashes = [op for op in crashes if periods.cover(first_calls[op.process], ended[op.index])]
+    if len(crashes) < CRASHES_MIN:
+        return None
+    return Inconclusive(
+        Cause.CLIENT_CRASHED,
+        f"your client crashed in {len(crashes):,} calls while no fault was active, most often with:"
+        f" {reasons_of(History(tuple(crashes)))[0].text}; correct the client, or let it raise"
+        " MalformedAnswer if the system's answer is wrong",
+    )

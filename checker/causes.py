@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from enum import Enum
 from typing import Final
 
-from hearsay.base.exit_codes import ExitCode
+from hearsay.base.exit_codes import WORST_FIRST, ExitCode
 
 
 class Cause(Enum):
@@ -19,6 +19,7 @@ class Cause(Enum):
 
     CHECKER_CRASHED = "checker crashed"
     NOT_RUN = "could not run"
+    CLIENT_CRASHED = "client crashed"
     SIDE_EFFECT = "possible side effect"
     NOT_SERVING = "not serving"
     INTERRUPTED = "interrupted"
@@ -56,6 +57,9 @@ RULES: Final[Mapping[Cause, Rule]] = {
     Cause.NOT_RUN: Rule(
         "The system did not start, or Hearsay lost control of it.", ExitCode.ENVIRONMENT
     ),
+    Cause.CLIENT_CRASHED: Rule(
+        "Your client crashed again and again while no fault was active.", ExitCode.BAD_INPUT
+    ),
     Cause.SIDE_EFFECT: Rule(
         "A node died, logged an alarm, hung or was late, and Hearsay may have caused that."
     ),
@@ -90,4 +94,4 @@ RULES: Final[Mapping[Cause, Rule]] = {
 
 def by_severity(cause: Cause) -> tuple[int, int]:
     """Return a key that sorts the worst causes first, so that a tolerated one hides no other."""
-    return -RULES[cause].exit_code, RULES[cause].tolerance.value
+    return WORST_FIRST.index(RULES[cause].exit_code), RULES[cause].tolerance.value

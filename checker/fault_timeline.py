@@ -2,15 +2,29 @@
 
 from __future__ import annotations
 
-from bisect import bisect_right
-from collections.abc import Iterable, Iterator
+from bisect import bisect_left, bisect_right
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from math import inf
 from typing import Final
 
+from hearsay.base.units import SECOND
+from hearsay.histories.call import Ok
 from hearsay.histories.cluster.connectivity import connected_nodes, is_hard_failure
-from hearsay.histories.cluster.event import Event, FaultBegan, FaultEnded, NodeDied, Note
+from hearsay.histories.cluster.event import (
+    Completed,
+    Event,
+    FaultBegan,
+    FaultEnded,
+    Interference,
+    InterferenceKind,
+    Invoked,
+    NodeDied,
+    Note,
+    without_calls,
+)
 from hearsay.histories.cluster.fault_effects import Effect, effects_of
+from hearsay.histories.op import FOREVER
 
 ISOLATE: Final = "partition:isolate"
 PAUSE: Final = "pause"
@@ -29,6 +43,11 @@ INJECTION_MAX_NS: Final = 10_000_000_000
 Such a fault can cause an outage while it is being injected, but the journal records it only
 afterwards. So availability is not checked for this long before the recorded time.
 """
+FAULT_ONSET_SLACK_NS: Final = SECOND // 2
+"""A fault may act this long before its beginning is confirmed."""
+RECOVERY_MIN_NS: Final = 2 * SECOND
+RECOVERY_MAX_NS: Final = 30 * SECOND
+"""A system recovers from a fault until its nodes answer calls again, but within these limits."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -130,8 +149,8 @@ def fault_periods(events: Iterable[Event], nodes: frozenset[str]) -> Iterator[Fa
                 yield span(time)
                 active.pop(number, None)
                 since = time
-            case Note(time=time, stalled_ns=stalled) if stalled:  # No link carried anything.
-                yield span(began := max(since, time - stalled))
+            case Interference(time=time, kind=InterferenceKind.PAUSE):
+                yield span(began := max(since, event.since))
                 yield FaultPeriod(began, time, frozenset(), must_serve=False, has_transfer=False)
                 since = time
             case Note(time=time, topic="starting"):
@@ -144,6 +163,60 @@ def fault_periods(events: Iterable[Event], nodes: frozenset[str]) -> Iterator[Fa
             case _:
                 pass
     yield span(inf)
+
+
+class UndisturbedPeriods:
+    """The periods of a run without a fault, a death or a pause of Hearsay, or a recovery from one.
+
+    Attributes:
+        periods: (since, until) for each, in order; the last one may last until ``FOREVER``.
+    """
+
+    def __init__(self, events: Sequence[Event], *, ignored_kind: str = "") -> None:
+        self.periods: list[tuple[int, int]] = []
+        disturbances = sorted(_disturbances(without_calls(events), ignored_kind))
+        answers = _answers_by_node(events) if disturbances else {}
+        since = 0
+        for began, ended in disturbances:
+            if since < began - FAULT_ONSET_SLACK_NS:
+                self.periods.append((since, began - FAULT_ONSET_SLACK_NS))
+            firsts = ((it, bisect_left(it, (ended, 0))) for it in answers.values())
+            # A node that never answers again may be a standby now, unless that is true of all.
+            recovered = max(
+                (it[at][1] for it, at in firsts if at < len(it)), default=FOREVER if answers else 0
+            )
+            since = max(since, ended + RECOVERY_MIN_NS, min(recovered, ended + RECOVERY_MAX_NS))
+        if since < FOREVER:
+            self.periods.append((since, FOREVER))
+
+    def cover(self, since: int, until: int) -> bool:
+        """Return whether the whole time from ``since`` to ``until`` was undisturbed."""
+        index = bisect_right(self.periods, (since, FOREVER)) - 1
+        return index >= 0 and until <= self.periods[index][1]
+
+
+def _disturbances(events: Sequence[Event], ignored_kind: str) -> Iterator[tuple[int, int]]:
+    ends = {it.fault: it.time for it in events if isinstance(it, FaultEnded)}
+    for event in events:
+        match event:
+            case FaultBegan() if event.kind != ignored_kind:
+                yield event.time, ends.get(event.fault, FOREVER)
+            case NodeDied():
+                yield event.time, FOREVER
+            case Interference(kind=InterferenceKind.PAUSE):
+                yield event.since, event.time
+            case _:
+                pass
+
+
+def _answers_by_node(events: Sequence[Event]) -> dict[str, list[tuple[int, int]]]:
+    """Return (invoked, completed) for the calls that succeeded at each node, in order."""
+    invoked = {it.op: it.time for it in events if type(it) is Invoked}
+    answers: dict[str, list[tuple[int, int]]] = {}
+    for it in events:
+        if type(it) is Completed and type(it.outcome) is Ok:
+            answers.setdefault(it.node, []).append((invoked[it.op], it.time))
+    return {node: sorted(times) for node, times in answers.items()}
 
 
 def others_must_serve(fault: FaultBegan) -> bool:

@@ -24,6 +24,8 @@ ANOMALIES_MAX: Final = 1_000_000
 _RESERVED_NAMES: Final = (
     "vacuity",
     "answers",
+    "clients",
+    "election",
     "liveness",
     "faults",
     "failover",

@@ -2,30 +2,27 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from typing import Final
 
 from hearsay.base.units import SECOND
-from hearsay.checker.answers import FAULT_ONSET_SLACK_NS
+from hearsay.checker.fault_timeline import UndisturbedPeriods
 from hearsay.checker.raft.timeline import cluster_timeline, value_at
 from hearsay.checker.verdict import Anomaly, Observations, Verdict, conclude
 from hearsay.histories.cluster.event import (
     Event,
     FaultBegan,
     FaultEnded,
-    NodeDied,
-    Note,
     without_calls,
 )
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.formatting import format_seconds
-from hearsay.histories.op import FOREVER
 
 TRANSFER: Final = "membership:transfer"
 FAILURES_MIN: Final = 3
 """A transfer may fail by chance, as when its target was not scheduled in time; so many do not."""
-UNDISTURBED_MIN_NS: Final = 2 * SECOND
-"""The cluster must be undisturbed for this long before the journal records a transfer's result."""
+KEPT_UP_NS: Final = 2 * SECOND
+"""The target must have kept up with the leader this long before a transfer has ended."""
 LAG_MAX_NS: Final = SECOND // 4
 
 
@@ -37,24 +34,23 @@ def check_transfers(
     A failure counts only if nothing else disturbed the cluster, and the target had kept up with the
     leader.  Return ``None`` if the run shows too little: none succeeded, and too few failed.
     """
-    events = without_calls(events)
-    transfers = [it for it in events if isinstance(it, FaultBegan) and it.kind == TRANSFER]
+    cluster_events = without_calls(events)
+    transfers = [it for it in cluster_events if isinstance(it, FaultBegan) and it.kind == TRANSFER]
     if not transfers:
         return None
-    ends = {it.fault: it for it in events if isinstance(it, FaultEnded)}
-    disturbances = list(_disturbances(events, ends))
+    ends = {it.fault: it for it in cluster_events if isinstance(it, FaultEnded)}
+    undisturbed = UndisturbedPeriods(events, ignored_kind=TRANSFER)
     commits = cluster_timeline(traces, points_max=None).commit_points
 
     def had_to_succeed(transfer: FaultBegan) -> bool:
         (target, *others), leader = transfer.nodes, transfer.leader
         if others or leader in (None, target) or not {leader, target} <= commits.keys():
             return False
-        since = transfer.time - UNDISTURBED_MIN_NS
-        until = transfer.time
+        since = transfer.time - KEPT_UP_NS
         # Otherwise the target may have needed all its time to catch up.
         leader_commit = value_at(commits[leader], since, 0)
         has_kept_up = value_at(commits[target], since + LAG_MAX_NS, 0) >= leader_commit
-        return has_kept_up and all(ended < since or until < began for began, ended in disturbances)
+        return has_kept_up and undisturbed.cover(transfer.time, transfer.time)
 
     successes = 0
     failures = list[FaultBegan]()
@@ -67,22 +63,6 @@ def check_transfers(
         if len(failures) == FAILURES_MIN:
             return conclude([_anomaly(failures)], Observations(used=FAILURES_MIN, what="transfers"))
     return conclude((), Observations(used=successes, what="transfers")) if successes else None
-
-
-def _disturbances(
-    events: Sequence[Event], ends: Mapping[int, FaultEnded]
-) -> Iterator[tuple[int, int]]:
-    """Yield the beginning and the end of all that may excuse a failed transfer."""
-    for event in events:
-        match event:
-            case FaultBegan(time=time, fault=fault) if event.kind != TRANSFER:
-                yield time - FAULT_ONSET_SLACK_NS, ends[fault].time if fault in ends else FOREVER
-            case NodeDied(time=time):
-                yield time, FOREVER
-            case Note(time=time, stalled_ns=stalled_ns) if stalled_ns:
-                yield time - stalled_ns, time
-            case _:
-                pass
 
 
 def _anomaly(failures: Sequence[FaultBegan]) -> Anomaly:

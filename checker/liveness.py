@@ -5,10 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final, assert_never
 
-from hearsay.checker.answers import FAULT_ONSET_SLACK_NS
+from hearsay.checker.blame import Blame, excused
 from hearsay.checker.causes import Cause
+from hearsay.checker.fault_timeline import FAULT_ONSET_SLACK_NS
 from hearsay.checker.verdict import Anomaly, Inconclusive, Observations, Verdict, conclude
-from hearsay.histories.call import Ok
+from hearsay.histories.call import Code, Ok
 from hearsay.histories.cluster.event import (
     AssertionFailed,
     Completed,
@@ -26,7 +27,6 @@ from hearsay.histories.cluster.fault_effects import may_lose_data
 from hearsay.histories.cluster.log_lines import crash_frame, fatal_line, message_of, normalize_line
 from hearsay.histories.cluster.trace import Booted, NodeEvent, RoleChanged, Voted
 from hearsay.histories.formatting import format_seconds, join_names, natural_key
-from hearsay.histories.op_classes import PROGRAM_ENDED, PROGRAM_STARTING, TIMED_OUT, has_code
 
 SOURCE = "Ongaro 2014, section 3.9 (availability); Jepsen: a system must survive its faults"
 
@@ -41,35 +41,32 @@ def check_liveness(events: Sequence[Event], traces: Mapping[str, Sequence[NodeEv
 
     Invalid if a node died that nobody killed, logged a forbidden line, violated an assertion, or
     lost its data although no fault hit its disk; or if the healed cluster did not serve again, or
-    did not settle (agree on one leader and one log).  What follows from a death is no anomaly of
-    its own.  Inconclusive if the run ended too early to tell, or if Hearsay may have caused the
-    trouble itself.
+    did not settle (agree on one leader and one log).  Inconclusive if the run ended too early to
+    tell, or if Hearsay may have caused the trouble itself.
     """
     cluster_events = without_calls(events)
     anomalies = list(_check_data_loss(cluster_events, traces))
     inconclusive = list[Inconclusive]()
+    blame = Blame(events)
     for event in _failure_events(cluster_events):
         match event:
             case NodeDied():
-                anomaly = _death_anomaly(event)
+                anomaly, cause = _death_anomaly(event), blame.of_node(event.node, event.time)
             case LogAlarm():
-                anomaly = _alarm_anomaly(event)
+                anomaly, cause = _alarm_anomaly(event), blame.of_node(event.node, event.time)
             case AssertionFailed():
                 anomaly = _assertion_anomaly(event)
+                # Another program checks the system's answers, and those are never excused.
+                cause = blame.of_node(event.node, event.time) if event.program == "node" else None
             case Stuck():
-                anomaly = _unrecovered_anomaly(event, events)
+                anomaly, cause = _unrecovered_anomaly(event, events), blame.of_stuck(event)
             case Settled():
                 anomaly = _unsettled_anomaly(event, cluster_events, traces)
+                cause = blame.of_delay(event.time)
             case _:
                 assert_never(event)
-        if event.excuse:
-            inconclusive.append(
-                Inconclusive(Cause.SIDE_EFFECT, f"{anomaly.explanation}; {event.excuse}")
-            )
-        elif isinstance(event, Stuck) and _only_clients_ended(event, events):
-            advice = 'but the client program ended instead of answering; let it answer "info"'
-            detail = f"{anomaly.explanation}; {advice}, and see nodes/clients.log"
-            inconclusive.append(Inconclusive(Cause.INCOMPLETE_EVIDENCE, detail))
+        if cause is not None:
+            inconclusive.append(excused(anomaly, cause))
         elif isinstance(event, Stuck) and not (event.had_served and event.timeout_ns):
             inconclusive.append(Inconclusive(Cause.NOT_SERVING, anomaly.explanation))
         else:
@@ -103,17 +100,16 @@ def _failure_events(
     # Healing starts every node, so one that is dead for good has died again since.
     healing = next((it.time for it in events if isinstance(it, Note) and it.topic == "healing"), 0)
     has_dead_node = any(death.time >= healing for death in deaths)
-    unsettled = [event for event in events if isinstance(event, Settled) and not event.settled]
-    yield from (event for event in unsettled if _lag_start_times(event) or not has_dead_node)
-    if not has_dead_node and all(map(_lag_start_times, unsettled)):
+    # Nodes cannot agree with one that is dead, but they must still serve, and catch up.
+    unsettled = [
+        event
+        for event in events
+        if isinstance(event, Settled) and not event.settled
+        if _lag_start_times(event) or not has_dead_node
+    ]
+    yield from unsettled
+    if all(map(_lag_start_times, unsettled)):
         yield from (event for event in events if isinstance(event, Stuck))
-
-
-def _only_clients_ended(stuck: Stuck, events: Sequence[Event]) -> bool:
-    outcomes = [it.outcome for it in events if type(it) is Completed and it.op in stuck.ops]
-    return any(has_code(it, PROGRAM_ENDED) for it in outcomes) and all(
-        has_code(it, PROGRAM_ENDED, PROGRAM_STARTING) for it in outcomes
-    )
 
 
 def _death_anomaly(death: NodeDied) -> Anomaly:
@@ -160,10 +156,12 @@ def _assertion_anomaly(failure: AssertionFailed) -> Anomaly:
 def _unrecovered_anomaly(stuck: Stuck, events: Sequence[Event]) -> Anomaly:
     failed = [it for it in events if type(it) is Completed and it.op in stuck.ops]
     nodes = sorted({it.node for it in failed if it.node}, key=natural_key)
-    answers = [(it.node, it.outcome.reason) for it in failed if not isinstance(it.outcome, Ok)]
+    late = "an answer, but later than --timeout"
+    answers = [
+        (it.node, late if isinstance(it.outcome, Ok) else it.outcome.reason) for it in failed
+    ]
     reasons = {reason: [it for it in nodes if (it, reason) in answers] for _, reason in answers}
     who = join_names(nodes) if nodes else "the system"
-    what = f"{'served' if stuck.service else 'answered'} no {stuck.calls}"
     when = f"from {format_seconds(stuck.since)} on{_describe_last_fault(events, stuck.since)}"
     if not stuck.had_served:
         when = f"in the whole run: {next(iter(reasons), '')}"
@@ -175,13 +173,18 @@ def _unrecovered_anomaly(stuck: Stuck, events: Sequence[Event]) -> Anomaly:
         f"the last calls{f' at {join_names(where)}' if where else ''} ended with: {reason}"
         for reason, where in reasons.items()
     ]
-    if any(reason.startswith(TIMED_OUT) for reason in reasons):
+    if stuck.serving:
+        details.append(
+            f"{stuck.required} nodes must serve them again, but only {stuck.serving} did; if your"
+            " system serves at fewer nodes after faults by design, declare serving_nodes_min"
+        )
+    if any(isinstance(it.outcome, Ok) or it.outcome.code is Code.TIMED_OUT for it in failed):
         details.append("if such calls are only slow, give each more time with --timeout")
     return Anomaly(
         kind="never recovers",
-        symptom="some keys" if stuck.key else stuck.service or "node hangs",
+        symptom="some nodes" if stuck.serving else stuck.service if stuck.kind else "some keys",
         source=SOURCE,
-        explanation=f"{who} {what} {when}",
+        explanation=f"{who} served no {stuck.calls} {when}",
         details=tuple(details),
         at=stuck.time,
         since=stuck.since,

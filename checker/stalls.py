@@ -12,17 +12,14 @@ from dataclasses import dataclass, replace
 from itertools import pairwise
 from typing import Final, NamedTuple
 
-from hearsay.checker.answers import FAULT_ONSET_SLACK_NS
 from hearsay.checker.availability import SOURCE
-from hearsay.checker.causes import Cause
-from hearsay.checker.fault_timeline import INJECTION_MAX_NS, fault_periods
-from hearsay.checker.verdict import Anomaly, Inconclusive, Observations, Verdict, conclude
+from hearsay.checker.fault_timeline import FAULT_ONSET_SLACK_NS, INJECTION_MAX_NS, fault_periods
+from hearsay.checker.verdict import Anomaly, Observations, Verdict, conclude
 from hearsay.histories.call import Indeterminate, Ok
 from hearsay.histories.cluster.event import (
     Completed,
     Event,
     FaultBegan,
-    Note,
     without_calls,
 )
 from hearsay.histories.cluster.fault_effects import Effect, effects_of
@@ -30,10 +27,7 @@ from hearsay.histories.formatting import format_count, format_seconds, join_name
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER, Op
 from hearsay.histories.op_classes import (
-    PROGRAM_ENDED,
-    PROGRAM_STARTING,
     OpClass,
-    has_code,
     ops_by_class,
 )
 
@@ -49,8 +43,7 @@ _GAP_MAX_NS: Final = 1_000_000_000
 class Stall:
     """From ``began_ns`` to ``ended_ns`` no call succeeded; ``calls`` went to the healthy ``nodes``.
 
-    If there is a ``service``, this is true only of its calls.  An ``excuse`` says why Hearsay
-    itself may be the cause.
+    If there is a ``service``, this is true only of its calls.
     """
 
     began_ns: int
@@ -58,7 +51,6 @@ class Stall:
     nodes: tuple[str, ...]
     calls: int
     service: OpClass | None = None
-    excuse: str = ""
 
     @property
     def duration_ns(self) -> int:
@@ -83,7 +75,6 @@ def _stalls(
     bounds = (ops[0].invoked if ops else 0, *ok_completion_times(ops), FOREVER)
     gaps = [(a, b) for a, b in pairwise(bounds) if b - a > STALL_MIN_NS]
     calls = _unserved_calls(events, history, ops)
-    overloads = [it for it in events if type(it) is Note and it.topic == "overload"]
     for since, until, healthy in _healthy_periods(without_calls(events), frozenset(nodes)):
         for first, last in ((max(a, since), min(b, until)) for a, b in gaps):
             if last - first <= STALL_MIN_NS:
@@ -100,21 +91,12 @@ def _stalls(
                 in_use = healthy & {op.node for op in recent}
                 hits_most = 2 * len(stuck) > len(in_use) or any(not it.node for it in chain)
                 if ended - began > STALL_MIN_NS and hits_most:
-                    excuse = next((it.text for it in overloads if began <= it.time <= ended), "")
-                    if 2 * sum(it.lacks_client for it in chain) > len(chain):
-                        excuse = "for most calls, the client program was starting or had ended"
-                    yield Stall(began, ended, tuple(stuck), len(chain), excuse=excuse)
+                    yield Stall(began, ended, tuple(stuck), len(chain))
 
 
 def check_stalls(stalls: Sequence[Stall], history: History, stall_max_s: float) -> Verdict:
     """Return ``Invalid`` if one of the ``stalls`` of ``history`` is longer than allowed."""
     too_long = [stall for stall in stalls if stall.duration_ns > stall_max_s * 1e9]
-    inconclusive = [
-        Inconclusive(Cause.SIDE_EFFECT, f"a stall lasted {it.duration_ns / 1e9:.1f} s; {it.excuse}")
-        for it in too_long
-        if it.excuse
-    ]
-    too_long = [stall for stall in too_long if not stall.excuse]
     total = [stall for stall in too_long if stall.service is None]
     found = [
         Anomaly(
@@ -143,7 +125,7 @@ def check_stalls(stalls: Sequence[Stall], history: History, stall_max_s: float) 
     ]
     observed = Observations(used=len(history.ops), what="operations")
     note = f"no stall was longer than {stall_max_s:g} s"
-    return conclude(found, observed, note, next(iter(inconclusive), None))
+    return conclude(found, observed, note)
 
 
 def ok_completion_times(ops: Iterable[Op]) -> list[int]:
@@ -157,7 +139,6 @@ class _UnservedCall(NamedTuple):
     began_ns: int
     ended_ns: int
     stalled_until_ns: int
-    lacks_client: bool
 
 
 def _unserved_calls(
@@ -178,8 +159,7 @@ def _unserved_calls(
         if not isinstance(op.outcome, Ok) or ended - op.invoked > STALL_MIN_NS:
             may_be_lost = isinstance(op.outcome, Indeterminate) and ended > fault_free_until_ns
             until = op.invoked if may_be_lost else ended
-            lacks_client = has_code(op.outcome, PROGRAM_ENDED, PROGRAM_STARTING)
-            calls.append(_UnservedCall(op.node, op.invoked, ended, until, lacks_client))
+            calls.append(_UnservedCall(op.node, op.invoked, ended, until))
     return calls
 
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 import dataclasses
 import re
 from collections.abc import Iterator, Mapping
+from enum import Enum
 from functools import cache
 from inspect import Parameter, Signature
 from typing import TYPE_CHECKING, Any, Final, TypeAlias, get_args
@@ -445,10 +446,23 @@ class Ok(Struct, metaclass=_VariadicMeta, frozen=True, gc=False, tag_field="type
         return Ok, self.values
 
 
+class Code(Enum):
+    """Why a call got no answer, where a verdict depends on that.  Only Hearsay sets these."""
+
+    TIMED_OUT = "timed out"
+    MALFORMED = "malformed"
+    """An answer came, but broke the system's protocol."""
+    CLIENT_STARTING = "client starting"
+    """The client program was not ready yet."""
+    CLIENT_CRASHED = "client crashed"
+    """The client program ended, or the client's code raised an error that looks like a bug."""
+
+
 class _Unanswered(Struct, frozen=True, gc=False, omit_defaults=True, repr_omit_defaults=True):
     reason: str
     partial: tuple[Value, ...] = ()
     """What the steps of a transaction had returned before it ended, if another tool's file says."""
+    code: Code | None = None
 
 
 class Failed(_Unanswered, frozen=True, tag_field="type", tag="fail"):
@@ -461,9 +475,6 @@ class Indeterminate(_Unanswered, frozen=True, tag_field="type", tag="info"):
     A time-out is always indeterminate, never ``Failed``: if a lost reply counted as a failure,
     checkers would report anomalies that did not happen.
     """
-
-    is_malformed: bool = False
-    """Whether an answer came, but broke the system's protocol."""
 
 
 Outcome: TypeAlias = Ok | Failed | Indeterminate

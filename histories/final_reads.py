@@ -45,7 +45,7 @@ def final_reads_by_key(history: History) -> frozenset[tuple[str, int]]:
     if not marks_final_reads(history):
         return frozenset()
     reads: dict[str, list[Op]] = {}
-    for op in history.ops:
+    for op in history.through_final_reads().ops:
         prefix = f"{op.call.key}/" if type(op.call) is Txn and op.call.key else ""
         for key, _ in values_read(op):
             reads.setdefault(prefix + key, []).append(op)

@@ -7,7 +7,7 @@ would take longer than the whole check.
 from __future__ import annotations
 
 import math
-from bisect import bisect_left
+from bisect import bisect_left, bisect_right
 from collections import Counter
 from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -102,7 +102,8 @@ class History:
 
     ``last_reads_from`` is when clients began their final reads, after all faults were
     healed.  It is ``FOREVER`` for a run that ended before that.  It is 0 if the history is not from
-    one of our runs; see ``hearsay.histories.final_reads``.
+    one of our runs; see ``hearsay.histories.final_reads``.  Calls that began after
+    ``last_reads_until`` came after the final reads, and tested that the system had recovered.
 
     ``initial`` is what the objects held before the first operation; see ``with_initial_state``.
     """
@@ -111,6 +112,7 @@ class History:
     faults: tuple[FaultWindow, ...] = ()
     last_reads_from: Nanos = Nanos(0)  # noqa: RUF009  The default is an immutable int.
     initial: InitialState = InitialState()
+    last_reads_until: Nanos = FOREVER
     # Checkers, the report and the summary all ask for these, and each takes a pass over ``ops``.
     _columns: Columns | None = field(default=None, init=False, compare=False, repr=False)
     _observations: int | None = field(default=None, init=False, compare=False, repr=False)
@@ -141,6 +143,13 @@ class History:
     def effective_faults(self) -> tuple[FaultWindow, ...]:
         """Return the faults that took effect, or may have."""
         return tuple(fault for fault in self.faults if fault.effect is not False)
+
+    def through_final_reads(self) -> History:
+        """Return the history without the calls that came after its final reads."""
+        if not self.ops or self.ops[-1].invoked <= self.last_reads_until:
+            return self
+        end = bisect_right(self.ops, self.last_reads_until, key=lambda op: op.invoked)
+        return replace(self, ops=self.ops[:end])
 
     def only(self, indices: Iterable[int]) -> History:
         """Return a history of only the operations with these indices.

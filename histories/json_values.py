@@ -21,6 +21,7 @@ from msgspec import Struct, structs
 from hearsay.histories.call import (
     VALUE_FIELDS,
     Call,
+    Code,
     Ok,
     StockCall,
     StoredCall,
@@ -41,7 +42,7 @@ def to_json(value: Any) -> Any:
     Raises:
         UnsupportedValue: Some part of it cannot be recorded.
     """
-    if (kind := type(value)) in _PLAIN:
+    if (kind := type(value)) in _PLAIN or kind is Code:
         return value
     if kind is Ok and _PLAIN.issuperset(map(type, value.values)):
         return value

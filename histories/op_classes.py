@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import Final, Literal, TypeAlias, get_args
 
-from hearsay.base.units import SECOND
 from hearsay.histories.call import (
     Call,
     CompareAndSet,
@@ -25,22 +24,6 @@ from hearsay.histories.history import History
 from hearsay.histories.op import Op
 
 OpClass: TypeAlias = Literal["reads", "changes"]
-
-HANG_MIN_NS: Final = SECOND // 2
-"""A call hangs if it ends without an outcome after this long.  A refusal is an answer, too."""
-CONNECT_TIMEOUT_PREFIX: Final = "no connection within"
-"""How the reason of a ``Failed`` begins if the node has left the client waiting to connect.
-
-It is a code in the format of the journal, like ``TIMED_OUT``.
-"""
-TIMED_OUT: Final = "no answer in"
-"""How the reason of an ``Indeterminate`` begins if the driver has given up on the call.
-
-It is a code in the format of the journal: stored runs depend on it.
-"""
-PROGRAM_ENDED: Final = "the client program is gone"
-PROGRAM_STARTING: Final = "the client program was still starting"
-"""Such codes, anywhere in a reason: the call does not show that the system failed to serve it."""
 
 _STOCK: Final = frozenset(get_args(StockCall))
 _READS: Final = frozenset({Read, Contains, Poll, ListCommitted})
@@ -81,11 +64,6 @@ def ops_by_class(history: History) -> dict[OpClass, list[Op]]:
         if (op_class := classifier.classify(op.call, op.outcome)) is not None:
             found[op_class].append(op)
     return found
-
-
-def has_code(outcome: Outcome, *codes: str) -> bool:
-    """Return whether the reason of ``outcome`` contains one of ``codes``."""
-    return not isinstance(outcome, Ok) and any(code in outcome.reason for code in codes)
 
 
 def _changed_nothing(call: Call, outcome: Ok) -> bool:

@@ -17,6 +17,7 @@ from hearsay.histories.cluster.event import (
     Event,
     FaultBegan,
     FaultEnded,
+    Interference,
     Invoked,
     JournalHeader,
     LogAlarm,
@@ -24,6 +25,7 @@ from hearsay.histories.cluster.event import (
     Note,
     Settled,
     Stuck,
+    WorkloadState,
 )
 from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.history import FaultWindow, History
@@ -108,6 +110,7 @@ class _HistoryBuilder:
     faults_ended: dict[int, FaultEnded] = field(default_factory=dict)
     latest: Nanos = _START
     last_reads_from: Nanos = _START
+    last_reads_until: Nanos = FOREVER
 
     def add(self, event: Event) -> None:
         match event:
@@ -118,7 +121,8 @@ class _HistoryBuilder:
             case JournalHeader():
                 self.last_reads_from = FOREVER
                 return
-            case Settled(last_reads_from=began):
+            case Settled(last_reads_from=began, last_reads_until=ended):
+                self.last_reads_until = FOREVER if ended is None else ended
                 self.last_reads_from = FOREVER if began is None else began
             case FaultBegan(fault=fault):
                 if fault in self.faults_began:
@@ -126,7 +130,9 @@ class _HistoryBuilder:
                 self.faults_began[fault] = event
             case FaultEnded(fault=fault):
                 self._on_fault_end(event)
-            case NodeDied() | LogAlarm() | AssertionFailed() | Stuck() | Note():
+            case NodeDied() | LogAlarm() | AssertionFailed() | Stuck():
+                pass
+            case Interference() | WorkloadState() | Note():
                 pass
             case _:
                 assert_never(event)
@@ -135,7 +141,9 @@ class _HistoryBuilder:
     def history(self) -> History:
         # The invariants of ``Op`` were already checked, event by event.
         windows = tuple(self._window(began) for began in self.faults_began.values())
-        return History(tuple(self.ops), windows, self.last_reads_from)
+        return History(
+            tuple(self.ops), windows, self.last_reads_from, last_reads_until=self.last_reads_until
+        )
 
     def on_invoke(self, event: Invoked) -> None:
         ops = self.ops

@@ -169,6 +169,9 @@ def _check_attributes(system: System) -> None:
             raise ValueError(f"{name}.{flag} is {value!r}, not a bool")
     if system.stall_max_s is not None:
         require_positive(f"{name}.stall_max_s", system.stall_max_s)
+    serving: object = system.serving_nodes_min
+    if serving is not None and not (type(serving) is int and serving > 0):
+        raise ValueError(f"{name}.serving_nodes_min is {serving!r}, not a number of nodes")
     if not require_tuple(f"{name}.ports", ports):
         raise ValueError(f"{name}.ports is {ports!r}, not a tuple of port names")
     if isinstance(ports, Mapping) and not all(port in range(1, 1 << 16) for port in ports.values()):

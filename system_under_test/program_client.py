@@ -9,10 +9,9 @@ from pathlib import Path
 from typing import Final
 
 from hearsay.base.errors import HearsayError
-from hearsay.histories.call import Call, Indeterminate, Outcome
+from hearsay.histories.call import Call, Code, Indeterminate, Outcome
 from hearsay.histories.cluster.assertions import is_sdk_banner
 from hearsay.histories.journal import LINE_BYTES_MAX
-from hearsay.histories.op_classes import PROGRAM_ENDED
 from hearsay.system_under_test.assertion_files import OUTPUT_ENV_VAR
 from hearsay.system_under_test.client_lines import READY_LINE, decode_outcome, encode_call, is_ready
 from hearsay.system_under_test.command import Command
@@ -31,6 +30,10 @@ _QUOTED_CHARS_MAX: Final = 200
 
 class ProgramError(ConnectionError):
     """A client program cannot be started, or breaks the protocol; the run gets no verdict."""
+
+
+class ProgramEnded(ConnectionError):
+    """A client program has ended before it was ready."""
 
 
 class ProgramClient:
@@ -66,7 +69,7 @@ class ProgramClient:
 
         Raises:
             ProgramError: It cannot be started, or its first line is wrong.
-            ConnectionError: It ended instead.
+            ProgramEnded: It ended instead.
         """
         try:
             self._process = process = self._spawn()
@@ -74,7 +77,7 @@ class ProgramClient:
             problem = f"cannot start the client program in {Path.cwd()}: {error}"
             raise ProgramError(problem) from error
         if not await self._read_line(process):
-            raise ConnectionError(await self._describe_end(process))
+            raise ProgramEnded(await self._describe_end(process))
         if not is_ready(self._line):
             raise self.reject_line(f"its first line must be {READY_LINE}")
         self.silence = "did not print and flush an outcome within --timeout"
@@ -85,7 +88,7 @@ class ProgramClient:
         self._call_id += 1
         process.write(encode_call(self._call_id, call))
         if not await self._read_line(process):
-            return Indeterminate(await self._describe_end(process))
+            return Indeterminate(await self._describe_end(process), code=Code.CLIENT_CRASHED)
         self.silence = None
         try:
             return decode_outcome(self._call_id, self._line)
@@ -134,4 +137,4 @@ class ProgramClient:
         end = describe_exit(await process.kill())
         if self.silence is not None:
             self.silence = end
-        return f"{PROGRAM_ENDED} (it {end}); see nodes/{LOG_FILE}"
+        return f"the client program is gone (it {end}); see nodes/{LOG_FILE}"

@@ -154,9 +154,12 @@ class System(abc.ABC):
         stall_max_s: The seconds for which no read, or no change, may succeed while a majority of
             the nodes is healthy and connected.  A longer stall is a violation; by default it is
             only reported.
-        recovery_timeout_s: The seconds after healing within which the system must serve reads and
-            changes again, and its members must catch up.  It gets at least ``start_timeout_s`` and
+        recovery_timeout_s: The seconds after healing within which the system must serve what it
+            served before, and its members must catch up.  It gets at least ``start_timeout_s`` and
             ``stall_max_s``.
+        serving_nodes_min: The number of nodes that must serve calls again after healing, if
+            that is fewer than before the first fault by design.  For example, a failed primary may
+            stay fenced until an operator comes.
         files: Which files hold a node's data, and what they survive.
         logs: Which lines of a node's log matter.
         clients: How your clients behave.
@@ -176,6 +179,7 @@ class System(abc.ABC):
     stop_timeout_s: float = 5.0
     stall_max_s: float | None = None
     recovery_timeout_s: float = 60.0
+    serving_nodes_min: int | None = None
     files: Files = Files()
     logs: Logs = Logs()
     clients: Clients = Clients()

@@ -147,7 +147,8 @@ class Workload:
         """Return the calls that show what has survived, once all faults are healed.
 
         Every client makes all of them, in order, and tries each up to three times.  The first one
-        is also used to find out whether the system has recovered.  At most 10,000 are taken.
+        is also used to find out whether the system has recovered.  At most 10,000 are taken.  If
+        the workload has ``checkers``, they are made twice: before and after the last of ``calls``.
         """
         return ()
 

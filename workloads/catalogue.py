@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 import inspect
 from collections.abc import Iterable, Iterator, Mapping
 from importlib import import_module
@@ -114,7 +115,16 @@ def workload(which: str | Workload, settings: Mapping[str, Setting] | None = Non
     # These two calls only validate the settings that all workloads share.
     clients(given)
     limits_of(chosen, given)
-    return with_settings(chosen, given, Workload)
+    is_shared = is_stock(chosen) or not given
+    return with_settings(chosen if is_shared else independent_copy(chosen), given, Workload)
+
+
+def independent_copy(chosen: Workload) -> Workload:
+    """Return a copy of a user's workload; if it holds its own methods, they are the copy's."""
+    try:
+        return copy.deepcopy(chosen)
+    except (TypeError, copy.Error):  # It holds a lock, say.
+        return copy.copy(chosen)
 
 
 def clients(settings: Mapping[str, Setting]) -> ClientOptions:

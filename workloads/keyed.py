@@ -65,6 +65,8 @@ class KeyedWorkload(Workload):
     """A workload of single calls on independent objects, the keys k0, k1 ..."""
 
     acknowledged_min = 50
+    can_keep_keys = True
+    """False if a key is of no use after ``ops_per_key`` calls."""
 
     keys_active: int = option(5, "number of keys in use at one time", least=1, most=1000)
     ops_per_key: int = option(200, "number of calls on a key before a new key is used", least=1)
@@ -175,7 +177,11 @@ class KeyedCalls(Struct, frozen=True):
                 return PENDING, self
         call = self.workload.call(key, context.free[0], number >> 32)
         after = KeyState(key.name, key.calls + 1, key.in_flight + 1, key.observed)
-        return Invoke(context.free[0], call), self._with(at, after, rng_state)
+        next_number = self.next_number
+        is_kept = context.keeps_keys and self.workload.can_keep_keys
+        if after.calls >= self.workload.ops_per_key and not is_kept:
+            after, next_number = _new_key(next_number), next_number + 1
+        return Invoke(context.free[0], call), self._with(at, after, next_number, rng_state)
 
     def update(self, completion: Completion) -> Generator:
         name = completion.call.key
@@ -184,14 +190,10 @@ class KeyedCalls(Struct, frozen=True):
                 after = KeyState(
                     key.name, key.calls, key.in_flight - 1, _latest_value(completion, key)
                 )
-                return self._with(at, after, self.rng_state)
+                return self._with(at, after, self.next_number, self.rng_state)
         return self  # The key was retired while the call was in flight.
 
-    def _with(self, at: int, key: KeyState, rng_state: RngState) -> KeyedCalls:
-        next_number = self.next_number
-        if key.calls == self.workload.ops_per_key:
-            key = _new_key(next_number)
-            next_number += 1
+    def _with(self, at: int, key: KeyState, next_number: int, rng_state: RngState) -> KeyedCalls:
         keys = list(self.keys)
         keys[at] = key
         return KeyedCalls(self.workload, tuple(keys), next_number, rng_state)

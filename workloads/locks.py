@@ -36,13 +36,13 @@ from hearsay.histories.call import (
 from hearsay.histories.formats.codecs.counters import LockCodec
 from hearsay.histories.op import ProcessId
 from hearsay.workloads.generators.base import (
+    Calls,
     Completion,
     Context,
     Generator,
     Invoke,
     Pending,
     Step,
-    once,
 )
 from hearsay.workloads.keyed import KeyedWorkload, KeyState
 from hearsay.workloads.options import option
@@ -118,6 +118,7 @@ class LockWorkload(KeyedWorkload):
     answers = {Acquire: TOKEN, Release: None}
     codec = LockCodec()
     acknowledged_min = 20
+    can_keep_keys = False  # A lock whose release has failed stays held.
 
     keys_active, ops_per_key, concurrency_per_key_max = 10, 30, 3
     hold_ms: int = option(0, "milliseconds for which a process keeps a lock", most=60_000)
@@ -130,9 +131,9 @@ class LockWorkload(KeyedWorkload):
         return LockCalls(super().generator(rng), Nanos(self.hold_ms * 1_000_000))
 
     def final_generator(self, calls: Sequence[Call]) -> Generator:
-        """Return a generator that acquires one fresh lock, because locks have no read."""
+        """Return a generator without calls, because locks have no read."""
         del calls
-        return once(Acquire("final", "final"))
+        return Calls(())
 
 
 WORKLOAD: Final = LockWorkload()

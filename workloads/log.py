@@ -43,7 +43,8 @@ from hearsay.workloads.shapes import Shape, is_list
 
 LOG: Final = "log"
 EMPTY_BATCH: Final = Txn(LOG, (Append(LOG, None),))
-
+_LATER_ENTRIES_MAX: Final = 1_000_000
+"""The workload goes on after the final reads, so their own entry leaves it this many numbers."""
 
 ENTRIES: Final = Shape(
     "[dropped, entry, entry, ...]",
@@ -77,7 +78,7 @@ class Log(Workload):
     def final_generator(self, calls: Sequence[Call]) -> Generator:
         sent = max((_last_entry_number(call) for call in calls if isinstance(call, Txn)), default=0)
         only_appends = with_settings(self, {"batch-max": 1, "reads-percent": 0, "empty-percent": 0})
-        last = UntilOk(LogCalls(only_appends, RngState(0), sent))
+        last = UntilOk(LogCalls(only_appends, RngState(0), sent + _LATER_ENTRIES_MAX))
         # The driver repeats the first call until the cluster has recovered, so it must be a read.
         return Phases((once(Read(LOG)), last, read_all([Read(LOG)], may_lag=True)))
 

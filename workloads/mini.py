@@ -75,7 +75,7 @@ class MiniCalls:
             chance, rng_state = next_random(rng_state)
             if chance % 100 < self.workload.writes_percent:
                 writes.append(Write(f"k{key}", written + 1))
-                full = written + 1 == self.workload.writes_per_key
+                full = written + 1 >= self.workload.writes_per_key and not context.keeps_keys
                 keys[at] = (key + len(keys), 0) if full else (key, written + 1)
         after = MiniCalls(self.workload, tuple(keys), rng_state)
         return Invoke(context.free[0], Txn(STORE, (*reads, *writes))), after

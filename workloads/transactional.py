@@ -115,7 +115,7 @@ class TxnCalls:
                 continue
             steps.append(self.workload.write(key, writes + 1))
             keys[at] = key, writes + 1
-            if writes + 1 == self.workload.writes_per_key:
+            if writes + 1 >= self.workload.writes_per_key and not context.keeps_keys:
                 keys[at] = _new_key(next_number)
                 next_number += 1
         if (length >> 32) % 100 < self.workload.abort_percent:

@@ -1,31 +1,204 @@
-"""Run checkers; the verdict of one that crashes is inconclusive."""
+"""The table of all checks, and the one function that runs it, after Jepsen's ``checker/compose``.
+
+Stored runs, journals, simulations and other tools' files differ only in the ``Evidence`` that they
+have.  The verdict of a check that crashes is inconclusive.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import replace
-from functools import partial
-from typing import TypeVar
+from dataclasses import dataclass, field, replace
+from functools import cached_property, partial
+from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias, TypeVar
 
 from hearsay.analysis.final_reads import with_final_order, with_final_reads
 from hearsay.analysis.guarantees import with_guarantee
+from hearsay.analysis.metrics import metrics_of
+from hearsay.analysis.refusals import lead_with_refusals
 from hearsay.base.errors import BadInput
 from hearsay.base.installation import installation_problem
 from hearsay.checker.anomaly_times import with_anomaly_times
-from hearsay.checker.answers import check_answers
+from hearsay.checker.answers import check_answers, check_clients
 from hearsay.checker.base import Budget, Checker
+from hearsay.checker.blame import Blame
+from hearsay.checker.by_workload.echo import EchoChecker
 from hearsay.checker.causes import Cause
 from hearsay.checker.errors import UnknownCall
-from hearsay.checker.fault_outcomes import check_faults
+from hearsay.checker.failover import (
+    check_failover,
+    check_leader_elected,
+    check_leader_named,
+    failover_attempts,
+)
+from hearsay.checker.fault_outcomes import check_faults, check_upgraded
+from hearsay.checker.final_answers import FinalAnswersChecker
 from hearsay.checker.function_checker import FunctionChecker
 from hearsay.checker.initial_state import check_from_initial_state
+from hearsay.checker.linearizability.check import LinearizabilityChecker
+from hearsay.checker.linearizability.weaker.conditions import WeakerChecker
 from hearsay.checker.liveness import check_liveness
-from hearsay.checker.verdict import Inconclusive, Invalid, Verdict
-from hearsay.histories.cluster.event import Event, JournalHeader
+from hearsay.checker.metrics import Metric, MetricLimit, check_limits
+from hearsay.checker.stalls import STALLS, check_stalls, stalls_of
+from hearsay.checker.transactions.checker import TransactionChecker
+from hearsay.checker.verdict import Inconclusive, Invalid, Verdict, combine
+from hearsay.histories.cluster.event import Event, JournalHeader, without_calls
+from hearsay.histories.cluster.messages import MessageCounts
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.history import History
 
+if TYPE_CHECKING:
+    from hearsay.workloads.base import Workload
+
 VerdictT = TypeVar("VerdictT", bound=Verdict | None)
+FileCheck: TypeAlias = Callable[[], Mapping[str, Verdict]]
+"""A check of the nodes' own records.  It returns its verdicts by name."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Evidence:
+    """All that is known of one history.
+
+    Attributes:
+        events: The journal, if the history is that of a run.
+        checkers: Those of its workload or model.
+        workload, limits, counts: What ``metrics_of`` needs to measure it.
+        traces: The events that each node recorded.
+        file_checks: The checks of the run's other files, by name; none if only its journal is left.
+    """
+
+    history: History
+    events: Sequence[Event] = ()
+    checkers: Sequence[Checker] = ()
+    workload: Workload | None = None
+    limits: Sequence[MetricLimit] = ()
+    counts: MessageCounts | None = None
+    traces: Mapping[str, Sequence[NodeEvent]] = field(default_factory=dict)
+    file_checks: Mapping[str, FileCheck] = field(default_factory=dict)
+
+    @cached_property
+    def header(self) -> JournalHeader:
+        """Return the first line of the journal; it names no workload unless a run wrote it."""
+        first = next(iter(self.events), None)
+        return first if isinstance(first, JournalHeader) else JournalHeader()
+
+    @cached_property
+    def cluster_events(self) -> list[Event]:
+        return without_calls(self.events)
+
+    @cached_property
+    def metrics(self) -> Mapping[str, Metric]:
+        """Return the metrics by name; raise ``UserCodeFailed`` as ``metrics_of`` does."""
+        return metrics_of(self.history, self.workload, self.limits, self.counts)
+
+    @property
+    def live_nodes(self) -> list[str]:
+        return [f"n{number}" for number in range(self.header.live_nodes or 0)]
+
+
+class _Check(NamedTuple):
+    """``run`` returns ``None`` if the check does not apply; see ``Blame`` for ``is_progress``."""
+
+    run: Callable[[Evidence, History], Verdict | None]
+    is_progress: bool = False
+    needs_run: bool = True
+
+
+def _election(evidence: Evidence, history: History) -> Verdict | None:
+    return check_leader_elected(evidence.cluster_events, history)
+
+
+def _clients(evidence: Evidence, history: History) -> Verdict | None:
+    return check_clients(history, evidence.events)
+
+
+def _answers(evidence: Evidence, history: History) -> Verdict:
+    return with_anomaly_times(check_answers(history, evidence.events), history)
+
+
+def _liveness(evidence: Evidence, _: History) -> Verdict:
+    return check_liveness(evidence.events, evidence.traces)
+
+
+def _faults(evidence: Evidence, _: History) -> Verdict | None:
+    header, events = evidence.header, evidence.cluster_events
+    not_upgraded = check_upgraded(events) if header.must_upgrade else None
+    return not_upgraded or (check_faults(events) if header.faults else None)
+
+
+def _limits(evidence: Evidence, history: History) -> Verdict | None:
+    measured = evidence if history is evidence.history else replace(evidence, history=history)
+    return check_limits(evidence.limits, measured.metrics, history) if evidence.limits else None
+
+
+def _failover(evidence: Evidence, history: History) -> Verdict | None:
+    header, events, nodes = evidence.header, evidence.cluster_events, evidence.live_nodes
+    if not (nodes and header.is_paced) or header.automatic_failover is False:
+        return None
+    verdict = check_failover(list(failover_attempts(events, nodes)))
+    needs_leader = nodes[1:] and history.effective_faults and not _election(evidence, history)
+    return verdict or (check_leader_named(events) if needs_leader else None)
+
+
+def _stalls(evidence: Evidence, history: History) -> Verdict | None:
+    if not (evidence.live_nodes and evidence.header.stall_max_s):
+        return None
+    stalls = list(stalls_of(evidence.events, history, evidence.live_nodes))
+    return check_stalls(stalls, history, evidence.header.stall_max_s)
+
+
+CHECKS: Final[Mapping[str, _Check]] = {
+    "election": _Check(_election),
+    "clients": _Check(_clients),
+    "answers": _Check(_answers),
+    "liveness": _Check(_liveness),
+    "faults": _Check(_faults),
+    "limits": _Check(_limits, is_progress=True, needs_run=False),
+    "failover": _Check(_failover),
+    STALLS: _Check(_stalls, is_progress=True),
+}
+"""The checks besides the workload's checkers, and those of a run's other files."""
+
+_SHOWN_FIRST: Final = ("election", "clients")
+"""These explain why the workload's checkers have little to check."""
+_PROGRESS_CHECKERS: Final = (FinalAnswersChecker, EchoChecker)
+"""These checkers of workloads demand that calls are answered."""
+_MODEL_CHECKERS: Final = (LinearizabilityChecker, WeakerChecker, TransactionChecker)
+"""These check all calls.  Others compare the final reads with the calls that came before them."""
+
+
+def run_checks(evidence: Evidence, budget: Budget, only: str | None = None) -> dict[str, Verdict]:
+    """Return the verdict of each check that applies, or of ``only`` one, in the order of display.
+
+    The searches run last, since they may use up the budget.  If a user's function has found a
+    violation, they can only add evidence, and get no more time than the search for evidence has.
+
+    Raises:
+        BadInput: The history has calls that a model does not know, or a user's code has failed.
+        HistoryError: One of the run's other files is malformed.
+    """
+    blame, history = Blame(evidence.events), evidence.history
+    found: dict[str, Verdict] = {}
+    for name, check in CHECKS.items():
+        if only in (None, name) and (evidence.header.workload or not check.needs_run):
+            run = partial(check.run, evidence)
+            blamed = partial(blame.check, run, history, is_progress=check.is_progress)
+            if (verdict := run_guarded(blamed)) is not None:
+                found[name] = verdict
+    results = [it() for name, it in evidence.file_checks.items() if only in (None, name)]
+    checkers = [it for it in evidence.checkers if only in (None, it.name)]
+    for checker in sorted(checkers, key=lambda it: not isinstance(it, FunctionChecker)):
+        found[checker.name] = verdict = blame.check(
+            partial(run_checker, checker, budget=budget),
+            history,
+            is_progress=isinstance(checker, _PROGRESS_CHECKERS),
+        )
+        if isinstance(checker, FunctionChecker) and isinstance(verdict, Invalid):
+            budget = replace(budget, deadline=budget.for_evidence().deadline)
+    for name, verdict in (item for result in results for item in result.items()):
+        found[name] = combine((found[name], verdict)) if name in found else verdict
+    order = (*_SHOWN_FIRST, *(it.name for it in checkers), *found)
+    ordered = {name: found[name] for name in order if name in found}
+    return lead_with_refusals(ordered, evidence.cluster_events)
 
 
 def run_checker(checker: Checker, history: History, budget: Budget) -> Verdict:
@@ -36,41 +209,17 @@ def run_checker(checker: Checker, history: History, budget: Budget) -> Verdict:
     """
 
     def check() -> Verdict:
-        verdict = check_from_initial_state(checker, history, budget)
-        verdict = with_final_reads(verdict, checker, history)
-        verdict = with_final_order(verdict, checker, history, budget)
+        until_end = history.through_final_reads()
+        checked = history if isinstance(checker, _MODEL_CHECKERS) else until_end
+        verdict = check_from_initial_state(checker, checked, budget)
+        verdict = with_final_reads(verdict, checker, until_end)
+        verdict = with_final_order(verdict, checker, until_end, budget)
         return with_anomaly_times(with_guarantee(verdict, checker), history)
 
     try:
         return run_guarded(check)
     except UnknownCall as error:
         raise BadInput(str(error)) from error
-
-
-def run_checks(
-    checkers: Mapping[str, Checker], history: History, budget: Budget
-) -> dict[str, Verdict]:
-    """Return the verdict of each checker, by name, as ``run_checker`` does.
-
-    A user's functions go first. If one finds a violation, a search can only add evidence, so it
-    gets no more time than the search for evidence has.
-
-    Raises:
-        BadInput: As for ``run_checker``.
-    """
-    user_verdicts = {
-        name: run_checker(checker, history, budget)
-        for name, checker in checkers.items()
-        if isinstance(checker, FunctionChecker)
-    }
-    if any(isinstance(verdict, Invalid) for verdict in user_verdicts.values()):
-        budget = replace(budget, deadline=budget.for_evidence().deadline)
-    return {
-        name: user_verdicts[name]
-        if name in user_verdicts
-        else run_checker(checker, history, budget)
-        for name, checker in checkers.items()
-    }
 
 
 def run_guarded(check: Callable[[], VerdictT]) -> VerdictT | Inconclusive:
@@ -86,21 +235,3 @@ def run_guarded(check: Callable[[], VerdictT]) -> VerdictT | Inconclusive:
     except Exception as error:  # noqa: BLE001  A checker that crashes has proven nothing.
         problem = installation_problem(error) or f"{type(error).__name__}: {error}"
         return Inconclusive(Cause.CHECKER_CRASHED, problem)
-
-
-def journal_checks(
-    events: Sequence[Event], history: History, traces: Mapping[str, Sequence[NodeEvent]]
-) -> dict[str, Callable[[], Verdict]]:
-    """Return the checks that every run gets whatever its workload, as functions keyed by name.
-
-    Args:
-        history: The operations and faults in the journal ``events``.
-        traces: The events that each node recorded, if any.
-    """
-    checks: dict[str, Callable[[], Verdict]] = {
-        "answers": lambda: with_anomaly_times(check_answers(history, events), history),
-        "liveness": partial(check_liveness, events, traces),
-    }
-    if any(isinstance(event, JournalHeader) and event.faults for event in events[:1]):
-        checks["faults"] = partial(check_faults, events)
-    return {name: partial(run_guarded, check) for name, check in checks.items()}

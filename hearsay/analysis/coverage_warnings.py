@@ -11,8 +11,15 @@ from typing import Final, NamedTuple
 
 from hearsay.base.units import SECOND
 from hearsay.checker.fault_outcomes import fault_outcomes
+from hearsay.checker.fault_timeline import UndisturbedPeriods
 from hearsay.histories.call import Ok
-from hearsay.histories.cluster.event import Event, Note, without_calls
+from hearsay.histories.cluster.event import (
+    Event,
+    Interference,
+    InterferenceKind,
+    Note,
+    without_calls,
+)
 from hearsay.histories.formatting import format_count, list_names
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.op import Op
@@ -21,11 +28,10 @@ from hearsay.runs.options import RunOptions
 from hearsay.runs.record import RunRecord
 from hearsay.runs.run_warnings import RunWarning, WarningKind
 
-RECOVERY_NS: Final = 2 * SECOND
-"""A fault excuses missing answers for this long after its end, and for one time-out more."""
-
 HEAL_MARGIN_NS: Final = SECOND // 4
 """A fault may be over this long before its end is confirmed, so answers by then prove nothing."""
+
+_WARNED: Final = (InterferenceKind.PAUSE, InterferenceKind.FULL_DISK, InterferenceKind.OVERLOAD)
 
 RATE_SHARE_MIN: Final = 0.8
 RATE_SIGMAS: Final = 6
@@ -45,7 +51,8 @@ def coverage_warnings(
 ) -> list[RunWarning]:
     """Say if the rate was missed, a node answered nothing, or nothing succeeded during the faults.
 
-    Also repeat the journal's notes about stalls, missing polls, stuck clients and skipped faults.
+    Also repeat what the journal says of interferences, missing polls, stuck clients and skipped
+    faults.
 
     Only the main phase counts.  A simulated run gets only the last kind.  Cost: O(calls * faults).
     """
@@ -57,18 +64,22 @@ def coverage_warnings(
     options = record.options
     main = _Span(marks[0], marks[1])
     calls = [op for op in history.ops if op.invoked <= main.end_ns and op.outcome is not UNFINISHED]
-    fault_free = list(
-        _fault_free_spans(history.faults, main, options.operation_timeout_ms * SECOND // 1000)
+    # A call that a fault has hit may keep its client busy for one time-out more.
+    timeout_ns = options.operation_timeout_ms * SECOND // 1000
+    spans = (
+        _Span(max(since + timeout_ns if since else 0, main.start_ns), min(until, main.end_ns))
+        for since, until in UndisturbedPeriods(events).periods
     )
+    fault_free = [span for span in spans if span.start_ns < span.end_ns]
     fault_free_calls = [call for span in fault_free for call in _invoked_in(span, calls)]
-    stalls = [note for note in notes if note.stalled_ns]
+    interferences = {
+        it.kind: it.description for it in events if type(it) is Interference and it.kind in _WARNED
+    }
     seconds = sum(ended - began for began, ended in fault_free) / SECOND
     return [
         *skipped,
-        *WarningKind.STALL.of(note.text for note in stalls[:1]),
-        *WarningKind.MISSED_RATE.of(
-            () if stalls else _missed_rate(options, len(fault_free_calls), seconds)
-        ),
+        *WarningKind.INTERFERENCE.of(interferences.values()),
+        *WarningKind.MISSED_RATE.of(_missed_rate(options, len(fault_free_calls), seconds)),
         *WarningKind.SILENT_NODE.of(_silent_nodes(options, calls, fault_free_calls)),
         *WarningKind.UNAVAILABLE.of(_unavailable_during_faults(history.effective_faults, calls)),
         *WarningKind.MISSING_POLLS.of(note.text for note in notes if note.topic == "polls"),
@@ -81,19 +92,6 @@ def _skipped_faults(events: Sequence[Event]) -> Iterator[str]:
     yield from skipped[:SKIPPED_FAULTS_MAX]
     if more := len(skipped[SKIPPED_FAULTS_MAX:]):
         yield f"{format_count(more, 'more fault')} never began"
-
-
-def _fault_free_spans(
-    faults: Sequence[FaultWindow], main: _Span, timeout_ns: int
-) -> Iterator[_Span]:
-    """Yield the parts of ``main`` in which a call can begin without being affected by a fault."""
-    began = main.start_ns
-    for fault in sorted(faults, key=lambda fault: fault.began):
-        if began < (ended := min(fault.began - timeout_ns, main.end_ns)):
-            yield _Span(began, ended)
-        began = max(began, fault.ended + timeout_ns + RECOVERY_NS)
-    if began < main.end_ns:
-        yield _Span(began, main.end_ns)
 
 
 def _invoked_in(span: _Span, calls: Sequence[Op]) -> Sequence[Op]:

@@ -20,7 +20,7 @@ from hearsay.analysis.fault_context import (
     describe_restart_crash,
 )
 from hearsay.checker.anomaly_times import visible_at
-from hearsay.checker.answers import FAULT_ONSET_SLACK_NS
+from hearsay.checker.fault_timeline import FAULT_ONSET_SLACK_NS
 from hearsay.checker.linearizability.explanation.phrases import OpDescriber
 from hearsay.checker.linearizability.explanation.symptoms import FROM_NOWHERE, FROM_THE_FUTURE
 from hearsay.checker.verdict import Anomaly, Invalid, Verdict

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from itertools import islice
 from typing import TYPE_CHECKING, Final
 
@@ -15,9 +15,7 @@ from hearsay.checker.metrics import (
     MSGS_PER_OP,
     Metric,
     MetricLimit,
-    check_limits,
 )
-from hearsay.checker.verdict import Verdict
 from hearsay.histories.call import Ok
 from hearsay.histories.cluster.messages import MessageCounts
 from hearsay.histories.history import History
@@ -25,9 +23,6 @@ from hearsay.histories.user_calls import restore_calls
 
 if TYPE_CHECKING:
     from hearsay.workloads.base import Workload
-
-LIMITS: Final = "limits"
-"""The name of the verdict on the limits."""
 
 METRICS_MAX: Final = 100
 
@@ -58,16 +53,9 @@ def metrics_of(
     if workload is not None and workload.measures:
         seconds = round(TIMEOUT_S + TIMEOUT_PER_OP_S * ops, 1)
         metrics += call_with_watchdog(
-            lambda: list(_measure(workload, history)), "metrics()", seconds
+            lambda: list(_measure(workload, history.through_final_reads())), "metrics()", seconds
         )
     return {metric.name: metric for metric in metrics}
-
-
-def limit_verdicts(
-    limits: Sequence[MetricLimit], metrics: Mapping[str, Metric], history: History
-) -> dict[str, Verdict]:
-    """Return the verdict on ``limits`` under its name; nothing if there are none."""
-    return {LIMITS: check_limits(limits, metrics, history)} if limits else {}
 
 
 def _measure(workload: Workload, history: History) -> Iterator[Metric]:

@@ -6,14 +6,14 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 
 from hearsay.checker.verdict import Anomaly, Inconclusive, Invalid, Verdict
-from hearsay.histories.cluster.event import Event, Note, without_calls
+from hearsay.histories.cluster.event import Event, Note
 
 
 def lead_with_refusals(
     verdicts: Mapping[str, Verdict], events: Iterable[Event]
 ) -> dict[str, Verdict]:
     """Put the latest refusal before each anomaly that followed it, and each reason for doubt."""
-    refusals = [it for it in without_calls(events) if type(it) is Note and it.topic == "refusal"]
+    refusals = [it for it in events if type(it) is Note and it.topic == "refusal"]
     return {name: _verdict_after(refusals, verdict) for name, verdict in verdicts.items()}
 
 

@@ -3,39 +3,32 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 
 from msgspec import structs
 
 from hearsay.analysis.assertions import read_assertions
-from hearsay.analysis.checks import journal_checks, run_checker, run_checks
+from hearsay.analysis.checks import Evidence, run_checks
 from hearsay.analysis.coverage_warnings import coverage_warnings
-from hearsay.analysis.harness_stalls import check_discounting_stalls
 from hearsay.analysis.inspector import Inspector, call_inspector, load_inspector
-from hearsay.analysis.metrics import limit_verdicts, metrics_of
-from hearsay.analysis.refusals import lead_with_refusals
 from hearsay.analysis.requested_checkers import checkers_of
 from hearsay.analysis.traces import NO_INVARIANT_WARNING, invariant_verdicts, read_run_traces
+from hearsay.analysis.workload_state import with_recorded_state
 from hearsay.base.errors import BadInput
 from hearsay.checker.base import Budget, Checker
-from hearsay.checker.failover import check_failover, check_leader_elected, check_leader_named
-from hearsay.checker.fault_outcomes import check_upgraded
 from hearsay.checker.impact import Impact, impact_of, no_failover_warning
 from hearsay.checker.metrics import Metric
 from hearsay.checker.raft.timeline import ClusterTimeline, cluster_timeline
-from hearsay.checker.stalls import STALLS, check_stalls, stalls_of
+from hearsay.checker.stalls import stalls_of
 from hearsay.checker.verdict import Verdict, combine
-from hearsay.histories.cluster.event import Event, JournalHeader, without_calls
+from hearsay.histories.cluster.event import Event, without_calls
 from hearsay.histories.cluster.messages import read_counts
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.history import History
 from hearsay.histories.journal import read_journal
 from hearsay.histories.pairing import history_of
-from hearsay.nemesis.faults.upgrade import Upgrade
-from hearsay.nemesis.kinds import without_variant
-from hearsay.runs.options import RunOptions
 from hearsay.runs.project import resolve_in_project
 from hearsay.runs.record import RunRecord
 from hearsay.runs.run_warnings import RunWarning, WarningKind
@@ -103,16 +96,34 @@ def analyze(
     """
     run = resolve_in_project(run, None if with_workload else {"workload_place": None})
     record = run.read_record()
-    workload, checkers = _load_workload(run, record, objects) if with_workload else (None, ())
     journal = read_journal(run.journal)
     history = history_of(journal)
+    workload, checkers = (
+        _load_workload(run, record, objects, journal.events) if with_workload else (None, ())
+    )
     inspector = load_inspector(run, record, journal.events, history)
-    cluster_events = without_calls(journal.events)
     node_traces = read_run_traces(run, record, journal.events)
     traces = {
         **node_traces.events(),
         **call_inspector(inspector.traces, returns=Mapping, value_type=Sequence),
     }
+    cluster_events = without_calls(journal.events)
+    evidence = Evidence(
+        history=history,
+        events=journal.events,
+        checkers=checkers,
+        workload=workload,
+        limits=limits_of(workload, record.options.workload_options),
+        counts=read_counts(run.messages),
+        traces=traces,
+        file_checks={
+            "raft": partial(invariant_verdicts, run, cluster_events, node_traces, budget),
+            "inspector": partial(
+                call_inspector, inspector.check, budget, returns=Mapping, value_type=Verdict
+            ),
+        },
+    )
+    verdicts = run_checks(evidence, budget)
     warnings = WarningKind.INSPECTOR.of(
         map(str, call_inspector(inspector.warnings, returns=list | tuple))
     )
@@ -122,32 +133,12 @@ def analyze(
     warnings += [
         *WarningKind.TRACES.of(node_traces.warnings),
         *WarningKind.MALFORMED_ASSERTIONS.of(malformed),
-        *coverage_warnings(record, cluster_events, history),
+        *coverage_warnings(record, journal.events, history),
     ]
-    # This check takes linear time, so it comes before the searches that may use up the budget.
-    invariants = invariant_verdicts(run, cluster_events, node_traces, budget)
-    verdicts = check_discounting_stalls(
-        lambda it: run_checks({each.name: each for each in checkers}, it, budget),
-        history,
-        cluster_events,
-    )
-    checks = journal_checks(journal.events, history, traces)
-    verdicts |= {name: check() for name, check in checks.items()}
-    verdicts |= invariants | _upgrade_verdicts(run, record.options, cluster_events)
-    limits = limits_of(workload, record.options.workload_options)
-    measure = partial(
-        metrics_of, workload=workload, limits=limits, counts=read_counts(run.messages)
-    )
-    metrics = measure(history)
-    verdicts |= check_discounting_stalls(
-        lambda it: limit_verdicts(limits, metrics if it is history else measure(it), it),
-        history,
-        cluster_events,
-    )
     impact = None
     if not record.is_simulated:
         nodes = [f"n{number}" for number in range(record.options.nodes)]
-        stalls = list(stalls_of(journal.events, history, nodes))
+        stalls = stalls_of(journal.events, history, nodes)
         impact = structs.replace(
             impact_of(cluster_events, history, nodes, stalls),
             exercised=dict(call_inspector(inspector.exercised, returns=Mapping, value_type=int)),
@@ -155,34 +146,20 @@ def analyze(
         )
         if not record.options.automatic_failover:
             impact = structs.replace(impact, attempts=())
-        is_paced = any(isinstance(it, JournalHeader) and it.is_paced for it in cluster_events[:1])
-        failover_verdict = check_failover(impact.attempts)
-        if (election := check_leader_elected(cluster_events, history)) is not None:
-            verdicts = {"election": election, **verdicts}  # First, since it explains the others.
-        elif record.options.automatic_failover and impact.faults and len(nodes) > 1:
-            failover_verdict = failover_verdict or check_leader_named(cluster_events)
-        if is_paced and failover_verdict is not None:
-            verdicts["failover"] = failover_verdict
-        elif impact.attempt_kinds and not impact.failovers:
+        if "failover" not in verdicts and impact.attempt_kinds and not impact.failovers:
             warnings.append(
                 RunWarning(WarningKind.NO_FAILOVER, no_failover_warning(impact.attempt_kinds))
             )
-        if record.options.stall_max_s is not None:
-            verdicts[STALLS] = check_stalls(stalls, history, record.options.stall_max_s)
     if (node_traces.steps or run.polls.exists()) and "raft" not in verdicts:
         warnings.append(RunWarning(WarningKind.NO_INVARIANT, NO_INVARIANT_WARNING))
-    for name, verdict in call_inspector(
-        inspector.check, budget, returns=Mapping, value_type=Verdict
-    ).items():
-        verdicts[name] = combine((verdicts[name], verdict)) if name in verdicts else verdict
     return Analysis(
         record=record,
         workload=workload,
         checkers=checkers,
         events=journal.events,
         history=history,
-        verdicts=lead_with_refusals(verdicts, cluster_events),
-        metrics=metrics,
+        verdicts=verdicts,
+        metrics=evidence.metrics,
         impact=impact,
         timeline=cluster_timeline(traces),
         traces=traces,
@@ -191,46 +168,14 @@ def analyze(
     )
 
 
-def checks_of(
-    checkers: Iterable[Checker],
-    events: Sequence[Event],
-    history: History,
-    traces: Mapping[str, Sequence[NodeEvent]],
-    budget: Budget,
-) -> dict[str, Callable[[], Verdict]]:
-    """Return a map from check name to a function that runs the check and returns its verdict.
-
-    Args:
-        checkers: The checkers of the run's workload.
-        events: The contents of the run's journal.
-        history: The operations and faults in that journal.
-        traces: The events that each node recorded, if any.
-    """
-    checks: dict[str, Callable[[], Verdict]] = {
-        checker.name: partial(run_checker, checker, history, budget) for checker in checkers
-    }
-    return checks | journal_checks(events, history, traces)
-
-
 def _load_workload(
-    run: RunDirectory, record: RunRecord, objects: UserObjects
+    run: RunDirectory, record: RunRecord, objects: UserObjects, events: Sequence[Event]
 ) -> tuple[Workload, tuple[Checker, ...]]:
     try:
         workload = workload_of(record.options, objects)
-        return workload, checkers_of(record.options, workload)
     except BadInput as error:
         other = f"; or try: hearsay check {shlex.quote(str(run.journal))} --workload FILE.py:NAME"
         hint = other if record.options.workload_place else ""
         raise BadInput(f"{run.record}: {error}{hint}") from error
-
-
-def _upgrade_verdicts(
-    run: RunDirectory, options: RunOptions, events: Sequence[Event]
-) -> dict[str, Verdict]:
-    """Return the verdict on the faults, if an upgrade was requested and only others happened."""
-    if not options.versions or (verdict := check_upgraded(events)) is None:
-        return {}
-    is_requested = any(isinstance(step.fault, Upgrade) for step in run.read_schedule().steps) or (
-        options.schedule is None and "upgrade" in map(without_variant, options.faults)
-    )
-    return {"faults": verdict} if is_requested else {}
+    workload = with_recorded_state(workload, events)
+    return workload, checkers_of(record.options, workload)

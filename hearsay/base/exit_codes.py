@@ -14,7 +14,7 @@ class ExitCode(IntEnum):
     ENVIRONMENT = 4
 
 
-_WORST_FIRST = (
+WORST_FIRST = (
     ExitCode.INVALID,
     ExitCode.ENVIRONMENT,
     ExitCode.BAD_INPUT,
@@ -29,4 +29,4 @@ def worst(codes: Iterable[ExitCode]) -> ExitCode:
     The order from worst to best is: invalid, failure of the environment, bad input, inconclusive,
     valid.
     """
-    return min(codes, key=_WORST_FIRST.index, default=ExitCode.INCONCLUSIVE)
+    return min(codes, key=WORST_FIRST.index, default=ExitCode.INCONCLUSIVE)

@@ -173,6 +173,8 @@ class _UnattendedWatcher(RunWatcher):
     def on_result(self, run: RunResult) -> None:
         if run.incomplete is not None and run.exit_code is ExitCode.BAD_INPUT:
             raise EnvironmentFailure(f"{run.path}: the run is incomplete: {run.incomplete.reason}")
+        if isinstance(run.overall, Inconclusive) and run.exit_code is ExitCode.BAD_INPUT:
+            raise BadInput(f"{run.path}: {run.overall.detail}")
 
 
 def _run_task(

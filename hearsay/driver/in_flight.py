@@ -13,17 +13,23 @@ from hearsay.histories.op import ProcessId
 
 
 class CallInFlight(Struct, frozen=True):
-    """A call that has not returned.  ``op`` is the number of its operation in the journal."""
+    """A call to the node with the number ``node`` that has not returned.
+
+    ``op`` is the number of its operation in the journal.  Its answer is late from ``due`` on, and
+    the driver gives up on it at ``deadline``; these differ only after healing.
+    """
 
     op: int
     call: Call
+    node: int
+    due: Nanos
     deadline: Nanos
 
 
 class CallsInFlight(dict[ProcessId, CallInFlight]):
     """A map from each process to its one call in flight.
 
-    All calls have the same time-out, so they expire in the order in which they were made.
+    Calls must expire in the order in which they are added.
     """
 
     def __init__(self) -> None:

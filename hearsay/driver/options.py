@@ -31,6 +31,10 @@ class DriverOptions:
         awaits_failover: False if the system has no automatic failover.
         late_faults_keep_duration: True if a fault that begins late must still last as long as
             planned.
+        serving_nodes_min: If not 0, no more nodes than this must serve after healing.
+        ends_with_final_reads: True if the final reads are made again after the calls that test
+            recovery, for checkers that expect no call to follow them.
+        is_burst: True if ``concurrency`` is a campaign's choice, to overwhelm the nodes.
     """
 
     concurrency: int
@@ -45,6 +49,9 @@ class DriverOptions:
     failover_max_ns: int = 0
     awaits_failover: bool = True
     late_faults_keep_duration: bool = False
+    serving_nodes_min: int = 0
+    ends_with_final_reads: bool = False
+    is_burst: bool = False
 
     def __post_init__(self) -> None:
         assert self.concurrency > 0, self

@@ -34,6 +34,7 @@ class ProcessPool:
         self._options = options
         self._outbox = outbox
         self._calls_since_reconnect = [0] * options.concurrency
+        self._nodes = [worker % options.node_count for worker in range(options.concurrency)]
         self._all_busy_ns = 0
         self._all_busy_since = Nanos(0)
 
@@ -44,8 +45,7 @@ class ProcessPool:
 
     def node_index(self, process: ProcessId) -> int:
         """Return the number of the node that ``process`` contacts."""
-        worker = process % self._options.concurrency
-        return (self.first_node + worker) % self._options.node_count
+        return self._nodes[process % self._options.concurrency]
 
     def all_busy_ns(self, now: Nanos) -> int:
         """Return for how long in total no process was free."""
@@ -58,22 +58,36 @@ class ProcessPool:
     def reopen_all(self, first_node: int) -> None:
         """Replace all processes, which must be free, by ones at the nodes from ``first_node``."""
         self.first_node = first_node
-        for _ in range(self._options.concurrency):
-            self._retire(self.free.popleft())
+        for process in tuple(self.free):
+            worker = process % self._options.concurrency
+            self.reopen(process, (first_node + worker) % self._options.node_count)
+
+    def reopen(self, process: ProcessId, node: int) -> None:
+        """Replace a free process by one at the node with the number ``node``."""
+        self.free.remove(process)
+        self._nodes[process % self._options.concurrency] = node
+        self._retire(process)
+
+    def next_vacant_node(self, node: int) -> int:
+        """Return the first node after ``node`` that no worker contacts; else ``node`` itself."""
+        count = self._options.node_count
+        others = ((node + step) % count for step in range(1, count))
+        return next((other for other in others if other not in self._nodes), node)
 
     def close_all(self) -> None:
         """Close all clients; no call may be in flight."""
         for process in self.free:
             self._outbox.add(CloseClient(process))
 
-    def dispatch(self, invoke: Invoke, now: Nanos) -> None:
-        """Journal a call of a free process, and send it."""
+    def dispatch(self, invoke: Invoke, now: Nanos, timeout_ns: int = 0) -> None:
+        """Journal a call of a free process, and send it; ``timeout_ns`` may give it more time."""
         process, call, op = invoke.process, invoke.call, self.next_op
         self.free.remove(process)
         if not self.free:
             self._all_busy_since = now
-        deadline = Nanos(now + self._options.operation_timeout)
-        self.in_flight.add(process, CallInFlight(op, call, deadline))
+        due = Nanos(now + self._options.operation_timeout)
+        deadline = max(due, Nanos(now + timeout_ns))
+        self.in_flight.add(process, CallInFlight(op, call, self.node_index(process), due, deadline))
         self.calls.append(call)
         self._outbox.journal(Invoked(time=now, op=op, process=process, call=call))
         self._outbox.add(Dispatch(process, call))
@@ -89,12 +103,12 @@ class ProcessPool:
         else:
             self.free.append(process)
 
-    def postpone(self, postponed: Callable[[Nanos], Nanos]) -> None:
-        """Move each deadline to ``postponed(deadline)``."""
+    def reschedule(self, changed: Callable[[CallInFlight], CallInFlight]) -> None:
+        """Replace each call in flight by ``changed(call)``, which has other times."""
         in_flight = self.in_flight
         self.in_flight = CallsInFlight()
-        for process, it in in_flight.items():
-            self.in_flight.add(process, CallInFlight(it.op, it.call, postponed(it.deadline)))
+        for process, call in in_flight.items():
+            self.in_flight.add(process, changed(call))
 
     def _count_toward_reconnect(self, process: ProcessId) -> bool:
         """Count a completed call; return whether its worker is now due to reconnect."""

@@ -13,7 +13,7 @@ from hearsay.base.errors import EnvironmentFailure
 from hearsay.base.names import NodeId
 from hearsay.base.seeds import RandomStreams, derive_rng
 from hearsay.base.units import SECOND, Nanos
-from hearsay.base.wall_clock import RunClock, loop_deadline, monotonic_ns
+from hearsay.base.wall_clock import RunClock, monotonic_ns
 from hearsay.driver.driver import Driver, Phase
 from hearsay.driver.effects import (
     AwaitSettled,
@@ -31,16 +31,22 @@ from hearsay.driver.effects import (
     WriteEvent,
 )
 from hearsay.driver.nemesis_runner import NemesisRunner
-from hearsay.histories.call import Call, Indeterminate, Ok, Outcome, Txn
+from hearsay.histories.call import Call, Code, Indeterminate, Ok, Outcome, Txn
 from hearsay.histories.cluster.assertions import Assertion
-from hearsay.histories.cluster.event import Completed, Event, Note, Stuck, Topic
+from hearsay.histories.cluster.event import (
+    Completed,
+    Event,
+    Interference,
+    InterferenceKind,
+    LogAlarm,
+    Note,
+    Topic,
+)
 from hearsay.histories.journal import JournalWriter
 from hearsay.histories.op import ProcessId
-from hearsay.histories.op_classes import PROGRAM_STARTING
 from hearsay.live.run_loop import stalled_ns
-from hearsay.live.system import DEGRADED_RECOVERY_TIMEOUT_S, LiveSystem
+from hearsay.live.system import LiveSystem
 from hearsay.nemesis.schedule import Schedule
-from hearsay.nemesis.supervisor.system_call import SIDE_EFFECT_WINDOW_NS
 from hearsay.nemesis.trigger import TriggerEvent
 from hearsay.system_under_test.user_code.client import OperationClient
 
@@ -54,8 +60,10 @@ so the limit is longer than a usual start; a slower one goes on by itself.  The 
 ``stop_timeout_s`` is added.
 """
 
-NO_QUORUM_TIMEOUT_S: Final = 0.5
-"""The seconds that a system gets to recover if too many of its nodes are dead for good."""
+_CLIENT_TROUBLES: Final = {
+    Code.CLIENT_STARTING: "the client program was still starting; see nodes/clients.log",
+    Code.CLIENT_CRASHED: "the client crashed instead of answering that the outcome is unknown",
+}
 
 
 class Watcher(Protocol):
@@ -105,7 +113,6 @@ class LiveRun:
         self._wakeup = asyncio.Event()
         self._wait_until = Nanos(0)
         self._stalled_ns = stalled_ns()
-        self._is_stall_over: Callable[[], bool] = lambda: True
         self._failure: BaseException | None = None
         self._abort_reason: str | None = None
         self._interrupts: set[str] = set()
@@ -113,7 +120,7 @@ class LiveRun:
         """Whether the first interrupt of the run came from a signal."""
         self._connect_hangs = 0
         self._has_warned = False
-        self._next_overload_check_ns = 0
+        self._next_shortage_check_ns = 0
         self._starting: Collection[NodeId] = []
         self._preemption: Callable[[], Awaitable[None]] | None = None
 
@@ -187,19 +194,14 @@ class LiveRun:
 
     def on_log_alarm(self, node: str, line: str, pattern: str) -> None:
         """Record that a node has logged a line that matches an alarm pattern."""
-        excuse = self._harness_interference(NodeId(node))
-        self._apply_and_wake(
-            self._driver.record_log_alarm(node, line, pattern, self._clock.now(), excuse)
-        )
+        now = self._record_interference(NodeId(node))
+        alarm = LogAlarm(time=now, node=node, line=line, pattern=pattern)
+        self._apply_and_wake(self._driver.record_trouble(alarm))
 
     def on_failed_assertion(self, node: NodeId, assertion: Assertion) -> None:
         """Record that a node has violated ``assertion``, even after the driver has finished."""
-        excuse = self._harness_interference(node, disk_errors=False)
-        failure = assertion.as_event(node, self._clock.now(), excuse)
-        if self._driver.finished:
-            self._journal.write(failure)
-        else:
-            self._apply_and_wake(self._driver.record_failed_assertion(failure))
+        now = self._record_interference(node, disk_errors=False)
+        self._apply_and_wake(self._driver.record_trouble(assertion.as_event(node, now)))
 
     def on_leader(self, leader: str) -> None:
         """Record which node leads; "" if none does."""
@@ -216,7 +218,7 @@ class LiveRun:
 
     def _next_batch(self) -> list[Effect]:
         """Report the calls that have ended; return the effects of that, and all that are due."""
-        effects = self._record_stalls()
+        effects = self._record_pauses()
         completions = sorted(self._completions)
         self._completions = []
         for at_ns, process, outcome in completions:
@@ -228,20 +230,21 @@ class LiveRun:
             if not (due and isinstance(last, WaitUntil) and last.time <= self._clock.now()):
                 return effects
 
-    def _record_stalls(self) -> list[Effect]:
+    def _record_pauses(self) -> list[Effect]:
         previous_ns = self._stalled_ns
         self._stalled_ns = stalled_ns()
         if self._stalled_ns == previous_ns:
             return []
-        self._is_stall_over = loop_deadline(SIDE_EFFECT_WINDOW_NS / 1e9)
-        return [*self._driver.record_stall(self._stalled_ns - previous_ns, self._clock.now())]
+        return [*self._driver.record_pause(self._stalled_ns - previous_ns, self._clock.now())]
 
-    def _harness_interference(self, *nodes: NodeId, disk_errors: bool = True) -> str:
-        """Say why Hearsay itself may have caused the present trouble of ``nodes``; mostly ""."""
-        self._apply_effects(self._record_stalls())
-        if not self._is_stall_over():
-            return "Hearsay had not run for a while, and so had held up links and system calls"
-        return self._system.harness_interference(*nodes, disk_errors=disk_errors)
+    def _record_interference(self, *nodes: NodeId, disk_errors: bool = True) -> Nanos:
+        """Journal why Hearsay may have caused the present trouble of ``nodes``; return the time."""
+        self._apply_effects(self._record_pauses())
+        now = self._clock.now()
+        found = self._system.side_effects(nodes, now, disk_errors=disk_errors)
+        for interference in (*found, *self._system.shortages(now)):
+            self._apply_effects(self._driver.record_trouble(interference))
+        return now
 
     def _apply_effects(self, effects: Iterable[Effect]) -> None:
         """Perform ``effects``; their events are written at once, and only then are calls sent."""
@@ -252,9 +255,7 @@ class LiveRun:
                 case WriteEvent():
                     if type(event := effect.event) is Completed:
                         event = self._with_client_state(event)
-                        events += self._connect_hang_notes(event) + self._overload_notes(event)
-                    elif type(event) is Stuck:
-                        event = replace(event, excuse=self._system.overload_reason())
+                        events += (*self._connect_hang_notes(event), *self._interferences(event))
                     events.append(event)
                 case Dispatch():
                     calls[effect.process] = effect.call
@@ -277,6 +278,8 @@ class LiveRun:
         sent_ns = monotonic_ns()
         for process, call in calls.items():
             self._clients[process].send(call, partial(self._on_completion, process, call, sent_ns))
+            if self._system.names_nodes_of_calls and (node := self._clients[process].last_node):
+                self._driver.record_route(process, self._system.names.index(NodeId(node)))
         for event in events:
             self.watcher.on_event(event)
 
@@ -327,7 +330,10 @@ class LiveRun:
             and client.connecting
             and self._system.guarded.has_client_programs
         ):
-            outcome = Indeterminate(f"{outcome.reason}; {PROGRAM_STARTING}")
+            outcome = Indeterminate(
+                f"{outcome.reason}; the client program was still starting",
+                code=Code.CLIENT_STARTING,
+            )
         return replace(event, node=client.last_node, outcome=outcome)
 
     def _connect_hang_notes(self, completed: Completed) -> list[Note]:
@@ -347,13 +353,27 @@ class LiveRun:
         )
         return [Note(time=completed.time, text=text, topic="clients")]
 
-    def _overload_notes(self, completed: Completed) -> list[Note]:
-        """Return a note, once a second at most, if Hearsay may have made this call fail."""
-        if type(completed.outcome) is Ok or completed.time < self._next_overload_check_ns:
+    def _interferences(self, completed: Completed) -> list[Interference]:
+        """Return why Hearsay may have made this call fail; shortages only once a second."""
+        outcome, now = completed.outcome, completed.time
+        if isinstance(outcome, Ok):
             return []
-        self._next_overload_check_ns = completed.time + SECOND
-        text = self._system.overload_reason()
-        return [Note(time=completed.time, text=text, topic="overload")] if text else []
+        found = []
+        if outcome.code is Code.CLIENT_STARTING or outcome.code is Code.CLIENT_CRASHED:
+            found.append(
+                Interference(
+                    time=now,
+                    kind=InterferenceKind.CLIENT,
+                    since=now,
+                    until=now,
+                    description=_CLIENT_TROUBLES[outcome.code],
+                    op=completed.op,
+                )
+            )
+        if now >= self._next_shortage_check_ns:
+            self._next_shortage_check_ns = now + SECOND
+            found += self._system.shortages(now)
+        return found
 
     def _close_client(self, process: ProcessId) -> None:
         client = self._clients.pop(process)
@@ -379,23 +399,17 @@ class LiveRun:
                 self._system.nodes.skip_start_wait.clear()
                 self._record_starting()
             case ProbeConnectivity():
-                self._handle_dead_nodes()
-                self._apply_and_wake(
-                    self._driver.record_probe(await self._system.probe_connectivity(), now())
-                )
+                problem = await self._system.probe_connectivity()
+                self._record_absent()
+                self._apply_and_wake(self._driver.record_probe(problem, now()))
             case AwaitSettled(until=until):
                 seconds = max(0, until - now()) / 1e9
                 state = await self._system.settle(seconds)
                 settled = state.reason is None
+                time = now() if settled else self._record_interference(*self._system.names)
                 detail = state.reason or state.summary
-                excuse = ""
-                if not settled:
-                    excuse = (
-                        self._harness_interference(*self._system.names)
-                        or self._system.overload_reason()
-                    )
                 self._apply_and_wake(
-                    self._driver.record_settling(settled, detail, now(), state.waits, excuse)
+                    self._driver.record_settling(settled, detail, time, state.waits)
                 )
             case _:
                 assert_never(step)
@@ -408,21 +422,13 @@ class LiveRun:
     def _on_node_death(
         self, node: str, status: str, last_lines: tuple[str, ...], exit_status: int | str | None
     ) -> None:
-        excuse = self._harness_interference(NodeId(node))
-        now = self._clock.now()
+        now = self._record_interference(NodeId(node))
+        self._record_absent()
         self._apply_and_wake(
-            self._driver.record_node_death(
-                node, status, last_lines, now, excuse=excuse, exit_status=exit_status
-            )
+            self._driver.record_node_death(node, status, last_lines, now, exit_status=exit_status)
         )
-        self._handle_dead_nodes()
 
-    def _handle_dead_nodes(self) -> None:
-        """Tell the driver not to wait for nodes that have died, if there are any."""
-        if self._system.nodes.crashed():
-            lacks_quorum = self._system.lacks_quorum()
-            now = self._clock.now()
-            timeout_s = NO_QUORUM_TIMEOUT_S if lacks_quorum else DEGRADED_RECOVERY_TIMEOUT_S
-            self._driver.shorten_recovery(Nanos(round(timeout_s * SECOND)), now)
-            if lacks_quorum:
-                self._driver.end_paced_faults(now)
+    def _record_absent(self) -> None:
+        system = self._system
+        absent = {*system.permanently_down(), *system.operator.removed}
+        self._driver.record_absent(absent, lacks_quorum=system.lacks_quorum())

@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from enum import Enum, auto
 from functools import partial
 
+from hearsay.analysis.workload_state import changed_state, state_of
 from hearsay.base.errors import BadOption, EnvironmentFailure
 from hearsay.base.exit_codes import ExitCode
 from hearsay.base.files import write_atomically
@@ -23,7 +24,7 @@ from hearsay.base.units import Nanos
 from hearsay.base.user_errors import call_with_watchdog, user_error_in, wrap_user_errors
 from hearsay.base.wall_clock import RunClock, pause
 from hearsay.driver.driver import Driver
-from hearsay.histories.cluster.event import Note
+from hearsay.histories.cluster.event import Note, WorkloadState
 from hearsay.histories.journal import JournalWriter, append_poll
 from hearsay.live.executor import LiveRun, Watcher
 from hearsay.live.observer import Observer
@@ -37,7 +38,7 @@ from hearsay.planning.faults import describe_omitted_faults, scale_of
 from hearsay.planning.journal_header import journal_header
 from hearsay.planning.resolve import RunSpec
 from hearsay.planning.system_file import with_network
-from hearsay.runs.options import RunOptions
+from hearsay.runs.options import OPTIONS, RunOptions
 from hearsay.runs.store import RunDirectory
 from hearsay.runs.trace_digests import write_trace_digests
 from hearsay.runs.workload_file import client_options_of
@@ -45,6 +46,7 @@ from hearsay.system_under_test.definition import recovery_timeout_s
 from hearsay.system_under_test.processes.errors import HarnessInterference, LiveError
 from hearsay.system_under_test.system import System, overrides
 from hearsay.system_under_test.user_code.guarded import QUERY_TIMEOUT_S
+from hearsay.workloads.base import Workload
 from hearsay.workloads.shapes import shapes_of
 
 
@@ -114,16 +116,26 @@ async def run_live(
         first_read=workload.first_read,
         grace_ms=system.clients.grace_ms,
         interleaves_transactions=system.clients.interleaves_transactions,
+        serving_nodes_min=system.serving_nodes_min or 0,
+        is_burst=options.concurrency
+        == system.campaign.clients_max
+        > OPTIONS["concurrency"].default,
+    )
+    header = journal_header(
+        options,
+        schedule,
+        is_live=True,
+        file_checks=("raft", "inspector") if system.inspector else ("raft",),
     )
     stopper: StopOnViolation | None = None
-    _raise_nofile_limit()
     ports = ExitStack()
     try:
         live_system = _make_live_system(spec, run, system, clock=clock, rng=streams.get("system"))
         ports.callback(live_system.release_ports)
         live_system.polling.next_fault_ns = driver.next_fault_ns
         with (
-            JournalWriter(run.journal, journal_header(options, schedule)) as journal,
+            JournalWriter(run.journal, header) as journal,
+            _journaling_state(workload, journal, clock),
             _journaling_last_assertions(live_system, journal, clock),
             LoopErrors() as errors,
         ):
@@ -194,6 +206,17 @@ def _journaling_last_assertions(
     live_system.report_failed_assertions()
 
 
+@contextmanager
+def _journaling_state(
+    workload: Workload, journal: JournalWriter, clock: RunClock
+) -> Iterator[None]:
+    """Journal what the workload notes for its checkers."""
+    before = state_of(workload)
+    yield
+    if state := changed_state(workload, before):
+        journal.write(WorkloadState(time=clock.now(), values=state))
+
+
 async def _prepare_main_phase(driver: Driver, live_system: LiveSystem) -> None:
     driver.extend_recovery(Nanos(round(live_system.nodes.restart_timeout_min_s * 1e9)))
     await live_system.connect_first_clients(driver.concurrency)
@@ -259,6 +282,7 @@ def _make_live_system(
     spec: RunSpec, run: RunDirectory, system: System, *, clock: RunClock, rng: random.Random
 ) -> LiveSystem:
     options, workload, schedule = spec.options, spec.workload, spec.schedule
+    _raise_nofile_limit()
     live_system = LiveSystem(
         system,
         options.nodes,

@@ -6,29 +6,31 @@ import asyncio
 import itertools
 import os
 import random
-from collections.abc import Callable, Collection, Coroutine, Mapping, Sequence
+from collections.abc import Callable, Collection, Coroutine, Iterator, Mapping, Sequence
 from contextlib import ExitStack
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import Any, Final, Self, assert_never
 
 from hearsay.base.errors import BadInput
 from hearsay.base.names import NodeId
 from hearsay.base.tasks import spawn, wait_all
+from hearsay.base.units import SECOND, Nanos
 from hearsay.base.user_errors import UserCodeFailed
 from hearsay.base.wall_clock import RunClock, loop_deadline, pause
 from hearsay.checker.failover import NEVER_ELECTED
 from hearsay.histories.cluster.assertions import Assertion
-from hearsay.histories.cluster.event import Wait
-from hearsay.histories.op import ProcessId
-from hearsay.histories.op_classes import HANG_MIN_NS
+from hearsay.histories.cluster.event import Interference, InterferenceKind, Wait
+from hearsay.histories.op import FOREVER, ProcessId
+from hearsay.live.full_disk import describe_full_disk
 from hearsay.live.trigger_events import TriggerEventWatcher
 from hearsay.nemesis.clocks.clocks import Clocks
 from hearsay.nemesis.conditions import CLIENTS
 from hearsay.nemesis.controls import Controls
 from hearsay.nemesis.disks.disks import Disks
 from hearsay.nemesis.fault import Fault
-from hearsay.nemesis.faults.disk import DiskReadOnly
+from hearsay.nemesis.faults.disk import DiskFull, DiskReadOnly
 from hearsay.nemesis.links.links import Links
 from hearsay.nemesis.links.maelstrom.network import StdioNetwork
 from hearsay.nemesis.links.network import Network, NodeViews, ProxyNetwork
@@ -56,8 +58,8 @@ WATCH_INTERVAL_S: Final = 0.25
 REBOOTSTRAP_AFTER_S: Final = 6.0
 """The seconds after which a healed cluster without a ready node is bootstrapped again."""
 
-DEGRADED_RECOVERY_TIMEOUT_S: Final = 4.0
-"""The seconds that the others get to recover if a node is dead for good."""
+DEGRADED_SETTLING_S: Final = 4.0
+"""The seconds that the others get to agree if a node is dead for good: they may wait for it."""
 
 RESTART_TIMEOUT_FACTOR: Final = 2
 """A restart or a recovery may always take this many times as long as the first start did."""
@@ -69,6 +71,8 @@ class LiveSystem:
     Attributes:
         controls: What faults act on.
         harness_host: The host from which all nodes can be reached, if there are hosts.
+        names_nodes_of_calls: False if clients look for a node that serves them, so that the node
+            that answers says nothing about the others.
         on_alarm: Gets the node, the line and the pattern of each alarm in a log.
         on_failed_assertion: Gets the node and each of its own assertions that it has violated.
     """
@@ -109,6 +113,9 @@ class LiveSystem:
             raise BadInput(
                 f"--option clients=leader: {type(system).__name__} has no method leader(); add one"
             )
+        self.names_nodes_of_calls: Final = (
+            not system.clients.smart and routing is not Contact.LEADER
+        )
         self.names: Final = tuple(NodeId(f"n{number}") for number in range(nodes))
         self.on_alarm: Callable[[str, str, str], None] | None = None
         self.on_failed_assertion: Callable[[NodeId, Assertion], None] | None = None
@@ -144,7 +151,7 @@ class LiveSystem:
         self._first_clients: dict[ProcessId, RoutedClient] = {}
         self._leader: str | None = None
         self._is_rebootstrap_due: Callable[[], bool] | None = None
-        self._was_rebootstrapped = False
+        self._was_rebootstrapped = self._was_disk_full = False
         self._watch_tasks: list[asyncio.Task[None]] = []
         self._logging = ExitStack()
 
@@ -163,6 +170,7 @@ class LiveSystem:
             nodes, faults, rng, logs=self.logs, alarms=self._alarms, removed=operator.removed
         )
         self._has_read_only_faults = any(isinstance(fault, DiskReadOnly) for fault in faults)
+        self._has_full_disk_faults = any(isinstance(fault, DiskFull) for fault in faults)
         clocks = Clocks(self.names, faults)
         self._supervisors = Supervisors(self.disks.handlers, clocks.handlers)
         network_hooks = [self._network] if isinstance(self._network, StdioNetwork) else []
@@ -196,12 +204,11 @@ class LiveSystem:
             if self._routing is Contact.LEADER:
                 self._poll_periodically(self.follow_leader)
         except BaseException as error:  # Even if cancelled: no process may outlive a failed start.
-            excuse = (
-                self.harness_interference(*self.names) if isinstance(error, ProcessFailed) else ""
-            )
+            is_start = isinstance(error, ProcessFailed)
+            cause = next(self.side_effects(self.names if is_start else (), self._clock.now()), None)
             await self.__aexit__()
-            if excuse:
-                raise HarnessInterference(f"{error}\n{excuse}") from error
+            if cause is not None:
+                raise HarnessInterference(f"{error}\n{cause.description}") from error
             raise
         return self
 
@@ -271,7 +278,7 @@ class LiveSystem:
         began_ns = self._clock.now()
         await asyncio.wait(attempts, return_when=asyncio.FIRST_COMPLETED)
         # A standby may never accept its clients, so the others get only about as long again.
-        await asyncio.wait(attempts, timeout=(self._clock.now() - began_ns + HANG_MIN_NS) / 1e9)
+        await asyncio.wait(attempts, timeout=(self._clock.now() - began_ns + SECOND // 2) / 1e9)
         self.nodes.require_no_early_death()
 
     def client(self, process: ProcessId, node_index: int) -> RoutedClient:
@@ -292,7 +299,7 @@ class LiveSystem:
         """Return a function that names one of ``nodes`` for each call of a client."""
 
         def or_fallback(node: str) -> str:
-            if node not in (absent := self._permanently_down()):
+            if node not in (absent := self.permanently_down()):
                 return node
             return next((other for other in nodes if other not in absent), node)
 
@@ -319,39 +326,54 @@ class LiveSystem:
 
     # --- being ready -----------------------------------------------------------
 
-    def harness_interference(self, *nodes: NodeId, disk_errors: bool = True) -> str:
-        """Say why Hearsay itself may have caused the present trouble of ``nodes``; mostly "".
+    def side_effects(
+        self, nodes: Collection[NodeId], now: Nanos, *, disk_errors: bool = True
+    ) -> Iterator[Interference]:
+        """Yield what Hearsay has done to ``nodes`` that may explain their present trouble.
 
         Injected errors count as such a cause only if ``disk_errors``.
         """
         # A first start that fails says so itself, and is no verdict.
         may_blame_image = self.nodes.is_set_up and not self._has_read_only_faults
-        excuses = (
-            self._supervisors.possible_cause(node)
-            or (self.disks.possible_cause(node) if disk_errors else "")
-            or self.nodes.describe_unclean_upgrade(node)
-            or (self.nodes.describe_write_to_image(node) if may_blame_image else "")
-            for node in nodes
-        )
-        return next(filter(None, excuses), "")
+        for node in filter(self.names.__contains__, nodes):
+            text = (
+                self._supervisors.possible_cause(node)
+                or (self.disks.possible_cause(node) if disk_errors else "")
+                or self.nodes.describe_unclean_upgrade(node)
+                or (self.nodes.describe_write_to_image(node) if may_blame_image else "")
+            )
+            if text:
+                kind = InterferenceKind.SIDE_EFFECT
+                yield Interference(
+                    time=now, kind=kind, since=now, until=now, description=text, node=node
+                )
+
+    def shortages(self, now: Nanos) -> Iterator[Interference]:
+        """Yield what the nodes lack at present because of Hearsay: time, or room on the disk."""
+        lately = partial(Interference, time=now, since=Nanos(max(0, now - SECOND)))
+        if text := self._supervisors.describe_overload():
+            yield lately(
+                kind=InterferenceKind.OVERLOAD, until=Nanos(now + SECOND), description=text
+            )
+        # With a fault that fills the disk, a log cannot tell which disk is meant.
+        logs = () if self._has_full_disk_faults else self.logs.paths()
+        if not self._was_disk_full and (text := describe_full_disk(self._directory, logs)):
+            self._was_disk_full = True  # A node may never get over one failed write.
+            yield lately(kind=InterferenceKind.FULL_DISK, until=FOREVER, description=text)
 
     def with_election(self, problem: str) -> str:
         """Add to the ``problem`` of a start that no node has led, if the polls show that."""
         evidence = self.polling.no_leader_evidence()
         return f"{problem}; {NEVER_ELECTED} ({evidence})" if evidence else problem
 
-    def overload_reason(self) -> str:
-        """Say how Hearsay itself slows the nodes down, which excuses delay but no death; or ""."""
-        return self._supervisors.describe_overload()
-
-    def _permanently_down(self) -> Collection[str]:
+    def permanently_down(self) -> Collection[str]:
         """Return the nodes that are down for good."""
         dead = self.nodes.crashed()
         return {*self.disks.absent, *dead} if dead else self.disks.absent
 
     def lacks_quorum(self) -> bool:
         """Return whether the nodes that are down for good leave no majority, or none to ask."""
-        survivors = set(self.names).difference(self._permanently_down())
+        survivors = set(self.names).difference(self.permanently_down())
         return 2 * len(survivors) <= len(self.names) or survivors.isdisjoint(
             self._client_nodes or self.names
         )
@@ -362,6 +384,8 @@ class LiveSystem:
 
     async def probe_connectivity(self) -> str | None:
         """Say why some nodes are not in touch, or return ``None`` if all are."""
+        if self.nodes.crashed():  # That would be the answer for good.
+            return None
         try:
             if overrides(self.guarded.system, "bootstrap") and not self._was_rebootstrapped:
                 await self._maybe_rebootstrap()
@@ -391,7 +415,7 @@ class LiveSystem:
         Raises:
             UserCodeFailed: The method timed out or has a bug.
         """
-        present = [name for name in self.names if name not in self._permanently_down()]
+        present = [name for name in self.names if name not in self.permanently_down()]
         for name in present:
             problem = await self.nodes.not_ready_reason(name)
             if problem is None and self.disks.is_down_with_damage(name):
@@ -406,7 +430,7 @@ class LiveSystem:
         """Wait for at most ``seconds`` until the system is at rest, and say how it is then."""
         is_expired, is_degraded_expired = (
             loop_deadline(seconds),
-            loop_deadline(DEGRADED_RECOVERY_TIMEOUT_S),
+            loop_deadline(DEGRADED_SETTLING_S),
         )
         while True:
             user_code_failed = gives_up = False
@@ -445,7 +469,7 @@ class LiveSystem:
         leader = self.polling.leader()
         if self.nodes.crashed() and (leader is None or self.lacks_quorum()):
             return []
-        members = set(self.names).difference(self._permanently_down(), self.operator.removed)
+        members = set(self.names).difference(self.permanently_down(), self.operator.removed)
         return self.polling.lag.lagging(members, leader)
 
     # --- watching --------------------------------------------------------------

@@ -20,6 +20,7 @@ from hearsay.runs.record import Script
 from hearsay.runs.workload_file import client_options_of
 from hearsay.system_under_test.user_code.generator import generator_of
 from hearsay.workloads.base import Workload
+from hearsay.workloads.catalogue import is_stock
 from hearsay.workloads.client_options import TXN_BURST
 from hearsay.workloads.generators.base import (
     Calls,
@@ -46,10 +47,13 @@ def make_driver(
     first_read: Call | None = None,
     grace_ms: int = 0,
     interleaves_transactions: bool = True,
+    serving_nodes_min: int = 0,
+    is_burst: bool = False,
 ) -> Driver:
     """Return the driver of a new run; a ``script`` replaces the workload's generator.
 
-    ``grace_ms`` and ``interleaves_transactions`` are those of ``System.clients``.  A run that may
+    ``grace_ms`` and ``interleaves_transactions`` are those of ``System.clients``; the last two
+    arguments are those of ``DriverOptions``.  A run that may
     branch passes ``workload_rng``, since ``Driver.reseed`` cannot reach into ``Workload.calls``.
 
     Raises:
@@ -72,6 +76,9 @@ def make_driver(
             failover_max_ns=round(1e9 * (options.failover_time_s or 0)),
             awaits_failover=options.automatic_failover,
             late_faults_keep_duration=options.fault_time is not None,
+            serving_nodes_min=serving_nodes_min,
+            ends_with_final_reads=not is_stock(workload) and bool(workload.checkers),
+            is_burst=is_burst,
         ),
         TimeLimit(time_limit, Scripted(script.calls))
         if script

@@ -5,18 +5,34 @@ from __future__ import annotations
 from msgspec import UNSET
 
 from hearsay.histories.cluster.event import JournalHeader
+from hearsay.nemesis.faults.upgrade import Upgrade
+from hearsay.nemesis.kinds import without_variant
 from hearsay.nemesis.schedule import Schedule
 from hearsay.runs.options import RunOptions
 
 
-def journal_header(options: RunOptions, schedule: Schedule) -> JournalHeader:
-    """Return the first line of the run's journal."""
-    faults = tuple(step.describe() for step in schedule.fault_steps)
+def journal_header(
+    options: RunOptions,
+    schedule: Schedule,
+    *,
+    is_live: bool = False,
+    file_checks: tuple[str, ...] = (),
+) -> JournalHeader:
+    """Return the first line of the run's journal; see ``JournalHeader``."""
+    if options.schedule is None:
+        names_upgrade = "upgrade" in map(without_variant, options.faults)
+    else:
+        names_upgrade = any(isinstance(step.fault, Upgrade) for step in schedule.steps)
     return JournalHeader(
         workload=options.workload,
         workload_place=options.workload_place or UNSET,
         options=options.workload_options,
-        faults=faults,
+        faults=tuple(step.describe() for step in schedule.fault_steps),
         is_paced=schedule.is_paced or UNSET,
         consistency_model=options.consistency_model or UNSET,
+        live_nodes=options.nodes if is_live else UNSET,
+        stall_max_s=options.stall_max_s or UNSET,
+        automatic_failover=options.automatic_failover and UNSET,
+        must_upgrade=(names_upgrade and bool(options.versions)) or UNSET,
+        file_checks=file_checks or UNSET,
     )

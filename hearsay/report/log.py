@@ -15,6 +15,7 @@ from hearsay.histories.cluster.event import (
     Event,
     FaultBegan,
     FaultEnded,
+    Interference,
     Invoked,
     JournalHeader,
     LogAlarm,
@@ -22,6 +23,7 @@ from hearsay.histories.cluster.event import (
     Note,
     Settled,
     Stuck,
+    WorkloadState,
 )
 from hearsay.histories.cluster.messages import RecordedMessage, read_messages
 from hearsay.histories.cluster.observation import Down, Observation, Up
@@ -96,7 +98,7 @@ def journal_lines(events: Sequence[Event]) -> Iterator[LogLine]:
                 yield LogLine(at=event.time, source="run", who=node, text=text)
             case AssertionFailed(node=node):
                 yield LogLine(at=event.time, source="run", who=node, text=event.description)
-            case Stuck() | Settled() | Note():
+            case Stuck() | Settled() | Interference() | WorkloadState() | Note():
                 yield LogLine(at=event.time, source="run", who="", text=event.description)
 
 

@@ -142,7 +142,7 @@ def _collapse(groups: Iterable[tuple[str, Iterable[LogLine]]]) -> Iterator[LogLi
 
 
 def _is_phase_note(event: Event) -> bool:
-    return isinstance(event, Note) and event.fault is None and not event.stalled_ns
+    return isinstance(event, Note) and event.fault is None
 
 
 def _op_lines(

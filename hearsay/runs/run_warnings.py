@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 
 class WarningKind(Enum):
-    STALL = "stall"
+    INTERFERENCE = "interference"
     MISSED_RATE = "missed rate"
     SILENT_NODE = "silent node"
     UNAVAILABLE = "unavailable during faults"

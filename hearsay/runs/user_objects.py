@@ -21,6 +21,8 @@ class UserObjects:
     workload: Workload | None = None
     has_workload_path: bool = False
     """True if the workload was given by an import path, which may name another system's."""
+    used_workload: Workload | None = None
+    """The workload of a run that is over, with its options and all that it has noted."""
 
 
 NO_OBJECTS: Final = UserObjects()

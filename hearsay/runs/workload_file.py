@@ -44,6 +44,8 @@ def workload_of(options: RunOptions, objects: UserObjects = NO_OBJECTS) -> Workl
     Raises:
         BadInput: There is no such workload, or it does not accept a given ``--option``.
     """
+    if objects.used_workload is not None:
+        return objects.used_workload
     import_path = options.workload_place
     chosen = (
         options.workload

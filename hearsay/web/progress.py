@@ -20,6 +20,7 @@ from hearsay.histories.cluster.event import (
     Event,
     FaultBegan,
     FaultEnded,
+    Interference,
     Invoked,
     JournalHeader,
     LogAlarm,
@@ -27,6 +28,7 @@ from hearsay.histories.cluster.event import (
     Note,
     Settled,
     Stuck,
+    WorkloadState,
 )
 from hearsay.histories.cluster.trace import RoleChanged
 from hearsay.histories.journal import decode_event
@@ -163,7 +165,7 @@ class ProgressReader:
                 self._add_line(event.time, f"{node} logged: {line}")
             case AssertionFailed(node=node):
                 self._add_line(event.time, f"{node} {event.description}")
-            case Stuck() | Settled() | Note():
+            case Stuck() | Settled() | Interference() | WorkloadState() | Note():
                 self._add_line(event.time, event.description)
             case _:
                 assert_never(event)

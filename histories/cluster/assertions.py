@@ -65,7 +65,7 @@ class Assertion(Struct, frozen=True, kw_only=True):
     def is_violated(self) -> bool:
         return self.hit and not self.is_true and self.assert_type != "sometimes"
 
-    def as_event(self, node: str, time: Nanos, excuse: str = "") -> AssertionFailed:
+    def as_event(self, node: str, time: Nanos) -> AssertionFailed:
         """Return the journal's record of this violation."""
         details = "" if self.details in (None, {}) else json.dumps(self.details)
         if len(details) > DETAILS_MAX_CHARS:
@@ -78,7 +78,6 @@ class Assertion(Struct, frozen=True, kw_only=True):
             program=self.program,
             location=str(self.location or ""),
             details=details,
-            excuse=excuse,
         )
 
 

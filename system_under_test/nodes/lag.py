@@ -1,4 +1,4 @@
-"""Find the members that have not reached the indexes that the leader had at healing.  No I/O."""
+"""Find the members that give no status, or have not applied what was committed at healing."""
 
 from __future__ import annotations
 
@@ -31,21 +31,24 @@ class LagTracker:
         self._targets: dict[str, int] = {}
         self._polled_since_healing: set[str] = set()
         self._spare_since: dict[str, Nanos] = {}
+        self._answered_ns: dict[str, Nanos] = {}
 
     def record(self, poll: StatusPoll) -> None:
+        self._polled_since_healing.add(poll.node)
         if poll.status.role == SPARE:
+            self._answered_ns.pop(poll.node, None)
             since = self._spare_since.setdefault(poll.node, poll.answered)
             if self._targets and poll.answered - since >= _SPARE_MIN_NS:  # Only after healing.
                 for positions in self._positions.values():
                     positions.pop(poll.node, None)
             return
         self._spare_since.pop(poll.node, None)
+        self._answered_ns[poll.node] = poll.answered
         for name, positions in self._positions.items():
             value = getattr(poll.status, name)
             known = positions.get(poll.node)
             if value is None:
                 continue
-            self._polled_since_healing.add(poll.node)
             if known is None or known.value != value:
                 positions[poll.node] = _Position(value, poll.answered)
                 self._highest[name] = max(self._highest[name], value)
@@ -63,21 +66,26 @@ class LagTracker:
         self._spare_since.clear()
 
     def lagging(self, members: Collection[str], leader: str | None) -> list[Wait]:
-        """Return a ``Wait`` for each of ``members`` that is behind; none before healing."""
+        """Return a ``Wait`` for each member that lags or is silent; none before healing."""
         return list({wait.node: wait for wait in self._waits(members, leader)}.values())
 
     def _waits(self, members: Collection[str], leader: str | None) -> Iterator[Wait]:
+        target = 0
         for name, highest in self._targets.items():
             positions = {node: it for node, it in self._positions[name].items() if node in members}
             ahead = [positions[leader]] if leader in positions else positions.values()
-            # A deposed leader may have had entries that are gone; other checkers cover that.
-            target = min(highest, max((it.value for it in ahead), default=0))
+            # A deposed leader may have had entries that are gone; other checkers cover that.  The
+            # commit index comes first, and what was committed must be applied, too.
+            target = max(target, min(highest, max((it.value for it in ahead), default=0)))
             for node, (value, since) in sorted(positions.items()):
                 if value < target:
                     reason = (
                         f"has been at {name.replace('_', ' ')} {value} since {since / 1e9:.3f} s,"
                         f" but the leader had reached {target} at healing"
                     )
-                    if node not in self._polled_since_healing:
-                        reason += "; since then its status() was too slow, failed or had no index"
                     yield Wait(node, (), reason, lags_since=since)
+        # A node that has never had a status, such as a router, need not have one now.
+        for node, since in sorted(self._answered_ns.items()) if self._targets else ():
+            if node in members and node not in self._polled_since_healing:
+                reason = f"has given no status since {since / 1e9:.3f} s"
+                yield Wait(node, (), reason, lags_since=since)

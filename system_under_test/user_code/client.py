@@ -18,6 +18,7 @@ from hearsay.base.wall_clock import monotonic_ns
 from hearsay.checker.answers import MalformedAnswer
 from hearsay.histories.call import (
     Call,
+    Code,
     CompareAndSet,
     Failed,
     GenerateId,
@@ -30,10 +31,9 @@ from hearsay.histories.call import (
     fields_of,
     is_valid_answer_count,
 )
-from hearsay.histories.op_classes import CONNECT_TIMEOUT_PREFIX, HANG_MIN_NS
 from hearsay.histories.values import freeze_outcome, set_fields, unpacking_hint
 from hearsay.system_under_test.node import Node
-from hearsay.system_under_test.program_client import ProgramClient, ProgramError
+from hearsay.system_under_test.program_client import ProgramClient, ProgramEnded, ProgramError
 from hearsay.system_under_test.system import Client
 from hearsay.system_under_test.user_code.guarded import GuardedSystem
 from hearsay.system_under_test.user_code.threads import Job, UserThread
@@ -192,9 +192,11 @@ class GuardedClient(OperationClient):
         elif outcome.__cause__ and self._system.system.clients.is_refusal(outcome.__cause__):
             self._in_flight = spawn(self._on_refusal(done, Failed(outcome.message)))
         elif isinstance(outcome.__cause__, MalformedAnswer):
-            self._complete(done, Indeterminate(str(outcome.__cause__), is_malformed=True), at_ns)
+            self._complete(done, Indeterminate(str(outcome.__cause__), code=Code.MALFORMED), at_ns)
         elif outcome.is_user_error:
-            self._complete(done, Indeterminate(str(outcome)), at_ns, str(outcome))
+            self._complete(
+                done, Indeterminate(str(outcome), code=Code.CLIENT_CRASHED), at_ns, str(outcome)
+            )
         else:
             # Omit the line of code for errors of the system, so that calls that failed for the
             # same reason are counted together.
@@ -231,7 +233,6 @@ class GuardedClient(OperationClient):
     async def _connect(self) -> Failed | UserException | None:
         """Connect the user's client, or return what went wrong: nobody may be awaiting this."""
         timeout_s = self._system.system.clients.connect_timeout_s
-        began_ns = monotonic_ns()
         try:
             async with asyncio.timeout(timeout_s):
                 self._client = await self._system.connect(self._node, self._nodes, self._thread)
@@ -241,19 +242,15 @@ class GuardedClient(OperationClient):
             await self._disconnect()
             self._thread.close()  # A plain function still blocks it.
             self._thread = UserThread()
-            return Failed(f"{CONNECT_TIMEOUT_PREFIX} {timeout_s:g} s")
+            code = Code.CLIENT_STARTING if self._system.has_client_programs else None
+            return Failed(f"no connection within {timeout_s:g} s", code=code)
         except UserException as error:
             await self._disconnect()
             if isinstance(error.__cause__, ProgramError):
                 return error
             if isinstance(error.__cause__, Exception) and not error.is_user_error:
-                has_hung = monotonic_ns() - began_ns >= HANG_MIN_NS
-                what = (
-                    f"{CONNECT_TIMEOUT_PREFIX} the client's time limit"
-                    if has_hung
-                    else "no connection"
-                )
-                return Failed(f"{what}: {error.__cause__}".rstrip(": "))
+                code = Code.CLIENT_CRASHED if isinstance(error.__cause__, ProgramEnded) else None
+                return Failed(f"no connection: {error.__cause__}".rstrip(": "), code=code)
             return error
         self._start_job = self._system.job_starter(self._client.call, self._thread)
         self._attributes = getattr(self._client, "__dict__", {})

@@ -24,6 +24,7 @@ from hearsay.histories.cluster.trace import (
     Voted,
 )
 from tests.checker.raft.scripts import booted
+from tests.interferences import paused
 
 TIMEOUT: Final = AvailabilityLimits(election_ns=100, step_down_ns=20, commit_ns=30)
 Scenario = dict[str, list[NodeEvent]]
@@ -87,7 +88,7 @@ def test_nobody_needs_to_lead_while_hearsay_and_its_proxies_do_not_run() -> None
     narrative["n0"].append(RoleChanged(at=300, role="follower", term=1))
     narrative["n1"].append(RoleChanged(at=750, role="leader", term=2))
     assert kinds(narrative, []) == {"needless election"}
-    assert kinds(narrative, [Note(time=Nanos(700), text="", stalled_ns=450)]) == set()
+    assert kinds(narrative, [paused(250, 700)]) == set()
 
 
 def test_a_leader_that_crashed_leads_no_more_when_it_is_back() -> None:

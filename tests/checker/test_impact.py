@@ -7,7 +7,9 @@ from collections.abc import Callable, Sequence
 import pytest
 from msgspec.structs import replace
 
+from hearsay.analysis.checks import Evidence, run_checks
 from hearsay.base.units import MS, SECOND, Nanos
+from hearsay.checker.base import Budget
 from hearsay.checker.impact import impact_of
 from hearsay.checker.signature import signatures
 from hearsay.checker.stalls import check_stalls, stalls_of
@@ -19,6 +21,8 @@ from hearsay.histories.cluster.event import (
     Event,
     FaultBegan,
     FaultEnded,
+    Interference,
+    InterferenceKind,
     Invoked,
     JournalHeader,
     NodeDied,
@@ -28,6 +32,7 @@ from hearsay.histories.history import History
 from hearsay.histories.journal import Journal
 from hearsay.histories.op import ProcessId, replace_fields
 from hearsay.histories.pairing import history_of
+from tests.interferences import interference, paused
 
 NODES = ("n0", "n1", "n2")
 
@@ -47,7 +52,7 @@ def fault(
 
 
 def journal(
-    others: Sequence[FaultBegan | FaultEnded | NodeDied | Note],
+    others: Sequence[FaultBegan | FaultEnded | NodeDied | Note | Interference],
     during: Callable[[float], tuple[str, float, Outcome] | None] = lambda _: (
         "n1",
         0,
@@ -55,7 +60,9 @@ def journal(
     ),
 ) -> tuple[list[Event], History]:
     """Make ten calls a second for 15 s; from 3 s to 9 s, ``during`` gives node, end and outcome."""
-    timed: list[FaultBegan | FaultEnded | NodeDied | Note | Invoked | Completed] = [*others]
+    timed: list[FaultBegan | FaultEnded | NodeDied | Note | Interference | Invoked | Completed] = [
+        *others
+    ]
     timed += (Note(time=at(second), text="", topic="main-phase") for second in (0, 15))
     calls = (
         (s, during(s) if 3 <= s < 9 else ("n1", 0, Ok())) for s in (n / 10 for n in range(150))
@@ -94,11 +101,11 @@ def longest_s(events: list[Event], history: History) -> int:
         (fault("clock:bump", "n0"), 6),
         (fault("clock:rate", "n0"), 0),
         ([Note(time=at(2), text="", topic="starting", nodes=("n0", "n1"))], 0),
-        ([Note(time=at(8), text="", stalled_ns=5 * SECOND)], 1),
+        ([paused(at(3), at(8))], 1),
     ],
 )
 def test_only_a_healthy_majority_can_stall(
-    others: list[FaultBegan | FaultEnded | NodeDied | Note], seconds: int
+    others: list[FaultBegan | FaultEnded | NodeDied | Note | Interference], seconds: int
 ) -> None:
     assert longest_s(*journal(others)) == seconds
 
@@ -143,12 +150,16 @@ def test_a_stall_beyond_the_declared_time_is_a_violation_that_names_its_faults()
     assert verdict.anomalies[0].details == ("kill of n0, 2.000 s to 12.000 s",)
 
 
-@pytest.mark.parametrize(("second", "verdict"), [(5, Inconclusive), (1, Invalid), (10, Invalid)])
+@pytest.mark.parametrize(("second", "verdict"), [(5, Inconclusive), (1, Invalid), (11, Invalid)])
 def test_a_stall_proves_nothing_if_hearsay_slowed_a_node_down_meanwhile(
     second: int, verdict: type
 ) -> None:
-    events, history = journal([Note(time=at(second), text="slowed n1", topic="overload")])
-    assert isinstance(check_stalls([*stalls_of(events, history, NODES)], history, 5), verdict)
+    events, history = journal(
+        [interference(InterferenceKind.OVERLOAD, at(second - 1), at(second + 1))]
+    )
+    header = JournalHeader(workload="register", live_nodes=len(NODES), stall_max_s=5)
+    evidence = Evidence(history=history, events=[header, *events])
+    assert isinstance(run_checks(evidence, Budget(), "stalls")["stalls"], verdict)
 
 
 @pytest.mark.parametrize(("reader", "found"), [("n1", ("it: stall: changes",)), ("n0", ())])

@@ -9,8 +9,9 @@ import pytest
 from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.checker.leadership_transfers import TRANSFER, check_transfers
 from hearsay.checker.verdict import Invalid, Valid
-from hearsay.histories.cluster.event import Event, FaultBegan, FaultEnded, NodeDied, Note
+from hearsay.histories.cluster.event import Event, FaultBegan, FaultEnded, NodeDied
 from hearsay.histories.cluster.trace import Committed, NodeEvent
+from tests.interferences import paused
 
 
 def transfers(*effects: bool, leader: str | None = "n0") -> list[Event]:
@@ -61,7 +62,7 @@ def test_a_success_ends_the_row() -> None:
         kill(12, 13),
         kill(1, 2)[:1],
         [NodeDied(time=Nanos(SECOND), node="n2", status="exit code 1", last_lines=())],
-        [Note(time=Nanos(10 * SECOND), text="", stalled_ns=SECOND)],
+        [paused(9 * SECOND, 10 * SECOND)],
     ],
 )
 def test_other_trouble_excuses_a_failure(disturbance: list[Event]) -> None:

@@ -17,6 +17,7 @@ from hearsay.checker.verdict import SHOWN_MAX, Anomaly, Invalid, Observations, c
 from hearsay.histories.cluster.event import Event, LogAlarm, NodeDied
 from hearsay.histories.history import FaultWindow
 from hearsay.histories.notation_parser import parse_history
+from tests.interferences import paused
 
 
 def symptoms(model: str, *steps: str) -> set[str]:
@@ -185,7 +186,9 @@ def test_a_crash_is_known_by_its_exit_status_and_fatal_line(
     text = "did not start again: n1 was not ready" if status is None else "ended somehow"
     lines = tuple(log.splitlines())
     death = NodeDied(time=Nanos(1), node="n0", status=text, last_lines=lines, exit_status=status)
-    assert signatures({"it": check_liveness([death], {})}) == (f"it: unexpected death: {symptom}",)
+    assert signatures({"it": check_liveness([paused(2, 2), death], {})}) == (
+        f"it: unexpected death: {symptom}",
+    )
 
 
 TRACEBACK = 'Traceback (most recent call last):\n  File "a.py", line 3, in load\nKeyError: 7'
@@ -234,7 +237,7 @@ def test_a_json_line_is_known_by_its_message(
         (anomaly,) = verdict.anomalies
         assert anomaly.kind == kind
         assert anomaly.explanation.endswith(f": {message}")
-    assert signatures({"it": check_liveness([death], {})}) == (
+    assert signatures({"it": check_liveness([paused(2, 2), death], {})}) == (
         f"it: unexpected death: exit code 1: {symptom}",
     )
 
@@ -250,7 +253,7 @@ def test_a_log_alarm_is_known_by_its_line_without_numbers() -> None:
 
 def test_an_anomaly_does_not_hide_a_doubt_of_the_same_checker() -> None:
     alarm = LogAlarm(time=Nanos(1), node="n0", line="WARN", pattern="WARN")
-    death = NodeDied(time=Nanos(2), node="n0", status="ended", last_lines=(), excuse="we did it")
-    verdict = check_liveness([alarm, death], {})
+    death = NodeDied(time=Nanos(2), node="n0", status="ended", last_lines=())
+    verdict = check_liveness([alarm, paused(2, 2), death], {})
     assert isinstance(verdict, Invalid)
-    assert verdict.undecided == check_liveness([death], {})
+    assert verdict.undecided == check_liveness([paused(2, 2), death], {})

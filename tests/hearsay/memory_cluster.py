@@ -19,8 +19,8 @@ from typing import assert_never
 from msgspec import structs
 
 from hearsay.analysis.check_spec import CONDITIONS
+from hearsay.analysis.checks import Evidence, run_checks
 from hearsay.analysis.requested_checkers import checkers_of
-from hearsay.analysis.stored_run import checks_of
 from hearsay.base.errors import BadInput
 from hearsay.base.seeds import derive_rng
 from hearsay.base.units import MS, SECOND, Nanos
@@ -132,10 +132,10 @@ def run_in_memory(options: RunOptions, behaviour: Behaviour) -> list[Event]:
 def checked_in_memory(options: RunOptions, behaviour: Behaviour) -> dict[str, Verdict]:
     """Run ``options``, and return the verdicts by the names of the checkers."""
     events = run_in_memory(options, behaviour)
-    checks = checks_of(
-        checkers_of(options, workload_of(options)), events, pair_events(events), {}, Budget()
+    checkers = checkers_of(options, workload_of(options))
+    return run_checks(
+        Evidence(history=pair_events(events), events=events, checkers=checkers), Budget()
     )
-    return {name: check() for name, check in checks.items()}
 
 
 def draw_run(workload: str, seed: int) -> tuple[RunOptions, Behaviour]:

@@ -9,7 +9,7 @@ import pytest
 
 from hearsay.base.units import Nanos
 from hearsay.driver.effects import WriteEvent
-from hearsay.histories.call import Failed, Indeterminate
+from hearsay.histories.call import Code, Failed, Indeterminate
 from hearsay.histories.cluster.event import Completed, FaultBegan, Invoked
 from hearsay.histories.journal import read_journal
 from hearsay.histories.pairing import history_of
@@ -176,7 +176,7 @@ def test_a_client_waits_as_long_as_the_option_says() -> None:
     assert sum(isinstance(event, Invoked) for event in began) == 1
     events = [effect.event for effect in driver.poll(second) if isinstance(effect, WriteEvent)]
     (ended,) = [event for event in events if isinstance(event, Completed)]
-    assert ended.outcome == Indeterminate("no answer in 1 s")
+    assert ended.outcome == Indeterminate("no answer in 1 s", code=Code.TIMED_OUT)
 
 
 @pytest.mark.parametrize(

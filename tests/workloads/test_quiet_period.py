@@ -48,7 +48,7 @@ def test_each_node_answers_once_after_ten_seconds_without_a_call(
     options = options_of("g-counter", nodes=5, concurrency=concurrency, time=0.2)
     run = run_of(options, refuses=refuses)
     contacts = {e.process: e.node_index for _, e in run.effects if isinstance(e, OpenClient)}
-    late = [op for op in pair_events(run.events) if op.invoked > 300 * MS]
+    late = [op for op in pair_events(run.events).through_final_reads() if op.invoked > 300 * MS]
     assert min(op.invoked for op in late) >= 10.2 * SECOND
     assert Counter(contacts[op.process] for op in late) == dict.fromkeys(range(5), reads)
 

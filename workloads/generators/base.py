@@ -36,6 +36,8 @@ class Context(Struct, frozen=True):
     process with a new one. A process belongs to the worker ``process % concurrency``. Two workers
     talk to the same node if their numbers are equal modulo ``nodes``.  Worker 0 talks to the node
     ``first_node``: if there are fewer workers than nodes, they move on during the final calls.
+    While ``keeps_keys``, the run tests whether the keys in use are served again after healing, so
+    they should not be replaced by new ones.
     """
 
     now: Nanos
@@ -43,6 +45,7 @@ class Context(Struct, frozen=True):
     concurrency: int
     nodes: int = 1
     first_node: int = 0
+    keeps_keys: bool = False
 
 
 class Invoke(Struct, frozen=True):

@@ -20,6 +20,7 @@ from hearsay.histories.cluster.event import (
     Event,
     FaultBegan,
     FaultEnded,
+    Interference,
     Invoked,
     JournalHeader,
     LogAlarm,
@@ -27,6 +28,7 @@ from hearsay.histories.cluster.event import (
     Note,
     Settled,
     Stuck,
+    WorkloadState,
 )
 from hearsay.histories.formatting import list_names
 from hearsay.histories.op import FOREVER
@@ -81,7 +83,9 @@ class StatusLine:
 
     def on_event(self, event: Event) -> None:
         match event:
-            case Invoked() | JournalHeader() | Note() | Settled():
+            case (
+                Invoked() | JournalHeader() | Note() | Settled() | Interference() | WorkloadState()
+            ):
                 pass
             case Completed() if isinstance(event.outcome, Ok):
                 self._ok += 1

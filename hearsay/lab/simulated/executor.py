@@ -238,6 +238,7 @@ class SimulatedExecutor:
                         self._notify_driver(TriggerEvent(Restarts, node))
             case ProbeConnectivity():
                 problem = disconnected_reason(self._cluster.nodes, self._cluster.statuses())
+                self._record_dead_nodes()
                 self._execute_and_poll(driver.record_probe(problem, self._now))
             case AwaitSettled(until=until):
                 self._poll_settled(until)
@@ -281,6 +282,12 @@ class SimulatedExecutor:
 
     def _on_node_death(self, node: str, status: str, last_lines: tuple[str, ...]) -> None:
         self._execute_and_poll(self._driver.record_node_death(node, status, last_lines, self._now))
+
+    def _record_dead_nodes(self) -> None:
+        """Tell the driver which nodes are down although healing has started all."""
+        nodes = self._cluster.nodes
+        dead = set(nodes) - self._cluster.statuses().keys()
+        self._driver.record_absent(dead, lacks_quorum=2 * len(dead) >= len(nodes))
 
 
 def _run_sync(coroutine: Coroutine[Any, Any, _Result]) -> _Result:

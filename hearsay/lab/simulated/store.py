@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from hearsay.analysis.requested_checkers import checkers_of
 from hearsay.base.files import wrap_os_errors
 from hearsay.base.wall_clock import deadline_after
@@ -17,7 +19,6 @@ from hearsay.runs.provenance import new_record
 from hearsay.runs.record import RunRecord
 from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.runs.trace_digests import write_trace_digests
-from hearsay.runs.workload_file import workload_of
 
 
 def write_run(store: RunStore, record: RunRecord, simulated: SimulationResult) -> RunDirectory:
@@ -63,7 +64,7 @@ def analyze_simulated(
             verdicts=verdicts,
             history=simulated.history(),
             events=simulated.events,
-            _checkers=checkers_of(plan.options, workload_of(plan.options, plan.objects)),
+            _checkers=checkers_of(plan.options, simulated.workload),
         )
     record = new_record(
         plan.options,
@@ -76,4 +77,5 @@ def analyze_simulated(
     )
     run = write_run(store, record, simulated)
     budget = Budget(deadline=deadline_after(check_seconds))
-    return analyze_run(store, run, budget, objects=plan.objects)
+    objects = replace(plan.objects, used_workload=simulated.workload)
+    return analyze_run(store, run, budget, objects=objects)

@@ -16,6 +16,7 @@ from hearsay.base.seeds import derive_rng
 from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.checker.liveness import check_liveness
 from hearsay.checker.verdict import Invalid
+from hearsay.driver.driver import RETRY_INTERVAL
 from hearsay.driver.effects import (
     AwaitSettled,
     CloseClient,
@@ -28,8 +29,16 @@ from hearsay.driver.effects import (
     WriteEvent,
 )
 from hearsay.driver.fault_queue import FaultTime
-from hearsay.histories.call import Call, Failed, Indeterminate, Ok, Outcome, Read, Write
-from hearsay.histories.cluster.event import FaultBegan, FaultEnded, Invoked, NodeDied, Note, Settled
+from hearsay.histories.call import Call, Code, Failed, Indeterminate, Ok, Outcome, Read, Write
+from hearsay.histories.cluster.event import (
+    FaultBegan,
+    FaultEnded,
+    Invoked,
+    LogAlarm,
+    NodeDied,
+    Note,
+    Settled,
+)
 from hearsay.histories.op import FOREVER, ProcessId
 from hearsay.histories.pairing import pair_events
 from hearsay.workloads.catalogue import WORKLOADS
@@ -74,7 +83,7 @@ def test_a_success_after_the_time_out_never_appears() -> None:
 
 def test_a_success_at_the_time_out_itself_is_too_late() -> None:
     run = virtual_run(Limit(1, READS), after(SECOND)).run()
-    assert run.completed[0].outcome == Indeterminate("no answer in 1 s")
+    assert run.completed[0].outcome == Indeterminate("no answer in 1 s", code=Code.TIMED_OUT)
 
 
 def test_a_second_completion_of_one_call_never_appears() -> None:
@@ -124,7 +133,8 @@ def test_process_numbers_show_worker_and_node() -> None:
             assert effect.node_index == effect.process % 4 % 3
     for worker in range(4):
         mine = [event.process for event in run.invoked if event.process % 4 == worker]
-        assert mine == [worker + 4 * turn for turn in range(len(mine))]
+        assert mine[:10] == [worker + 4 * turn for turn in range(10)]
+        assert mine == sorted(set(mine))
 
 
 @pytest.mark.parametrize("client", [after(MS), silent])
@@ -277,10 +287,8 @@ def test_final_reads_wait_for_a_success() -> None:
 
     run = virtual_run(TEN_HZ, fails_for_a_while).run()
     tried = [event for event in run.invoked if event.time > 10 * SECOND]
-    assert len([event for event in tried if event.time < 12 * SECOND]) == 20
-    assert len([event for event in tried if event.time >= 12 * SECOND]) == 1 + 3
-    assert {event.process for event in tried} == {0, 1, 2}
-    assert "recovered" in text_of(run)
+    assert len([event for event in tried if event.time < 12 * SECOND]) == 3 * 20
+    assert 12 * SECOND < pair_events(run.events).last_reads_from < 12 * SECOND + 2 * RETRY_INTERVAL
 
 
 @pytest.mark.parametrize(("least", "limit"), [(1, 5), (30, 30)])
@@ -290,7 +298,6 @@ def test_a_slow_system_gets_more_time_to_recover_and_settle(least: int, limit: i
     run.driver.extend_recovery(Nanos(least * SECOND))
     waits = [it.until - now for now, it in run.run().effects if isinstance(it, AwaitSettled)]
     assert (waits[0] > 0, waits[1]) == (limit == 30, limit * SECOND)
-    assert ("recovered" in text_of(run)) == (limit == 30)
 
 
 def test_a_cluster_that_stays_dead_is_given_up() -> None:
@@ -299,7 +306,6 @@ def test_a_cluster_that_stays_dead_is_given_up() -> None:
     run.confirms_heal = False
     run.run()
     assert "healing was not confirmed" in text_of(run)
-    assert "recovered" not in text_of(run)
     assert run.now <= (10 + 1 + 5 + 5 + 1 + 5) * SECOND
 
 
@@ -475,7 +481,8 @@ def test_an_unexpected_death_is_journaled_and_nothing_after_the_end() -> None:
 
 def test_a_line_that_must_not_be_in_a_log_fails_the_run() -> None:
     run = virtual_run(TEN_HZ)
-    run.at(SECOND, lambda: run.driver.record_log_alarm("n1", "panic: no", "panic:", run.now))
+    alarm = LogAlarm(time=SECOND, node="n1", line="panic: no", pattern="panic:")
+    run.at(SECOND, lambda: run.driver.record_trouble(alarm))
     run.run()
     verdict = check_liveness(run.events, {})
     assert isinstance(verdict, Invalid)
@@ -499,8 +506,9 @@ def test_the_register_workload_runs_and_every_node_reads_the_last_keys() -> None
     workload = WORKLOADS["register"]
     generator = Stagger(Nanos(5 * MS), RngState(3), workload.generator(derive_rng(1, "workload")))
     run = virtual_run(generator, after(20 * MS), final_generator=workload.final_generator).run()
-    healed = run.times(HealCluster)[0]
-    final = Counter((e.process, e.call) for e in run.invoked if e.time > healed + SECOND // 5)
+    history = pair_events(run.events)
+    last = (op for op in history.through_final_reads() if op.invoked >= history.last_reads_from)
+    final = Counter((op.process % 3, op.call) for op in last)
     assert {type(call) for _, call in final} == {Read}
     assert {process for process, _ in final} == {0, 1, 2}
     written = Counter(e.call for e in run.invoked if isinstance(e.call, Write))

@@ -1,177 +1,371 @@
-"""After healing, a system must serve reads and changes again, and answer at every node."""
+"""A healed system must serve what it served before.
+
+The tests cross what breaks with how it breaks, and with all that Hearsay may have done to it.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
-from dataclasses import dataclass, replace
-from itertools import chain, cycle, repeat
+import random
+from collections import Counter
+from collections.abc import Callable, Iterator
+from itertools import count, islice
 
 import pytest
 
 from hearsay.base.units import MS, SECOND, Nanos
-from hearsay.checker.causes import Cause
-from hearsay.checker.liveness import check_liveness
-from hearsay.checker.signature import signatures
-from hearsay.checker.verdict import Inconclusive, Invalid, Valid
-from hearsay.driver.driver import RETRY_INTERVAL
-from hearsay.driver.effects import AwaitSettled, HealCluster
-from hearsay.driver.fault_queue import FaultTime
-from hearsay.driver.in_flight import CallInFlight
-from hearsay.driver.recovery import FAILURES_MIN, RecoveryTracker
-from hearsay.histories.call import Call, CompareAndSet, Failed, Ok, Outcome, Read, Write
-from hearsay.histories.op import ProcessId
-from hearsay.histories.op_classes import CONNECT_TIMEOUT_PREFIX
-from hearsay.workloads.generators.base import Calls, Stagger
-from hearsay.workloads.generators.final_reads import read_all
-from hearsay.workloads.generators.rng import RngState
-from tests.hearsay.virtual_run import Run, some_options, virtual_run
-
-MIXED = (Read("x"), Write("x", 1), CompareAndSet("x", 5, 6), Read("y"))
-SWAP = CompareAndSet("x", None, 6)
-Hits = Callable[[int, Call], bool]
-
-
-@dataclass(frozen=True)
-class Rename(Call):
-    pass
-
-
-def is_change(_: int, call: Call) -> bool:
-    return isinstance(call, Write | Rename)
-
-
-def run_with(
-    hits: Hits,
-    seconds: tuple[float, float] = (3, 1000),
-    *,
-    hangs: bool = False,
-    reason: str = "busy",
-    calls: Iterable[Call] = (),
-    quiet_s: int = 0,
-) -> Run:
-    """Kill a node from 3 s to 4 s and heal at 10 s; in ``seconds``, the calls that are hit fail."""
-
-    def client(process: ProcessId, call: Call, now: Nanos) -> Iterable[tuple[int, Outcome]]:
-        if not (seconds[0] <= now / SECOND < seconds[1] and hits(process % 3, call)):
-            yield MS, Ok() if is_change(0, call) else Ok(None)
-        elif not hangs:
-            yield MS, Failed(reason)
-
-    options = replace(
-        some_options(), recovery_max=Nanos(60 * SECOND), final_pause=Nanos(quiet_s * SECOND)
-    )
-    generator = Stagger(Nanos(20 * MS), RngState(1), Calls(calls or cycle(MIXED)))
-    faults = [FaultTime(Nanos(3 * SECOND), Nanos(SECOND))]
-    final = read_all((Read("x"), Read("y")))
-    return virtual_run(
-        generator, client, options=options, faults=faults, final_generator=lambda _: final
-    ).run()
-
-
-def found_in(run: Run) -> tuple[str, ...]:
-    return signatures({"liveness": check_liveness(run.events, {})})
-
-
-@pytest.mark.deep
-@pytest.mark.parametrize("since_s", [3, 10])
-@pytest.mark.parametrize(
-    ("hits", "hangs", "symptom"),
-    [
-        (lambda *_: True, False, "reads"),
-        (lambda *_: True, True, "reads"),
-        (lambda _, call: isinstance(call, Read), False, "reads"),
-        (is_change, False, "changes"),
-        (is_change, True, "changes"),
-        (lambda node, _: node == 1, True, "node hangs"),
-        (lambda _, call: call.key == "y", False, "some keys"),
-        (lambda _, call: call.key == "y", True, "some keys"),
-    ],
+from hearsay.checker.verdict import Anomaly, Invalid, combine
+from hearsay.driver.effects import AwaitSettled, Effect
+from hearsay.histories.call import (
+    Append,
+    Call,
+    Code,
+    CompareAndSet,
+    Indeterminate,
+    Ok,
+    Read,
 )
-def test_what_does_not_recover_in_time_is_a_violation(
-    hits: Hits, hangs: bool, symptom: str, since_s: int
+from hearsay.histories.cluster.event import Completed, Interference, InterferenceKind
+from hearsay.histories.final_reads import steps_of
+from hearsay.histories.history import History
+from hearsay.histories.op import FOREVER, ProcessId
+from hearsay.histories.pairing import pair_events
+from hearsay.workloads.base import Workload
+from tests.hearsay.driver.fake_store import (
+    FAULT_AT,
+    HANGS,
+    HANGS_UP,
+    HEALED_AT,
+    RECOVERY_MAX,
+    REFUSES,
+    SERVES,
+    Behaviour,
+    FakeStore,
+    Reply,
+    Request,
+)
+from tests.interferences import interference
+
+NEVER = "liveness: never recovers: "
+Hits = Callable[[Request], bool]
+
+
+def changes(request: Request) -> bool:
+    return not all(isinstance(step, Read) for step in steps_of(request.call))
+
+
+def has_odd_key(request: Request) -> bool:
+    return any(int(step.key[1:]) % 2 for step in steps_of(request.call))
+
+
+def swaps(request: Request) -> bool:
+    return isinstance(request.call, CompareAndSet)
+
+
+WHAT: dict[str, tuple[Hits, str]] = {
+    "all nodes": (lambda _: True, "reads"),
+    "one node": (lambda it: it.node == 1, "some nodes"),
+    "two nodes": (lambda it: it.node > 0, "some nodes"),
+    "reads": (lambda it: not changes(it), "reads"),
+    "changes": (changes, "changes"),
+    "one kind": (swaps, "changes"),
+    "one kind at one node": (lambda it: swaps(it) and it.node == 2, "some nodes"),
+    "some keys": (has_odd_key, "some keys"),
+    "changes of some keys": (lambda it: changes(it) and has_odd_key(it), "some keys"),
+    "changes of one key": (lambda it: changes(it) and it.call.key == "k3", "some keys"),
+}
+HOW = {"hangs": HANGS, "refuses": REFUSES, "hangs up": HANGS_UP}
+every_breakage = pytest.mark.parametrize(("what", "how"), [(a, b) for a in WHAT for b in HOW])
+
+
+def broken(what: str, how: str, since: int = FAULT_AT, until: int = FOREVER) -> Behaviour:
+    return lambda it: HOW[how] if since <= it.now < until and WHAT[what][0](it) else SERVES
+
+
+@every_breakage
+def test_what_stays_broken_is_a_violation_unless_hearsay_spoiled_its_calls(
+    what: str, how: str
 ) -> None:
-    late = run_with(hits, (since_s, 80), hangs=hangs)
-    assert found_in(late) == (f"liveness: never recovers: {symptom}",)
-    slow = run_with(hits, (since_s, 65), hangs=hangs)
-    assert isinstance(check_liveness(slow.events, {}), Valid)
+    store = FakeStore(broken(what, how))
+    assert store.result() == (violation := NEVER + WHAT[what][1])
+    for kind in set(InterferenceKind) - {InterferenceKind.CLIENT}:
+        assert store.result(more=[interference(kind, FAULT_AT, FOREVER)]) == "possible side effect"
+        assert store.result(more=[interference(kind, 0, HEALED_AT)]) == violation
+    failed = [it for it in store.journal() if type(it) is Completed and type(it.outcome) is not Ok]
+    assert store.result(more=[crash_of(it) for it in failed]) == "possible side effect"
+    assert store.result(more=[crash_of(it) for it in failed if it.time < HEALED_AT]) == violation
+
+
+def crash_of(call: Completed) -> Interference:
+    time, kind = call.time, InterferenceKind.CLIENT
+    return Interference(time=time, kind=kind, since=time, until=time, description="", op=call.op)
+
+
+@every_breakage
+def test_what_recovers_just_in_time_is_valid(what: str, how: str) -> None:
+    until = HEALED_AT + RECOVERY_MAX - SECOND
+    assert FakeStore(broken(what, how, until=until)).result() == "valid"
 
 
 @pytest.mark.deep
+@every_breakage
+def test_the_verdict_depends_neither_on_the_seed_nor_on_when_it_breaks(what: str, how: str) -> None:
+    for seed, (since, has_fault) in enumerate([(HEALED_AT, True), (FAULT_AT, False)], start=2):
+        store = FakeStore(broken(what, how, since), seed=seed, has_fault=has_fault, concurrency=7)
+        assert store.result() == NEVER + WHAT[what][1]
+
+
+@pytest.mark.parametrize("how", HOW)
+@pytest.mark.parametrize("workload", ["append", "wr", "mini", "cas-register"])
+def test_keys_stay_in_use_until_they_are_changed_again(workload: str, how: str) -> None:
+    store = FakeStore(broken("changes of some keys", how), workload)
+    assert store.result() == NEVER + "some keys"
+
+
+def test_trouble_at_one_node_does_not_excuse_another() -> None:
+    store = FakeStore(broken("two nodes", "refuses"))
+    one, other = (interference(InterferenceKind.SIDE_EFFECT, 0, FOREVER, it) for it in ("n1", "n2"))
+    assert store.result(more=[one]) == NEVER + "some nodes"
+    assert store.result(more=[one, other]) == "possible side effect"
+
+
+def test_the_violation_names_the_nodes_the_time_the_fault_and_the_settings() -> None:
+    verdict = FakeStore(broken("two nodes", "hangs", since=FAULT_AT + MS)).verdicts("liveness")[
+        "liveness"
+    ]
+    assert isinstance(verdict, Invalid)
+    text = " ".join((verdict.anomalies[0].explanation, *verdict.anomalies[0].details))
+    for part in (
+        "n1 and n2 served no 'read' calls from ",
+        "kill of n0 at 2.001 s",
+        "12 s",
+        "3 nodes must",
+        "only 1 did",
+        "--timeout",
+    ):
+        assert part in text
+
+
+# --- correct systems that are odd ----------------------------------------------------
+
+
+def led_by(
+    leader: Callable[[Nanos], int], others: Reply, *, serve_reads: bool = False
+) -> Behaviour:
+    return lambda it: (
+        SERVES if it.node == leader(it.now) or (serve_reads and not changes(it)) else others
+    )
+
+
+def with_cold_connections() -> Behaviour:
+    calls = Counter[int]()
+
+    def behave(request: Request) -> Reply:
+        calls[request.process] += 1
+        return (
+            Reply(2 * SECOND) if request.now > FAULT_AT and calls[request.process] == 1 else SERVES
+        )
+
+    return behave
+
+
+def with_dead_sockets(until: int) -> Behaviour:
+    """Refuse the calls of every client that has made one between the fault and ``until``."""
+    dead = set[int]()
+
+    def behave(request: Request) -> Reply:
+        if FAULT_AT <= request.now < until:
+            dead.add(request.process)
+        return REFUSES if request.process in dead else SERVES
+
+    return behave
+
+
+def reading_only_after_a_change() -> Behaviour:
+    changed = list[Request]()
+
+    def behave(request: Request) -> Reply:
+        if request.now >= HEALED_AT and changes(request):
+            changed.append(request)
+        return SERVES if changed or request.now < FAULT_AT else REFUSES
+
+    return behave
+
+
+ODD: dict[str, Callable[[], Behaviour]] = {
+    "a standby that ignores calls": lambda: lambda it: HANGS if it.node == 2 else SERVES,
+    "another standby": lambda: lambda it: HANGS if it.node == (it.now > FAULT_AT) else SERVES,
+    "a leader that moves": lambda: led_by(lambda now: 2 * (now > FAULT_AT), REFUSES),
+    "a leader that keeps moving": lambda: led_by(lambda now: now // (SECOND // 2) % 3, REFUSES),
+    "replicas for reads": lambda: led_by(lambda now: now > FAULT_AT, REFUSES, serve_reads=True),
+    "slow calls": lambda: lambda _: Reply(400 * MS),
+    "cold connections": with_cold_connections,
+    "dead sockets": lambda: with_dead_sockets(HEALED_AT),
+    "sockets that die while it warms up": lambda: with_dead_sockets(HEALED_AT + 3 * SECOND),
+    "reads only after a change": reading_only_after_a_change,
+    "a key that never existed": lambda: lambda it: REFUSES if it.call.key == "k1" else SERVES,
+}
+
+
+@pytest.mark.parametrize("concurrency", [1, 2, 5])
+@pytest.mark.parametrize("oddity", ODD)
+def test_a_correct_system_may_be_odd(oddity: str, concurrency: int) -> None:
+    for seed in range(3):
+        assert FakeStore(ODD[oddity](), seed=seed, concurrency=concurrency).result() == "valid"
+
+
+def test_a_system_that_stays_slower_than_the_time_out_has_not_recovered() -> None:
+    slow = FakeStore(lambda it: Reply(SECOND) if it.now > FAULT_AT else SERVES)
+    assert slow.result().startswith(NEVER)
+
+
+@pytest.mark.parametrize(("declared", "result"), [(2, "valid"), (0, NEVER + "some nodes")])
+def test_after_a_manual_failover_fewer_nodes_serve_if_the_system_says_so(
+    declared: int, result: str
+) -> None:
+    store = FakeStore(broken("one node", "refuses"), driver_options={"serving_nodes_min": declared})
+    assert store.result() == result
+
+
 @pytest.mark.parametrize(
-    "hits",
+    ("what", "absent", "result"),
     [
-        lambda node, call: node == 1 and isinstance(call, Write),
-        lambda _, call: call == SWAP,
+        ("one node", ["n1"], "valid"),
+        ("two nodes", ["n1"], NEVER + "some nodes"),
+        ("all nodes", ["n1"], NEVER + "reads"),
+        ("all nodes", ["n1", "n2"], "valid"),
     ],
 )
-def test_one_kind_of_call_must_not_hang_for_good(hits: Hits) -> None:
-    stuck = run_with(hits, hangs=True, calls=cycle((*MIXED, SWAP)))
-    assert found_in(stuck) == ("liveness: never recovers: node hangs",)
-    slow = run_with(hits, (3, 65), hangs=True, calls=cycle((*MIXED, SWAP)))
-    assert isinstance(check_liveness(slow.events, {}), Valid)
+def test_nodes_that_are_gone_need_not_serve_but_the_others_must(
+    what: str, absent: list[str], result: str
+) -> None:
+    store = FakeStore(broken(what, "hangs"))
+    store.run.driver.record_absent(absent, lacks_quorum=len(absent) > 1)
+    assert store.result() == result
 
 
-def test_a_kind_of_call_that_the_workload_makes_no_more_is_not_waited_for() -> None:
-    calls: Iterable[Call] = chain(repeat(Rename(), 160), cycle(MIXED))
-    run = run_with(lambda _, call: isinstance(call, Rename), hangs=True, calls=calls)
-    assert isinstance(check_liveness(run.events, {}), Valid)
-    assert run.times(AwaitSettled)[0] < 30 * SECOND
+@pytest.mark.parametrize(("died_at", "is_required"), [(SECOND, True), (FAULT_AT + MS, False)])
+def test_a_key_may_be_gone_with_a_dead_node_unless_it_was_served_since(
+    died_at: int, *, is_required: bool
+) -> None:
+    store = FakeStore(broken("some keys", "refuses"))
+    driver = store.run.driver
+
+    def die() -> tuple[Effect, ...]:
+        driver.record_absent(["n1"], lacks_quorum=False)
+        return driver.record_node_death("n1", "exit code 1", (), store.run.now)
+
+    store.run.at(died_at, die)
+    assert ("some keys" in store.result()) == is_required
 
 
-def test_a_key_that_never_existed_need_not_be_served() -> None:
-    run = run_with(lambda _, call: call.key == "y", (0, 1000), reason="not found")
-    assert isinstance(check_liveness(run.events, {}), Valid)
+# --- the calls that test recovery ----------------------------------------------------
 
 
-@pytest.mark.deep
-def test_the_violation_names_the_time_the_fault_and_the_setting() -> None:
-    assert isinstance(verdict := check_liveness(run_with(is_change).events, {}), Invalid)
-    for part in ("from 3.0", "kill of n0 at 3.001 s", "60 s", "recovery_timeout_s"):
-        assert part in verdict.anomalies[0].explanation
+@pytest.mark.parametrize("workload", ["register", "append", "cas-register"])
+def test_a_healthy_run_takes_little_longer_and_all_its_calls_are_checked(workload: str) -> None:
+    store = FakeStore(lambda _: Reply(20 * MS), workload, concurrency=6)
+    assert store.result(None) == "valid"
+    history = pair_events(store.journal())
+    assert store.run.times(AwaitSettled)[-1] - history.last_reads_until < 2 * SECOND
+    early = {op.process for op in history if op.invoked < HEALED_AT}
+    late = [op for op in history if op.invoked > history.last_reads_until]
+    assert {op.node for op in late} == {"n0", "n1", "n2"}
+    assert early.isdisjoint(op.process for op in late)
 
 
-@pytest.mark.deep
-def test_a_users_change_and_a_quiet_period_are_no_exceptions() -> None:
-    own = run_with(is_change, calls=cycle((Read("x"), Rename())))
-    quiet = run_with(is_change, quiet_s=5)
-    assert found_in(own) == found_in(quiet) == ("liveness: never recovers: changes",)
+def test_a_wrong_answer_after_the_final_reads_counts_whatever_hearsay_did() -> None:
+    def behave(request: Request) -> Reply:
+        is_wrong = request.now > HEALED_AT and swaps(request)
+        return Reply(MS, Ok(-1)) if is_wrong else SERVES
+
+    excuses = [interference(kind, 0, FOREVER) for kind in InterferenceKind if kind.value != "pause"]
+    assert FakeStore(behave).result("linearizable", excuses).startswith("linearizable: ")
 
 
-def test_a_healthy_system_is_not_waited_for_and_is_read_before_it_is_changed() -> None:
-    run = run_with(lambda *_: False, calls=cycle((*[Write("x", 1)] * 50, Read("x"))))
-    (healed,) = run.times(HealCluster)
-    assert run.times(AwaitSettled)[0] - healed < 2 * RETRY_INTERVAL, "one read, then one change"
-    assert next(it.call for it in run.invoked if it.time > healed) == Read("x")
+@pytest.mark.parametrize(
+    ("workload", "model"), [("mini", "serializable"), ("wr", "read-committed")]
+)
+def test_no_change_hides_a_loss_from_the_final_reads(workload: str, model: str) -> None:
+    store = FakeStore(lambda _: SERVES, workload, options={"consistency_model": model})
+    store.run.at(HEALED_AT, store.data.clear)
+    verdict = combine(store.verdicts().values())
+    assert isinstance(verdict, Invalid)
+    assert "acknowledged writes lost" in verdict.loss
 
 
-@pytest.mark.deep
-def test_a_node_may_refuse_calls_and_a_standby_may_ignore_them() -> None:
-    refusing = run_with(lambda node, _: node == 1)
-    standby = run_with(lambda node, _: node == 1, (0, 1000), hangs=True)
-    for run in (refusing, standby):
-        assert isinstance(check_liveness(run.events, {}), Valid)
+class Counted(Workload):
+    """Its checker expects that no call follows the final ones."""
+
+    def __init__(self, calls_max: int | None = None) -> None:
+        self.calls_max = calls_max
+
+    def calls(self, rng: random.Random) -> Iterator[Call]:
+        del rng
+        return (Append("k", number) for number in islice(count(), self.calls_max))
+
+    def final_calls(self) -> list[Call]:
+        return [Read("k")]
+
+    @property
+    def checkers(self) -> list[Callable[[History], Iterator[Anomaly]]]:
+        def ends_with_a_read(history: History) -> Iterator[Anomaly]:
+            if not isinstance(history.ops[-1].call, Read):
+                yield Anomaly("late", "a call came after the final ones")
+
+        return [ends_with_a_read]
 
 
-@pytest.mark.deep
-def test_a_connection_that_times_out_is_no_refusal() -> None:
-    run = run_with(lambda node, _: node == 1, reason=f"{CONNECT_TIMEOUT_PREFIX} 5 s")
-    assert found_in(run) == ("liveness: never recovers: node hangs",)
+def test_a_users_checker_sees_all_calls_and_the_final_ones_last() -> None:
+    store = FakeStore(lambda _: SERVES, Counted())
+    assert store.result(None) == "valid"
+    history = pair_events(store.journal())
+    assert history.through_final_reads() == history
+    late = [type(op.call) for op in history if op.invoked >= HEALED_AT]
+    assert (late[0], Append in late, late[-1]) == (Read, True, Read)
 
 
-@pytest.mark.deep
 def test_what_never_worked_or_cannot_be_tried_is_inconclusive() -> None:
-    for run in (run_with(is_change, (0, 1000)), run_with(is_change, calls=MIXED * 100)):
-        assert isinstance(verdict := check_liveness(run.events, {}), Inconclusive)
-        assert verdict.cause is Cause.NOT_SERVING
+    assert FakeStore(broken("changes", "refuses", since=0)).result() == "not serving"
+    assert FakeStore(broken("changes", "refuses"), Counted(calls_max=120)).result() == "not serving"
+    assert FakeStore(lambda _: SERVES, Counted(calls_max=120)).result() == "valid"
 
 
-def test_a_hang_names_the_last_failure_of_each_node_since_the_last_success() -> None:
-    tracker = RecoveryTracker(SECOND)
-    tracker.begin(2, SECOND, only_failing=False)
-    calls: list[tuple[int, Outcome]] = [(2, Failed("starting")), (0, Ok()), (1, Failed("busy"))]
-    calls += [(0, Failed("not the leader"))] * 2 * FAILURES_MIN
-    for op, (node, outcome) in enumerate(calls):
-        tracker.record_call(CallInFlight(op, Read("x"), SECOND), node, outcome, SECOND)
-    stuck = tracker.stuck_event(SECOND, SECOND)
-    assert stuck is not None
-    assert {calls[op] for op in stuck.ops} == set(calls[2:])
+def test_a_swap_that_can_never_succeed_again_is_not_demanded() -> None:
+    class Claims(Workload):
+        model = "cas-register"
+
+        def calls(self, rng: random.Random) -> Iterator[Call]:
+            del rng
+            return (CompareAndSet("k", None, number) for number in count())
+
+    assert FakeStore(led_by(lambda _: 0, REFUSES), Claims()).result() == "valid"
+
+
+def test_a_campaigns_burst_spoils_the_final_reads_but_hides_no_hang() -> None:
+    burst = {"is_burst": True}
+    for what, result in (("all nodes", NEVER + "reads"), ("changes", NEVER + "changes")):
+        assert (
+            FakeStore(broken(what, "hangs"), concurrency=12, driver_options=burst).result()
+            == result
+        )
+
+    def accepts_two_clients(request: Request) -> Reply:
+        connected.intersection_update(store.run.open)
+        if sum(store.run.open[it] == request.node for it in connected) < 2:
+            connected.add(request.process)
+        return SERVES if request.process in connected else HANGS
+
+    connected = set[ProcessId]()
+    store = FakeStore(accepts_two_clients, concurrency=12, driver_options=burst)
+    assert store.result() == "valid"
+
+
+@pytest.mark.parametrize(
+    ("since", "until", "result"), [(0, SECOND, "client crashed"), (FAULT_AT, HEALED_AT, "valid")]
+)
+def test_a_client_must_not_keep_crashing_without_a_fault(
+    since: int, until: int, result: str
+) -> None:
+    crash = Reply(MS, Indeterminate("KeyError: 'value'", code=Code.CLIENT_CRASHED))
+    store = FakeStore(lambda it: crash if since <= it.now < until and it.node == 0 else SERVES)
+    assert store.result(None) == result

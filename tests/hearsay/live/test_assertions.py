@@ -33,6 +33,7 @@ from hearsay.system_under_test.assertion_files import (
 )
 from hearsay.system_under_test.client_lines import READY_LINE
 from tests.commands import hearsay as run_command
+from tests.interferences import paused
 from tests.nemesis.disks.test_supervised_nodes import request
 from tests.skips import require_supervisor
 from tests.system_under_test.sets_on_disk import SetsOnDisk
@@ -126,8 +127,8 @@ def test_all_that_the_real_sdk_writes_is_understood(tmp_path: Path, output: Path
     location, details = verdict.anomalies[0].details
     assert location.endswith("node.py:4, in <module>")
     assert details == 'details: {"index": 7}'
-    excused = violations[0].as_event("n0", Nanos(1), "EINTR")
-    assert isinstance(check_liveness([excused], {}), Inconclusive)
+    excused = violations[0].as_event("n0", Nanos(1))
+    assert isinstance(check_liveness([paused(0, 1), excused], {}), Inconclusive)
 
     came_true, warnings = read_assertions(RunDirectory(tmp_path))
     assert not warnings

@@ -19,7 +19,14 @@ from hearsay.driver.driver import SETTLE_MARGIN, Driver
 from hearsay.driver.fault_queue import FaultTime
 from hearsay.driver.options import DriverOptions
 from hearsay.histories.call import Call, Indeterminate, Ok, Write
-from hearsay.histories.cluster.event import FaultBegan, Invoked, JournalHeader, Note, Settled
+from hearsay.histories.cluster.event import (
+    FaultBegan,
+    Interference,
+    Invoked,
+    JournalHeader,
+    Note,
+    Settled,
+)
 from hearsay.histories.history import History
 from hearsay.histories.journal import Journal, JournalWriter, read_journal
 from hearsay.histories.op import ProcessId
@@ -86,18 +93,23 @@ class System:
         self.controls = Controls.of(self.nodes)
         self.polling = SimpleNamespace(lag=LagTracker())
         self.guarded = SimpleNamespace(system=SimpleNamespace(stop_timeout_s=0))
+        self.operator = SimpleNamespace(removed=())
+        self.names_nodes_of_calls = False
         self._error = error
 
     def client(self, process: ProcessId, contact: int) -> Client:
         del process, contact
         return Client(self._error)
 
-    def harness_interference(self, *nodes: NodeId) -> str:
-        del nodes
-        return ""
+    def shortages(self, now: Nanos) -> list[Interference]:
+        del now
+        return []
 
-    def overload_reason(self) -> str:
-        return ""
+    def permanently_down(self) -> list[str]:
+        return []
+
+    def lacks_quorum(self) -> bool:
+        return False
 
     async def probe_connectivity(self) -> str | None:
         return None

@@ -3,26 +3,26 @@
 from __future__ import annotations
 
 import asyncio
+from dataclasses import replace
 from functools import partial
 
 import pytest
 
 from hearsay.analysis.check_spec import CheckOptions, check_spec_of
-from hearsay.analysis.checks import run_checks
-from hearsay.analysis.harness_stalls import check_discounting_stalls
+from hearsay.analysis.checks import Evidence, run_checks
 from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.base.wall_clock import loop_deadline, pause
 from hearsay.checker.base import Budget
-from hearsay.checker.verdict import Inconclusive, Invalid, Verdict
+from hearsay.checker.verdict import Inconclusive, Invalid, Verdict, combine
 from hearsay.driver.effects import Effect, Inject
 from hearsay.driver.fault_queue import FaultTime
 from hearsay.histories.call import Ok, Read
-from hearsay.histories.cluster.event import Completed, Note
-from hearsay.histories.history import History
+from hearsay.histories.cluster.event import Completed
 from hearsay.histories.notation_parser import parse_history
 from hearsay.live.run_loop import TICK_NS, RunLoop, stalled_ns
 from hearsay.workloads.generators.base import Repeat, once
 from tests.hearsay.virtual_run import after, virtual_run
+from tests.interferences import paused
 
 STALL = 100 * SECOND
 
@@ -50,7 +50,7 @@ def test_the_driver_puts_off_calls_faults_and_phases() -> None:
     def stall() -> tuple[Effect, ...]:
         run.now = Nanos(run.now + STALL)
         run.queue[:] = [(Nanos(time + STALL), n, action) for time, n, action in run.queue]
-        run.obey(run.driver.record_stall(STALL, run.now))
+        run.obey(run.driver.record_pause(STALL, run.now))
         return run.driver.poll(run.now)
 
     run.at(SECOND, stall)
@@ -70,11 +70,7 @@ def test_a_bound_in_seconds_must_be_broken_without_the_stall(
     requested = CheckOptions(
         model="register", consistency_models=("bounded-staleness",), staleness_max_seconds=5
     )
-    checkers = {"stale": check_spec_of(requested).checkers[0]}
-
-    def check(history: History) -> dict[str, Verdict]:
-        return run_checks(checkers, history, Budget())
-
-    assert isinstance(check(history)["stale"], Invalid)
-    stall = Note(time=Nanos(101 * SECOND), text="", stalled_ns=STALL)
-    assert isinstance(check_discounting_stalls(check, history, [stall])["stale"], kind)
+    evidence = Evidence(history=history, checkers=check_spec_of(requested).checkers)
+    assert isinstance(combine(run_checks(evidence, Budget()).values()), Invalid)
+    evidence = replace(evidence, events=[paused(SECOND, SECOND + STALL)])
+    assert isinstance(combine(run_checks(evidence, Budget()).values()), kind)

@@ -16,7 +16,7 @@ import pytest
 
 import hearsay
 from hearsay import Anomaly, Call, History, Ok, Op, Read, Workload, Write, option
-from hearsay.analysis.checks import run_checker, run_checks
+from hearsay.analysis.checks import Evidence, run_checker, run_checks
 from hearsay.base.errors import BadInput
 from hearsay.base.units import Nanos
 from hearsay.base.user_errors import UserCodeFailed
@@ -303,9 +303,9 @@ def test_anomaly_cuts_the_time_of_the_other_checkers(finds: bool) -> None:
     def rule(history: History) -> list[Anomaly]:
         return [Anomaly("wrong", "it is wrong", ops=history.ops)] if finds else []
 
-    checkers: Any = {"search": Search(), "rule": function_checker.FunctionChecker("rule", rule)}
+    checkers: Any = [Search(), function_checker.FunctionChecker("rule", rule)]
     budget = Budget(on_violation=lambda: lambda: True)
-    verdicts = run_checks(checkers, one_read(1), budget)
+    verdicts = run_checks(Evidence(history=one_read(1), checkers=checkers), budget)
     assert (list(verdicts), is_late) == (["search", "rule"], [finds])
 
 

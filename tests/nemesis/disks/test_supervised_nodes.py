@@ -15,6 +15,7 @@ import pytest
 from hearsay import Add, Logs, Node, Ok, Read
 from hearsay.base.loop_errors import LoopErrors
 from hearsay.base.names import NodeId
+from hearsay.base.units import Nanos
 from hearsay.base.wall_clock import monotonic_ns
 from hearsay.histories.op import ProcessId
 from hearsay.live.system import LiveSystem
@@ -33,6 +34,10 @@ from tests.system_under_test.sets_on_disk import SetsOnDisk
 pytestmark = [pytest.mark.live, pytest.mark.deep]
 
 N0 = NodeId("n0")
+
+
+def is_excused(system: LiveSystem) -> bool:
+    return any(system.side_effects([N0], Nanos(0)))
 
 
 class Fragile(SetsOnDisk):
@@ -117,11 +122,11 @@ async def test_a_disk_error_excuses_a_node_until_it_has_recovered(
         system.disks.record_ack(N0, monotonic_ns() if has_recovered else sent_ns)
         process_of(system).append_to_log(line)
         await system.settle(0)
-        assert bool(system.harness_interference(N0)) != is_blamed
+        assert is_excused(system) != is_blamed
         os.kill(process_of(system).pid, signal.SIGKILL)
         await process_of(system).wait()
         assert blamed == ["alarm", "death"] * is_blamed
-        assert not (is_blamed and system.harness_interference(N0))
+        assert not (is_blamed and is_excused(system))
         assert list(system.nodes.starting()) == [N0] * (not is_blamed)
 
 
@@ -140,7 +145,9 @@ async def test_a_disk_error_explains_an_abort_but_no_segmentation_fault(
     fault, blamed, stays = DiskFull(All()), list[str](), Fragile()
     stays.stays = True
     async with LiveSystem(stays, 1, tmp_path, random.Random(1), faults=[fault]) as system:
-        system.nodes.on_death = lambda *_: blamed.append(system.harness_interference(N0) or "death")
+        system.nodes.on_death = lambda *_: blamed.append(
+            "excused" if is_excused(system) else "death"
+        )
         system.on_alarm = lambda *_: blamed.append("alarm")
         await inject(fault, system.controls, random.Random(1))
         assert await request(system, Add("k1", 1)) != Ok()

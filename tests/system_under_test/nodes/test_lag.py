@@ -25,7 +25,7 @@ NODES = ("n0", "n1", "n2")
         ((9, 9, None), (9, 9, None), "n0", {}),
         ((9, 5, 5), (9, 6, 6), "n1", {}),
     ],
-    ids=["stuck", "no leader", "falls silent", "later entries", "witness", "rolled back"],
+    ids=["stuck", "no leader", "loses its index", "later entries", "witness", "rolled back"],
 )
 def test_who_lags_and_since_when(
     field: str,
@@ -47,8 +47,6 @@ def test_who_lags_and_since_when(
     lag.record_healing()
     record(Nanos(2), after)
     assert {it.node: it.lags_since for it in lag.lagging(NODES, leader)} == lagging
-    for wait in lag.lagging(NODES, leader):
-        assert ("status()" in wait.reason) == (after[2] is None)
     assert not lag.lagging(NODES[:2], leader)
 
 
@@ -86,5 +84,33 @@ def test_only_a_node_that_stays_spare_after_healing_need_not_catch_up(
     record("n1", before)
     assert ("n1" in lag.indexes()) == before.endswith("f")
     lag.record_healing()
+    record("n0", "l")
     record("n1", after)
     assert bool(lag.lagging(NODES, "n0")) == lags
+
+
+def poll(node: str, time: int, status: Status) -> StatusPoll:
+    return StatusPoll(
+        node=node, incarnation=1, requested=Nanos(time), answered=Nanos(time), status=status
+    )
+
+
+@pytest.mark.parametrize(("applied", "lags"), [(8, True), (9, False)])
+def test_what_was_committed_must_be_applied_even_if_no_node_has(
+    applied: int, *, lags: bool
+) -> None:
+    lag = LagTracker()
+    lag.record(poll("n0", 1, Status(commit_index=9, applied_index=2)))
+    lag.record_healing()
+    lag.record(poll("n0", 2, Status(commit_index=12, applied_index=applied)))
+    assert bool(lag.lagging(NODES, "n0")) == lags
+
+
+def test_a_member_that_had_a_status_must_give_one_again() -> None:
+    lag = LagTracker()
+    for node in ("n0", "n1"):
+        lag.record(poll(node, 1, Status(role="follower")))
+    lag.record_healing()
+    lag.record(poll("n0", 2, Status(role="follower")))
+    assert [(it.node, it.lags_since) for it in lag.lagging(NODES, None)] == [("n1", 1)]
+    assert not lag.lagging(("n0", "n2"), None)

@@ -145,13 +145,11 @@ async def test_whatever_a_client_raises_is_an_unknown_outcome_and_mistakes_name_
 
 @pytest.mark.parametrize("error", [ConnectionRefusedError("no"), FromLibrary("no")], ids=repr)
 async def test_only_a_connection_that_was_never_there_proves_that_nothing_was_done(
-    error: Exception, monkeypatch: pytest.MonkeyPatch
+    error: Exception,
 ) -> None:
     async with guarded(StandIn(connect=raising(error))) as system:
-        for hang_min_ns, limit in ((10**12, ""), (0, " within the client's time limit")):
-            monkeypatch.setattr(guarded_client, "HANG_MIN_NS", hang_min_ns)
-            outcome = await GuardedClient(system, NODE, ()).call(Read("x"))
-            assert outcome == Failed(f"no connection{limit}: no")
+        outcome = await GuardedClient(system, NODE, ()).call(Read("x"))
+        assert outcome == Failed("no connection: no")
     async with guarded(StandIn(call=raising(error))) as system:
         outcome = await GuardedClient(system, NODE, ()).call(Read("x"))
         assert outcome == Indeterminate(f"{type(error).__name__}: no")

@@ -17,6 +17,7 @@ from hearsay.histories.call import (
     Add,
     Append,
     Call,
+    Code,
     GenerateId,
     Indeterminate,
     Ok,
@@ -107,7 +108,9 @@ def test_any_json_is_an_identifier() -> None:
 @pytest.mark.parametrize(("is_malformed", "kind"), [(True, Invalid), (False, Valid)])
 def test_one_malformed_answer_makes_a_run_invalid(is_malformed: bool, kind: type) -> None:
     answered, other = parse_history("0: read x -> 1 [0, 1]\n0: read x: unknown (x) [2, ?]").ops
-    other = replace(other, outcome=Indeterminate("x", is_malformed=is_malformed))
+    other = replace(
+        other, outcome=Indeterminate("x", code=Code.MALFORMED if is_malformed else None)
+    )
     assert isinstance(check_answers(History((answered, other))), kind)
 
 

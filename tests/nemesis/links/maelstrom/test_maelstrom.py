@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.histories.call import Add, Call, Increment, Indeterminate, Ok, Outcome, Read
+from hearsay.histories.call import Add, Call, Code, Increment, Indeterminate, Ok, Outcome, Read
 from hearsay.histories.op import ProcessId
 from hearsay.live.system import LiveSystem
 from hearsay.nemesis.links.conditions import Cut
@@ -135,7 +135,7 @@ async def test_an_answer_that_lacks_a_field_is_named(tmp_path: Path) -> None:
         client = system.client(PROCESS, 0)
         outcome = await client.call(Read("k0"))
         assert isinstance(outcome, Indeterminate)
-        assert outcome.is_malformed
+        assert outcome.code is Code.MALFORMED
         assert outcome.reason.startswith("n0 answered 'read' with {")
         assert outcome.reason.endswith("but it lacks the field 'value'")
         await client.close()

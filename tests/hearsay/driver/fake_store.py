@@ -1,0 +1,150 @@
+"""Run a stock workload in virtual time against a correct store whose nodes serve as a test says."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, field
+from typing import Any, TypeAlias
+
+from msgspec.structs import replace
+
+from hearsay.analysis.checks import Evidence, run_checks
+from hearsay.analysis.requested_checkers import checkers_of
+from hearsay.base.units import MS, SECOND, Nanos
+from hearsay.checker.base import Budget
+from hearsay.checker.signature import signatures
+from hearsay.checker.verdict import Inconclusive, Verdict, combine
+from hearsay.histories.call import (
+    Append,
+    Call,
+    CompareAndSet,
+    Failed,
+    Indeterminate,
+    Ok,
+    Outcome,
+    Read,
+    Write,
+)
+from hearsay.histories.cluster.event import Completed, Event, JournalHeader
+from hearsay.histories.final_reads import steps_of
+from hearsay.histories.op import ProcessId
+from hearsay.histories.pairing import pair_events
+from hearsay.nemesis.faults.process import Kill
+from hearsay.nemesis.schedule import Schedule, TimedFault, heal_at
+from hearsay.nemesis.target import All
+from hearsay.planning.driver_setup import make_driver
+from hearsay.runs.options import RunOptions
+from hearsay.runs.workload_file import workload_of
+from hearsay.workloads.base import Workload
+from tests.hearsay.virtual_run import Run, instant
+
+FAULT_AT, HEALED_AT, RECOVERY_MAX = 2 * SECOND, 4 * SECOND, Nanos(12 * SECOND)
+
+
+@dataclass(frozen=True, slots=True)
+class Request:
+    call: Call
+    node: int
+    process: ProcessId
+    now: Nanos
+
+
+@dataclass(frozen=True, slots=True)
+class Reply:
+    """A call ends after ``delay``, or never; it is executed unless there is an ``outcome``."""
+
+    delay: int | None = MS
+    outcome: Outcome | None = None
+
+
+SERVES, HANGS = Reply(), Reply(None)
+REFUSES, HANGS_UP = Reply(MS, Failed("busy")), Reply(MS, Indeterminate("connection reset"))
+Behaviour: TypeAlias = Callable[[Request], Reply]
+
+
+@dataclass
+class FakeStore:
+    """Three nodes that share their ``data``.  A fault lasts for a second from ``FAULT_AT``."""
+
+    behaviour: Behaviour
+    workload: str | Workload = "register"
+    seed: int = 1
+    concurrency: int = 3
+    has_fault: bool = True
+    options: dict[str, Any] = field(default_factory=dict)
+    driver_options: dict[str, Any] = field(default_factory=dict)
+    data: dict[str, Any] = field(default_factory=dict)
+
+    def __post_init__(self) -> None:
+        name = self.workload if isinstance(self.workload, str) else self.workload.name
+        self._options = RunOptions(
+            seed=self.seed,
+            workload=name,
+            nodes=3,
+            concurrency=self.concurrency,
+            time_s=HEALED_AT / SECOND,
+            rate_hz=40,
+            operation_timeout_ms=500,
+            **self.options,
+        )
+
+        self._workload = (
+            workload_of(self._options) if isinstance(self.workload, str) else self.workload
+        )
+        kill = TimedFault(at_ns=Nanos(FAULT_AT), duration_ns=SECOND, fault=Kill(All()))
+        schedule = Schedule(steps=(*([kill] if self.has_fault else []), heal_at(HEALED_AT)))
+        driver = make_driver(
+            self._options,
+            self._workload,
+            schedule,
+            recovery_max=RECOVERY_MAX,
+            **self.driver_options,
+        )
+        self.run = Run(driver, instant)
+        self.run.client = self._call
+        self._nodes: dict[ProcessId, int] = {}
+
+    def journal(self) -> list[Event]:
+        """Make the run, unless it is over, and return its events as a live run writes them."""
+        if not self.run.driver.finished:
+            self.run.run()
+        named = (
+            replace(it, node=f"n{self._nodes[it.process]}") if type(it) is Completed else it
+            for it in self.run.events
+        )
+        return [JournalHeader(workload=self._options.workload), *named]
+
+    def verdicts(self, only: str | None = None, more: Sequence[Event] = ()) -> dict[str, Verdict]:
+        events = [*self.journal(), *more]
+        checkers = checkers_of(self._options, self._workload)
+        evidence = Evidence(history=pair_events(events), events=events, checkers=checkers)
+        return run_checks(evidence, Budget(), only)
+
+    def result(self, only: str | None = "liveness", more: Sequence[Event] = ()) -> str:
+        """Return "valid", the cause of an inconclusive verdict, or the signatures."""
+        verdicts = self.verdicts(only, more)
+        if isinstance(verdict := combine(verdicts.values()), Inconclusive):
+            return verdict.cause.value
+        return ", ".join(signatures(verdicts)) or "valid"
+
+    def _call(self, process: ProcessId, call: Call, now: Nanos) -> Iterator[tuple[int, Outcome]]:
+        node = self._nodes[process] = self.run.open[process]
+        reply = self.behaviour(Request(call, node, process, now))
+        if reply.delay is not None:
+            answers = (value for step in steps_of(call) for value in self._execute(step))
+            yield reply.delay, reply.outcome or Ok(*answers)
+
+    def _execute(self, step: object) -> Iterator[object]:
+        match step:
+            case Read(key):
+                yield self.data.get(key)
+            case Write(key, value):
+                self.data[key] = value
+            case Append(key, element):
+                self.data[key] = (*self.data.get(key, ()), element)
+            case CompareAndSet(key, expected, replacement):
+                yield (held := self.data.get(key))
+                if held == expected:
+                    self.data[key] = replacement
+            case _:
+                raise AssertionError(step)
