@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import subprocess
+import sys
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -14,6 +15,7 @@ from hearsay.system_under_test.assertion_files import OUTPUT_ENV_VAR, AssertionF
 from hearsay.system_under_test.command import Command
 from hearsay.system_under_test.images.image import Image
 from hearsay.system_under_test.images.sandbox import host_command
+from hearsay.system_under_test.processes import guard
 from hearsay.system_under_test.processes.ports import LOOPBACK
 from hearsay.system_under_test.processes.users import subprocess_user_args
 
@@ -126,7 +128,8 @@ class Node:
         """Run a program, such as ``initdb``, to completion and return its standard output.
 
         It runs in ``directory``, as the user that runs the node.  Pass its words, or one
-        ``Command``, which may name an image.
+        ``Command``, which may name an image.  When it or Hearsay ends, all that it has started
+        is killed.
 
         Raises:
             RuntimeError: It failed; the message has its last lines.
@@ -137,16 +140,18 @@ class Node:
         program = host_command(given, self.images, self.directory, [assertions])
         account = subprocess_user_args(self.user)
         variables = {name: str(value) for name, value in program.env.items()}
-        account["env"] = account.get("env", os.environ) | variables
-        result: subprocess.CompletedProcess[str] = subprocess.run(  # noqa: S603  The command is the user's own.
-            [str(argument) for argument in program.argv],
+        ids = (account["user"], account["group"], *account["extra_groups"]) if account else ()
+        argv = (sys.executable, "-I", "-S", guard.__file__, os.getpid(), *ids, "--", *program.argv)
+        result = subprocess.run(  # noqa: S603  The command is the user's own.
+            [str(argument) for argument in argv],
             input=stdin,
             capture_output=True,
             text=True,
             errors="replace",
             cwd=self.directory,
+            env=account.get("env", os.environ) | variables,
+            start_new_session=True,  # A signal to our process group must not hit the guard.
             check=False,
-            **account,
         )
         self.assertions.release(assertions)
         if result.returncode != 0:

@@ -17,7 +17,6 @@ import contextlib
 import itertools
 import json
 import os
-import resource
 import select
 import shutil
 import signal
@@ -26,7 +25,7 @@ import sys
 from pathlib import Path
 from typing import Final, NoReturn
 
-from hearsay.system_under_test.processes import tree
+from hearsay.system_under_test.processes.guard import exit_with, kill_and_reap
 from hearsay.system_under_test.processes.linux import SIGNAL_EXIT_BASE, call_libc, pidfd_open
 from hearsay.system_under_test.processes.parent import (
     LOG_PREFIX,
@@ -89,7 +88,7 @@ def main() -> None:
                     call_libc("shmctl", segment, IPC_RMID, 0)
     except Exception as error:  # noqa: BLE001  Whatever it is, it is not the program's doing.
         sys.exit(f"{FAILURE_PREFIX} {options.command[0]}: {error}")
-    _exit_with(status)
+    exit_with(status)
 
 
 class _Sandbox:
@@ -162,22 +161,14 @@ def _is_listening(address: tuple[str, int], *, or_udp: bool) -> bool:
 
 def _kill_and_reap(program_pid: int) -> int:
     """Kill the program and all its descendants; return its exit status, negative for a signal."""
-    os.kill(program_pid, signal.SIGKILL)
-    status = os.waitpid(program_pid, 0)[1]
-    killed = set[int]()
-    with contextlib.suppress(ChildProcessError):  # Each survivor is, or has as ancestor, a child.
-        while True:
-            if not os.waitpid(-1, os.WNOHANG)[0]:
-                survivors = tree.list_tree(os.getpid())[1:]
-                tree.kill_all(survivors)
-                killed.update(process.pid for process in survivors)
+    status, killed = kill_and_reap(program_pid)
     if killed and not status:
         sys.stderr.write(
             f"{LOG_PREFIX} the node's command ended, so what it had started was killed (processes"
             f" {', '.join(map(str, sorted(killed)))}); a node must stay in the foreground\n"
         )
         sys.stderr.flush()
-    return os.waitstatus_to_exitcode(status)
+    return status
 
 
 def _unused_shm_segments() -> set[tuple[int, int]]:
@@ -194,16 +185,6 @@ def _unused_shm_segments() -> set[tuple[int, int]]:
         for _, segment, _, _, creator, _, users, *_ in rows
         if users == "0"
     }
-
-
-def _exit_with(status: int) -> NoReturn:
-    """Exit with the code ``status``, or die of the signal ``-status``."""
-    if status < 0:
-        resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
-        with contextlib.suppress(OSError):  # SIGKILL has no handler to remove.
-            signal.signal(-status, signal.SIG_DFL)
-        signal.raise_signal(-status)
-    os._exit(status)
 
 
 if __name__ == "__main__":

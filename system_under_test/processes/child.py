@@ -112,6 +112,9 @@ class ChildProcess:
         self.start_timeout_s = START_TIMEOUT_S
         self._process: asyncio.subprocess.Process | None = None
         self._pid = 0
+        self._has_reported = asyncio.Event()
+        """Set at the first line of the process.  Until then, it must not be stopped: it could not
+        notice our end, and would stay for ever."""
         self._exit_watcher: asyncio.Task[None] | None = None
         self._expects_exit = False
         self._kill_reason = ""
@@ -165,6 +168,7 @@ class ChildProcess:
                 env={"GRPC_VERBOSITY": "ERROR", **os.environ},
             )
         self._process, self._pid = process, process.pid
+        self._has_reported.clear()
         self._kill_reason = ""
         self._stopped = ()
         # An exit during startup raises below; it is not an ``UnexpectedExit``.
@@ -220,9 +224,11 @@ class ChildProcess:
             ProcessControlError: One of them survives.
         """
         self._expects_exit = True
-        if self.running:
+        if self.running and self._has_reported.is_set():
             tree.stop_root(self._pid)
             await asyncio.to_thread(tree.kill, self._pid)
+        elif self.running:
+            await asyncio.to_thread(tree.kill_all, tree.list_tree(self._pid))
         await self._wait()
 
     async def terminate(self, timeout_s: float = STOP_TIMEOUT_S) -> int | None:
@@ -251,6 +257,8 @@ class ChildProcess:
         Raises:
             ProcessFailed: The process is not running, or it or a descendant does not stop.
         """
+        if self.running:
+            await wait_first(self._has_reported.wait(), self._wait())
         pid = self.pid
         self._has_paused = True
         try:
@@ -292,6 +300,7 @@ class ChildProcess:
                 raise self._error(self._kill_reason)
             raise self._error(describe_exit(status), _code_or_signal(status))
         message: dict[str, Any] = msgspec.json.decode(line, type=dict[str, Any])
+        self._has_reported.set()
         return message
 
     async def _read_line(self, process: asyncio.subprocess.Process) -> bytes:

@@ -33,20 +33,24 @@ def install_filter(channel: int, program: bytes) -> None:
     The filter holds for all descendants, and none of them can gain privileges by setuid programs.
 
     Raises:
-        OSError: The kernel refuses.
+        OSError: The kernel refuses, or the supervisor has ended.
     """
     call_libc("prctl", _PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0)
-    try:
-        listener = _set_mode_filter(program, _NEW_LISTENER | _WAIT_KILLABLE_RECV)
-        kind = KILLABLE
-    except OSError as error:
-        if error.errno != errno.EINVAL:
-            raise
-        listener = _set_mode_filter(program, _NEW_LISTENER)  # Before Linux 5.19.
-        kind = _INTERRUPTIBLE
     with socket.socket(fileno=channel) as supervisor:
-        socket.send_fds(supervisor, [kind], [listener])
-    os.close(listener)
+        try:
+            listener = _set_mode_filter(program, _NEW_LISTENER | _WAIT_KILLABLE_RECV)
+            kind = KILLABLE
+        except OSError as error:
+            if error.errno != errno.EINVAL:
+                raise
+            listener = _set_mode_filter(program, _NEW_LISTENER)  # Before Linux 5.19.
+            kind = _INTERRUPTIBLE
+        # A trapped call waits as long as anybody holds the listener, so we must make none until we
+        # have closed ours.  If nobody else has it by then, trapped calls fail with ENOSYS.
+        try:
+            socket.send_fds(supervisor, [kind], [listener])
+        finally:
+            os.close(listener)
 
 
 def send_final_call() -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import random
 import signal
+import socket
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -13,13 +14,16 @@ from pathlib import Path
 import pytest
 
 from hearsay.live.system import LiveSystem
+from hearsay.nemesis.supervisor.bpf import Trap, compile_filter
 from hearsay.system_under_test.node import Node
 from hearsay.system_under_test.nodes import launcher
+from hearsay.system_under_test.processes.child import module_command
 from hearsay.system_under_test.processes.errors import ProcessFailed
 from hearsay.system_under_test.processes.linux import call_libc
+from hearsay.system_under_test.processes.syscalls import native_architecture
 from hearsay.system_under_test.system import Client, System
-from tests.processes import ROOT, python, wait_until_dead
-from tests.skips import needs_root
+from tests.processes import ROOT, TIMEOUT_S, python, wait_until_dead
+from tests.skips import needs_root, require_supervisor
 
 pytestmark = pytest.mark.live
 
@@ -210,6 +214,26 @@ asyncio.run(main())
         process.send_signal(signal.SIGKILL)
     wait_until_dead(*found)
     assert list(survivors(mark)) == []
+
+
+@pytest.mark.deep
+def test_a_launcher_ends_if_nobody_takes_its_listener(tmp_path: Path) -> None:
+    require_supervisor()
+    ours, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
+    ours.close()
+    traps = compile_filter([Trap("write")], native_architecture()).hex()
+    with theirs:
+        done = subprocess.run(
+            [
+                *module_command(launcher.__name__),
+                *("--listens=:1", f"--directory={tmp_path}", '--command=["true"]'),
+                *(f"--parent={os.getpid()}", f"--supervisor={theirs.fileno()}", "--filter", traps),
+            ],
+            pass_fds=[theirs.fileno()],
+            timeout=TIMEOUT_S,
+            check=False,
+        )
+    assert done.returncode > 0
 
 
 def test_the_launcher_imports_nothing_heavy() -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from pathlib import Path
 
 import pytest
@@ -19,6 +20,26 @@ async def test_a_long_stack_trace_does_not_push_out_the_fatal_line(
     child = ChildProcess("n0", "program", (), tmp_path / "log", print)
     with pytest.raises(ProcessFailed, match=r"exit code 1; its output says: panic: no entry"):
         await child.start()
+
+
+async def test_a_child_is_not_paused_before_it_can_notice_our_end(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    program = """import signal; print('{"ready": true}', flush=True); signal.pause()"""
+    (tmp_path / "program.py").write_text(f"open({str(tmp_path / 'began')!r}, 'w'); {program}")
+    monkeypatch.setenv("PYTHONPATH", str(tmp_path))
+    child = ChildProcess("n0", "program", (), tmp_path / "log", print)
+    exists = asyncio.Event()
+    child.on_start = exists.set
+    starting = asyncio.create_task(child.start())
+    await exists.wait()
+    try:
+        await child.pause()
+        assert child.paused
+        assert (tmp_path / "began").exists()
+        await starting
+    finally:
+        await child.kill()
 
 
 def test_a_signal_without_a_name_is_described_by_its_number() -> None:
