@@ -34,6 +34,7 @@ _TRAPS: Final[Mapping[type, Collection[Trap]]] = {
         *traps_of((*_GROWING_SYSCALLS, *RENAMES, *_DIRECTORY_SYSCALLS)),
         Trap("open").if_argument_has(1, _WRITE_FLAGS),
         Trap("openat").if_argument_has(2, _WRITE_FLAGS),
+        Trap("openat2"),  # Its flags are in memory, which a filter cannot read.
     ),
 }
 """The calls that each condition disturbs."""
@@ -169,6 +170,8 @@ def _injected_errno(active: _ActiveCondition, call: SystemCall) -> int:
             if (needed := _needed_bytes(call)) > active.free_bytes:
                 return errno.ENOSPC
             active.free_bytes -= needed
+            return 0
+        case ReadOnly() if call.name == "openat2" and not call.open_flags() & _WRITE_FLAGS:
             return 0
         case ReadOnly():
             return errno.EROFS

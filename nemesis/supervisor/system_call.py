@@ -7,6 +7,7 @@ import errno
 import os
 import stat
 import struct
+import sys
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from functools import cache
@@ -189,6 +190,20 @@ class SystemCall:
     def has_sync_flag(self) -> bool:
         """Whether this is a write that is durable whatever its descriptor's flags are."""
         return bool(self._rwf_flags & _RWF_SYNCS)
+
+    def open_flags(self) -> int:
+        """Return the flags with which the call opens its file; 0 if it opens none."""
+        match self.name:
+            case "open":
+                return self.arguments[1]
+            case "openat":
+                return self.arguments[2]
+            case "openat2" if self.arguments[2]:
+                return int.from_bytes(self.read(self.arguments[2], 8), sys.byteorder)
+            case "creat":
+                return os.O_WRONLY | os.O_CREAT | os.O_TRUNC
+            case _:
+                return 0
 
     def write_span(self, size: int) -> WriteSpan:
         """Return what a call among ``WRITES`` writes to its file, which has ``size`` bytes."""

@@ -11,7 +11,6 @@ import os
 import random
 import re
 import stat
-import sys
 import threading
 from collections.abc import Callable, Collection, Sequence
 from functools import partial
@@ -202,7 +201,7 @@ class PowerSupply:
                     Path(call.paths[0]), Path(call.paths[1]), is_rename=call.name in RENAMES
                 )
         else:
-            flags = _open_flags(call)
+            flags = os.O_TRUNC if call.name == "truncate" else call.open_flags()
             self._tracks_writes |= bool(flags & os.O_DSYNC)  # O_SYNC includes this bit.
             for path in map(Path, call.paths):
                 if flags & _WRITE_FLAGS:
@@ -282,20 +281,6 @@ class PowerSupply:
             for link, target in targets
             if path.is_relative_to(target)
         )
-
-
-def _open_flags(call: SystemCall) -> int:
-    match call.name:
-        case "open":
-            return call.arguments[1]
-        case "openat":
-            return call.arguments[2]
-        case "openat2" if call.arguments[2]:
-            return int.from_bytes(call.read(call.arguments[2], 8), sys.byteorder)
-        case "creat":
-            return os.O_WRONLY | os.O_CREAT
-        case _:
-            return os.O_TRUNC  # truncate(2) is treated as an open that truncates.
 
 
 def _mapped_inode_numbers(call: SystemCall) -> Collection[int]:

@@ -135,3 +135,15 @@ def test_latencies_add_up_and_are_lifted_one_by_one(tmp_path: Path) -> None:
     assert disk.handle(sync) == Hold(0.002)
     disk.lift(SLOW)
     assert disk.handle(sync) == Hold(0.001)
+
+
+@pytest.mark.parametrize(("flags", "outcome"), [("O_RDONLY", "ok"), ("O_TRUNC", "EROFS")])
+def test_a_read_only_disk_reads_the_flags_of_openat2(
+    tmp_path: Path, flags: str, outcome: str
+) -> None:
+    (tmp_path / "data").touch()
+    disk = FaultyDisk(tmp_path, [ReadOnly()])
+    how = f"os.{flags}.to_bytes(24, 'little')"
+    with supervised(tmp_path, disk) as program:
+        disk.impose(ReadOnly())
+        assert program.do(f"seccomp.call_libc('syscall', 437, -100, b'data', {how}, 24)") == outcome

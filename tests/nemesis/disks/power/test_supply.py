@@ -86,6 +86,17 @@ PATTERNS: dict[str, tuple[str, dict[str, bytes]]] = {
         {"a": b"A" * 600 * 24},
     ),
     "O_DSYNC after a truncation": ("new('old', b'A', O_DSYNC | O_TRUNC)", {"old": b"A"}),
+    "creat": ("libc().creat(b'old', 0o644)", {"old": b"old"}),
+    "O_DSYNC after creat": (
+        "libc().creat(b'old', 0o644); new('old', b'A', O_DSYNC)",
+        {"old": b"A"},
+    ),
+    "O_DSYNC after truncate": ("truncate('old', 0); new('old', b'A', O_DSYNC)", {"old": b"A"}),
+    "O_DSYNC after openat2": (
+        "libc().syscall(437, -100, b'old', (O_RDWR | O_TRUNC).to_bytes(24, 'little'), 24)\n"
+        "new('old', b'A', O_DSYNC)",
+        {"old": b"A"},
+    ),
     "O_DSYNC for a header, after growing": (
         "f = new('a'); ftruncate(f, 1024); pwrite(f, b'x', 512); new('a', b'A', O_DSYNC)",
         {"a": b"A".ljust(1024, b"\0")},
