@@ -7,6 +7,8 @@ from typing import Final
 
 from msgspec import Struct
 
+from hearsay.base.errors import BadInput
+
 TOP: Final = Path("/")
 _SYMLINKS_MAX: Final = 40
 
@@ -31,12 +33,23 @@ class Image(Struct, frozen=True, kw_only=True):
     gid: int
 
     def resolve(self, path: Path | str) -> Path:
-        """Follow the links in ``path`` as a program in the image would; it need not exist."""
+        """Follow the links in ``path`` as a program in the image would; it need not exist.
+
+        The result has no links, which this machine would follow out of the image.
+
+        Raises:
+            BadInput: The links form a loop, or a longer chain than Linux follows.
+        """
         resolved, parts, links = TOP, list(Path(path).parts), 0
         while parts:
             part = parts.pop(0)
             resolved = resolved.parent if part == ".." else resolved / part
-            if (link := self.on_host(resolved)).is_symlink() and links < _SYMLINKS_MAX:
+            if (link := self.on_host(resolved)).is_symlink():
+                if links == _SYMLINKS_MAX:
+                    raise BadInput(
+                        f"{path} in the image {self.digest:.19} leads through more than"
+                        f" {_SYMLINKS_MAX} symbolic links, so no program can open it; fix the image"
+                    )
                 parts[:0] = link.readlink().parts
                 resolved, links = resolved.parent, links + 1
         return resolved

@@ -5,8 +5,9 @@ user namespace keeps it from looking at other nodes' files through /proc.  It se
 
     /                           the image, read-only
     DIRECTORY                   the node's directory, under the same name
-    /tmp, /run, each VOLUME,    DIRECTORY/volumes/tmp, and so on
+    each VOLUME,                DIRECTORY/volumes/data, and so on
       an empty WORKDIR
+    /tmp, /run                  DIRECTORY/volumes/tmp/DIGEST, and so on: each image has its own
     the user's own volumes      read-only, unless they are in DIRECTORY or beside it
 
 So all that it can write outlasts a restart, and is on the disk that faults hit.
@@ -22,7 +23,7 @@ from functools import cache
 from pathlib import Path
 from typing import Final
 
-from hearsay.base.errors import BadOption, EnvironmentFailure
+from hearsay.base.errors import BadInput, BadOption, EnvironmentFailure
 from hearsay.base.files import wrap_os_errors
 from hearsay.base.spelling import not_one_of
 from hearsay.system_under_test.command import Command
@@ -62,7 +63,8 @@ def host_command(
         files: Files beside it that the program may write; they are created if they are missing.
 
     Raises:
-        BadInput: The command names no known image, no program, or a volume that does not exist.
+        BadInput: The command names no known image, no program, or a volume that does not exist;
+            or a link leads astray.
         EnvironmentFailure: A volume cannot be made.
     """
     if command.image is None:
@@ -104,14 +106,20 @@ def make_volumes(
     named = {image.resolve(path): directory / source for path, source in command.volumes.items()}
     # Many images keep their data in the working directory, and declare no volume for that.
     working = [image.working_directory] if image.is_empty(image.working_directory) else []
-    volumes = named | {
-        target: directory.joinpath("volumes", *target.parts[1:])
-        for target in map(image.resolve, (*_SCRATCH, *image.volumes, *working))
+    kept = set(map(image.resolve, (*image.volumes, *working)))
+    # As in a new container, an upgrade keeps the volumes, but /tmp and /run are the new image's.
+    digest = image.digest.partition(":")[2][:12]
+    implied = {
+        target: directory.joinpath("volumes", *target.parts[1:], "" if target in kept else digest)
+        for target in (*map(image.resolve, _SCRATCH), *sorted(kept))
         if not any(map(target.is_relative_to, named))
     }
+    volumes = named | implied
     with wrap_os_errors(directory):
         directory.mkdir(exist_ok=True)
         for target, source in sorted([*volumes.items(), (image.resolve(directory), directory)]):
+            if target in implied:
+                _require_inside(source, directory)
             if not source.exists():
                 if not source.is_relative_to(directory):
                     raise BadOption("--system", f"Command(volumes=...): {source} does not exist")
@@ -119,10 +127,17 @@ def make_volumes(
             # bubblewrap would make a mount point in a volume itself, but disk faults hit it, too.
             if outer := next((parent for parent in target.parents if parent in volumes), None):
                 point = volumes[outer] / target.relative_to(outer)
+                _require_inside(point, volumes[outer])
                 (point if source.is_dir() else point.parent).mkdir(parents=True, exist_ok=True)
                 if not point.exists():
                     point.touch()
     return volumes
+
+
+def _require_inside(path: Path, folder: Path) -> None:
+    """Raise ``BadInput`` if a link that a node or an earlier image has left leads elsewhere."""
+    if not Path(os.path.realpath(path)).is_relative_to(os.path.realpath(folder)):
+        raise BadInput(f"{path} is needed for a volume, but a link leads it out of {folder}")
 
 
 def _find_image(name: str, images: Mapping[str, Image]) -> Image:

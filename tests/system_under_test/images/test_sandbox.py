@@ -70,6 +70,19 @@ def test_all_that_a_node_writes_stays_in_its_directory(archive: Path, tmp_path: 
         shell(archive, volumes={"/etc/store.conf": tmp_path / "missing"})
 
 
+def test_another_image_gets_the_volumes_but_its_own_scratch_folders(archive: Path) -> None:
+    shell(archive, "touch /data/x /tmp/x /run/x; rm -r /run/store")
+    upgraded = build_image(archive.parent, "--author=another")
+    found = shell(upgraded, "ls -d /data/x /tmp/x /run/x /run/store; true")
+    assert found.split() == ["/data/x", "/run/store"]
+
+
+def test_a_link_that_a_node_has_left_is_not_mounted(archive: Path, tmp_path: Path) -> None:
+    shell(archive, f"cd {tmp_path}/nodes/n0/volumes; mv tmp old; ln -s {tmp_path} tmp")
+    with pytest.raises(BadInput, match="a link leads it out"):
+        shell(archive)
+
+
 def test_an_empty_working_directory_is_the_nodes(archive: Path) -> None:
     shell(build_image(archive.parent, "--config.workingdir=/srv/store"), "touch x")
     assert (archive.parent / "nodes/n0/volumes/srv/store/x").exists()
