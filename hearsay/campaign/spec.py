@@ -27,6 +27,7 @@ from hearsay.planning.defaults import with_defaults
 from hearsay.planning.faults import parse_fault_time
 from hearsay.planning.system_file import load_system
 from hearsay.runs.limits import LIMITS, parse_seeds, unknown_bug_message
+from hearsay.runs.option_types import setting_key
 from hearsay.runs.options import OPTIONS, GivenOptions, RunOption
 from hearsay.runs.parsing import parse_options, parse_system_settings
 from hearsay.runs.system_table import BUILT_IN, bugs_of
@@ -313,7 +314,7 @@ def _with_options(matrix: Matrix, raw_options: Mapping[str, Any]) -> Matrix:
     """Put the options of the command line into ``matrix``; "NAME=VALUE" lists are merged."""
     changes = dict(raw_options)
     if raw_options.keys() & {"faults", "schedule"}:
-        changes["fault_pool"] = None
+        changes = dict.fromkeys(("fault_pool", "faults", "schedule")) | changes
     if raw_options.keys() & {"schedule", "fault_time"}:
         changes.setdefault("failover_time", None)  # It would pace the faults in another way.
     if (seed := changes.pop("seed", None)) is not None and isinstance(matrix.seeds, str):
@@ -322,8 +323,8 @@ def _with_options(matrix: Matrix, raw_options: Mapping[str, Any]) -> Matrix:
         if (value := raw_options.get(option.identifier)) is None:
             continue
         if isinstance(value, list):
-            names = {pair.partition("=")[0] for pair in value}
-            value = [it for it in pairs_in(values[0]) if it.partition("=")[0] not in names] + value
+            names = set(map(setting_key, value))
+            value = [it for it in pairs_in(values[0]) if setting_key(it) not in names] + value
         changes |= {name: None, option.identifier: value}
     return replace(matrix, **changes)
 
@@ -429,7 +430,9 @@ def _spec_errors(spec: Spec) -> Iterator[tuple[FieldPath, str]]:
         if matrix.fault_pool and (not _is_random(matrix) or matrix.faults or matrix.schedule):
             needs = 'world = "live" and randomize = true, and neither faults nor a schedule'
             yield (*location, "fault_pool"), f"needs {needs}"
-        for _, name, values in _axes(matrix):
+        for option, name, values in _axes(matrix):
+            if name == option.plural and getattr(matrix, option.identifier) is not None:
+                yield (*location, name), f"is the same option as {option.identifier}; give only one"
             if not values:
                 yield (*location, name), "is empty, so there is nothing to run"
         total += len(_seeds(matrix.seeds, 0)) * math.prod(len(one) for _, _, one in _axes(matrix))

@@ -13,7 +13,7 @@ from hearsay.planning.system_file import (
     load_system,
 )
 from hearsay.runs.options import OPTIONS
-from hearsay.runs.parsing import parse_options, parse_system_settings
+from hearsay.runs.parsing import normalize_options, parse_options, parse_system_settings
 from hearsay.runs.system_table import BUILT_IN, SYSTEMS
 from hearsay.runs.user_objects import NO_OBJECTS, UserObjects
 from hearsay.runs.workload_file import stock_name, workload_import_path, workloads_of
@@ -33,32 +33,30 @@ def with_defaults(
     The result always names a workload, because parsing ``--option`` depends on the workload.
     Raises ``BadInput`` if the system cannot be loaded, or does not list that workload.
     """
-    explicit = {name: value for name, value in raw_options.items() if value is not None}
+    explicit = normalize_options(raw_options)
     name = explicit.get("system", "none")
     name = OPTIONS["system"].default if name == "none" else name
     system = with_settings(load_system(name, objects), parse_system_settings(explicit))
     validate_system(system)
     if name == BUILT_IN:  # Its simulator and its diagnoses read these two among the run's options.
-        explicit |= {
-            flag: it
-            for flag, it in parse_system_settings(explicit).items()
-            if flag in ("bug", "reads")
-        }
-    requested = explicit.pop("workload", None) or explicit.pop("workloads", None)
-    workload = _workload_for(system, requested)
+        settings = parse_system_settings(explicit)
+        explicit = {it: settings[it] for it in ("bug", "reads") if it in settings} | explicit
+    workload = _workload_for(system, explicit.pop("workload", None))
     if isinstance(workload, Workload):
         import_path = SYSTEMS[name].module if name in SYSTEMS else name
         workload = workload_import_path(import_path, workload)
     elif isinstance(workload, str) and (
         defaults := system.defaults.options.get(stock_name(workload))
     ):
-        raw_workload_options = explicit.pop("options", None) or explicit.get("option")
-        given = parse_options({"workload": workload, "option": raw_workload_options})
+        given = parse_options({"workload": workload, "option": explicit.get("option")})
         explicit["option"] = {**defaults, **given.get("workload_options", {})}
     nodes = count_nodes(system, explicit.get("nodes"))
     if isinstance(explicit.get("concurrency"), str):  # It may be a multiple of the nodes.
         nodes = nodes or OPTIONS["nodes"].default
-    return {"workload": workload, **defaults_of(system, nodes), **explicit, "nodes": nodes}
+    implied = defaults_of(system, nodes)
+    if explicit.get("schedule", "none") != "none":
+        implied.pop("faults", None)
+    return {"workload": workload, **implied, **explicit, "nodes": nodes}
 
 
 def defaults_of(system: System, nodes: object) -> dict[str, Any]:

@@ -16,5 +16,4 @@ def command_for(options: RunOptions, system: System) -> str:
 
 def explicit_options(options: RunOptions, system: System) -> Collection[str]:
     """Return the names of options that a repetition must state, even if they look like defaults."""
-    set_by_schedule_file = () if options.schedule is None else ("faults",)
-    return defaults_of(system, options.nodes).keys() - set_by_schedule_file
+    return defaults_of(system, options.nodes).keys()

@@ -124,6 +124,11 @@ def _assignments(flag: str, value: Any, _others: object) -> list[str]:
     return texts
 
 
+def setting_key(text: str) -> str:
+    """Return the name in "NAME=VALUE" with dashes, which mean the same as underscores."""
+    return text.partition("=")[0].replace("_", "-")
+
+
 def _parse_assignments(flag: str, value: object, others: object) -> dict[str, str]:
     """Parse the "NAME=VALUE" settings of a system or a machine, which checks them later."""
     settings: dict[str, str] = {}
@@ -131,7 +136,7 @@ def _parse_assignments(flag: str, value: object, others: object) -> dict[str, st
         name, equals, setting = text.partition("=")
         if not equals:
             raise BadInput(f"{flag} {name}: it has no value; write NAME=VALUE")
-        if name in settings:
+        if setting_key(name) in map(setting_key, settings):
             raise BadInput(f"{flag} {name}: it is given twice")
         settings[name] = setting
     return settings

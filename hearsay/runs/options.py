@@ -409,6 +409,8 @@ def option_strings(given: GivenOptions) -> Iterator[tuple[RunOption, str]]:
         all_set = given.get("workload_options", {})
         others = {name: value for name, value in all_set.items() if preset.get(name) != value}
         given = {**given, "workload": alias, "workload_options": others}
+    if given.get("schedule") is not None:  # It lists the faults.
+        given = {**given, "faults": None}
     for option in OPTIONS.values():
         match given.get(option.field):
             case None | False:

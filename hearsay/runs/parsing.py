@@ -26,6 +26,7 @@ from hearsay.workloads.limits import limits_of
 from hearsay.workloads.options import Setting
 
 READ_MODES: Final = ("linearizable", "local", "lease", "mixed")
+_BY_SPELLING: Final = {name: one for one in OPTIONS.values() for name in one.spellings}
 
 
 def parse_options(raw: Mapping[str, Any], objects: UserObjects = NO_OBJECTS) -> dict[str, Any]:
@@ -38,17 +39,15 @@ def parse_options(raw: Mapping[str, Any], objects: UserObjects = NO_OBJECTS) -> 
             workloads, such as Maelstrom's, are accepted as aliases.
 
     Raises:
-        BadInput: An option is unknown or has a wrong value; the message names it.
+        BadInput: An option is unknown, has a wrong value or contradicts another; the message
+            names it.
     """
-    known = {name: one for one in OPTIONS.values() for name in one.spellings}
+    raw = normalize_options(raw)
     given: dict[str, Any] = {}
     for name, value in raw.items():
-        if name not in known:
-            choices = sorted(one.identifier for one in OPTIONS.values())
-            raise BadInput(f"option {not_one_of(name, choices)}")
-        is_default = value is None or (value == "none" and NoneType in get_args(known[name].type))
-        if not is_default:
-            given[known[name].field] = value
+        option = _BY_SPELLING[name]
+        if value != "none" or NoneType not in get_args(option.type):
+            given[option.field] = value
     chosen: str | Workload | None = given.get("workload")
     preset: Mapping[str, Setting] = {}
     if isinstance(chosen, str) and not is_import_path(chosen):
@@ -66,9 +65,45 @@ def parse_options(raw: Mapping[str, Any], objects: UserObjects = NO_OBJECTS) -> 
             given[option.field] = option.parse(given[option.field], given)
     if "workload_options" in given:  # Only the workload knows the types of its options.
         given["workload_options"] = parse_workload_options(chosen, given["workload_options"])
+    _require_agreement(raw, given)
     if preset:
         given["workload_options"] = {**preset, **given.get("workload_options", {})}
     return given
+
+
+def normalize_options(raw: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the options that are set, each under its ``identifier``.
+
+    Raises:
+        BadInput: An option is unknown, or is given in both of its spellings.
+    """
+    found: dict[str, Any] = {}
+    for name, value in raw.items():
+        if (option := _BY_SPELLING.get(name)) is None:
+            choices = sorted(one.identifier for one in OPTIONS.values())
+            raise BadInput(f"option {not_one_of(name, choices)}")
+        if value is None:
+            continue
+        if option.identifier in found:
+            raise BadInput(f"{' and '.join(option.spellings)} are the same option; give only one")
+        found[option.identifier] = value
+    return found
+
+
+def _require_agreement(raw: Mapping[str, Any], given: Mapping[str, Any]) -> None:
+    """Raise ``BadInput`` if two options decide the same thing, so that one would be ignored."""
+    if "faults" in given and "schedule" in given:
+        raise BadOption("--faults", "it cannot be combined with --schedule, which lists all faults")
+    shortcuts = (
+        ("--bug", "bug", raw.get("bug")),
+        ("--reads", "reads", raw.get("reads")),
+        ("--option", "retries", given.get("workload_options", {}).get("retries")),
+    )
+    for flag, name, value in shortcuts:
+        if value is not None and (setting := given.get("settings", {}).get(name, value)) != value:
+            raise BadOption(
+                flag, f"{name}={value} contradicts --set {name}={setting}; give only one of them"
+            )
 
 
 def parse_system_settings(raw: Mapping[str, Any]) -> dict[str, str]:

@@ -63,7 +63,7 @@ def command_of(options: RunOptions, schedule: Path) -> str:
     Raises:
         BadInput: The system cannot be loaded with these options.
     """
-    options = replace(options, faults=OPTIONS["faults"].default, schedule=str(schedule))
+    options = replace(options, schedule=str(schedule))
     return command_for(options, system_for(options))
 
 

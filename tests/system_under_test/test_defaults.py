@@ -72,6 +72,32 @@ def test_a_number_out_of_range_is_refused(typed: dict[str, Any], problem: str) -
 
 
 @pytest.mark.parametrize(
+    ("typed", "problem"),
+    [
+        ({"reads": "linearizable", "set": "reads=local"}, "contradicts --set reads=local"),
+        ({"bug": "none", "set": "bug=stale-read"}, "contradicts --set bug=stale-read"),
+        ({"option": "retries=none", "set": "retries=exactly-once"}, "contradicts --set retries"),
+        ({"set": ["a-b=1", "a_b=2"]}, "given twice"),
+        ({"workload": "set", "workloads": "list"}, "the same option"),
+        ({"option": "burst=1", "options": "burst=2"}, "the same option"),
+        ({"faults": "none", "schedule": "faults.toml"}, "cannot be combined with --schedule"),
+    ],
+)
+def test_options_that_contradict_each_other_are_refused(
+    typed: dict[str, Any], problem: str
+) -> None:
+    with pytest.raises(BadInput, match=problem):
+        parse_options(with_defaults(typed))
+
+
+def test_options_that_agree_are_accepted() -> None:
+    twice = {"reads": "local", "set": "reads=local"}
+    assert parse_options(with_defaults(twice))["reads"] == "local"
+    has_default_faults = {"system": "maelstrom", "schedule": "faults.toml"}
+    assert parse_options(with_defaults(has_default_faults))["schedule"] == "faults.toml"
+
+
+@pytest.mark.parametrize(
     "typed",
     [
         {"faults": "partition,kill,pause", "timeout": "1s"},

@@ -179,6 +179,7 @@ MATRIX = '[[matrix]]\nworld = "simulated"\nseeds = "0..3"\n'
         ),
         (MATRIX + 'options = ["colour=red"]', "4: matrix[1].options: "),
         (MATRIX + "at_once = 0", "4: matrix[1].at_once: 0 is not between 1 and 9"),
+        (MATRIX + 'bug = "none"\nbugs = ["no-dedup"]', "5: matrix[1].bugs: is the same option"),
         (MATRIX + 'schedule = "x.toml"', "4: matrix[1].schedule: x.toml: No such file"),
         (MATRIX + 'system = "x.py"', "4: matrix[1].system: simulated runs do not have this option"),
         (

@@ -7,6 +7,7 @@ import tomllib
 
 import msgspec
 import pytest
+from msgspec import structs
 from typer.main import get_command
 
 from hearsay.base.errors import BadInput
@@ -51,11 +52,14 @@ EVERY = RunOptions(
 TYPED = {one.identifier for one in OPTIONS.values()}
 
 
-def test_the_replay_command_says_every_choice() -> None:
+@pytest.mark.parametrize("unset", ["faults", "schedule"])  # These exclude each other.
+def test_the_replay_command_says_every_choice(unset: str) -> None:
     # Parsed as the command line parses it, the command gives the same options again.
-    typed = get_command(app).commands["run"].make_context("run", shlex.split(EVERY.command())[2:])  # type: ignore[attr-defined]
+    options = structs.replace(EVERY, **{unset: OPTIONS[unset].default})
+    typed = get_command(app).commands["run"].make_context("run", shlex.split(options.command())[2:])  # type: ignore[attr-defined]
     again = {name: value for name, value in typed.params.items() if name in TYPED}
-    assert RunOptions(**parse_options(again)) == EVERY
+    assert RunOptions(**parse_options(again)) == options
+    assert "--faults" not in EVERY.command()
     forgotten = [one.field for one in OPTIONS.values() if getattr(EVERY, one.field) == one.default]
     assert not forgotten, "give these options another value than their default in EVERY"
 
