@@ -29,7 +29,7 @@ from hearsay.histories.history import History
 from hearsay.histories.journal import Journal
 from hearsay.histories.pairing import history_of
 from hearsay.runs.options import RunOptions
-from hearsay.runs.project import resolve_in_project
+from hearsay.runs.project import resolve_for_looking
 from hearsay.runs.record import RunRecord
 from hearsay.runs.store import RunDirectory
 from hearsay.runs.system_table import SYSTEMS
@@ -140,7 +140,7 @@ def read_traces(run: RunDirectory, journal: Journal) -> Mapping[str, Sequence[No
     """
     if not run.traces():
         return read_run_traces(run, run.read_record(), journal.events).events()
-    run = resolve_in_project(run, {"workload_place": None})
+    run = resolve_for_looking(run, {"workload_place": None})
     inspector = load_inspector(run, run.read_record(), journal.events, history_of(journal))
     return call_inspector(inspector.traces, returns=Mapping, value_type=Sequence)
 

@@ -29,7 +29,7 @@ from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.history import History
 from hearsay.histories.journal import read_journal
 from hearsay.histories.pairing import history_of
-from hearsay.runs.project import resolve_in_project
+from hearsay.runs.project import resolve_for_looking
 from hearsay.runs.record import RunRecord
 from hearsay.runs.run_warnings import RunWarning, WarningKind
 from hearsay.runs.store import RunDirectory
@@ -94,7 +94,7 @@ def analyze(
         BadInput: ``run.json`` is broken, or its workload is unknown or cannot be loaded.
         HistoryError: The journal or a trace is malformed.
     """
-    run = resolve_in_project(run, None if with_workload else {"workload_place": None})
+    run = resolve_for_looking(run, None if with_workload else {"workload_place": None})
     record = run.read_record()
     journal = read_journal(run.journal)
     history = history_of(journal)

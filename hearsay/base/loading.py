@@ -12,6 +12,7 @@ from collections.abc import Iterator
 from importlib.machinery import PathFinder
 from inspect import currentframe
 from os import PathLike, fspath
+from os.path import isfile
 from pathlib import Path
 from types import ModuleType
 from typing import Any, Final, TypeVar
@@ -59,9 +60,11 @@ def load(import_path: str, kind: type[Kind], option: str) -> Kind:
     return found
 
 
-def files_of_module(name: str) -> list[Path]:
-    """Return the files that importing a module would run, without running them; [] if none."""
-    top, *inner = name.split(".")
+def files_of(source: str) -> list[Path]:
+    """Return the files that importing a file or module would run, without running them."""
+    if source.endswith(".py"):
+        return [Path(source).resolve()] if isfile(source) else []  # noqa: PTH113  It never raises.
+    top, *inner = source.split(".")
     try:
         spec = importlib.util.find_spec(top) or PathFinder.find_spec(top, [str(Path.cwd())])
     except ValueError:  # A script or a notebook is ``__main__``, but cannot be imported.
@@ -76,7 +79,7 @@ def files_of_module(name: str) -> list[Path]:
     return []
 
 
-def is_hearsay_file(file: Path) -> bool:
+def _is_hearsay_file(file: Path) -> bool:
     """Return whether a resolved path is a part of Hearsay; in a checkout, some parts are links."""
     return any(file.is_relative_to(part.resolve()) for part in Path(__file__).parents[1].iterdir())
 
@@ -141,7 +144,7 @@ def _import_source(source: str) -> ModuleType:
     path = Path(source).resolve()
     # A downloaded run may name Hearsay's code while the current directory is that run's.
     is_ours = (
-        is_hearsay_file(path) if source.endswith(".py") else source.partition(".")[0] == "hearsay"
+        _is_hearsay_file(path) if source.endswith(".py") else source.partition(".")[0] == "hearsay"
     )
     if not is_ours:
         for folder in map(str, (path.parent, Path.cwd())):

@@ -41,7 +41,7 @@ StoreOption = Annotated[Path, typer.Option(help="Directory that holds all runs."
 SystemOption = Annotated[
     str | None,
     typer.Option(
-        help="System to use for a stored run. [default: the run's, in the current project]",
+        help="System to use for a stored run. [default: the run's]",
         metavar="FILE.py",
         autocompletion=complete_system,
     ),

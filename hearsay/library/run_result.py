@@ -21,7 +21,7 @@ from hearsay.library.result import Result
 from hearsay.report.text import reason_lines
 from hearsay.report.writing import StoreResult, store_verdict
 from hearsay.runs.options import RunOptions
-from hearsay.runs.project import resolve_in_project
+from hearsay.runs.project import resolve_for_looking
 from hearsay.runs.run_warnings import RunWarning
 from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.runs.user_objects import NO_OBJECTS, UserObjects
@@ -144,5 +144,5 @@ def node_verdicts_of(run: RunDirectory, budget: Budget) -> Mapping[str, Verdict]
 
 def user_workload_of(run: RunDirectory) -> Workload | None:
     """Return the workload of a run if it is a user's, which the journal alone cannot load."""
-    options = resolve_in_project(run).read_record().options
+    options = resolve_for_looking(run).read_record().options
     return workload_of(options) if options.workload_place else None

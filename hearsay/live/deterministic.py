@@ -77,7 +77,7 @@ def read_machine(run: RunDirectory) -> MachineRecord:
             f" {run.read_record().command}"
         )
     record = read_json(run.machine, MachineRecord)
-    move = find_relocation(run, for_rerun=True)
+    move = find_relocation(run)
     if move.old == move.new:
         return record
     # The original's search paths would lead to the programs and modules of the other checkout.

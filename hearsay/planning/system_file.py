@@ -63,7 +63,7 @@ def load_system(import_path: str, objects: UserObjects = NO_OBJECTS) -> System:
 
 
 def code_overrides(system: str | None, run: RunDirectory) -> dict[str, object]:
-    """Return the options of ``run`` that ``--system`` replaces, for ``resolve_in_project``.
+    """Return the options of ``run`` that ``--system`` replaces, as ``runs.project`` takes them.
 
     Raises:
         BadInput: The system cannot be loaded, or the run was simulated.

@@ -1,20 +1,16 @@
-"""Find the code of a stored run in the current project.
+"""Find the code of a stored run, which may come from another checkout, or from a stranger.
 
-The *project* is the git repository around the current directory, or else that directory.  A run may
-come from another checkout, or from a stranger:
-
-1. A path into the checkout that made the run means the same path in the project.
-2. No code is loaded from the run's store, unless the user names it.
-3. To look at a run, only Hearsay's own code and files of the project are loaded.  A repetition
-   starts programs anyway, so it may also load installed modules, and files elsewhere.
+1. To look at a run, a user's code is loaded only if the user names it, or made the run on this
+   machine (``own_runs``).
+2. A repetition starts the run's programs anyway, so it loads what the run names.  A path into the
+   checkout that made the run then means the same path in the *project*: the git repository around
+   the current directory, or else that directory.
 """
 
 from __future__ import annotations
 
 import os
 import re
-import subprocess
-import sysconfig
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -23,9 +19,10 @@ from typing import Final
 from msgspec import structs
 
 from hearsay.base.errors import BadInput
-from hearsay.base.loading import files_of_module, is_hearsay_file
+from hearsay.base.loading import files_of
+from hearsay.runs.own_runs import is_own, users_code
 from hearsay.runs.record import RunRecord
-from hearsay.runs.store import LATEST, RunDirectory
+from hearsay.runs.store import RunDirectory
 from hearsay.runs.system_table import SYSTEMS
 
 _IMPORT_PATH: Final = re.compile(
@@ -52,35 +49,53 @@ def repository_root() -> Path | None:
     return next((folder for folder in folders if (folder / ".git").exists()), None)
 
 
-def resolve_in_project(
-    run: RunDirectory, overrides: Mapping[str, object] | None = None, *, for_rerun: bool = False
+def resolve_for_looking(
+    run: RunDirectory, overrides: Mapping[str, object] | None = None
 ) -> RunDirectory:
-    """Return ``run`` with a record that names code of the project; this imports none of it.
+    """Return ``run`` with a record whose code may be loaded to look at it; this imports none of it.
 
     Args:
         overrides: Replacements for the options that name code, and for the digests of images.
-        for_rerun: True if the run is to be made again.
 
     Raises:
-        BadInput: ``run.json`` is broken, or names code that is missing or must not be loaded.
+        BadInput: ``run.json`` is broken, or names code that must not be loaded.
     """
     if run.is_trusted:
         return run
     record = run.read_record()
-    relocation = find_relocation(run, for_rerun=for_rerun)
-    code = _import_paths(record)
-    if not for_rerun:
-        code.pop("system", None)
-    changes = dict(overrides or {})
-    for field in code:
+    overrides = overrides or {}
+    for field, text in users_code(record).items():
+        if field not in overrides and not is_own(run.record, record):
+            is_workload = field == "workload_place" and not text.endswith("]")
+            option = "--workload FILE.py:NAME" if is_workload else "--system FILE.py"
+            raise BadInput(
+                f"{run.record}: {field}: {text} is not loaded, because it is missing or Hearsay has"
+                f" no record that you made this run; name yours: {run.command('check')} {option}"
+            )
+    return replace(run, is_trusted=True, local_options=structs.replace(record.options, **overrides))
+
+
+def resolve_for_rerun(run: RunDirectory, overrides: Mapping[str, object]) -> RunDirectory:
+    """Return ``run`` with a record that names the project's files; this imports none of them.
+
+    Args:
+        overrides: Replacements for the options that name code, and for the digests of images.
+
+    Raises:
+        BadInput: ``run.json`` is broken, or names code that is missing.
+    """
+    record = run.read_record()
+    relocation = find_relocation(run)
+    changes = dict(overrides)
+    for field, text in _import_paths(record).items():
         if field not in changes:
-            changes[field] = _locate(run, field, code[field], relocation, for_rerun=for_rerun)
+            changes[field] = _locate(run, field, text, relocation)
     settings = {name: relocation.apply(text) for name, text in record.options.settings.items()}
     options = structs.replace(record.options, settings=settings, **changes)
     return replace(run, is_trusted=True, local_options=options)
 
 
-def find_relocation(run: RunDirectory, *, for_rerun: bool) -> Relocation:
+def find_relocation(run: RunDirectory) -> Relocation:
     """Return where the checkout that made ``run`` is here: in the first folder with its files.
 
     Raises:
@@ -89,12 +104,12 @@ def find_relocation(run: RunDirectory, *, for_rerun: bool) -> Relocation:
     record = RunDirectory(run.path).read_record()
     cwd = Path.cwd()
     folder = Path(record.folder or cwd)
-    beside_store = _store_of(run).parent
+    beside_store = run.path.resolve().parent.parent.parent
     candidates = [Relocation(folder, cwd)]
     if record.repository and (top := repository_root()):
         candidates.insert(0, Relocation(Path(record.repository), top))
     is_unmoved = run.path.is_relative_to(record.repository or folder)
-    if for_rerun and not is_unmoved and cwd.is_relative_to(beside_store):
+    if not is_unmoved and cwd.is_relative_to(beside_store):
         candidates.append(Relocation(folder, beside_store))
     files = list(_referenced_files(record, folder))
     for relocation in candidates:
@@ -130,74 +145,18 @@ def source_file(import_path: str) -> str:
     return source if source.endswith(".py") else f"{source.replace('.', '/')}.py"
 
 
-def _locate(
-    run: RunDirectory, field: str, text: str, relocation: Relocation, *, for_rerun: bool
-) -> str:
-    """Return the import path that ``text`` stands for here, if it may be loaded."""
+def _locate(run: RunDirectory, field: str, text: str, relocation: Relocation) -> str:
+    """Return the import path that ``text`` stands for here."""
     if (parts := _IMPORT_PATH.fullmatch(text)) is None:
         raise BadInput(f"{run.record}: {field}: {text!r} is neither FILE.py:NAME nor MODULE:NAME")
     if (source := relocation.apply(parts["source"])) == "__main__":
         return text  # This notebook or script runs already.
-    if source.endswith(".py"):
-        source = os.path.realpath(source)
-        files = [Path(source)] if source.endswith(".py") and _is_file(source) else []
-    else:
-        files = files_of_module(source)
-    foreign = [file for file in files if not is_hearsay_file(file)]
-    if not files:
-        problem = "was not found"
-    elif any(_is_in_store(file, run) for file in foreign):
-        problem = "is in a store of runs, so it is not loaded"
-    elif not for_rerun and not all(map(_is_in_project, foreign)):
-        problem = "is not in the current project, so it is not loaded"
-    elif not for_rerun and any(_may_be_downloaded_with(file, run) for file in foreign):
-        problem = "may have come with the run, and git does not track it, so it is not loaded"
-    elif not for_rerun and foreign and _is_in_store(Path.cwd(), run):  # Imports look there, too.
-        problem = "is not loaded while the current directory is in a store of runs"
-    else:
-        return source + parts["name"]
-    is_workload = field == "workload_place" and not text.endswith("]") and not for_rerun
-    option = "--workload FILE.py:NAME" if is_workload else "--system FILE.py"
-    advice = option if for_rerun else f"{run.command('check')} {option}"
-    raise BadInput(
-        f"{run.record}: {field}: {source} {problem}; go to your checkout of the project, or name"
-        f" your code: {advice}"
-    )
-
-
-def _store_of(run: RunDirectory) -> Path:
-    """Return the folder that came with ``run``: its store, unless it was taken out of that."""
-    folder = run.path.resolve()
-    store = folder.parent.parent
-    if folder.parent.name == run.read_record().options.workload or (store / LATEST).is_symlink():
-        return store
-    return next((it for it in (store, folder.parent) if not Path.cwd().is_relative_to(it)), folder)
-
-
-def _is_in_store(path: Path, run: RunDirectory) -> bool:
-    """Return whether ``path`` is in the store of ``run``, or in a run of another store."""
-    runs = (RunDirectory(folder) for folder in (path, *path.parents))
-    return path.is_relative_to(_store_of(run)) or any(map(RunDirectory.is_hearsay_run, runs))
-
-
-def _may_be_downloaded_with(file: Path, run: RunDirectory) -> bool:
-    """Return whether ``file`` may be part of a download, which can hold ``run`` at any depth."""
-    if Path.cwd().is_relative_to(os.path.commonpath((file, run.path.resolve()))):
-        return False
-    command = ("git", "--literal-pathspecs", "ls-files", "--error-unmatch", "--", file)
-    try:
-        return subprocess.run(command, capture_output=True, check=False).returncode != 0  # noqa: S603  The file is only an argument.
-    except FileNotFoundError:
-        return True
-
-
-def _is_in_project(file: Path) -> bool:
-    """Return whether ``file`` is in the project, and not in a Python that is installed there."""
-    return (
-        file.is_relative_to(repository_root() or Path.cwd())
-        and not file.is_relative_to(Path(sysconfig.get_path("stdlib")).resolve())
-        and {"site-packages", "dist-packages"}.isdisjoint(file.parts)
-    )
+    if not files_of(source):
+        raise BadInput(
+            f"{run.record}: {field}: {source} was not found; go to your checkout of the project, or"
+            " name your code: --system FILE.py"
+        )
+    return (os.path.realpath(source) if source.endswith(".py") else source) + parts["name"]
 
 
 def _is_file(text: str) -> bool:

@@ -37,6 +37,7 @@ from hearsay.histories.formatting import natural_key
 from hearsay.nemesis import schedule as schedules
 from hearsay.nemesis.errors import NemesisError
 from hearsay.nemesis.schedule import Schedule
+from hearsay.runs import own_runs
 from hearsay.runs.options import RunOptions
 from hearsay.runs.record import SCHEMA_VERSION, RunRecord
 from hearsay.runs.verdict_file import read_verdicts
@@ -58,7 +59,7 @@ class RunDirectory:
 
     Attributes:
         is_trusted: True if the code that its record names may be loaded: this command has made the
-            run, or ``project.resolve_in_project`` has examined it.
+            run, or a function of ``project`` has examined it.
         local_options: The options that replace those of its record in this checkout, if any.
     """
 
@@ -191,10 +192,11 @@ class RunDirectory:
         return msgspec.structs.replace(record, options=self.local_options, system_place="")
 
     def write_record(self, record: RunRecord) -> None:
-        """Write ``run.json``; raise ``OSError`` if that fails."""
+        """Write ``run.json`` of a run that the user makes; raise ``OSError`` if that fails."""
         write_atomically(
             self.record, msgspec.json.format(msgspec.json.encode(record), indent=2) + b"\n"
         )
+        own_runs.remember(self.record, record)
 
     def read_schedule(self) -> Schedule:
         """Read the planned faults; raise ``BadInput`` if there is no valid ``schedule.json``."""

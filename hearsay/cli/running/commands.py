@@ -312,12 +312,12 @@ def replay(
     from hearsay.cli.running.futures import run_futures
     from hearsay.cli.running.run import replay_live
     from hearsay.planning.system_file import code_overrides
-    from hearsay.runs.project import resolve_in_project
+    from hearsay.runs.project import resolve_for_rerun
     from hearsay.runs.store import RunStore
 
     arguments = tuple(sys.argv[1:])
     first = RunStore(store).find(run)
-    first = resolve_in_project(first, code_overrides(system, first), for_rerun=True)
+    first = resolve_for_rerun(first, code_overrides(system, first))
     record = first.read_record()
     is_exact = record.options.deterministic and not simulated
     if simulated and until is not None:
@@ -362,9 +362,9 @@ def bisect(
     """
     from hearsay.cli.running.futures import bisect_run
     from hearsay.planning.system_file import code_overrides
-    from hearsay.runs.project import resolve_in_project
+    from hearsay.runs.project import resolve_for_rerun
     from hearsay.runs.store import RunStore
 
     failed = RunStore(store).find(run)
-    failed = resolve_in_project(failed, code_overrides(system, failed), for_rerun=True)
+    failed = resolve_for_rerun(failed, code_overrides(system, failed))
     raise typer.Exit(bisect_run(failed, store, anomaly=anomaly, jobs=jobs))

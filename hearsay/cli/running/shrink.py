@@ -16,7 +16,7 @@ from hearsay.cli.terminal import Terminal
 from hearsay.histories.formatting import format_count
 from hearsay.library.shrink import DEFAULT_BUDGET_S, ShrinkResult, shrink_live
 from hearsay.planning.system_file import code_overrides
-from hearsay.runs.project import resolve_in_project
+from hearsay.runs.project import resolve_for_rerun
 from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.runs.system_table import SYSTEMS
 from hearsay.shrinking.candidate import Candidate
@@ -40,7 +40,7 @@ def shrink_run(shrink_options: ShrinkOptions, store: Path, system: str | None) -
     runs = RunStore(store)
     started_s = monotonic_seconds()
     original = runs.find(shrink_options.run)
-    original = resolve_in_project(original, code_overrides(system, original), for_rerun=True)
+    original = resolve_for_rerun(original, code_overrides(system, original))
     options = original.read_record().options
     entry = SYSTEMS.get(options.system)
     with interrupted_once():

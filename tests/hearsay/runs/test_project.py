@@ -1,11 +1,10 @@
-"""A stored run uses the code of the current checkout, and never code that it brings or chooses."""
+"""A repetition uses the current checkout, and looking at a run loads no code that it chooses."""
 
 from __future__ import annotations
 
 import json
 import runpy
 import shutil
-import subprocess
 import sys
 import webbrowser
 from collections.abc import Iterator
@@ -13,9 +12,8 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.base.errors import BadInput
 from hearsay.library.shrink import portable_test
-from hearsay.runs.project import resolve_in_project
+from hearsay.runs.project import resolve_for_rerun
 from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.shrinking.search import TrialCounts
 from tests.commands import hearsay, hearsay_here
@@ -85,16 +83,17 @@ def latest(top: Path) -> RunDirectory:
 
 def forge(run: RunDirectory, field: str, value: str) -> None:
     record = json.loads(run.record.read_text())
-    (record if field in record else record["config"])[field] = value
+    record["config"][field] = value
     run.record.write_text(json.dumps(record))
 
 
 @pytest.mark.deep
-@pytest.mark.parametrize("checkout", ["home", "named"])
+@pytest.mark.parametrize("is_named", [False, True])
 @pytest.mark.parametrize("command", ["check", "replay", "shrink --runs 2 --jobs 1"])
-def test_commands_use_this_checkout_or_the_named(home: Path, command: str, checkout: str) -> None:
+def test_which_checkout_a_command_uses(home: Path, command: str, is_named: bool) -> None:
+    checkout = "named" if is_named else "ci" if command == "check" else "home"
     named = shutil.copytree(home / "harness", home.parent / "named/harness") / "moving.py"
-    system = ("--system", named) if checkout == "named" else ()
+    system = ("--system", named) if is_named else ()
     done = hearsay_here(*command.split(), *system, cwd=home)
     assert done.returncode == 1, done
     run = latest(home)
@@ -112,7 +111,7 @@ def test_paths_follow_the_checkout(
     if not has_git:
         (home / ".git").rmdir()
     monkeypatch.chdir(folder)
-    options = resolve_in_project(latest(home), for_rerun=True).read_record().options
+    options = resolve_for_rerun(latest(home), {}).read_record().options
     assert options.system == f"{home}/harness/moving.py:system"
     assert options.settings == {"program": f"{home}/server"}
 
@@ -136,49 +135,27 @@ def test_a_generated_test_names_the_files_of_its_checkout(ci: Path, home: Path) 
 
 @pytest.mark.deep
 @pytest.mark.parametrize("field", ["inspector", "workload_place"])
-@pytest.mark.parametrize(
-    ("file", "source"),
-    [
-        ("runs/latest/planted.py", "runs/latest/planted.py"),
-        ("runs/planted.py", "{ci}/harness/../runs/planted.py"),
-        ("runs/planted.py", "runs.planted"),
-        ("runs/__init__.py", "runs.missing"),
-        ("runs/planted.py", "link.py"),
-        ("../planted.py", "{home}/../planted.py"),
-        ("../planted.py", "../planted.py:system.workloads[reads]"),
-        ("venv/site-packages/planted.py", "venv/site-packages/planted.py"),
-        ("venv/site-packages/planted.py", "planted"),
-        ("unused.py", "os"),
-    ],
-)
-def test_looking_runs_no_foreign_code(
-    ci: Path, home: Path, field: str, file: str, source: str
+@pytest.mark.parametrize("source", ["planted.py", "{ci}/planted.py", "planted"])
+def test_looking_runs_no_code_that_an_edited_run_names(
+    ci: Path, home: Path, field: str, source: str
 ) -> None:
-    (home / "venv/site-packages").mkdir(parents=True)
-    sys.path.append(str(home / "venv/site-packages"))
-    (home / file).write_text(PLANTED.format(str(home / "ran")))
-    (home / "link.py").symlink_to(file)
-    forge(run := latest(home), field, f"{source.format(ci=ci, home=home)}:Inspector")
+    (home / "planted.py").write_text(PLANTED.format(str(home / "ran")))
+    forge(run := latest(home), field, f"{source.format(ci=ci)}:Inspector")
     run.report.unlink()
     (run.nodes / "n0/trace.jsonl").touch()  # Only then does ``log`` need the inspector.
-    for command in ("check", "report", "explain --initial 0"):
+    for command in ("check", "report", "explain --initial 0", "log", "export --to shiviz"):
         done = hearsay_here(*command.split(), cwd=home)
-        assert (done.returncode, f"run.json: {field}: " in done.stderr) == (2, True), done
-    for command in ("log", "explain", "runs", "check --model register"):
+        assert (done.returncode, "is not loaded" in done.stderr) == (2, True), done
+    for command in ("explain", "runs", "check --model register", "export --to perfetto"):
         hearsay_here(*command.split(), cwd=home)
     assert not (home / "ran").exists()
 
 
 @pytest.mark.deep
-@pytest.mark.parametrize("folder", ["runs", "runs/latest"])
-@pytest.mark.parametrize(("command", "field"), [("check", "inspector"), ("replay", "system_place")])
-def test_a_store_is_no_project(home: Path, folder: str, command: str, field: str) -> None:
-    (home / folder / ".git").mkdir()
-    (home / folder / "planted.py").write_text(PLANTED.format(str(home / "ran")))
-    forge(run := latest(home), "workload_place", "")
-    forge(run, field, "planted.py:Inspector")
-    assert "is in a store of runs" in hearsay_here(command, run.path, cwd=home / folder).stderr
-    assert not (home / "ran").exists()
+def test_another_user_must_name_the_code(home: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("XDG_STATE_HOME", str(home / "state"))
+    assert hearsay_here("check", cwd=home).returncode == 2
+    assert hearsay_here("check", "--system", "harness/moving.py", cwd=home).returncode == 1
 
 
 @pytest.mark.deep
@@ -195,14 +172,3 @@ def test_a_report_that_could_run_scripts_is_replaced(home: Path, page: str, stay
     report.write_text(text := page.format(report.read_text()))
     assert hearsay_here("report", cwd=home).returncode == 0
     assert (report.read_text() == text) == stays
-
-
-@pytest.mark.deep
-def test_code_above_a_nested_store_is_loaded_only_if_git_tracks_it(home: Path) -> None:
-    shutil.move(home / "runs", home / "harness")
-    run = latest(home / "harness")
-    subprocess.run(["git", "init", "-q"], check=True)
-    with pytest.raises(BadInput, match="may have come with the run"):
-        resolve_in_project(run)
-    subprocess.run(["git", "add", "harness/moving.py"], check=True)
-    assert resolve_in_project(run).is_trusted

@@ -170,9 +170,6 @@ def test_run_is_checked_again_by_the_file_that_it_names(
     assert "the ticket is too large" in (latest / "report.html").read_text()
     monkeypatch.chdir("/")
     code, message = command("check", latest)
-    assert (code, "may have come with the run" in message) == (2, True)
-    monkeypatch.chdir(file.parent)
-    code, message = command("check", latest)
     assert (code, "large-ticket" in message) == (1, True)
     journal = latest / "journal.jsonl"
     assert command("check", journal, "--workload", f"{file}:Tickets")[0] == 1
@@ -180,7 +177,7 @@ def test_run_is_checked_again_by_the_file_that_it_names(
     assert (code, "never makes Hearsay run code" in message) == (2, True)
     file.unlink()
     code, message = command("check", latest)
-    assert (code, "tickets.py was not found" in message) == (2, True)
+    assert (code, "it is missing" in message) == (2, True)
     assert "draw" in command("log", latest, "--only", "operations")[1]
     assert "large-ticket" in command("explain", latest)[1]
 
