@@ -58,7 +58,7 @@ RULES: Final[Mapping[Cause, Rule]] = {
         "The system did not start, or Hearsay lost control of it.", ExitCode.ENVIRONMENT
     ),
     Cause.CLIENT_CRASHED: Rule(
-        "Your client crashed again and again while no fault was active.", ExitCode.BAD_INPUT
+        "Your client kept crashing while no fault was active.", ExitCode.BAD_INPUT
     ),
     Cause.SIDE_EFFECT: Rule(
         "A node died, logged an alarm, hung or was late, and Hearsay may have caused that."
@@ -84,9 +84,8 @@ RULES: Final[Mapping[Cause, Rule]] = {
         "No fault took effect, or no node was upgraded.", tolerance=Tolerance.IN_ANY_RUN
     ),
     Cause.LITTLE_TESTED: Rule(
-        "A campaign tolerated too many runs, made no live or no simulated run, saw no failover,"
-        " checked hardly any answers, never reached some version, or saw no effect of a kind of"
-        " fault that you named."
+        "A campaign tolerated too many runs or checked hardly any answers; or it lacks live or"
+        " simulated runs, a failover, a version, or the effect of a fault that you named."
     ),
     Cause.SELF_TEST_FAILED: Rule("A campaign's checkers missed the bug of its self-test."),
 }

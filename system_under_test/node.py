@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import subprocess
-import sys
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -15,7 +14,7 @@ from hearsay.system_under_test.assertion_files import OUTPUT_ENV_VAR, AssertionF
 from hearsay.system_under_test.command import Command
 from hearsay.system_under_test.images.image import Image
 from hearsay.system_under_test.images.sandbox import host_command
-from hearsay.system_under_test.processes import guard
+from hearsay.system_under_test.processes.guard import guarded
 from hearsay.system_under_test.processes.ports import LOOPBACK
 from hearsay.system_under_test.processes.users import subprocess_user_args
 
@@ -141,16 +140,15 @@ class Node:
         account = subprocess_user_args(self.user)
         variables = {name: str(value) for name, value in program.env.items()}
         ids = (account["user"], account["group"], *account["extra_groups"]) if account else ()
-        argv = (sys.executable, "-I", "-S", guard.__file__, os.getpid(), *ids, "--", *program.argv)
         result = subprocess.run(  # noqa: S603  The command is the user's own.
-            [str(argument) for argument in argv],
+            guarded(program.argv, ids),
             input=stdin,
             capture_output=True,
             text=True,
             errors="replace",
             cwd=self.directory,
             env=account.get("env", os.environ) | variables,
-            start_new_session=True,  # A signal to our process group must not hit the guard.
+            start_new_session=True,
             check=False,
         )
         self.assertions.release(assertions)

@@ -68,7 +68,9 @@ class Workload:
         checkers: Functions that take the ``History`` and yield or return its anomalies; see
             ``Anomaly``.  Each has a verdict under its own name.  Without an anomaly that is
             *valid* if some answer showed something, and *inconclusive* otherwise.  They run first;
-            after an anomaly, the search for the ``model`` gets only a few seconds.
+            after an anomaly, the search for the ``model`` gets only a few seconds.  They may use
+            what the workload has noted in its attributes: the journal keeps plain values for later
+            checks, and such a check is refused if it cannot.
         answers: Maps a class of calls to the type of ``answer`` in ``Ok(answer)``, such as
             ``bool``, ``list[str]`` or ``int | None``; to ``None`` for ``Ok()``; or to a ``Shape``.
             An answer of another shape is an error of the client, and ends the run with exit code

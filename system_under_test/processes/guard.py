@@ -19,11 +19,22 @@ from contextlib import suppress
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from collections.abc import Iterable
     from typing import NoReturn
 
 _PR_SET_CHILD_SUBREAPER = 36
 _PIDFD_OPEN = 434
 _CANNOT_EXECUTE = 127
+
+
+def guarded(argv: Iterable[object], account: Iterable[int] = ()) -> list[str]:
+    """Return the command that runs ``argv`` for this process; ``account`` is UID, GID and groups.
+
+    Start it in a session of its own, so that no signal to our process group hits the guard.
+    """
+    return list(
+        map(str, (sys.executable, "-I", "-S", __file__, os.getpid(), *account, "--", *argv))
+    )
 
 
 def main() -> None:

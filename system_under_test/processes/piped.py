@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import asyncio
+import errno
 import os
+import shutil
 import subprocess
 from collections.abc import Mapping, Sequence
 from contextlib import ExitStack
@@ -11,35 +13,36 @@ from pathlib import Path
 from typing import Final
 
 from hearsay.system_under_test.processes import tree
+from hearsay.system_under_test.processes.guard import guarded
 from hearsay.system_under_test.processes.linux import pidfd_open
-
-_GUARD: Final = ("/bin/sh", "-c", "trap '' HUP INT TERM; read line; kill -KILL 0")
-"""Kills its process group when its stdin closes, which it does even if Hearsay gets SIGKILL.
-
-The nodes' launcher would cost a start of Python, and a client is replaced after every time-out.
-"""
 
 
 class PipedProcess:
-    """A running program.  Its process group is killed when it, the event loop or Hearsay ends."""
+    """A running program.  All that it starts is killed when it, the event loop or Hearsay ends."""
 
     def __init__(
         self, argv: Sequence[str], env: Mapping[str, str], log: Path, line_bytes_max: int
     ) -> None:
         """Start the program, and append its stderr to ``log``; raise ``OSError`` on failure."""
+        if shutil.which(argv[0], path=env.get("PATH")) is None:  # The guard could only exit.
+            code = errno.EACCES if Path(argv[0]).exists() else errno.ENOENT
+            raise OSError(code, os.strerror(code), argv[0])
         pipe = subprocess.PIPE
         with log.open("ab") as stderr, ExitStack() as cleanup:
-            guard = subprocess.Popen(_GUARD, stdin=pipe, stderr=stderr, process_group=0)  # noqa: S603  A fixed command.
-            cleanup.enter_context(guard)
             self._program = subprocess.Popen(  # noqa: S603  The command is the user's own.
-                argv, env=env, stdin=pipe, stdout=pipe, stderr=stderr, process_group=guard.pid
+                guarded(argv),
+                env=env,
+                stdin=pipe,
+                stdout=pipe,
+                stderr=stderr,
+                start_new_session=True,
             )
             # Until it is reaped, no other process can get its ID and our signals.
             cleanup.callback(self._program.wait)
             cleanup.callback(self._program.kill)
             self._pidfd = pidfd_open(self._program.pid)
             cleanup.callback(os.close, self._pidfd)
-            cleanup.callback(tree.kill, self._program.pid)  # A descendant may have left the group.
+            cleanup.callback(tree.kill, self._program.pid)
             self._cleanup = cleanup.pop_all()
         self.stdout: Final = asyncio.StreamReader(line_bytes_max)
         self._is_ending = asyncio.Event()
@@ -67,7 +70,6 @@ class PipedProcess:
                     lambda: asyncio.StreamReaderProtocol(self.stdout), self._program.stdout
                 )
                 pipes.callback(stdout.close)
-                # The end of stdout would not do: a child of the program may keep that open.
                 loop.add_reader(self._pidfd, self._is_ending.set)
                 await self._is_ending.wait()
             finally:
