@@ -115,12 +115,11 @@ def workload(which: str | Workload, settings: Mapping[str, Setting] | None = Non
     # These two calls only validate the settings that all workloads share.
     clients(given)
     limits_of(chosen, given)
-    is_shared = is_stock(chosen) or not given
-    return with_settings(chosen if is_shared else independent_copy(chosen), given, Workload)
+    return with_settings(chosen, given, Workload, independent_copy)
 
 
 def independent_copy(chosen: Workload) -> Workload:
-    """Return a copy of a user's workload; if it holds its own methods, they are the copy's."""
+    """Return a copy of a workload; if it holds its own methods, they are the copy's."""
     try:
         return copy.deepcopy(chosen)
     except (TypeError, copy.Error):  # It holds a lock, say.

@@ -10,7 +10,7 @@ import copy
 import inspect
 import re
 import typing
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, replace
 from enum import Enum
 from functools import cache
@@ -166,7 +166,12 @@ def declared_options(owner: object, base: type = object) -> list[Option]:
     return [one for one in _class_options(kind, base) if hasattr(owner, one.attribute)]
 
 
-def with_settings(owner: T, settings: Mapping[str, Setting], base: type = object) -> T:
+def with_settings(
+    owner: T,
+    settings: Mapping[str, Setting],
+    base: type = object,
+    copied: Callable[[T], T] = copy.copy,
+) -> T:
     """Return a copy of ``owner`` with those of ``settings`` applied that name its options.
 
     Raises:
@@ -174,7 +179,7 @@ def with_settings(owner: T, settings: Mapping[str, Setting], base: type = object
     """
     if not settings:
         return owner
-    changed = copy.copy(owner)
+    changed = copied(owner)
     for one in declared_options(owner, base):
         for name in sorted(settings.keys() & {one.name, one.attribute}):
             # The owner may be a frozen dataclass.
