@@ -34,6 +34,7 @@ from hearsay.driver.nemesis_runner import NemesisRunner
 from hearsay.histories.call import Call, Code, Indeterminate, Ok, Outcome, Txn
 from hearsay.histories.cluster.assertions import Assertion
 from hearsay.histories.cluster.event import (
+    AssertionFailed,
     Completed,
     Event,
     Interference,
@@ -201,7 +202,7 @@ class LiveRun:
     def on_failed_assertion(self, node: NodeId, assertion: Assertion) -> None:
         """Record that a node has violated ``assertion``, even after the driver has finished."""
         now = self._record_interference(node, disk_errors=False)
-        self._apply_and_wake(self._driver.record_trouble(assertion.as_event(node, now)))
+        self._record_trouble(assertion.as_event(node, now))
 
     def on_leader(self, leader: str) -> None:
         """Record which node leads; "" if none does."""
@@ -243,8 +244,14 @@ class LiveRun:
         now = self._clock.now()
         found = self._system.side_effects(nodes, now, disk_errors=disk_errors)
         for interference in (*found, *self._system.shortages(now)):
-            self._apply_effects(self._driver.record_trouble(interference))
+            self._record_trouble(interference)
         return now
+
+    def _record_trouble(self, event: AssertionFailed | Interference) -> None:
+        if self._driver.finished:  # It journals nothing more, but the nodes still run.
+            self._journal.write(event)
+        else:
+            self._apply_and_wake(self._driver.record_trouble(event))
 
     def _apply_effects(self, effects: Iterable[Effect]) -> None:
         """Perform ``effects``; their events are written at once, and only then are calls sent."""
