@@ -1,0 +1,382 @@
+"""What happens at the nodes and clients of a live run reaches its journal and its verdict."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Sequence
+from functools import partial
+from typing import Any
+from unittest.mock import MagicMock
+
+import pytest
+
+from hearsay import Call, Failed, Node, Ok, Outcome, Read, Replicated, Status
+from hearsay.base.errors import EnvironmentFailure
+from hearsay.base.units import MS, SECOND
+from hearsay.base.user_errors import UserCodeFailed
+from hearsay.base.wall_clock import pause
+from hearsay.campaign import job_runner
+from hearsay.campaign.jobs import CampaignBudget, RunJob, WorkerSettings
+from hearsay.campaign.records import TaskResult
+from hearsay.campaign.task import Task
+from hearsay.checker.causes import Cause
+from hearsay.checker.verdict import Inconclusive
+from hearsay.driver.driver import Phase
+from hearsay.histories.call import Code
+from hearsay.histories.cluster.event import (
+    AssertionFailed,
+    Completed,
+    FaultBegan,
+    Interference,
+    InterferenceKind,
+    Invoked,
+    LogAlarm,
+    NodeDied,
+    Note,
+    Settled,
+)
+from hearsay.histories.cluster.observation import Down, Leading, LogSize, ProxyPort, Up
+from hearsay.histories.journal import read_observations
+from hearsay.library.run import make_run
+from hearsay.library.run_result import RunResult
+from hearsay.live.run import EarlyEnd
+from hearsay.nemesis.disks.disks import Disks
+from hearsay.nemesis.supervisor.supervisor import Supervisors
+from hearsay.nemesis.trigger import BecomesLeader, ChangesFile, LogsLine, Restarts, Trigger
+from hearsay.runs.store import CAMPAIGNS
+from hearsay.system_under_test.nodes.nodes import Nodes
+from hearsay.system_under_test.user_code.guarded import GuardedSystem
+from tests.hearsay.live.test_assertions import violation
+from tests.hearsay.live.virtual_cluster import Store, VirtualCluster, events_of, kill
+
+
+class Led(Store, Replicated):
+    """n1 leads while it runs, and otherwise n2."""
+
+    def leader(self, nodes: Sequence[Node]) -> Node:
+        return nodes[1] if self.cluster.processes["n1"].running else nodes[2]
+
+
+def cause_of(run: RunResult) -> Cause | None:
+    return run.overall.cause if isinstance(run.overall, Inconclusive) else None
+
+
+def notes_on(run: RunResult, topic: str) -> list[Note]:
+    return [note for note in events_of(run, Note) if note.topic == topic]
+
+
+def violate_assertion(cluster: VirtualCluster) -> None:
+    (cluster.processes["n1"].log.parents[1] / "n1.1.assertions").write_text(violation("rule"))
+
+
+def test_a_correct_store_is_valid_and_its_run_is_recorded(virtual: VirtualCluster) -> None:
+    watcher = MagicMock()
+    virtual.at(0.1, lambda: virtual.processes["n0"].write("hello"))
+    run = make_run(virtual.store, virtual.spec(Led, kill("n1", 300, 400), rate=70), watcher)
+    assert (run.exit_code, run.warnings) == (0, ())
+    assert not events_of(run, Interference)
+    assert [(it.settled, it.leader) for it in events_of(run, Settled)] == [(True, "n1")]
+    assert not any(process.running for process in virtual.processes.values())
+
+    display = watcher.running.return_value.__enter__.return_value
+    assert [call.args[0] for call in display.on_event.call_args_list] == list(run.events[1:])
+    phases = [call.args[0] for call in display.enter_phase.call_args_list]
+    assert phases == sorted(set(phases), key=list(Phase).index)
+    assert {Phase.MAIN, Phase.FINAL} < set(phases)
+
+    assert run.directory is not None
+    seen = read_observations(run.directory.observations)
+    assert [type(it) for it in seen if it.node == "n1" and type(it) in (Up, Down)] == [Up, Down] * 2
+    assert [it.node for it in seen if type(it) is Leading] == ["n1", "n2", "n1"]
+    assert [(it.node, it.size) for it in seen if type(it) is LogSize] == [("n0", len("hello\n"))]
+    assert {it.node for it in seen if type(it) is ProxyPort} == {"n0", "n1", "n2"}
+
+
+@pytest.mark.parametrize(
+    ("clients", "routes"),
+    [
+        ("pinned", ["n0 n0 n0", "n1 n1 n1", "n2 n2 n2"]),
+        ("roaming", ["n0 n1 n2", "n1 n2 n0", "n2 n0 n1"]),
+        ("leader", ["n1 n1 n1"] * 3),
+    ],
+)
+def test_calls_go_where_the_option_clients_says(
+    virtual: VirtualCluster, clients: str, routes: list[str]
+) -> None:
+    run = virtual.run(Led, options={"clients": clients})
+    ended = events_of(run, Completed)
+    nodes = [[it.node for it in ended if it.process == process] for process in range(3)]
+    assert [" ".join(it[:3]) for it in nodes] == routes
+
+
+def test_a_node_that_stops_serving_is_noticed_by_clients_that_roam(virtual: VirtualCluster) -> None:
+    class Refusing(Store):
+        async def answer(self, node: str, call: Call) -> Outcome:
+            is_refused = node == "n2" and virtual.now_ns > began_ns + 500 * MS
+            return Failed("no") if is_refused else await super().answer(node, call)
+
+    began_ns = virtual.now_ns
+    run = virtual.run(Refusing, kill("n2", 400, 100), options={"clients": "roaming"})
+    assert run.signatures == ("liveness: never recovers: some nodes",)
+
+
+def test_disks_learn_of_acknowledged_changes_but_not_of_reads(
+    virtual: VirtualCluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    acks: list[str] = []
+    monkeypatch.setattr(Disks, "record_ack", lambda _, node, __: acks.append(node))
+    run = virtual.run(Store)
+    answers = [it for it in events_of(run, Completed) if it.outcome == Ok()]
+    assert sorted(acks) == sorted(it.node for it in answers) != []
+
+
+@pytest.mark.parametrize(
+    ("trouble", "kind"),
+    [
+        (lambda it: it.crash("n1"), NodeDied),
+        (lambda it: it.processes["n1"].write("PANIC: bad page"), LogAlarm),
+        (violate_assertion, AssertionFailed),
+    ],
+    ids=["death", "alarm", "assertion"],
+)
+@pytest.mark.parametrize("troubled", ["n0", "n1"])
+def test_the_trouble_of_a_node_is_excused_only_by_a_side_effect_on_that_node(
+    virtual: VirtualCluster,
+    monkeypatch: pytest.MonkeyPatch,
+    trouble: Callable[[VirtualCluster], None],
+    kind: type[NodeDied],
+    troubled: str,
+) -> None:
+    monkeypatch.setattr(Supervisors, "possible_cause", lambda _, node: "ours" * (node == troubled))
+    virtual.at(0.2, partial(trouble, virtual))
+    run = virtual.run(Store)
+    assert [it.node for it in events_of(run, kind) if it.time < SECOND] == ["n1"]
+    expected = (3, Cause.SIDE_EFFECT) if troubled == "n1" else (1, None)
+    assert (run.exit_code, cause_of(run)) == expected
+
+
+@pytest.mark.parametrize(
+    ("owner", "method", "excused"),
+    [
+        (Disks, "possible_cause", 1),
+        (Nodes, "describe_unclean_upgrade", 2),
+        (Nodes, "describe_write_to_image", 2),
+    ],
+)
+def test_a_disk_error_excuses_a_death_but_no_assertion(
+    virtual: VirtualCluster, monkeypatch: pytest.MonkeyPatch, owner: type, method: str, excused: int
+) -> None:
+    monkeypatch.setattr(owner, method, lambda *_: "ours")
+    virtual.at(0.1, partial(violate_assertion, virtual))
+    virtual.at(0.6, partial(virtual.crash, "n0"))
+    found = events_of(virtual.run(Store), Interference)
+    assert [it.node for it in found] == ["n1", "n0"][-excused:]
+
+
+def test_a_full_disk_excuses_all_later_deaths(
+    virtual: VirtualCluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    full = os.statvfs_result((4096, 4096, 100, 0, 0, 100, 50, 50, 0, 255))
+    virtual.at(0.1, partial(monkeypatch.setattr, os, "statvfs", lambda _: full))
+    virtual.at(0.2, partial(virtual.crash, "n0"))
+    virtual.at(0.8, partial(virtual.crash, "n1"))
+    run = virtual.run(Store)
+    assert [it.kind for it in events_of(run, Interference)] == [InterferenceKind.FULL_DISK]
+    assert cause_of(run) is Cause.SIDE_EFFECT
+    assert "choose another --store" in run.message
+
+
+def test_an_overload_is_journaled_once_a_second_and_covers_the_failed_calls(
+    virtual: VirtualCluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(Supervisors, "describe_overload", lambda _: "too slow")
+    run = virtual.run(Store, kill("n0", 200, 1500), time=2)
+    found = events_of(run, Interference)
+    failed = [it.time for it in events_of(run, Completed) if not isinstance(it.outcome, Ok)]
+    assert [it.kind for it in found] == [InterferenceKind.OVERLOAD] * 2
+    assert found[0].since < failed[0] < found[0].until <= found[1].time
+    assert failed[-1] < found[1].until
+
+
+def test_a_pause_of_hearsay_is_journaled_and_lets_no_call_time_out(virtual: VirtualCluster) -> None:
+    class Freezing(Store):
+        async def answer(self, node: str, call: Call) -> Outcome:
+            virtual.now_ns += pauses.pop() if pauses else 0
+            return await super().answer(node, call)
+
+    pauses = [30 * SECOND]
+    run = virtual.run(Freezing)
+    (found,) = events_of(run, Interference)
+    assert (found.kind, round((found.time - found.since) / SECOND)) == (InterferenceKind.PAUSE, 30)
+    assert {type(it.outcome) for it in events_of(run, Completed)} == {Ok}
+    assert not run.anomalies
+
+
+class Crashing(Store):
+    async def answer(self, node: str, call: Call) -> Outcome:
+        if node == "n2":
+            raise KeyError(node)
+        return await super().answer(node, call)
+
+
+def test_a_client_that_keeps_crashing_is_the_users_error(virtual: VirtualCluster) -> None:
+    run = virtual.run(Crashing)
+    crashed = [it.op for it in events_of(run, Completed) if it.node == "n2"]
+    assert [it.op for it in events_of(run, Interference)] == crashed
+    assert (run.exit_code, cause_of(run)) == (2, Cause.CLIENT_CRASHED)
+
+
+@pytest.mark.parametrize("kind", [Store, Crashing])
+def test_a_campaign_takes_a_crashing_client_for_bad_input(
+    virtual: VirtualCluster, monkeypatch: pytest.MonkeyPatch, kind: type[Store]
+) -> None:
+    (campaign := virtual.store.root / CAMPAIGNS / "c").mkdir(parents=True)
+    (campaign / "campaign.json").touch()
+    monkeypatch.setattr(job_runner, "resolve", lambda _: virtual.spec(kind, rate=70))
+    settings = WorkerSettings(
+        store=str(virtual.store.root), campaign="c", keep="failures", budget=CampaignBudget()
+    )
+    task = Task(number=0, live=True, seed=1, given_options={})
+    result = job_runner.run_job(settings, RunJob(task=task))
+    assert isinstance(result, TaskResult)
+    assert result.is_bad_input == ("your client crashed" in result.sentence) == (kind is Crashing)
+    assert bool(list(virtual.store.runs())) == (kind is Crashing), "only a valid run is deleted"
+
+
+@pytest.mark.parametrize("is_program", [False, True])
+def test_clients_that_hang_in_connect_get_one_warning_and_programs_an_excuse(
+    virtual: VirtualCluster, monkeypatch: pytest.MonkeyPatch, *, is_program: bool
+) -> None:
+    class Hanging(Store):
+        async def connect(self, node: Node) -> Any:
+            await pause(60 if node.process and node.process >= 3 else 0)
+            return await super().connect(node)
+
+    monkeypatch.setattr(GuardedSystem, "has_client_programs", is_program)
+    run = virtual.run(Hanging, options={"reconnect_ops": 2}, timeout="100ms")
+    hung = {it.op: it.outcome for it in events_of(run, Completed) if not isinstance(it.outcome, Ok)}
+    assert {it.code for it in hung.values()} == {
+        Code.CLIENT_STARTING if is_program else Code.TIMED_OUT
+    }
+    assert [it.op for it in events_of(run, Interference)] == (list(hung) if is_program else [])
+    (note,) = notes_on(run, "clients")
+    assert note.time == [it.time for it in events_of(run, Completed) if it.op in hung][2]
+
+
+@pytest.mark.parametrize(
+    ("when", "at_ms"),
+    [
+        (LogsLine(pattern="snapshot"), 600),
+        (ChangesFile(glob="epoch"), 700),
+        (BecomesLeader(), 200),
+        (Restarts(), 400),
+    ],
+    ids=["log", "file", "leader", "restart"],
+)
+def test_a_fault_begins_at_its_event(virtual: VirtualCluster, when: Trigger, at_ms: int) -> None:
+    class Logging(Led):
+        def setup(self, nodes: Sequence[Node]) -> None:
+            virtual.processes[nodes[2].name].write("a snapshot before the run is no event")
+
+    def write_epoch(node: str) -> None:
+        (virtual.processes[node].log.parent / "epoch").touch()
+
+    virtual.at(0.3, partial(write_epoch, "n1"))  # It is down, so this is not its own change.
+    virtual.at(0.6, lambda: virtual.processes["n2"].write("took a snapshot"))
+    virtual.at(0.7, partial(write_epoch, "n2"))
+    run = virtual.run(Logging, kill("n0", 0, 100, when), kill("n1", 200, 200), nodes=5)
+    began = next(it for it in events_of(run, FaultBegan) if it.nodes == ("n0",))
+    assert 0 <= began.time - notes_on(run, "main-phase")[0].time - at_ms * MS < 25 * MS
+
+
+def test_the_journal_says_which_nodes_are_still_starting(virtual: VirtualCluster) -> None:
+    virtual.at(0.1, lambda: setattr(virtual.processes["n0"], "start_s", 0.5))
+    run = virtual.run(Store, kill("n1", 0, 100, Restarts()), kill("n0", 100, 100), nodes=5)
+    assert [it.nodes for it in notes_on(run, "starting")] == [("n0",), ()]
+    assert events_of(run, FaultBegan)[1].time < 300 * MS, "a trigger does not wait for a start"
+
+
+def test_a_signal_ends_the_calls_and_heals(virtual: VirtualCluster) -> None:
+    virtual.at(0.5, lambda: virtual.live.interrupt_by_signal())  # noqa: PLW0108  No ``live`` yet.
+    run = make_run(virtual.store, virtual.spec(Store, kill("n0", 100, 800)), MagicMock())
+    assert run.incomplete is not None
+    assert (run.incomplete.kind, run.exit_code) == (EarlyEnd.INTERRUPTED, 3)
+    assert max(it.time for it in events_of(run, Invoked)) < 520 * MS
+    assert virtual.system.nodes["n0"].starts == 2
+
+
+def test_the_first_violation_can_stop_the_run(virtual: VirtualCluster) -> None:
+    class Lying(Store):
+        async def answer(self, node: str, call: Call) -> Outcome:
+            outcome = await super().answer(node, call)
+            return Ok(-1) if isinstance(call, Read) and self.data.get(call.key) else outcome
+
+    run = make_run(virtual.store, virtual.spec(Lying), stop_on_violation=True)
+    assert run.incomplete is not None
+    assert (run.incomplete.kind, run.exit_code) == (EarlyEnd.ABORTED, 1)
+    lie = next(it for it in events_of(run, Completed) if it.outcome == Ok(-1))
+    assert events_of(run, Invoked)[-1].time < lie.time + 100 * MS
+
+
+@pytest.mark.parametrize(("answers", "is_checked"), [(0, False), (5, True)])
+def test_a_bug_in_the_client_ends_the_run_and_earlier_answers_are_checked(
+    virtual: VirtualCluster, answers: int, *, is_checked: bool
+) -> None:
+    class Buggy(Store):
+        async def answer(self, node: str, call: Call) -> Any:
+            return await super().answer(node, call) if next(good, False) else "no outcome"
+
+    good, began_ns = iter([True] * answers), virtual.now_ns
+    with pytest.raises(UserCodeFailed, match="no outcome") as failed:
+        virtual.run(Buggy)
+    assert ("the run is incomplete" in str(failed.value)) == is_checked
+    assert virtual.now_ns < began_ns + SECOND
+
+
+def test_a_system_that_never_settles_is_not_tested(virtual: VirtualCluster) -> None:
+    class Leaderless(Store, Replicated):
+        def status(self, node: Node) -> Status:
+            return Status(role="follower" if node.name == "n0" else "candidate")
+
+        def unsettled(self, nodes: Sequence[Node]) -> str:
+            return f"{len(nodes)} nodes vote"
+
+    with pytest.raises(EnvironmentFailure, match=r"within 1 s.*3 nodes vote.*candidate, follower"):
+        virtual.run(Leaderless)
+
+
+@pytest.mark.parametrize("is_started", [False, True])
+def test_an_assertion_counts_even_before_and_after_the_calls(
+    virtual: VirtualCluster, *, is_started: bool
+) -> None:
+    class Asserting(Store):
+        def unsettled(self, nodes: Sequence[Node]) -> str | None:
+            return None if is_started else f"{nodes[1].name} is stuck"
+
+        def teardown(self, _: Sequence[Node]) -> None:
+            violate_assertion(virtual)
+
+    run = virtual.run(Asserting)
+    assert [it.node for it in events_of(run, AssertionFailed)] == ["n1"]
+    assert (run.exit_code, run.incomplete is None) == (1, is_started)
+
+
+def test_a_leader_that_is_never_named_gets_a_warning(virtual: VirtualCluster) -> None:
+    class Unled(Store, Replicated):
+        def leader(self, _: Sequence[Node]) -> None: ...
+
+    assert [it.text for it in notes_on(virtual.run(Unled), "leader")] == [
+        "leader() never named a node"
+    ]
+
+
+def test_futures_agree_until_they_are_reseeded(virtual: VirtualCluster) -> None:
+    def calls(seed: int) -> list[tuple[bool, Call]]:
+        virtual.at(0.5, lambda: virtual.live.reseed(seed, new_faults=False))
+        run = virtual.run(Store, kill("n0", 700, 100))
+        assert not events_of(run, FaultBegan)
+        return [(it.time > 500 * MS, it.call) for it in events_of(run, Invoked)]
+
+    first, second = calls(1), calls(2)
+    assert first != second
+    assert [it for it in first if not it[0]] == [it for it in second if not it[0]] != []
