@@ -23,7 +23,9 @@ OF_FAULTS = {Cause.NO_EFFECT, Cause.NO_FAILOVER}
 OF_ANSWERS = {Cause.NOTHING_TO_CHECK, Cause.FEW_ANSWERS}
 
 
-def verdict_of(*causes: Cause, is_random: bool = True, has_faults: bool = True) -> str:
+def verdict_of(
+    *causes: Cause, is_random: bool = True, has_faults: bool = True, **fields: bool
+) -> str:
     run = RunResult(
         verdicts={cause.name: Inconclusive(cause, "") for cause in causes},
         history=History(()),
@@ -31,7 +33,7 @@ def verdict_of(*causes: Cause, is_random: bool = True, has_faults: bool = True) 
         events=(KILL,) if has_faults else (),
     )
     return verdict_in_campaign(
-        run, replace(task(0, live=True), choices_index=0 if is_random else None)
+        run, replace(task(0, live=True), choices_index=0 if is_random else None, **fields)
     )
 
 
@@ -48,6 +50,15 @@ def test_a_tolerated_cause_hides_no_other(
         assert (verdict == "environment") != {Cause.CHECKER_CRASHED, Cause.NOT_RUN}.isdisjoint(
             causes
         )
+
+
+@pytest.mark.parametrize("live", [False, True])
+@pytest.mark.parametrize("is_extra", [False, True])
+def test_only_a_simulated_run_that_fills_the_time_counts_as_random(
+    *, live: bool, is_extra: bool
+) -> None:
+    verdict = verdict_of(Cause.FEW_ANSWERS, is_random=False, live=live, is_extra=is_extra)
+    assert (verdict not in EXIT_CODES) == (is_extra and not live)
 
 
 def test_a_run_is_without_effect_only_if_nothing_else_is_amiss() -> None:

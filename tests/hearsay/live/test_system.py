@@ -12,7 +12,7 @@ from unittest.mock import MagicMock
 
 import pytest
 
-from hearsay import Clients, Node, Replicated, Status
+from hearsay import Call, Clients, Node, Outcome, Replicated, Status
 from hearsay.base.units import SECOND
 from hearsay.base.user_errors import UserCodeFailed
 from hearsay.histories.cluster.event import Completed, Note, Settled
@@ -75,6 +75,20 @@ def test_survivors_get_a_short_time_to_agree_if_they_have_a_quorum(
     (settled,) = events_of(virtual.run(Waiting), Settled)
     assert settled.last_reads_from is not None
     assert round(settled.last_reads_from / SECOND) == 1 + waits_s
+
+
+def test_final_reads_are_cut_short_if_too_few_nodes_are_left(virtual: VirtualCluster) -> None:
+    class Majority(Store):
+        async def answer(self, node: str, call: Call) -> Outcome:
+            if not virtual.processes["n0"].running:
+                await asyncio.Event().wait()
+            return await super().answer(node, call)
+
+    virtual.at(0.9, partial(virtual.crash, "n0", "n1", for_good=True))
+    run = virtual.run(Majority, options={"keys_active": 20})
+    (settled,) = events_of(run, Settled)
+    assert settled.last_reads_from is not None
+    assert settled.time - settled.last_reads_from < 2 * SECOND
 
 
 def test_a_node_with_damaged_files_may_stay_down(virtual: VirtualCluster) -> None:

@@ -109,15 +109,20 @@ def test_calls_go_where_the_option_clients_says(
     assert [" ".join(it[:3]) for it in nodes] == routes
 
 
-def test_a_node_that_stops_serving_is_noticed_by_clients_that_roam(virtual: VirtualCluster) -> None:
+@pytest.mark.parametrize("declared", [None, 2])
+def test_a_node_may_stop_serving_only_if_that_is_declared(
+    virtual: VirtualCluster, declared: int | None
+) -> None:
     class Refusing(Store):
+        serving_nodes_min = declared
+
         async def answer(self, node: str, call: Call) -> Outcome:
             is_refused = node == "n2" and virtual.now_ns > began_ns + 500 * MS
             return Failed("no") if is_refused else await super().answer(node, call)
 
     began_ns = virtual.now_ns
     run = virtual.run(Refusing, kill("n2", 400, 100), options={"clients": "roaming"})
-    assert run.signatures == ("liveness: never recovers: some nodes",)
+    assert run.signatures == (() if declared else ("liveness: never recovers: some nodes",))
 
 
 def test_disks_learn_of_acknowledged_changes_but_not_of_reads(
@@ -289,6 +294,15 @@ def test_a_fault_begins_at_its_event(virtual: VirtualCluster, when: Trigger, at_
     assert 0 <= began.time - notes_on(run, "main-phase")[0].time - at_ms * MS < 25 * MS
 
 
+def test_a_leader_that_restarts_and_leads_again_is_a_new_leader(virtual: VirtualCluster) -> None:
+    class Reelected(Store, Replicated):
+        def leader(self, nodes: Sequence[Node]) -> Node | None:
+            return nodes[1] if virtual.processes["n1"].running else None
+
+    run = virtual.run(Reelected, kill("n0", 0, 100, BecomesLeader()), kill("n1", 200, 200))
+    assert [it.nodes for it in events_of(run, FaultBegan)] == [("n1",), ("n0",)]
+
+
 def test_the_journal_says_which_nodes_are_still_starting(virtual: VirtualCluster) -> None:
     virtual.at(0.1, lambda: setattr(virtual.processes["n0"], "start_s", 0.5))
     run = virtual.run(Store, kill("n1", 0, 100, Restarts()), kill("n0", 100, 100), nodes=5)
@@ -331,6 +345,23 @@ def test_a_bug_in_the_client_ends_the_run_and_earlier_answers_are_checked(
         virtual.run(Buggy)
     assert ("the run is incomplete" in str(failed.value)) == is_checked
     assert virtual.now_ns < began_ns + SECOND
+
+
+@pytest.mark.parametrize("side_effect", ["", "ours"])
+def test_a_start_that_fails_is_an_error_unless_hearsay_may_have_caused_it(
+    virtual: VirtualCluster, monkeypatch: pytest.MonkeyPatch, side_effect: str
+) -> None:
+    class Unready(Store):
+        def ready(self, _: Node) -> bool:
+            return False
+
+    monkeypatch.setattr(Supervisors, "possible_cause", lambda *_: side_effect)
+    if side_effect:
+        assert "ours" in str(virtual.run(Unready).incomplete)
+    else:
+        with pytest.raises(EnvironmentFailure, match="was not ready within 2 s"):
+            virtual.run(Unready)
+    assert not any(process.running for process in virtual.processes.values())
 
 
 def test_a_system_that_never_settles_is_not_tested(virtual: VirtualCluster) -> None:

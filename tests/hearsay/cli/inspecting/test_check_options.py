@@ -31,6 +31,7 @@ def check(*arguments: str) -> object:
         (("--jobs", "0"), "--jobs: 0 is too small; it must be at least 1"),
         (("--option", "accounts=3"), "--option accounts: it tells the clients"),
         (("--rename", "raed=read"), "--rename: "),
+        (("--rename", "read"), "does not have the form NAME=NAME"),
         (("--sequential-keys",), "needs a workload of general transactions"),
         (("--draw", "pictures"), "--draw works only for transactions"),
     ],
