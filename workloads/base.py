@@ -149,8 +149,10 @@ class Workload:
         """Return the calls that show what has survived, once all faults are healed.
 
         Every client makes all of them, in order, and tries each up to three times.  The first one
-        is also used to find out whether the system has recovered.  At most 10,000 are taken.  If
-        the workload has ``checkers``, they are made twice: before and after the last of ``calls``.
+        is also used to find out whether the system has recovered.  At most 10,000 are taken.
+
+        A few more of ``calls`` follow, to test that recovery; ``checkers`` do not get those.  If
+        they use what ``calls`` has noted, those few come before the final calls instead.
         """
         return ()
 

@@ -67,12 +67,14 @@ class PendingRelease(NamedTuple):
 class LockCalls:
     """Takes acquisitions from the generator ``acquire``, and adds the releases.
 
-    A process holds each lock for ``hold`` nanoseconds, and makes no other call meanwhile.
+    A process holds each lock for ``hold`` nanoseconds, and makes no other call meanwhile.  The
+    calls that test recovery take new locks, numbered from ``fresh_key`` on.
     """
 
     acquire: Generator
     hold: Nanos
     releases: tuple[PendingRelease, ...] = ()
+    fresh_key: int = 1_000_000
 
     def next(self, context: Context) -> tuple[Step, Generator]:
         free = {process % context.concurrency: process for process in context.free}
@@ -84,6 +86,9 @@ class LockCalls:
         for each in self.releases:
             free.pop(_owner(each.release) % context.concurrency, None)
         idle = tuple(process for process in context.free if process in free.values())
+        if context.keeps_keys and idle:  # A lock whose release was lost is refused for good reason.
+            call = Acquire(f"k{self.fresh_key}", idle[0])
+            return Invoke(idle[0], call), replace(self, fresh_key=self.fresh_key + 1)
         step, acquire = self.acquire.next(structs.replace(context, free=idle))
         if isinstance(step, Pending):
             later = (each.at for each in self.releases if each.at > context.now)
@@ -118,7 +123,6 @@ class LockWorkload(KeyedWorkload):
     answers = {Acquire: TOKEN, Release: None}
     codec = LockCodec()
     acknowledged_min = 20
-    can_keep_keys = False  # A lock whose release has failed stays held.
 
     keys_active, ops_per_key, concurrency_per_key_max = 10, 30, 3
     hold_ms: int = option(0, "milliseconds for which a process keeps a lock", most=60_000)

@@ -15,6 +15,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
+from hearsay.base.units import MS, Nanos
 from hearsay.checker.model import Model
 from hearsay.checker.models.queues import Queue
 from hearsay.histories.call import (
@@ -32,6 +33,7 @@ from hearsay.workloads.generators.base import (
     Context,
     Generator,
     Invoke,
+    Pending,
     Step,
 )
 from hearsay.workloads.generators.final_reads import sample_order
@@ -46,24 +48,37 @@ DEQUEUED: Final = Shape(
     may_lack=True,
 )
 
+PAUSE_NS: Final = 10 * MS
+"""Short enough to drain through the one node of five that serves, and yet no flood of calls."""
+
 
 @dataclass(frozen=True, slots=True)
 class Drain:
-    """Dequeues from the first of ``keys`` until that queue is empty, then from the next."""
+    """Dequeues from the first of ``keys`` until that queue is empty, then from the next.
+
+    After a dequeue without an answer, it pauses until ``due``, and goes on with another queue.
+    """
 
     keys: tuple[str, ...]
+    due: Nanos = Nanos(0)  # noqa: RUF009  The default is an immutable int.
 
     def next(self, context: Context) -> tuple[Step, Generator]:
         if not self.keys:
             return EXHAUSTED, self
         if not context.free:
             return PENDING, self
+        if context.now < self.due:
+            return Pending(self.due), self
         return Invoke(context.free[0], Dequeue(self.keys[0])), self
 
     def update(self, completion: Completion) -> Generator:
-        if completion.outcome != Ok():
-            return self
-        return Drain(tuple(key for key in self.keys if key != completion.call.key))
+        key = completion.call.key
+        others = tuple(other for other in self.keys if other != key)
+        if isinstance(completion.outcome, Ok):
+            return self if completion.outcome.values else Drain(others, self.due)
+        return (
+            Drain((*others, key), Nanos(completion.time + PAUSE_NS)) if key in self.keys else self
+        )
 
 
 class QueueWorkload(KeyedWorkload):

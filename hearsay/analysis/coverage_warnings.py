@@ -80,6 +80,7 @@ def coverage_warnings(
         *skipped,
         *WarningKind.INTERFERENCE.of(interferences.values()),
         *WarningKind.MISSED_RATE.of(_missed_rate(options, len(fault_free_calls), seconds)),
+        *WarningKind.EARLY_FAULT.of(_early_fault(options, history.faults, calls)),
         *WarningKind.SILENT_NODE.of(_silent_nodes(options, calls, fault_free_calls)),
         *WarningKind.UNAVAILABLE.of(_unavailable_during_faults(history.effective_faults, calls)),
         *WarningKind.MISSING_POLLS.of(note.text for note in notes if note.topic == "polls"),
@@ -108,6 +109,18 @@ def _missed_rate(options: RunOptions, call_count: int, seconds: float) -> Iterat
             " calls a second while no fault"
             f" was active, not {options.rate_hz:,.0f}; raise --concurrency, or lower --rate"
         )
+
+
+def _early_fault(
+    options: RunOptions, faults: Sequence[FaultWindow], calls: Sequence[Op]
+) -> Iterator[str]:
+    if faults and options.nodes > 1:
+        count = bisect_left(calls, faults[0].began, key=attrgetter("invoked"))
+        if count < 2 * options.nodes:
+            yield (
+                f"the first fault came after only {format_count(count, 'call')}, so it is not known"
+                " how many nodes must serve again after healing; let it begin later"
+            )
 
 
 def _silent_nodes(

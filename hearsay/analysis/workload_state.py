@@ -11,7 +11,8 @@ import ast
 import hashlib
 import inspect
 import pickle
-from collections.abc import Iterable, Iterator, Mapping
+import sys
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from types import CodeType, FunctionType, MethodType, ModuleType
@@ -82,10 +83,10 @@ def _reachable(workload: Workload) -> dict[str, object]:
         for at, part in enumerate(_parts(value, workload)):
             if not isinstance(part, FunctionType):
                 todo.append((f"{name}[{at}]", part))
-            elif not part.__module__.startswith("hearsay."):
+            elif _is_users(part):
                 names = sorted(_names_in(part.__code__))
                 todo += _attributes(workload, names)
-                todo += [(it, part.__globals__[it]) for it in names if it in part.__globals__]
+                todo += _globals(part.__globals__, names)
                 todo += _closure(part, workload)
     return found
 
@@ -93,6 +94,23 @@ def _reachable(workload: Workload) -> dict[str, object]:
 def _attributes(workload: Workload, names: Iterable[str]) -> Iterator[tuple[str, object]]:
     # An attribute that only the run creates has a place as well.
     return ((_ATTRIBUTE + name, inspect.getattr_static(workload, name, _MISSING)) for name in names)
+
+
+def _globals(
+    scope: Mapping[str, object], names: Sequence[str], prefix: str = ""
+) -> Iterator[tuple[str, object]]:
+    """Yield the values of ``names`` in ``scope``, and in the user's modules and classes there."""
+    for name in filter(scope.__contains__, names):
+        yield prefix + name, (value := scope[name])
+        is_scope = isinstance(value, type | ModuleType) and _is_users(value)
+        if is_scope and f".{name}." not in f".{prefix}":  # Modules may import each other.
+            yield from _globals(vars(value), names, f"{prefix}{name}.")
+
+
+def _is_users(code: object) -> bool:
+    name = code.__name__ if isinstance(code, ModuleType) else getattr(code, "__module__", "")
+    is_library = str(name).partition(".")[0] in (*sys.stdlib_module_names, "hearsay")
+    return not is_library
 
 
 def _closure(function: FunctionType, workload: Workload) -> Iterator[tuple[str, object]]:

@@ -138,18 +138,15 @@ def _scopes(cls: type) -> Iterator[dict[str, Any]]:
 def _import_source(source: str) -> ModuleType:
     """Import the file or module ``source``; it is run only once, however often it is imported.
 
-    Imports also look beside the file, and in the current directory.  They look there last, so that
-    a user's file never hides a package: ``redis.py`` can import the driver ``redis``.
+    Imports also look beside a file, and in the current directory if ``source`` is somewhere in it:
+    any other may be a download.  They look there last, so that a user's file never hides a package:
+    ``redis.py`` can import the driver ``redis``.
     """
     path = Path(source).resolve()
-    # A downloaded run may name Hearsay's code while the current directory is that run's.
-    is_ours = (
-        _is_hearsay_file(path) if source.endswith(".py") else source.partition(".")[0] == "hearsay"
-    )
-    if not is_ours:
-        for folder in map(str, (path.parent, Path.cwd())):
-            if folder not in sys.path:
-                sys.path.append(folder)
+    if users := [file for file in files_of(source) if not _is_hearsay_file(file)]:
+        folders = [path.parent] if source.endswith(".py") else []
+        folders += [Path.cwd()] if users[0].is_relative_to(Path.cwd()) else []
+        sys.path += [it for it in dict.fromkeys(map(str, folders)) if it not in sys.path]
     if not source.endswith(".py"):
         return importlib.import_module(source)
     name = path.stem if _can_import_by_stem(path) else f"hearsay_system_{path.stem}"

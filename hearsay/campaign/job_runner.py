@@ -239,6 +239,12 @@ def verdict_in_campaign(run: RunResult, task: Task) -> str:
             assert_never(rule.tolerance)
 
 
+def _calls_requested(run: RunResult) -> int:
+    """Return how many calls the rate asks for while no fault may keep the system from serving."""
+    faults_s = sum(fault.ended - fault.began for fault in run.history.effective_faults) / 1e9
+    return round(run.options.rate_hz * max(run.options.time_s - faults_s, run.options.time_s / 4))
+
+
 def _cause(run: RunResult) -> str:
     return run.overall.cause.value if isinstance(run.overall, Inconclusive) else ""
 
@@ -261,7 +267,7 @@ def _task_result(
         effective=_effective_faults(run),
         goals=_goals(task, run) if task.live else {},
         impact=run.impact,
-        calls_requested=round(run.options.rate_hz * run.options.time_s) if task.live else 0,
+        calls_requested=_calls_requested(run) if task.live else 0,
         # Only the simulated runs that are stored have warnings, so a count of those would mislead.
         warnings=run.typed_warnings if task.live else (),
         checked=tuple(name for name in decided if name not in _META_CHECKERS),

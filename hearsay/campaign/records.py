@@ -65,7 +65,7 @@ class TaskResult(Struct, frozen=True, kw_only=True, tag="Ran"):
         effective: Those of ``faults`` that took effect; in an invalid run, all that may have.
         goals: What a live run was to test, such as "power faults", and whether it did.
         impact: What the faults of a live run did.
-        calls_requested: The number of calls that the rate and the time of a live run ask for.
+        calls_requested: The number of calls that the rate of a live run asks for between faults.
         warnings: The warnings of a live run.
         is_bad_input: True if it could not be run for an error in the user's code or options.
         logs: The path, like ``run``, of a run that ended in an error.  It is kept for its logs.

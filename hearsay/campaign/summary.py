@@ -52,7 +52,7 @@ ANSWERED_SHARE_MIN: Final = 0.25
 
 A store with stale reads passed with 164 answers, because its clients kept restarting.  A system
 that is merely slow reaches the number in time: in half a minute, at ten answers a second.  A small
-campaign reaches the share of the calls that it asks for, even if faults spoil half of them.
+campaign reaches the share of the calls that it asks for between its faults.
 """
 
 VERDICTS: Final = (*EXIT_CODES, KNOWN, NO_EFFECT, TOLERATED)

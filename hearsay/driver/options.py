@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final
 
@@ -32,8 +33,7 @@ class DriverOptions:
         late_faults_keep_duration: True if a fault that begins late must still last as long as
             planned.
         serving_nodes_min: If not 0, no more nodes than this must serve after healing.
-        ends_with_final_reads: True if the final reads are made again after the calls that test
-            recovery, for checkers that expect no call to follow them.
+        must_end_with_reads: Returns, at healing, whether no call may follow the final reads.
         is_burst: True if ``concurrency`` is a campaign's choice, to overwhelm the nodes.
     """
 
@@ -50,7 +50,7 @@ class DriverOptions:
     awaits_failover: bool = True
     late_faults_keep_duration: bool = False
     serving_nodes_min: int = 0
-    ends_with_final_reads: bool = False
+    must_end_with_reads: Callable[[], bool] = lambda: False
     is_burst: bool = False
 
     def __post_init__(self) -> None:

@@ -49,7 +49,7 @@ from hearsay.live.run_loop import stalled_ns
 from hearsay.live.system import LiveSystem
 from hearsay.nemesis.schedule import Schedule
 from hearsay.nemesis.trigger import TriggerEvent
-from hearsay.system_under_test.user_code.client import OperationClient
+from hearsay.system_under_test.user_code.client import RoutedClient
 
 NemesisStep: TypeAlias = Inject | Undo | HealCluster | ProbeConnectivity | AwaitSettled
 
@@ -98,7 +98,7 @@ class LiveRun:
         self.watcher = watcher
         self.before_batch: Callable[[], None] = lambda: None
         """Called each time before the driver chooses calls and faults."""
-        self._clients: dict[ProcessId, OperationClient] = {}
+        self._clients: dict[ProcessId, RoutedClient] = {}
         self._completions: list[tuple[int, ProcessId, Outcome]] = []
         self._closing: set[asyncio.Task[None]] = set()
         self._nemesis = NemesisRunner(
@@ -350,6 +350,7 @@ class LiveRun:
         if (
             self._connect_hangs < len(self._clients)
             or self._has_warned
+            or self._driver.phase is not Phase.MAIN
             or self._system.is_down_or_paused()
         ):
             return []
@@ -407,6 +408,8 @@ class LiveRun:
                 self._record_starting()
             case ProbeConnectivity():
                 problem = await self._system.probe_connectivity()
+                if problem is None and self._system.guarded.has_client_programs:
+                    await self._system.connect(self._clients.values())  # They start slowly.
                 self._record_absent()
                 self._apply_and_wake(self._driver.record_probe(problem, now()))
             case AwaitSettled(until=until):

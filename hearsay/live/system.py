@@ -6,7 +6,7 @@ import asyncio
 import itertools
 import os
 import random
-from collections.abc import Callable, Collection, Coroutine, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Coroutine, Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack
 from dataclasses import replace
 from functools import partial
@@ -274,12 +274,16 @@ class LiveSystem:
         """
         for process in map(ProcessId, range(count)):
             self._first_clients[process] = self.client(process, process % len(self.names))
-        attempts = [client.connect() for client in self._first_clients.values()]
+        await self.connect(self._first_clients.values())
+        self.nodes.require_no_early_death()
+
+    async def connect(self, clients: Iterable[RoutedClient]) -> None:
+        """Connect ``clients`` before their first calls, which then need no time for that."""
+        attempts = [client.connect() for client in clients]
         began_ns = self._clock.now()
         await asyncio.wait(attempts, return_when=asyncio.FIRST_COMPLETED)
         # A standby may never accept its clients, so the others get only about as long again.
         await asyncio.wait(attempts, timeout=(self._clock.now() - began_ns + SECOND // 2) / 1e9)
-        self.nodes.require_no_early_death()
 
     def client(self, process: ProcessId, node_index: int) -> RoutedClient:
         """Return a client that reaches the nodes through the network.

@@ -8,6 +8,7 @@ from itertools import pairwise
 
 from msgspec.structs import replace
 
+from hearsay.analysis.workload_state import state_of
 from hearsay.base.units import MS, Nanos
 from hearsay.checker.transactions.checker import TransactionChecker
 from hearsay.driver.driver import Driver
@@ -20,7 +21,6 @@ from hearsay.runs.record import Script
 from hearsay.runs.workload_file import client_options_of
 from hearsay.system_under_test.user_code.generator import generator_of
 from hearsay.workloads.base import Workload
-from hearsay.workloads.catalogue import is_stock
 from hearsay.workloads.client_options import TXN_BURST
 from hearsay.workloads.generators.base import (
     Calls,
@@ -62,6 +62,7 @@ def make_driver(
     has_final_reads = script is None or script.final_reads
     time_limit = Nanos(int(options.time_s * 1e9))
     rng = workload_rng or options.rng("workload")
+    state_before = state_of(workload)
     return Driver(
         DriverOptions(
             concurrency=options.concurrency,
@@ -77,7 +78,8 @@ def make_driver(
             awaits_failover=options.automatic_failover,
             late_faults_keep_duration=options.fault_time is not None,
             serving_nodes_min=serving_nodes_min,
-            ends_with_final_reads=not is_stock(workload) and bool(workload.checkers),
+            # A checker would compare the final reads with notes about calls that came after them.
+            must_end_with_reads=lambda: state_of(workload) != state_before,
             is_burst=is_burst,
         ),
         TimeLimit(time_limit, Scripted(script.calls))

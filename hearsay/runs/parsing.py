@@ -94,6 +94,12 @@ def _require_agreement(raw: Mapping[str, Any], given: Mapping[str, Any]) -> None
     """Raise ``BadInput`` if two options decide the same thing, so that one would be ignored."""
     if "faults" in given and "schedule" in given:
         raise BadOption("--faults", "it cannot be combined with --schedule, which lists all faults")
+    is_eventual = given.get("workload_options", {}).get("consistency") == "eventual"
+    if is_eventual and (model := raw.get("consistency_model")) not in (None, "none"):
+        raise BadOption(
+            "--consistency-model",
+            f"{model} contradicts --option consistency=eventual; give only one",
+        )
     shortcuts = (
         ("--bug", "bug", raw.get("bug")),
         ("--reads", "reads", raw.get("reads")),

@@ -69,8 +69,8 @@ def resolve_for_looking(
             is_workload = field == "workload_place" and not text.endswith("]")
             option = "--workload FILE.py:NAME" if is_workload else "--system FILE.py"
             raise BadInput(
-                f"{run.record}: {field}: {text} is not loaded, because it is missing or Hearsay has"
-                f" no record that you made this run; name yours: {run.command('check')} {option}"
+                f"{run.record}: {field}: {text} is not loaded, because Hearsay has no record that"
+                f" you made this run with that file; name yours: {run.command('check')} {option}"
             )
     return replace(run, is_trusted=True, local_options=structs.replace(record.options, **overrides))
 

@@ -10,6 +10,7 @@ from typing import NamedTuple
 class WarningKind(Enum):
     INTERFERENCE = "interference"
     MISSED_RATE = "missed rate"
+    EARLY_FAULT = "early fault"
     SILENT_NODE = "silent node"
     UNAVAILABLE = "unavailable during faults"
     SKIPPED_FAULT = "skipped fault"

@@ -50,7 +50,9 @@ def reports_bug(logs: Logs, line: str) -> bool:
 
 def is_refusal(logs: Logs, end: UnexpectedExit | ProcessFailed) -> bool:
     """Return whether a node with damaged files has ended in a way that these excuse."""
-    return not (is_cpu_fault(end) or reports_bug(logs, fatal_line(end.last_log_lines)))
+    line = fatal_line(end.last_log_lines)
+    is_silent = end.exit_status == 0 and not line
+    return not (is_silent or is_cpu_fault(end) or reports_bug(logs, line))
 
 
 def _matches(patterns: Iterable[str], line: str) -> bool:

@@ -138,7 +138,7 @@ def test_a_server_that_does_not_start_is_an_environment_that_failed(tmp_path: Pa
             2,
             "an error in the client ended each of the first 20 calls: SystemExit: 0 (",
         ),
-        ("if isinstance(call, CompareAndSet): raise NotImplementedError", 3, "calls of 'cas' was"),
+        ("if isinstance(call, CompareAndSet): raise NotImplementedError", 2, "client crashed in"),
         (
             "self.calls = getattr(self, 'calls', 0) + 1\n"
             "        if self.calls > 5: __import__('threading').Event().wait()",

@@ -203,7 +203,7 @@ def test_a_run_waits_for_programs_that_start_slowly(tmp_path: Path) -> None:
 @pytest.mark.live
 @pytest.mark.parametrize(
     ("later", "code"),
-    [(f"{READY}; read a; exit 1", 3), (f"{READY}; cat > /dev/null", 1)],
+    [(f"{READY}; read a; exit 1", 2), (f"{READY}; cat > /dev/null", 1)],
     ids=["programs end", "calls hang"],
 )
 def test_an_outage_is_a_finding_only_if_the_programs_live(

@@ -142,12 +142,28 @@ class NoLiteral(Rows):
         return self.sent["k"]
 
 
-@pytest.mark.parametrize(("kind", "name"), [(InModule, "SENT"), (NoLiteral, "self.sent")])
+class Ledger:
+    sent = 0
+
+
+class InClass(Rows):
+    def calls(self, rng: random.Random) -> Iterator[Call]:
+        Ledger.sent += 1
+        return super().calls(rng)
+
+    def count(self) -> int:
+        return Ledger.sent
+
+
+@pytest.mark.parametrize(
+    ("kind", "name"), [(InModule, "SENT"), (InClass, "Ledger.sent"), (NoLiteral, "self.sent")]
+)
 def test_a_check_is_refused_if_its_state_cannot_be_restored(kind: type[Rows], name: str) -> None:
     used = kind()
     state = state_after_calls(used)
     assert list(state.values) == [name]
     assert with_recorded_state(used, [state]) is used
     SENT.clear()
+    Ledger.sent = 0
     with pytest.raises(BadInput, match=f"use {name}, which the run has changed"):
         with_recorded_state(kind(), [state])

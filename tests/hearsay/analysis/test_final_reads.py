@@ -247,7 +247,7 @@ def test_a_store_that_forgets_everything_at_the_end_has_lost_it(
     tmp_path: Path, workload: str
 ) -> None:
     options = config_of(workload, **({"reads-percent": 5} if workload in LOGS else {}))
-    history = pair_events(run_in_memory(options, Behaviour()))
+    history = pair_events(run_in_memory(options, Behaviour())).through_final_reads()
     checker = checkers_of(options, workload_of(options))[0]
     assert "without a final read" not in verdict_message(run_checker(checker, history, Budget()))
     nothing = () if workload in LOGS else None

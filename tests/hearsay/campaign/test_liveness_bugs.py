@@ -52,8 +52,8 @@ def result_of(summary: Summary) -> tuple[int | str, ...]:
     [
         ("none", KILL_ALL, (0,)),
         ("hangs", KILL_ALL, (1, "liveness: never recovers: reads")),
-        ("hangs", KILL_ONE, (1, "liveness: never recovers: node hangs")),
-        ("writes-hang", KILL_ONE, (1, "liveness: never recovers: node hangs")),
+        ("hangs", KILL_ONE, (1, "liveness: never recovers: some nodes")),
+        ("writes-hang", KILL_ONE, (1, "liveness: never recovers: some nodes")),
         ("shard-down", KILL_ALL, (1, "liveness: never recovers: some keys")),
         ("read-only", KILL_ALL, (1, "liveness: never recovers: changes")),
         ("lags", KILL_ONE, (1, "liveness: never settles: member lags")),

@@ -146,5 +146,5 @@ class FakeStore:
                 yield (held := self.data.get(key))
                 if held == expected:
                     self.data[key] = replacement
-            case _:
-                raise AssertionError(step)
+            case _:  # Queues stay empty, and locks are always free.
+                pass

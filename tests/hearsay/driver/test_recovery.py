@@ -7,8 +7,9 @@ from __future__ import annotations
 
 import random
 from collections import Counter
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from itertools import count, islice
+from typing import Any
 
 import pytest
 
@@ -16,13 +17,18 @@ from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.checker.verdict import Anomaly, Invalid, combine
 from hearsay.driver.effects import AwaitSettled, Effect
 from hearsay.histories.call import (
+    Acquire,
     Append,
     Call,
     Code,
     CompareAndSet,
+    Dequeue,
+    Failed,
     Indeterminate,
     Ok,
     Read,
+    Transfer,
+    Write,
 )
 from hearsay.histories.cluster.event import Completed, Interference, InterferenceKind
 from hearsay.histories.final_reads import steps_of
@@ -118,7 +124,8 @@ def test_the_verdict_depends_neither_on_the_seed_nor_on_when_it_breaks(what: str
 @pytest.mark.parametrize("workload", ["append", "wr", "mini", "cas-register"])
 def test_keys_stay_in_use_until_they_are_changed_again(workload: str, how: str) -> None:
     store = FakeStore(broken("changes of some keys", how), workload)
-    assert store.result() == NEVER + "some keys"
+    # Calls that hang are few, and most transactions on several keys have an odd one.
+    assert store.result() in (NEVER + "some keys", NEVER + "changes" if how == "hangs" else "")
 
 
 def test_trouble_at_one_node_does_not_excuse_another() -> None:
@@ -202,6 +209,7 @@ ODD: dict[str, Callable[[], Behaviour]] = {
     "dead sockets": lambda: with_dead_sockets(HEALED_AT),
     "sockets that die while it warms up": lambda: with_dead_sockets(HEALED_AT + 3 * SECOND),
     "reads only after a change": reading_only_after_a_change,
+    "no compare-and-set": lambda: lambda it: REFUSES if swaps(it) else SERVES,
     "a key that never existed": lambda: lambda it: REFUSES if it.call.key == "k1" else SERVES,
 }
 
@@ -294,34 +302,105 @@ def test_no_change_hides_a_loss_from_the_final_reads(workload: str, model: str) 
 
 
 class Counted(Workload):
-    """Its checker expects that no call follows the final ones."""
+    """Its checker compares the last read with what it has ``sent``, or else with the history."""
 
-    def __init__(self, calls_max: int | None = None) -> None:
-        self.calls_max = calls_max
+    sent = 0
+
+    def __init__(self, calls_max: int | None = None, *, has_notes: bool = False) -> None:
+        self._calls_max = calls_max
+        self._checkers = [self.has_all_sent if has_notes else has_all_appended]
 
     def calls(self, rng: random.Random) -> Iterator[Call]:
         del rng
-        return (Append("k", number) for number in islice(count(), self.calls_max))
+        for self.sent in islice(count(1), self._calls_max):  # noqa: B020  It notes each number.
+            yield Append("k", self.sent)
 
     def final_calls(self) -> list[Call]:
         return [Read("k")]
 
     @property
-    def checkers(self) -> list[Callable[[History], Iterator[Anomaly]]]:
-        def ends_with_a_read(history: History) -> Iterator[Anomaly]:
-            if not isinstance(history.ops[-1].call, Read):
-                yield Anomaly("late", "a call came after the final ones")
+    def checkers(self) -> Sequence[Callable[[History], Iterator[Anomaly]]]:
+        return self._checkers
 
-        return [ends_with_a_read]
+    def has_all_sent(self, history: History) -> Iterator[Anomaly]:
+        return last_read_has(self.sent, history)
 
 
-def test_a_users_checker_sees_all_calls_and_the_final_ones_last() -> None:
-    store = FakeStore(lambda _: SERVES, Counted())
+def has_all_appended(history: History) -> Iterator[Anomaly]:
+    return last_read_has(sum(isinstance(op.call, Append) for op in history), history)
+
+
+def last_read_has(count: int, history: History) -> Iterator[Anomaly]:
+    if history.ops[-1].outcome != Ok(tuple(range(1, count + 1))):
+        yield Anomaly("lost", "the last call is no read of all numbers")
+
+
+@pytest.mark.parametrize("has_notes", [False, True])
+def test_a_users_checker_sees_the_final_calls_last(*, has_notes: bool) -> None:
+    store = FakeStore(lambda _: SERVES, Counted(has_notes=has_notes))
     assert store.result(None) == "valid"
     history = pair_events(store.journal())
-    assert history.through_final_reads() == history
-    late = [type(op.call) for op in history if op.invoked >= HEALED_AT]
-    assert (late[0], Append in late, late[-1]) == (Read, True, Read)
+    assert (history.through_final_reads() == history) == has_notes
+    assert any(isinstance(op.call, Append) for op in history if op.invoked > HEALED_AT)
+    store = FakeStore(lambda _: SERVES, Counted(has_notes=has_notes))
+    store.run.at(HEALED_AT, store.data.clear)
+    assert store.result(None).endswith("lost")
+
+
+@pytest.mark.parametrize(
+    ("workload", "options", "hits", "symptom"),
+    [
+        ("queue", {}, lambda it: isinstance(it, Dequeue) and it.key == "k1", "some keys"),
+        (
+            "bank",
+            {},
+            lambda it: isinstance(it, Transfer) and "a7" in (it.source, it.target),
+            "some keys",
+        ),
+        ("append", {}, lambda it: len({step.key for step in it.micro}) > 1, "reads"),
+        ("register", {"deletes-percent": 50}, lambda it: it == Write(it.key, None), "changes"),
+        ("lock", {}, lambda it: isinstance(it, Acquire), "changes"),
+    ],
+)
+def test_each_workload_has_its_own_kinds_and_keys(
+    workload: str, options: dict[str, int], hits: Callable[[Any], bool], symptom: str
+) -> None:
+    def behave(request: Request) -> Reply:
+        return (
+            Reply(50 * MS, Failed("no"))
+            if request.now > FAULT_AT and hits(request.call)
+            else SERVES
+        )
+
+    assert (
+        FakeStore(behave, workload, options={"workload_options": options}).result()
+        == NEVER + symptom
+    )
+    assert (
+        FakeStore(lambda _: SERVES, workload, options={"workload_options": options}).result()
+        == "valid"
+    )
+
+
+def test_a_lock_whose_release_was_lost_may_stay_held() -> None:
+    def behave(request: Request) -> Reply:
+        return REFUSES if request.now > FAULT_AT and request.call.key == "k0" else SERVES
+
+    options = {"workload_options": {"keys-active": 1, "ops-per-key": 10_000}}
+    assert FakeStore(behave, "lock", options=options).result() == "valid"
+
+
+@pytest.mark.parametrize(
+    ("until", "result"), [(FOREVER, NEVER + "some nodes"), (25 * SECOND, "valid")]
+)
+def test_after_a_pause_of_hearsay_the_calls_go_on_until_none_is_spoiled(
+    until: int, result: str
+) -> None:
+    store = FakeStore(broken("one node", "refuses", until=until))
+    store.run.at(
+        HEALED_AT + RECOVERY_MAX - MS, lambda: store.run.driver.record_pause(MS, store.run.now)
+    )
+    assert store.result() == result
 
 
 def test_what_never_worked_or_cannot_be_tried_is_inconclusive() -> None:

@@ -92,7 +92,9 @@ class System:
         self.nodes = self.disks = Unkillable()
         self.controls = Controls.of(self.nodes)
         self.polling = SimpleNamespace(lag=LagTracker())
-        self.guarded = SimpleNamespace(system=SimpleNamespace(stop_timeout_s=0))
+        self.guarded = SimpleNamespace(
+            system=SimpleNamespace(stop_timeout_s=0), has_client_programs=False
+        )
         self.operator = SimpleNamespace(removed=())
         self.names_nodes_of_calls = False
         self._error = error

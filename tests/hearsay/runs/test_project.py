@@ -12,6 +12,7 @@ from pathlib import Path
 
 import pytest
 
+from hearsay.base.loading import load
 from hearsay.library.shrink import portable_test
 from hearsay.runs.project import resolve_for_rerun
 from hearsay.runs.store import RunDirectory, RunStore
@@ -172,3 +173,19 @@ def test_a_report_that_could_run_scripts_is_replaced(home: Path, page: str, stay
     report.write_text(text := page.format(report.read_text()))
     assert hearsay_here("report", cwd=home).returncode == 0
     assert (report.read_text() == text) == stays
+
+
+@pytest.mark.parametrize("is_inside", [False, True])
+def test_imports_search_the_current_directory_only_for_code_in_it(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, *, is_inside: bool
+) -> None:
+    (here := tmp_path / "here").mkdir()
+    (here / "optional_driver.py").write_text("")
+    (mine := (here if is_inside else tmp_path) / "mine").mkdir()
+    (mine / "optional_user.py").write_text(
+        "import importlib.util\nfound = bool(importlib.util.find_spec('optional_driver'))\n"
+    )
+    monkeypatch.chdir(here)
+    monkeypatch.setattr(sys, "path", [it for it in sys.path if it])
+    assert load(f"{mine}/optional_user.py:found", bool, "--system") == is_inside
+    del sys.modules["optional_user"]
