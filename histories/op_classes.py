@@ -9,6 +9,7 @@ from hearsay.histories.call import (
     CompareAndSet,
     Contains,
     Dequeue,
+    Increment,
     ListCommitted,
     Ok,
     Outcome,
@@ -17,6 +18,7 @@ from hearsay.histories.call import (
     Read,
     Remove,
     StockCall,
+    Transfer,
     Txn,
     function_of,
 )
@@ -69,6 +71,10 @@ def ops_by_class(history: History) -> dict[OpClass, list[Op]]:
 def _changed_nothing(call: Call, outcome: Ok) -> bool:
     if type(call) is CompareAndSet:
         return outcome.values != (call.expected,)
+    if type(call) is Transfer:
+        return not call.amount
+    if type(call) is Increment:
+        return not call.by
     if type(call) is Dequeue:
         return not outcome.values
     return type(call) in (Put, Remove) and outcome.values == (False,)

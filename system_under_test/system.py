@@ -44,7 +44,7 @@ class Settling:
     reason: str | None = None
     disconnected: str | None = None
     waits: tuple[Wait, ...] = ()
-    summary: str = "every node serves"
+    summary: str = "every node is ready"
 
 
 Program: TypeAlias = Sequence[str] | Sequence[Sequence[str]] | Command

@@ -29,7 +29,7 @@ from hearsay.nemesis.clocks.leased_time import TIMESPEC, ClockReading, LeasedTim
 from hearsay.nemesis.clocks.vdso import WALL_CLOCKS
 from hearsay.nemesis.supervisor.bpf import Trap
 from hearsay.nemesis.supervisor.handler import Decision, FutexWord, Hold, SyscallResult
-from hearsay.nemesis.supervisor.system_call import Interference, SystemCall
+from hearsay.nemesis.supervisor.system_call import SideEffect, SystemCall
 from hearsay.system_under_test.processes.linux import call_libc, pidfd_getfd, pidfd_open
 
 CHECK_INTERVAL_NS: Final = 100 * MS
@@ -91,7 +91,7 @@ class DeadlineHandler:
                 case _:
                     pass
             if not all(map(self._is_accurate, _clocks_of_deadline(call))):
-                call.side_effect = Interference(
+                call.side_effect = SideEffect(
                     f"it gave {call.name} a deadline while its clock was wrong, and Hearsay cannot"
                     " make that call follow a wrong clock"
                 )

@@ -44,7 +44,7 @@ from hearsay.nemesis.clocks.vdso import (
 from hearsay.nemesis.supervisor import probe
 from hearsay.nemesis.supervisor.bpf import Trap
 from hearsay.nemesis.supervisor.handler import SyscallResult
-from hearsay.nemesis.supervisor.system_call import Interference, SystemCall
+from hearsay.nemesis.supervisor.system_call import SideEffect, SystemCall
 
 TIMESPEC: Final = struct.Struct("=qq")
 LEASE_NS: Final = 100 * MS
@@ -52,7 +52,7 @@ LEASE_NS: Final = 100 * MS
 
 _ARCH_SET_FS: Final = 0x1002
 _UNTIL_BYTES: Final = 8
-_EARLY_TIMEOUTS: Final = Interference(
+_EARLY_TIMEOUTS: Final = SideEffect(
     "its clock ran slow, but the time-outs of poll, epoll and timers stayed in true time, and so"
     " may have ended too early",
     duration_ns=3 * LEASE_NS,  # The slow lease itself, and the time to notice a death.

@@ -12,7 +12,7 @@ from signal import SIG_DFL, SIG_IGN, Signals
 from typing import Final
 
 from hearsay.nemesis.supervisor.bpf import Trap
-from hearsay.nemesis.supervisor.system_call import Interference, SystemCall
+from hearsay.nemesis.supervisor.system_call import SideEffect, SystemCall
 
 _IRRELEVANT: Final = (
     "SIGINT",
@@ -60,12 +60,12 @@ class SignalHandlers:
         """Note that the node restarts."""
         self._interrupting.clear()
 
-    def side_effect(self) -> Interference | None:
+    def side_effect(self) -> SideEffect | None:
         """Return what the interruption of a trapped call may have done to the node, if anything."""
         if not self._interrupting:
             return None
         (_, signum), program = next(reversed(self._interrupting.items()))
-        return Interference(
+        return SideEffect(
             "a signal arrived while one of its system calls waited for Hearsay's supervisor; that"
             f" call may have failed with EINTR, since {program} handles signal {signum} without"
             " SA_RESTART"

@@ -20,7 +20,7 @@ from hearsay.nemesis.supervisor.bpf import Trap, compile_filter
 from hearsay.nemesis.supervisor.handler import Decision, FutexWord, Handler, Hold
 from hearsay.nemesis.supervisor.listener import COMPAT_SYSCALL, SeccompListener
 from hearsay.nemesis.supervisor.signals import SignalHandlers
-from hearsay.nemesis.supervisor.system_call import SIDE_EFFECT_WINDOW_NS, Interference, SystemCall
+from hearsay.nemesis.supervisor.system_call import SIDE_EFFECT_WINDOW_NS, SideEffect, SystemCall
 from hearsay.system_under_test.node import Node
 from hearsay.system_under_test.nodes.hooks import LaunchOptions, NodeHooks
 from hearsay.system_under_test.processes.child import ChildProcess
@@ -297,7 +297,7 @@ class Supervisor:
         else:
             listener.answer(cookie, call, decision)
 
-    def _record_side_effect(self, effect: Interference | None) -> None:
+    def _record_side_effect(self, effect: SideEffect | None) -> None:
         if effect is not None:
             until_ns = self._clock.now() + effect.duration_ns
             self._side_effect = max(self._side_effect, (until_ns, effect.description))

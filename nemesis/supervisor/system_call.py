@@ -74,7 +74,7 @@ _IOCB_COMMANDS: Final = {1: "pwrite64", 2: "fsync", 3: "fdatasync", 8: "pwritev"
 _T = TypeVar("_T")
 
 
-class Interference(NamedTuple):
+class SideEffect(NamedTuple):
     """What supervision does to a node that no fault calls for, and for how long it may matter."""
 
     description: str
@@ -119,7 +119,7 @@ class SystemCall:
         self.arguments: Final = arguments
         self.is_aio: Final = is_aio
         self.stop_on_return = False
-        self.side_effect: Interference | None = None
+        self.side_effect: SideEffect | None = None
         self._paths: tuple[str, ...] | None = None
 
     @property

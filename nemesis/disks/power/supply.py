@@ -29,7 +29,7 @@ from hearsay.nemesis.disks.power.page_cache import PageCache
 from hearsay.nemesis.evidence import Evidence
 from hearsay.nemesis.supervisor.bpf import Trap, traps_of
 from hearsay.nemesis.supervisor.handler import Decision, Hold, SyscallResult
-from hearsay.nemesis.supervisor.system_call import RENAMES, SYNCS, WRITES, Interference, SystemCall
+from hearsay.nemesis.supervisor.system_call import RENAMES, SYNCS, WRITES, SideEffect, SystemCall
 from hearsay.system_under_test.processes import tree
 from hearsay.system_under_test.settings import ALL_FILES, Files
 
@@ -159,7 +159,7 @@ class PowerSupply:
     def handle(self, call: SystemCall) -> Decision:
         if call.name == "io_uring_setup":
             if not self._has_refused_io_uring:  # If it asks again, it has survived the refusal.
-                call.side_effect = Interference(_NO_IO_URING)
+                call.side_effect = SideEffect(_NO_IO_URING)
                 self._has_refused_io_uring = True
             return SyscallResult(errno.ENOSYS)
         if call.name in WRITES and not (self._tracks_writes or call.has_sync_flag):

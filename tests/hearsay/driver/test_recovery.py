@@ -357,6 +357,7 @@ def test_a_users_checker_sees_the_final_calls_last(*, has_notes: bool) -> None:
             lambda it: isinstance(it, Transfer) and "a7" in (it.source, it.target),
             "some keys",
         ),
+        ("bank", {}, lambda it: isinstance(it, Transfer) and it.amount > 0, "changes"),
         ("append", {}, lambda it: len({step.key for step in it.micro}) > 1, "reads"),
         ("register", {"deletes-percent": 50}, lambda it: it == Write(it.key, None), "changes"),
         ("lock", {}, lambda it: isinstance(it, Acquire), "changes"),
@@ -390,17 +391,20 @@ def test_a_lock_whose_release_was_lost_may_stay_held() -> None:
     assert FakeStore(behave, "lock", options=options).result() == "valid"
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(
     ("until", "result"), [(FOREVER, NEVER + "some nodes"), (25 * SECOND, "valid")]
 )
 def test_after_a_pause_of_hearsay_the_calls_go_on_until_none_is_spoiled(
     until: int, result: str
 ) -> None:
-    store = FakeStore(broken("one node", "refuses", until=until))
-    store.run.at(
-        HEALED_AT + RECOVERY_MAX - MS, lambda: store.run.driver.record_pause(MS, store.run.now)
-    )
-    assert store.result() == result
+    def result_of(seed: int) -> str:
+        store = FakeStore(broken("one node", "refuses", until=until), seed=seed)
+        run = store.run
+        run.at(HEALED_AT + RECOVERY_MAX - MS, lambda: run.driver.record_pause(MS, run.now))
+        return store.result()
+
+    assert set(map(result_of, range(4))) == {result}
 
 
 def test_what_never_worked_or_cannot_be_tried_is_inconclusive() -> None:

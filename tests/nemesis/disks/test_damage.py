@@ -224,7 +224,7 @@ async def test_a_lost_disk_makes_the_next_start_a_first_one(
 @pytest.mark.parametrize(
     ("fault", "outcome", "state"),
     [
-        (FlipBit, "the damage was undone", "every node serves"),
+        (FlipBit, "the damage was undone", "every node is ready"),
         (TruncateFile, "it stays down", "left down with damaged files: n1"),
     ],
 )

@@ -82,4 +82,4 @@ async def test_whom_a_connection_belongs_to_follows_from_its_socket(tmp_path: Pa
         for one, other in combinations(system.names, 2):
             broken = await system.controls.links.reset([Link(one, other)])
             assert broken.description == "broke 2 connections", "each has greeted the other"
-        assert await system.settle(60) == Settling(summary="every node serves")
+        assert await system.settle(60) == Settling(summary="every node is ready")
