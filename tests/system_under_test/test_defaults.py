@@ -77,6 +77,14 @@ def test_a_number_out_of_range_is_refused(typed: dict[str, Any], problem: str) -
         ({"reads": "linearizable", "set": "reads=local"}, "contradicts --set reads=local"),
         ({"bug": "none", "set": "bug=stale-read"}, "contradicts --set bug=stale-read"),
         ({"option": "retries=none", "set": "retries=exactly-once"}, "contradicts --set retries"),
+        (
+            {
+                "workload": "counter",
+                "consistency_model": "linearizable",
+                "option": "consistency=eventual",
+            },
+            "contradicts --option consistency",
+        ),
         ({"set": ["a-b=1", "a_b=2"]}, "given twice"),
         ({"workload": "set", "workloads": "list"}, "the same option"),
         ({"option": "burst=1", "options": "burst=2"}, "the same option"),

@@ -164,7 +164,8 @@ async def test_a_hanging_program_is_killed_with_its_children(start: str, tmp_pat
 @pytest.mark.deep
 @pytest.mark.live
 def test_a_program_and_its_children_die_with_hearsay(tmp_path: Path) -> None:
-    use_program(tmp_path, "sh", "-c", "sleep 999 & echo $$ $! >> clients.log; wait")
+    daemon = "(setsid sh -c 'echo $0 $$ >> clients.log; exec sleep 999' $$ &)"
+    use_program(tmp_path, "sh", "-c", f"{daemon}; exec sleep 999")
     typed = command("run", "--system", "system.py", "--concurrency", "1")
     with subprocess.Popen(typed, cwd=tmp_path, stdout=subprocess.DEVNULL) as process:
         pids = logged_pids(tmp_path)

@@ -43,6 +43,7 @@ from hearsay.live.run import EarlyEnd
 from hearsay.nemesis.disks.disks import Disks
 from hearsay.nemesis.supervisor.supervisor import Supervisors
 from hearsay.nemesis.trigger import BecomesLeader, ChangesFile, LogsLine, Restarts, Trigger
+from hearsay.runs.run_warnings import WarningKind
 from hearsay.runs.store import CAMPAIGNS
 from hearsay.system_under_test.nodes.nodes import Nodes
 from hearsay.system_under_test.user_code.guarded import GuardedSystem
@@ -123,6 +124,14 @@ def test_a_node_may_stop_serving_only_if_that_is_declared(
     began_ns = virtual.now_ns
     run = virtual.run(Refusing, kill("n2", 400, 100), options={"clients": "roaming"})
     assert run.signatures == (() if declared else ("liveness: never recovers: some nodes",))
+
+
+@pytest.mark.parametrize(("at_ms", "is_early"), [(20, True), (600, False)])
+def test_a_first_fault_before_most_nodes_have_served_gets_a_warning(
+    virtual: VirtualCluster, at_ms: int, *, is_early: bool
+) -> None:
+    kinds = {it.kind for it in virtual.run(Store, kill("n0", at_ms, 100)).typed_warnings}
+    assert (WarningKind.EARLY_FAULT in kinds) == is_early
 
 
 def test_disks_learn_of_acknowledged_changes_but_not_of_reads(

@@ -33,6 +33,11 @@ def test_only_an_orderly_end_is_a_refusal(line: str, status: int | str, expected
     assert is_refusal(LOGS, ProcessFailed("ended", ("starting", line), status)) == expected
 
 
+def test_a_silent_success_is_no_refusal() -> None:
+    assert not is_refusal(LOGS, ProcessFailed("ended", (), 0))
+    assert is_refusal(LOGS, ProcessFailed("ended", (), 1))
+
+
 @pytest.mark.parametrize(
     ("verdict", "expected"),
     [
