@@ -112,7 +112,7 @@ def test_what_recovers_just_in_time_is_valid(what: str, how: str) -> None:
     assert FakeStore(broken(what, how, until=until)).result() == "valid"
 
 
-@pytest.mark.deep
+@pytest.mark.full
 @every_breakage
 def test_the_verdict_depends_neither_on_the_seed_nor_on_when_it_breaks(what: str, how: str) -> None:
     for seed, (since, has_fault) in enumerate([(HEALED_AT, True), (FAULT_AT, False)], start=2):
@@ -217,8 +217,15 @@ ODD: dict[str, Callable[[], Behaviour]] = {
 @pytest.mark.parametrize("concurrency", [1, 2, 5])
 @pytest.mark.parametrize("oddity", ODD)
 def test_a_correct_system_may_be_odd(oddity: str, concurrency: int) -> None:
-    for seed in range(3):
-        assert FakeStore(ODD[oddity](), seed=seed, concurrency=concurrency).result() == "valid"
+    assert FakeStore(ODD[oddity](), seed=concurrency, concurrency=concurrency).result() == "valid"
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("oddity", ODD)
+def test_no_seed_makes_a_false_alarm_of_an_odd_system(oddity: str) -> None:
+    for seed in range(40):
+        store = FakeStore(ODD[oddity](), seed=seed, concurrency=1 + seed % 7)
+        assert store.result() == "valid", seed
 
 
 def test_a_system_that_stays_slower_than_the_time_out_has_not_recovered() -> None:
