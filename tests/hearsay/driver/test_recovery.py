@@ -128,6 +128,14 @@ def test_keys_stay_in_use_until_they_are_changed_again(workload: str, how: str) 
     assert store.result() in (NEVER + "some keys", NEVER + "changes" if how == "hangs" else "")
 
 
+def test_nodes_count_even_if_some_of_their_calls_failed_before_the_fault() -> None:
+    def behave(request: Request) -> Reply:
+        is_hit = request.now < SECOND // 2 or (request.node == 1 and request.now > FAULT_AT)
+        return REFUSES if is_hit else SERVES
+
+    assert FakeStore(behave).result() == NEVER + "some nodes"
+
+
 def test_trouble_at_one_node_does_not_excuse_another() -> None:
     store = FakeStore(broken("two nodes", "refuses"))
     one, other = (interference(InterferenceKind.SIDE_EFFECT, 0, FOREVER, it) for it in ("n1", "n2"))

@@ -40,6 +40,7 @@ from hearsay.histories.journal import read_observations
 from hearsay.library.run import make_run
 from hearsay.library.run_result import RunResult
 from hearsay.live.run import EarlyEnd
+from hearsay.live.run_loop import run_in_loop, stalled_ns
 from hearsay.nemesis.disks.disks import Disks
 from hearsay.nemesis.supervisor.supervisor import Supervisors
 from hearsay.nemesis.trigger import BecomesLeader, ChangesFile, LogsLine, Restarts, Trigger
@@ -224,6 +225,16 @@ def test_a_pause_of_hearsay_is_journaled_and_lets_no_call_time_out(virtual: Virt
     assert (found.kind, round((found.time - found.since) / SECOND)) == (InterferenceKind.PAUSE, 30)
     assert {type(it.outcome) for it in events_of(run, Completed)} == {Ok}
     assert not run.anomalies
+
+
+def test_a_loop_that_only_waits_has_not_paused(virtual: VirtualCluster) -> None:
+    async def wait() -> int:
+        await pause(30)
+        return stalled_ns()
+
+    began_ns = virtual.now_ns
+    assert run_in_loop(wait()) == 0
+    assert round((virtual.now_ns - began_ns) / SECOND) == 30
 
 
 class Crashing(Store):
