@@ -83,17 +83,17 @@ class Logs:
             snapshots, recovery and the like.
         restarts_after: If a node exits with a match in the last ten lines of its log, it has done
             so by design: Hearsay starts it again, as a service manager would.
-        refusals: The alarms and failed assertions with which a node refuses its damaged files.  An
+        damage_errors: The alarms and failed assertions with which a node refuses damaged files.  An
             alarm with a word like "corrupt" or "checksum" need not be listed.
     """
 
     alarms: Sequence[str] = ()
     events: Sequence[str] = ()
     restarts_after: Sequence[str] = ()
-    refusals: Sequence[str] = ()
+    damage_errors: Sequence[str] = ()
 
     def __post_init__(self) -> None:
-        for name in ("alarms", "events", "restarts_after", "refusals"):
+        for name in ("alarms", "events", "restarts_after", "damage_errors"):
             require_tuple(f"Logs.{name}", patterns := getattr(self, name))
             for pattern in patterns:
                 try:

@@ -41,7 +41,7 @@ def reports_bug(logs: Logs, line: str) -> bool:
     """Return whether a line of a node's log reports trouble that damaged files do not excuse."""
     if reports_cpu_fault(line):
         return True
-    if _matches(logs.refusals, line):
+    if _matches(logs.damage_errors, line):
         return False
     if _FAILED_ASSERTION.search(line):
         return True

@@ -14,7 +14,7 @@ from hearsay.nemesis.disks.refusal import is_refusal
 from hearsay.runs.verdict_file import describe_verdict
 from hearsay.system_under_test.processes.errors import ProcessFailed
 
-LOGS = Logs(alarms=("panic",), refusals=("page header",))
+LOGS = Logs(alarms=("panic",), damage_errors=("page header",))
 
 
 @pytest.mark.parametrize(

@@ -7,6 +7,7 @@ import random
 import select
 import signal
 import subprocess
+import tempfile
 from contextlib import suppress
 from pathlib import Path
 
@@ -60,8 +61,11 @@ def test_a_program_runs_as_usual_but_leaves_no_daemon(tmp_path: Path) -> None:
 
 @needs_root
 def test_a_program_runs_as_the_user_of_its_node() -> None:
-    node = Node(name="n0", ports={}, directory=Path("/"), user="nobody")
-    assert node.run("id", "-un") == "nobody\n"
+    with tempfile.TemporaryDirectory() as top:  # Other users may not enter pytest's folders.
+        Path(top).chmod(0o755)
+        (directory := Path(top, "n0")).mkdir()
+        node = Node(name="n0", ports={}, directory=directory, user="nobody")
+        assert node.run("id", "-un") == "nobody\n"
 
 
 @pytest.mark.deep
