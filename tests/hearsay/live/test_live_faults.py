@@ -164,7 +164,10 @@ async def test_faults_that_end_a_process_end_it_and_it_comes_back(cluster: Watch
         undone = await undo(injected, system.controls)
         assert node in undone.description
         assert undone.effect, undone
-        assert await cluster.answers(node)
+        over = deadline_after(SETTLED_S)
+        while not await cluster.answers(node):  # A start is over when the node listens.
+            assert not over(), f"{node} does not come back after {fault}"
+            await cluster.write()
         await cluster.logs(node, found, before + 1)
         await cluster.settle()
 
