@@ -68,9 +68,11 @@ def resolve_for_looking(
         if field not in overrides and not is_own(run.record, record):
             is_workload = field == "workload_place" and not text.endswith("]")
             option = "--workload FILE.py:NAME" if is_workload else "--system FILE.py"
+            exists = files_of(text.rpartition(":")[0] or text)
+            reason = "Hearsay has no record that you made this run" if exists else "it is missing"
             raise BadInput(
-                f"{run.record}: {field}: {text} is not loaded, because Hearsay has no record that"
-                f" you made this run with that file; name yours: {run.command('check')} {option}"
+                f"{run.record}: {field}: {text} is not loaded, because {reason}; name yours:"
+                f" {run.command('check')} {option}"
             )
     return replace(run, is_trusted=True, local_options=structs.replace(record.options, **overrides))
 

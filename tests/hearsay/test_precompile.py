@@ -20,7 +20,7 @@ precompile.main()
 """
 
 
-@pytest.mark.deep
+@pytest.mark.full
 @pytest.mark.parametrize("installation", ["wheel", "clone"])
 def test_only_an_edit_that_reaches_a_jit_function_compiles_it_again(
     installation: str, tmp_path: Path

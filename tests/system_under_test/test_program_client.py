@@ -200,7 +200,7 @@ def test_a_run_waits_for_programs_that_start_slowly(tmp_path: Path) -> None:
     assert "hung in connect" not in done.stdout
 
 
-@pytest.mark.deep
+@pytest.mark.full
 @pytest.mark.live
 @pytest.mark.parametrize(
     ("later", "code"),

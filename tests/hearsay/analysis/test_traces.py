@@ -60,8 +60,8 @@ class Tracing(System):
         return Idle()
 
 
+@pytest.mark.full
 @pytest.mark.live
-@pytest.mark.deep
 def test_a_term_that_a_restart_forgets_is_found_without_an_inspector(tmp_path: Path) -> None:
     run = hearsay.run(Tracing(again=1), faults="kill", time=2, seed=1, store=tmp_path)
     verdict = run.verdicts["raft"]

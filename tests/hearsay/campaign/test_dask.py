@@ -117,7 +117,7 @@ def test_a_worker_killed_in_the_middle_loses_nothing_and_nothing_counts_twice(
     check_complete(tmp_path)
 
 
-@pytest.mark.deep
+@pytest.mark.full
 def test_live_runs_are_made_by_dask_workers(tmp_path: Path, cluster: Cluster) -> None:
     file = written(tmp_path, LIVE)
     arguments = (file, "--scheduler", cluster.address, "--store", tmp_path / "runs")

@@ -10,7 +10,7 @@ from hearsay.campaign.summary import Summary, read_summary
 from hearsay.checker.causes import Cause
 from tests.commands import hearsay
 
-pytestmark = [pytest.mark.live, pytest.mark.deep]
+pytestmark = [pytest.mark.live, pytest.mark.full]
 
 SYSTEM = Path(__file__).with_name("flawed_system.py")
 CAMPAIGN = """

@@ -64,7 +64,7 @@ def test_a_stall_is_reported_or_a_violation(project: Path, limit: str, code: int
     assert ("n0: compacting" in message) == bool(code)
 
 
-@pytest.mark.deep
+@pytest.mark.full
 @pytest.mark.parametrize(("threads", "code"), [(0, 1), (30, 3)])
 def test_a_node_that_its_supervisor_slows_down_is_not_blamed(
     project: Path, threads: int, code: int

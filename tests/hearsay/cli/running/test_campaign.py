@@ -238,7 +238,7 @@ def test_the_argument_may_name_a_system(system: str) -> None:
     assert (chosen.with_system().file, chosen.with_system().given) == (None, {"system": system})
 
 
-@pytest.mark.deep
+@pytest.mark.full
 def test_options_add_to_a_file_and_a_failure_is_reported_once(tmp_path: Path) -> None:
     text = '[budget]\ngroups = 0\n[[matrix]]\nworld = "simulated"\nseeds = {fresh = 2}\n'
     arguments = (
