@@ -1,4 +1,4 @@
-"""Damaged files excuse a node that refuses them, and no other end; its words lead the verdict."""
+"""Damaged files excuse a node that refuses them, and no other end; its log leads the verdict."""
 
 from __future__ import annotations
 
@@ -41,11 +41,11 @@ def test_a_silent_success_is_no_refusal() -> None:
 @pytest.mark.parametrize(
     ("verdict", "expected"),
     [
-        (Invalid((Anomaly("stuck", "n1 hangs", at=9),)), "n0 said no; after that: n1 hangs"),
+        (Invalid((Anomaly("stuck", "n1 hangs", at=9),)), "n0 refused; after that: n1 hangs"),
         (Invalid((Anomaly("stuck", "n1 hangs", at=1),)), "n1 hangs"),
-        (Inconclusive(Cause.NOT_SERVING, "no reads"), "not serving: n0 said no; after that: no"),
+        (Inconclusive(Cause.NOT_SERVING, "no reads"), "not serving: n0 refused; after that: no"),
     ],
 )
 def test_a_refusal_leads_the_verdicts_that_follow(verdict: Verdict, expected: str) -> None:
-    notes = Note(time=Nanos(5), text="n0 said no", topic="refusal"), Note(time=Nanos(6), text="x")
+    notes = Note(time=Nanos(5), text="n0 refused", topic="refusal"), Note(time=Nanos(6), text="x")
     assert describe_verdict(lead_with_refusals({"it": verdict}, notes)["it"]).startswith(expected)
