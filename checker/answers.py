@@ -10,7 +10,7 @@ from hearsay.checker.fault_timeline import UndisturbedPeriods
 from hearsay.checker.reasons import reasons_of
 from hearsay.checker.verdict import Anomaly, Inconclusive, Observations, Verdict, conclude
 from hearsay.histories.call import Code, Dequeue, Indeterminate, Ok, Read, Txn, function_of
-from hearsay.histories.cluster.event import Completed, Event
+from hearsay.histories.cluster.event import Completed, Event, Note
 from hearsay.histories.history import History
 from hearsay.histories.op import Op
 
@@ -102,8 +102,14 @@ def _undisturbed_ops(history: History, events: Sequence[Event]) -> list[Op]:
     ]
 
 
-def check_clients(history: History, events: Sequence[Event]) -> Inconclusive | None:
-    """Return the verdict on a run whose clients kept crashing although nothing disturbed them."""
+def check_user_code(history: History, events: Sequence[Event]) -> Inconclusive | None:
+    """Return the verdict on a run that a bug in the user's code has ended or spoiled.
+
+    Clients that kept crashing although nothing disturbed them count as such a bug.
+    """
+    for event in events:
+        if type(event) is Note and event.topic == "user-error":
+            return Inconclusive(Cause.USER_ERROR, event.text)
     crashes = [
         op
         for op in history.ops
@@ -119,7 +125,7 @@ def check_clients(history: History, events: Sequence[Event]) -> Inconclusive | N
     if len(crashes) < CRASHES_MIN:
         return None
     return Inconclusive(
-        Cause.CLIENT_CRASHED,
+        Cause.USER_ERROR,
         f"your client crashed in {len(crashes):,} calls while no fault was active, most often with:"
         f" {reasons_of(History(tuple(crashes)))[0].text}; correct the client, or let it raise"
         " MalformedAnswer if the system's answer is wrong",

@@ -19,7 +19,7 @@ class Cause(Enum):
 
     CHECKER_CRASHED = "checker crashed"
     NOT_RUN = "could not run"
-    CLIENT_CRASHED = "client crashed"
+    USER_ERROR = "error in your code"
     SIDE_EFFECT = "possible side effect"
     NOT_SERVING = "not serving"
     INTERRUPTED = "interrupted"
@@ -57,21 +57,27 @@ RULES: Final[Mapping[Cause, Rule]] = {
     Cause.NOT_RUN: Rule(
         "The system did not start, or Hearsay lost control of it.", ExitCode.ENVIRONMENT
     ),
-    Cause.CLIENT_CRASHED: Rule(
-        "Your client kept crashing while no fault was active.", ExitCode.BAD_INPUT
+    Cause.USER_ERROR: Rule(
+        "Your system file or client has a bug, or the client kept crashing while no fault was"
+        " active.",
+        ExitCode.BAD_INPUT,
     ),
     Cause.SIDE_EFFECT: Rule(
-        "A node died, logged an alarm, hung or was late, and Hearsay may have caused that."
+        "A node died, logged an error, hung or was slow, but Hearsay may have caused that."
     ),
     Cause.NOT_SERVING: Rule(
-        "Calls failed at the end; but they never worked, or could not be tried until the time-out."
+        "Calls failed at the end of the run. That is no proven hang, because they had never worked,"
+        " or could not be tried for the whole recovery time."
     ),
-    Cause.INTERRUPTED: Rule("A signal or a time limit ended it before recovery was checked."),
+    Cause.INTERRUPTED: Rule(
+        "A signal or a time limit ended the run before its recovery was checked."
+    ),
     Cause.TIME_LIMIT: Rule("A check ran out of time."),
     Cause.MEMORY_LIMIT: Rule("A check ran out of memory."),
     Cause.INCOMPLETE_EVIDENCE: Rule("The records lack something that a check needs."),
     Cause.NOTHING_TO_CHECK: Rule(
-        "Too few answers showed anything.", tolerance=Tolerance.IN_RANDOM_RUNS
+        "Too few calls got an answer that could have been wrong.",
+        tolerance=Tolerance.IN_RANDOM_RUNS,
     ),
     Cause.FEW_ANSWERS: Rule(
         "Too many calls got no definite answer.", tolerance=Tolerance.IN_RANDOM_RUNS
@@ -84,10 +90,13 @@ RULES: Final[Mapping[Cause, Rule]] = {
         "No fault took effect, or no node was upgraded.", tolerance=Tolerance.IN_ANY_RUN
     ),
     Cause.LITTLE_TESTED: Rule(
-        "A campaign tolerated too many runs or checked hardly any answers; or it lacks live or"
-        " simulated runs, a failover, a version, or the effect of a fault that you named."
+        "Too many runs of a campaign were tolerated, or it checked hardly any answers. This is also"
+        " the cause if it never got to something that it was meant to test: live or simulated runs,"
+        " a failover, a version, or a fault that you named."
     ),
-    Cause.SELF_TEST_FAILED: Rule("A campaign's checkers missed the bug of its self-test."),
+    Cause.SELF_TEST_FAILED: Rule(
+        "The checkers missed the bug that a campaign plants as a self-test."
+    ),
 }
 
 

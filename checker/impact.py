@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
-from collections.abc import Iterable, Sequence
+from collections import Counter
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
 from msgspec import UNSET, Struct
@@ -17,7 +18,7 @@ from hearsay.histories.cluster.event import (
     Note,
 )
 from hearsay.histories.cluster.fault_effects import Effect, effects_of
-from hearsay.histories.formatting import format_count
+from hearsay.histories.formatting import format_count, join_names
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER
 
@@ -25,10 +26,11 @@ _RESTARTS: Final = Effect.ENDS_PROCESS | Effect.MAY_END_PROCESS
 
 
 class Impact(Struct, frozen=True, kw_only=True):
-    """What the faults of one live run did, or those of many.
+    """What the faults of one run did, or those of many.
 
     Attributes:
-        faults: The faults that took effect, or may have.
+        injected: The number of faults of each kind that began.
+        ineffective: The number of those that are known to have had no effect.
         failovers: The changes of the leader under a fault, before it ended.
         restarts: The times that a fault ended the process of a node.
         served_during, served_between: The calls that succeeded while a fault was active, and
@@ -42,7 +44,8 @@ class Impact(Struct, frozen=True, kw_only=True):
             evaluated came true at least once: ``{"Sometimes 'a snapshot is sent'": False}``.
     """
 
-    faults: int = 0
+    injected: dict[str, int] = {}
+    ineffective: dict[str, int] = {}
     failovers: int = 0
     restarts: int = 0
     served_during: int = 0
@@ -57,7 +60,8 @@ class Impact(Struct, frozen=True, kw_only=True):
 
     def __add__(self, other: Impact) -> Impact:
         return Impact(
-            faults=self.faults + other.faults,
+            injected=_add_counts(self.injected, other.injected),
+            ineffective=_add_counts(self.ineffective, other.ineffective),
             failovers=self.failovers + other.failovers,
             restarts=self.restarts + other.restarts,
             served_during=self.served_during + other.served_during,
@@ -67,10 +71,7 @@ class Impact(Struct, frozen=True, kw_only=True):
             stall_ns=max(self.stall_ns, other.stall_ns),
             read_stall_ns=max(self.read_stall_ns, other.read_stall_ns),
             change_stall_ns=max(self.change_stall_ns, other.change_stall_ns),
-            exercised={
-                name: self.exercised.get(name, 0) + other.exercised.get(name, 0)
-                for name in self.exercised | other.exercised
-            },
+            exercised=_add_counts(self.exercised, other.exercised),
             assertions={
                 name: self.assertions.get(name, False) or other.assertions.get(name, False)
                 for name in self.assertions | other.assertions
@@ -78,39 +79,49 @@ class Impact(Struct, frozen=True, kw_only=True):
         )
 
     def __str__(self) -> str:
-        has_leader = self.attempt_kinds or self.failovers
-        return (
-            f"{format_count(self.faults, 'fault')}, "
-            + (f"{format_count(self.failovers, 'failover')}, " if has_leader else "")
-            + f"{format_count(self.restarts, 'restart')};"
-            f" {format_count(self.served_during, 'call')} served"
-            f" during faults and {self.served_between:,} between" + self.longest_stall
-        )
+        """Return a phrase such as "17 faults, 6 failovers and 2 restarts"."""
+        counts = [format_count(self.faults, "fault")]
+        if self.attempt_kinds or self.failovers:
+            counts.append(format_count(self.failovers, "failover"))
+        if self.restarts:
+            counts.append(format_count(self.restarts, "restart"))
+        return join_names(counts)
+
+    @property
+    def faults(self) -> int:
+        """Return the number of faults that took effect, or may have."""
+        return sum(self.injected.values()) - sum(self.ineffective.values())
 
     @property
     def attempt_kinds(self) -> frozenset[str]:
         """Return the kinds of the ``attempts``."""
         return frozenset(it.kind for it in self.attempts)
 
-    @property
-    def longest_stall(self) -> str:
-        """Describe the longest stall as a suffix for a summary line; "" if there was none."""
-        return describe_longest("stall", self.stall_ns, self.read_stall_ns, self.change_stall_ns)
+    def describe_service(self) -> str:
+        """Return a phrase that says how many calls succeeded during the faults and between them."""
+        during = format_count(self.served_during, "call")
+        return f"{during} succeeded during faults, and {self.served_between:,} between them"
+
+    def describe_stalls(self) -> str:
+        """Return a phrase with the longest stall, or "" if there was none.
+
+        Reads or changes are named separately if they stood still much longer than all calls did.
+        """
+        stalls = [f"{self.stall_ns / 1e9:.1f} s"] if self.stall_ns else []
+        for service, stall_ns in (("reads", self.read_stall_ns), ("changes", self.change_stall_ns)):
+            if stall_ns > self.stall_ns + STALL_MIN_NS:
+                stalls.append(f"{stall_ns / 1e9:.1f} s for {service}")
+        return f"the longest stall was {join_names(stalls)}" if stalls else ""
 
 
-def describe_longest(what: str, all_ns: int, reads_ns: int, changes_ns: int) -> str:
-    """Return "; longest stall 1.0 s", and the same for a service that stood still much longer."""
-    parts = [(what, all_ns)] if all_ns else []
-    for service, duration_ns in (("reads", reads_ns), ("changes", changes_ns)):
-        if duration_ns > all_ns + STALL_MIN_NS:
-            parts.append((f"{what} of {service}", duration_ns))
-    return "".join(f"; longest {name} {duration_ns / 1e9:.1f} s" for name, duration_ns in parts)
+def _add_counts(first: Mapping[str, int], second: Mapping[str, int]) -> dict[str, int]:
+    return {name: first.get(name, 0) + second.get(name, 0) for name in {**first, **second}}
 
 
 def impact_of(
     events: Sequence[Event], history: History, nodes: Sequence[str], stalls: Iterable[Stall]
 ) -> Impact:
-    """Return what the faults did in the live run with this journal."""
+    """Return what the faults did in the run with this journal."""
     windows = history.effective_faults
     counted = {window.number for window in windows}
     began = {it.fault: it for it in events if isinstance(it, FaultBegan) and it.fault in counted}
@@ -129,7 +140,8 @@ def impact_of(
     )
     longest = {it.service: it.duration_ns for it in sorted(stalls, key=lambda it: it.duration_ns)}
     return Impact(
-        faults=len(windows),
+        injected=Counter(it.kind for it in history.faults),
+        ineffective=Counter(it.kind for it in history.faults if it.effect is False),
         failovers=len(failovers),
         restarts=sum(len(it.nodes) for it in windows if effects_of(it.kind) & _RESTARTS),
         served_during=during,
@@ -144,4 +156,4 @@ def impact_of(
 
 def no_failover_warning(kinds: Iterable[str]) -> str:
     """Return the warning that faults of these kinds hit the leader, but no other took over."""
-    return f"faults on the leader never caused a failover ({', '.join(sorted(kinds))})"
+    return f"no other node took over when the leader was hit by {join_names(sorted(kinds))}"

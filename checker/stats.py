@@ -12,7 +12,6 @@ from hearsay.base.units import SECOND, Nanos
 from hearsay.histories.columns import OUTCOMES, Int64s
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER
-from hearsay.histories.op_classes import OpClass, ops_by_class
 
 UNAVAILABLE_AFTER: Final = Nanos(SECOND // 2)
 """A period without answers is reported as unavailability only if it is longer than this."""
@@ -90,18 +89,6 @@ def stats(history: History) -> Stats:
         latency=latency,
         unavailable=_unavailable(columns.invoked, columns.completed, columns.outcome),
     )
-
-
-def outages_by_service(history: History) -> dict[OpClass, tuple[TimeSpan, ...]]:
-    """Return what ``Stats.unavailable`` would be for the reads alone, and the changes alone."""
-    columns = history.columns()
-    outages = {}
-    for service, ops in ops_by_class(history).items():
-        rows = [op.index for op in ops]
-        outages[service] = _unavailable(
-            columns.invoked[rows], columns.completed[rows], columns.outcome[rows]
-        )
-    return outages
 
 
 def peak_concurrency(invoked: Int64s, completed: Int64s) -> int:

@@ -301,6 +301,11 @@ def _join_notes(*parts: str) -> str:
     return "; ".join(filter(None, parts))
 
 
+def is_user_error(verdict: Verdict) -> bool:
+    """Return whether an error in the user's code is the reason why nothing was decided."""
+    return isinstance(verdict, Inconclusive) and verdict.cause is Cause.USER_ERROR
+
+
 def combine(verdicts: Iterable[Verdict]) -> Verdict:
     """Merge verdicts: invalid beats inconclusive (Jepsen's "unknown"), which beats valid.
 

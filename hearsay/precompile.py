@@ -86,14 +86,14 @@ def _check_transactions(workload: str) -> None:
         _write_skews(is_list_append=is_list_append), Budget()
     )
     assert isinstance(verdict, Invalid), (
-        "_write_skews() was not judged invalid, so the cycle search may not be compiled"
+        "_write_skews() was not checked invalid, so the cycle search may not be compiled"
     )
     if is_list_append:
         return
     for level in ORDER_SPECS:
         verdict = TransactionChecker("wr", (level,)).check(_fractured_read(), Budget())
         assert isinstance(verdict, Invalid), (
-            f"_fractured_read() was not judged invalid under {level}"
+            f"_fractured_read() was not checked invalid under {level}"
         )
     verdict = TransactionChecker("wr", ("serializable",)).check(_out_of_order(), Budget())
     assert isinstance(verdict, Valid), "no serial order was found for the serializable sample"

@@ -66,6 +66,14 @@ def format_seconds(at_ns: int) -> str:
     return f"{at_ns / 1e9:.3f} s"
 
 
+def describe_elapsed(seconds: float) -> str:
+    """Return a long duration roughly: "42 s", "12 min", "3 h 20 min"."""
+    if seconds < 100:
+        return f"{seconds:.0f} s"
+    minutes = round(seconds / 60)
+    return f"{minutes} min" if minutes < 120 else f"{minutes // 60} h {minutes % 60} min"
+
+
 def describe_duration(nanos: int) -> str:
     """Return a duration with three significant digits: "812 µs", "4.20 ms", "31.0 s"."""
     for unit_ns, unit in _UNITS:

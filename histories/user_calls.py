@@ -104,8 +104,8 @@ def _matches(kind: Any, stored: StoredCall) -> bool:
 def _restore(stored: StoredCall, kind: type[Call] | None) -> Call:
     if kind is None:
         raise UnsupportedValue(
-            f"the code that judges this history defines no call {stored.f!r}"
-            f" with the fields ({', '.join(stored.fields)})"
+            f"the code that checks this history defines no call {stored.f!r} with the fields"
+            f" ({', '.join(stored.fields)})"
         )
     init_names = (field.name for field in declared_fields(kind) if field.name in stored.fields)
     call = build_call(kind, {name: stored.fields[name] for name in init_names})

@@ -175,7 +175,7 @@ def _freeze(value: Any, depth: int) -> Any:
             return _freeze(value.tolist(), depth)
         case _:
             raise UnsupportedValue(
-                f"{value!r:.60} cannot be recorded: use None, a bool, a number, a text, bytes,"
+                f"{value!r:.60} cannot be recorded: use None, a bool, a number, a string, bytes,"
                 " or a list, set or dict of these"
             )
 

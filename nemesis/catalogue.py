@@ -29,7 +29,8 @@ from hearsay.nemesis.trigger import ChangesFile, LogsLine, Trigger
 
 _ON_REQUEST: Final = "only on request"
 _NOT_SIMULATED: Final[Mapping[type[Trigger], str]] = dict.fromkeys(
-    (LogsLine, ChangesFile), "simulated nodes have neither logs nor files; use 'hearsay run'"
+    (LogsLine, ChangesFile),
+    "simulated nodes have neither logs nor files; use 'hearsay run' for this",
 )
 
 

@@ -24,7 +24,7 @@ class Evidence:
     effect: bool | None = None
 
 
-NO_TRAFFIC: Final = Evidence("there was no traffic for the fault to disturb", effect=False)
+NO_TRAFFIC: Final = Evidence("there was no traffic on the affected links", effect=False)
 """The ``Evidence`` for a link condition that never affected any traffic."""
 
 

@@ -340,15 +340,17 @@ _TRANSFERS: Final = (TransferLeadership(Follower()), TransferLeadership(AnyNode(
 
 FAULT_KINDS: Final[Mapping[str, FaultKind]] = {
     "partition": FaultKind("links between nodes are cut, in various patterns", _partitions),
-    "partition:isolate": FaultKind("nodes hear no other node, and are heard by none"),
+    "partition:isolate": FaultKind("nodes are cut off from all others, in both directions"),
     "partition:one-way": FaultKind("links are cut in one direction only"),
-    "partition:halves": FaultKind("two halves of the cluster do not hear each other"),
-    "partition:bridge": FaultKind("one node hears two halves that do not hear each other"),
-    "partition:ring": FaultKind("each node hears a majority, but no two hear the same one"),
-    "partition:shun": FaultKind("the leader and a minority do not hear each other"),
-    "partition:sieve": FaultKind("each link is cut by chance, in each direction"),
+    "partition:halves": FaultKind("two halves of the cluster cannot reach each other"),
+    "partition:bridge": FaultKind(
+        "two halves cannot reach each other, but one node can reach both"
+    ),
+    "partition:ring": FaultKind("each node can reach a majority, but no two reach the same one"),
+    "partition:shun": FaultKind("the leader and a minority cannot reach each other"),
+    "partition:sieve": FaultKind("links are cut at random, each direction by itself"),
     "partition:non-transitive": FaultKind(
-        "two nodes do not hear each other, but all others hear both",
+        "two nodes cannot reach each other, but all others can reach both",
         fixed_templates(NonTransitive(), NonTransitive(how=_VERY_SLOW)),
     ),
     "partition:flapping": FaultKind(
@@ -471,9 +473,9 @@ FAULT_KINDS: Final[Mapping[str, FaultKind]] = {
             DiskSlow(AnyNode(), _ms(2_000)),
         ),
     ),
-    "disk:full": FaultKind("writes fail because there is no room"),
+    "disk:full": FaultKind("writes fail because the disk is full"),
     "disk:quota": FaultKind(
-        "there is no room but that of the files that a node deletes",
+        "the disk is full, but deleting files frees space",
         fixed_templates(DiskFull(Leader(), reclaims=True), DiskFull(All(), reclaims=True)),
     ),
     "disk:slow": FaultKind("every sync returns late"),

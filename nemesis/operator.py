@@ -79,7 +79,7 @@ class Operator(NodeHooks):
         evidence, errors = [], []
         for node in (node for node in nodes if (name, node) in self._active):
             if not self._nodes.is_active(node):  # A generator has only one try.
-                errors.append(f"{node} is out of action, so {name} is undone at the end")
+                errors.append(f"{node} is unavailable, so {name} is undone at the end of the run")
                 continue
             try:
                 evidence.append(Evidence(await self._end(name, node)))
@@ -112,7 +112,9 @@ class Operator(NodeHooks):
             active.method, step, active.generator, thread=active.thread
         )
         if has_yielded != must_yield:
-            raise self._user_error(active.method, "a fault that holds must yield exactly once")
+            raise self._user_error(
+                active.method, "a fault that is a generator must yield exactly once"
+            )
         return answer
 
     # --- membership ------------------------------------------------------------

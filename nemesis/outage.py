@@ -69,11 +69,13 @@ class Outage:
         if fault.removes:  # Otherwise the first of two removals to end would end both.
             candidates = [node for node in candidates if node not in self.removed]
         if not candidates:
-            raise NoTarget("every node is already out of action")
+            raise NoTarget("every node is already unavailable")
         hit = view.resolve(fault.target, () if is_explicit else candidates)
         if eligible and not is_explicit and not set(hit.nodes).issubset(eligible):
             if not (others := [node for node in candidates if node in eligible]):
-                raise NoTarget(_describe_nodes([*eligible], "next, but out of action"))
+                raise NoTarget(
+                    _describe_nodes([*eligible], "next in turn, but already unavailable")
+                )
             hit = view.resolve(
                 fault.target if isinstance(fault.target, Role) else AnyNode(), others
             )
@@ -81,11 +83,9 @@ class Outage:
             hit = _limit_damage(hit, () if is_explicit else candidates, view.damaged, view)
         nodes = tuple(node for node in hit.nodes if node in candidates)
         left_out = [node for node in hit.nodes if node not in candidates]
-        note = "; ".join(
-            filter(None, (hit.note, _describe_nodes(left_out, "already out of action")))
-        )
+        note = "; ".join(filter(None, (hit.note, _describe_nodes(left_out, "already unavailable"))))
         if not nodes:
-            raise NoTarget(_describe_nodes(left_out, "already out of action"))
+            raise NoTarget(_describe_nodes(left_out, "already unavailable"))
         if fault.silences and is_explicit:
             note = "; ".join(filter(None, (note, self.describe_lost_majority(nodes, view))))
         chosen = ResolvedTarget(nodes, note)
@@ -104,8 +104,7 @@ class Outage:
         if not before or len(after) <= self._tolerated_failures(view):
             return ""
         return (
-            "no majority is left,"
-            f" because {_describe_nodes(sorted(before), 'already out of action')}"
+            f"no majority is left, because {_describe_nodes(sorted(before), 'already unavailable')}"
         )
 
     def _limit_to_minority(self, hit: ResolvedTarget, view: ClusterView) -> ResolvedTarget:
@@ -115,13 +114,13 @@ class Outage:
         if len(members) <= budget or not others:
             return hit
         if budget <= 0:
-            out = _describe_nodes(others, "already out of action")
+            out = _describe_nodes(others, "already unavailable")
             raise NoTarget(f"{out}; hitting another node would leave no majority")
         chosen = view.rng.sample(members, budget)
         nodes = tuple(node for node in hit.nodes if node in chosen or node not in members)
         note = (
             "some nodes were spared to keep a majority:"
-            f" {_describe_nodes(others, 'already out of action')}"
+            f" {_describe_nodes(others, 'already unavailable')}"
         )
         return ResolvedTarget(nodes, "; ".join(filter(None, (hit.note, note))))
 

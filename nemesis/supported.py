@@ -171,11 +171,19 @@ def _missing_requirements(system: System) -> Mapping[object, str]:
     if isinstance(system.messages, MaelstromNetwork):
         missing |= dict.fromkeys((ResetConnections, *NEED_CONNECTIONS), NO_CONNECTIONS)
     elif system.network == "hosts":
-        missing[RpcFault] = "runs on hosts, where Hearsay sees no calls; use --network proxies"
+        missing[RpcFault] = (
+            "uses --network hosts, where Hearsay sees only packets and not calls; use --network"
+            " proxies"
+        )
     elif system.messages in (None, "lines"):
-        missing[RpcFault] = "makes calls that proxies cannot tell apart; see System.messages"
+        missing[RpcFault] = (
+            'must declare messages = "grpc", so that the proxies can recognize single calls'
+        )
     if system.network != "hosts" and system.messages is None:
-        missing[Lossy] = "sends messages that proxies cannot tell apart; see System.messages"
+        missing[Lossy] = (
+            "must declare System.messages, so that the proxies can recognize single messages, or"
+            " run with --network hosts"
+        )
     return missing
 
 

@@ -170,7 +170,7 @@ def resolve(
             if leader is None:
                 return ResolvedTarget((rng.choice(nodes),), _NO_LEADER)
             if leader not in nodes:
-                note = "random node, because the leader is already out of action"
+                note = "random node, because the leader is already unavailable"
                 return ResolvedTarget((rng.choice(nodes),), note)
             return ResolvedTarget((leader,), "leader")
         case Follower():
@@ -195,7 +195,7 @@ def resolve(
             return ResolvedTarget(tuple(nodes))
         case TriggerNode():
             if trigger_node is None or trigger_node not in nodes:
-                raise NoTarget(f"{trigger_node} is already out of action")
+                raise NoTarget(f"{trigger_node} is already unavailable")
             return ResolvedTarget((trigger_node,))
         case _:
             assert_never(target)

@@ -33,7 +33,8 @@ class _FractionOption(Option):
 _AVAILABILITY: Final = _FractionOption(
     attribute=AVAILABILITY,
     kind=float,
-    description="least share of all calls that must succeed; failed and unanswered ones do not",
+    description="smallest share of all calls that must succeed; failed and unanswered calls count"
+    " against it",
     default="none",
 )
 

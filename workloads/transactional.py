@@ -65,7 +65,9 @@ class TxnWorkload(Workload):
         " values (only in the workload wr)",
     )
     demands: Literal["model", "sanity"] = option(
-        "model", "sanity: at any model, transactions see their own writes and nodes share theirs"
+        "model",
+        "sanity: whatever the consistency model, a transaction must see its own writes, and"
+        " nodes must replicate; model: check only the consistency model",
     )
 
     @property

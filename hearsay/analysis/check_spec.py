@@ -200,7 +200,9 @@ def check_spec_of(requested: CheckOptions, opened: JournalHeader | None = None) 
         if journal_workload or requested.model or requested.workload:
             spec = check_spec_of(others, opened)
         elif others != DEFAULT_CHECK_OPTIONS:
-            raise BadInput("checkers: the other options for judging need a model or a workload")
+            raise BadInput(
+                "checkers: the other options only work together with a model or a workload"
+            )
         more = as_checkers(requested.checkers, existing=spec.checkers)
         return replace(spec, checkers=(*spec.checkers, *more))
     name = requested.workload or requested.model or journal_workload or DEFAULT_MODEL
@@ -366,9 +368,9 @@ def _spec_for_workload(
         is_run = opened is not None and opened.workload == workload.name
     elif import_path is not None and requested.workload is None and requested.model is None:
         raise BadInput(
-            f"this is a journal of {name}, a user's workload, and a file never makes Hearsay run"
-            f" code: if you trust it, add --workload {shlex.quote(import_path)};"
-            " or check the run by name"
+            f"this journal was made with the custom workload {name}, and Hearsay never runs code"
+            " just because a file names it; if you trust that code, add --workload"
+            f" {shlex.quote(import_path)}, or check the run by its name"
         )
     else:
         peer = resolve_alias(name, is_foreign=opened is None)
@@ -391,8 +393,8 @@ def _spec_for_workload(
         for setting in overrides:
             if not catalogue.affects_checking(workload, setting):
                 raise BadInput(
-                    f"--option {setting}: it tells the clients of a run what to do, and does not"
-                    " change how a history is judged; leave it out"
+                    f"--option {setting} only affects what clients do during a run, not how a"
+                    " history is checked; leave it out"
                 )
         settings |= overrides
         workload = catalogue.workload(workload, settings)
@@ -467,7 +469,8 @@ def _configure_checker(
             return _condition_checker(requested, model, known)
         case _ if requested.consistency_models:
             raise BadInput(
-                f"--workload {name} has its own condition; leave out --consistency-model"
+                f"--workload {name} always checks its own consistency rule; leave out"
+                " --consistency-model"
             )
         case _:
             return checker

@@ -18,7 +18,7 @@ from hearsay.analysis.refusals import lead_with_refusals
 from hearsay.base.errors import BadInput
 from hearsay.base.installation import installation_problem
 from hearsay.checker.anomaly_times import with_anomaly_times
-from hearsay.checker.answers import check_answers, check_clients
+from hearsay.checker.answers import check_answers, check_user_code
 from hearsay.checker.base import Budget, Checker
 from hearsay.checker.blame import Blame
 from hearsay.checker.by_workload.echo import EchoChecker
@@ -108,7 +108,7 @@ def _election(evidence: Evidence, history: History) -> Verdict | None:
 
 
 def _clients(evidence: Evidence, history: History) -> Verdict | None:
-    return check_clients(history, evidence.events)
+    return check_user_code(history, evidence.events)
 
 
 def _answers(evidence: Evidence, history: History) -> Verdict:

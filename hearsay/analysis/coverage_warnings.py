@@ -105,9 +105,9 @@ def _missed_rate(options: RunOptions, call_count: int, seconds: float) -> Iterat
     expected = options.rate_hz * seconds
     if call_count < min(RATE_SHARE_MIN * expected, expected - RATE_SIGMAS * math.sqrt(expected)):
         yield (
-            f"the rate was missed: clients made {call_count / seconds:,.0f}"
-            " calls a second while no fault"
-            f" was active, not {options.rate_hz:,.0f}; raise --concurrency, or lower --rate"
+            "the rate was missed: while no fault was active, the clients made only"
+            f" {call_count / seconds:,.0f} calls a second instead of {options.rate_hz:,.0f}; raise"
+            " --concurrency, or lower --rate"
         )
 
 
@@ -118,8 +118,9 @@ def _early_fault(
         count = bisect_left(calls, faults[0].began, key=attrgetter("invoked"))
         if count < 2 * options.nodes:
             yield (
-                f"the first fault came after only {format_count(count, 'call')}, so it is not known"
-                " how many nodes must serve again after healing; let it begin later"
+                f"the first fault began after only {format_count(count, 'call')}, so Hearsay could"
+                " not learn how many nodes normally serve calls, and cannot check that they all"
+                " recover; start the fault later"
             )
 
 
@@ -143,8 +144,8 @@ def _silent_nodes(
     if without_clients:
         pronoun = "it" if len(without_clients) == 1 else "them"
         yield (
-            f"{list_names(without_clients)} answered nothing:"
-            f" no client asked {pronoun}; raise --concurrency"
+            f"{list_names(without_clients)} answered nothing, because no client was assigned to"
+            f" {pronoun}; raise --concurrency"
         )
 
 
@@ -160,7 +161,6 @@ def _unavailable_during_faults(faults: Sequence[FaultWindow], calls: Sequence[Op
                 break
     if tried:
         yield (
-            f"nothing succeeded during the faults ({format_count(tried, 'call')} tried),"
-            " so only the"
-            " recovery from them was tested"
+            f"no call succeeded while a fault was active ({format_count(tried, 'call')} tried), so"
+            " this run only tested the recovery from faults"
         )

@@ -30,7 +30,7 @@ from hearsay.runs.store import RunDirectory
 from hearsay.runs.trace_digests import modified_traces
 
 NO_INVARIANT_WARNING: Final = (
-    "no invariant was exercised: nothing that the nodes told could break one"
+    "no invariant could be checked, because the nodes reported too little for any of them to fail"
 )
 
 _MARGIN_NS: Final = 600 * SECOND

@@ -17,6 +17,11 @@ from hearsay.base.errors import BadInput, EnvironmentFailure, HearsayError
 Value = TypeVar("Value")
 
 
+def short_path(path: Path) -> Path:
+    """Return ``path`` relative to the current directory if it lies below it, for messages."""
+    return path.relative_to(Path.cwd()) if path.is_relative_to(Path.cwd()) else path
+
+
 @contextmanager
 def wrap_os_errors(
     path: Path, error_type: type[HearsayError] = EnvironmentFailure

@@ -26,8 +26,8 @@ def require_linux() -> None:
     """Raise ``EnvironmentFailure`` unless this is Linux; call it before starting real nodes."""
     if sys.platform != "linux":
         raise EnvironmentFailure(
-            "real nodes need Linux (a container or virtual machine will do), but 'hearsay simulate'"
-            " and 'hearsay check' work here"
+            "live runs need Linux (a container or virtual machine will do); on this system only"
+            " 'hearsay simulate' and 'hearsay check' work"
         )
 
 

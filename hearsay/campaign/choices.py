@@ -84,8 +84,8 @@ def prepare_task(task: Task) -> tuple[System, RunOptions]:
     if is_random and not system.files.tolerated:
         raise BadOption(
             "--faults",
-            f"a campaign damages files only if {type(system).__name__} says that it"
-            " survives that; set files = Files(tolerates_damage=True) in its class",
+            "a campaign only damages the files of a system that claims to survive damage; if"
+            f" {type(system).__name__} does, set files = Files(tolerates_damage=True) in its class",
         )
     return system, options
 
@@ -196,7 +196,11 @@ class _ChoicesBuilder:
         if WORKLOAD in self._fixed:
             return [first]
         if not listed or (entry is not None and entry.has_one_workload):
-            reason = "name one with --workload" if listed else "System.workloads lists none"
+            reason = (
+                "name one with --workload"
+                if listed
+                else "the system lists none in System.workloads"
+            )
             self._excluded[reason] = ["other workloads"]
             return [first]
         return [first, *(name for name in listed if name != stock_name(first))]
@@ -238,7 +242,9 @@ class _ChoicesBuilder:
         routings = ["pinned", "roaming", *(["leader"] if knows_leader(self._system) else [])]
         guarantee = self._options.consistency_model or self._system.promises
         if any(word in guarantee for word in _STICKY_GUARANTEES):
-            self._excluded[f"{guarantee} holds only at one node"].append("roaming clients")
+            self._excluded[f"{guarantee} only holds for a client that stays with one node"].append(
+                "roaming clients"
+            )
             routings = []
         return {
             TIMEOUT: tuple(f"{ms}ms" for ms in dict.fromkeys(timeouts_ms)),
@@ -364,9 +370,9 @@ def _why_not_tolerated(kind: str, system: System, options: RunOptions, catalogue
     for fault in faults:
         tears = isinstance(fault, CrashTorn) and not system.files.tolerated
         if tears or (is_damage(fault) and not catalogue.tolerates(fault)):
-            return "only with Files(tolerates_damage=...)"
+            return "the system must declare Files(tolerates_damage=...)"
         if is_damage(fault) and len(nodes) < 3:
-            return "no majority would keep its data"
+            return "with fewer than three nodes, no majority would keep its data"
         if isinstance(fault, Partition | FlappingPartition) and not catalogue.is_default(fault):
-            return f"the nodes of {name} may reach each other past the proxies"
+            return f"the nodes of {name} may bypass the proxies when they talk to each other"
     return ""

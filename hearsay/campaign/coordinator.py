@@ -216,7 +216,7 @@ class Coordinator:
             self._run_phase("self-test", self._canary_jobs())
             self._run_tasks()
             while items := self._triage_jobs(self.groups()):
-                self._run_phase("examining failures", self._within_budget(items), len(items))
+                self._run_phase("shrinking and replaying", self._within_budget(items), len(items))
                 self._run_tasks()  # Time may be left.
         except KeyboardInterrupt:
             return EndReason.INTERRUPTED
@@ -479,8 +479,8 @@ class _PollingIterator:
         return job
 
 
-def delete_orphan_runs(store: Path, campaign: str, results: CampaignResults) -> int:
-    """Delete the stored runs of a campaign that ``results`` does not mention; return how many.
+def delete_orphan_runs(store: Path, campaign: str, results: CampaignResults) -> None:
+    """Delete the stored runs of a campaign that ``results`` does not mention.
 
     These runs were interrupted, are duplicates, or repeat a known failure.  Call this only when no
     worker is running.
@@ -491,7 +491,6 @@ def delete_orphan_runs(store: Path, campaign: str, results: CampaignResults) -> 
     orphans = [run.name for run in found if run.name not in results.run_names]
     for name in orphans:
         RunStore(store).delete(RunDirectory(store / name))
-    return len(orphans)
 
 
 def _find_resumable(

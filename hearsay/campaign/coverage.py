@@ -1,8 +1,8 @@
-"""Say what the random runs of a campaign have covered, and what they have not. No I/O."""
+"""Say what the runs of a campaign have covered, and what they have not. No I/O."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from msgspec import Struct
 
@@ -10,25 +10,23 @@ from hearsay.campaign.records import (
     CampaignResults,
     TaskResult,
 )
-from hearsay.campaign.sampling import FAULTS, NO_FAULTS, WORKLOAD, Choices, pairs_in
+from hearsay.campaign.sampling import FAULTS, WORKLOAD, Choices, pairs_in
 from hearsay.campaign.startup import StartupTracker
 from hearsay.campaign.task import Task
-from hearsay.checker.impact import Impact
 from hearsay.nemesis.kinds import is_default_variant, without_variant
-
-
-def impact_summary(runs: Iterable[TaskResult]) -> Impact:
-    return sum((result.impact for result in runs if result.impact is not None), Impact())
+from hearsay.runs.system_table import BUILT_IN
 
 
 class Coverage(Struct, frozen=True, kw_only=True):
-    """The values that the random runs of one system have tried, by option.
+    """The values that the runs of one system have tried, of those that a campaign can choose.
+
+    The faults that were injected are counted in ``Summary.impacts``, so only the others are here.
 
     Attributes:
-        fixed: The options that the user has set for all of them, in words.
-        reached: The values of runs that were checked valid or invalid; of faults, only those that
-            took effect, and that caused a failover if they hit the leader.
+        fixed: The options that the user has set for all random runs, as text.
+        reached: For each option, the values of the runs that reached a verdict.
         not_reached: The other values that could have been chosen.
+        not_injected: The kinds of faults that could have been chosen, but that no run injected.
         left_out: What is never tried, by the reason for that.
         dropped: The values with which the system does not start, each with the error.
     """
@@ -36,6 +34,7 @@ class Coverage(Struct, frozen=True, kw_only=True):
     fixed: str
     reached: dict[str, tuple[str, ...]]
     not_reached: dict[str, tuple[str, ...]]
+    not_injected: tuple[str, ...] = ()
     left_out: dict[str, tuple[str, ...]]
     dropped: dict[str, str] = {}
 
@@ -44,36 +43,27 @@ def coverage_of(
     all_choices: Sequence[Choices], tasks: Sequence[Task], results: CampaignResults
 ) -> Iterator[Coverage]:
     """Yield the coverage of each system among a campaign's ``Choices``."""
-    by_system: dict[str | None, dict[int, Choices]] = {}
+    by_system: dict[str, dict[int, Choices]] = {}
     for number, choices in enumerate(all_choices):
-        by_system.setdefault(choices.fixed.get("system"), {})[number] = choices
-    return (_coverage(numbered, tasks, results) for numbered in by_system.values())
+        by_system.setdefault(choices.fixed.get("system", BUILT_IN), {})[number] = choices
+    return (_coverage(system, numbered, tasks, results) for system, numbered in by_system.items())
 
 
 def _coverage(
-    numbered: Mapping[int, Choices], tasks: Sequence[Task], results: CampaignResults
+    system: str, numbered: Mapping[int, Choices], tasks: Sequence[Task], results: CampaignResults
 ) -> Coverage:
     startup = StartupTracker(tasks, results)
     all_choices = list(numbered.values())
-    runs = [(tasks[result.task], result) for result in results.by_task.values()]
-    system_runs = [
-        (it, task, result)
-        for n, it in numbered.items()
-        for task, result in runs
-        if task.choices_index == n
+    runs = [
+        result
+        for result in results.by_task.values()
+        if tasks[result.task].choices_index in numbered or tasks[result.task].system_name == system
     ]
-    impact = impact_summary(result for _, _, result in system_runs)
     seen = {
-        it
-        for choices, task, result in system_runs
+        value
+        for result in runs
         if result.is_conclusive
-        for it in _covered_values(choices, task, result)
-    }
-    seen -= {
-        (FAULTS, kind)
-        for choices in all_choices
-        for kind, names in choices.kinds.items()
-        if impact.attempt_kinds.intersection(names) and impact.failed_over.isdisjoint(names)
+        for value in (*tasks[result.task].sampled.items(), (WORKLOAD, result.workload))
     }
     dropped = {
         value: result.cause for it in numbered for value, result in startup.dropped(it) if value
@@ -83,10 +73,18 @@ def _coverage(
     )
     reached: dict[str, tuple[str, ...]] = {}
     not_reached: dict[str, tuple[str, ...]] = {}
-    for name, text in (value for value in values if value not in dropped):
+    for name, text in (value for value in values if value not in dropped and value[0] != FAULTS):
         listed = reached if (name, text) in seen else not_reached
         option = name.replace("_", "-")
         listed[option] = (*listed.get(option, ()), text)
+    if system == BUILT_IN:  # It can run any workload, but no campaign sets out to run them all.
+        not_reached.pop(WORKLOAD, None)
+    kinds = {
+        kind: names
+        for choices in all_choices
+        for kind, names in choices.kinds.items()
+        if (FAULTS, kind) in values
+    }
     first = all_choices[0]
     return Coverage(
         fixed=" ".join(
@@ -96,6 +94,11 @@ def _coverage(
         ),
         reached=reached,
         not_reached=not_reached,
+        not_injected=tuple(
+            kind
+            for kind, names in kinds.items()
+            if not any(_has_injected(result, kind, names) for result in runs)
+        ),
         left_out={
             reason: never
             for choices in all_choices
@@ -106,17 +109,15 @@ def _coverage(
     )
 
 
-def _covered_values(choices: Choices, task: Task, result: TaskResult) -> Iterator[tuple[str, str]]:
-    yield from ((name, text) for name, text in task.sampled.items() if name != FAULTS)
-    if WORKLOAD in choices.fixed:  # Another matrix may have it among its choices.
-        yield WORKLOAD, choices.fixed[WORKLOAD]
-    named = task.sampled[FAULTS].split(",") if FAULTS in task.sampled else []
-    usual = (it for it in choices.kinds if without_variant(it) in named and is_default_variant(it))
-    for kind in (*map(choices.listed_as, named), *usual):
-        if kind == NO_FAULTS or not frozenset(result.effective).isdisjoint(choices.kinds[kind]):
-            yield FAULTS, kind
-            if is_default_variant(kind):
-                yield FAULTS, without_variant(kind)
+def _has_injected(result: TaskResult, kind: str, journal_names: Collection[str]) -> bool:
+    """Return whether a run injected ``kind``, whose faults have these names in a journal."""
+    if any(kind in (name, without_variant(name)) for name in result.faults):
+        return True
+    # A journal calls the faults of "kill:all" just "kill", so the run must have requested them.
+    is_requested = kind in result.requested_faults or (
+        is_default_variant(kind) and without_variant(kind) in result.requested_faults
+    )
+    return is_requested and any(name in journal_names for name in result.faults)
 
 
 def _format_value(value: object) -> str:

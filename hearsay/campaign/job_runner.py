@@ -52,6 +52,7 @@ from hearsay.nemesis.kinds import ALL, without_variant
 from hearsay.planning.resolve import RunSpec, resolve
 from hearsay.report.text import failure_lines
 from hearsay.report.versions import version_changes
+from hearsay.report.wording import as_sentence
 from hearsay.runs.store import CAMPAIGNS, RunDirectory, RunStore
 from hearsay.runs.system_table import BUILT_IN
 from hearsay.runs.verdict_file import anomaly_labels, describe_verdict, verdict_message
@@ -107,7 +108,12 @@ def run_job(settings: WorkerSettings, job: Job) -> Record:
         is_bad_input = False
     record = failure_record(job, problem, _elapsed_s(clock))
     if isinstance(record, TaskResult):
-        return structs.replace(record, is_bad_input=is_bad_input, logs=_run_name(watcher.directory))
+        return structs.replace(
+            record,
+            sentence=as_sentence(problem) if is_bad_input else record.sentence,
+            is_bad_input=is_bad_input,
+            logs=_run_name(watcher.directory),
+        )
     return record
 
 
@@ -115,8 +121,8 @@ def require_store(settings: WorkerSettings) -> None:
     """Raise ``EnvironmentFailure`` if this worker cannot find the campaign in the run store."""
     if not (_store(settings).root / CAMPAIGNS / settings.campaign / "campaign.json").is_file():
         raise EnvironmentFailure(
-            f"{settings.store}: this worker cannot find the store of the campaign; on every machine"
-            " it must have the same path"
+            f"{settings.store}: this worker cannot find the campaign's run store, which must have"
+            " the same path on every machine"
         )
 
 
@@ -171,10 +177,8 @@ class _UnattendedWatcher(RunWatcher):
         return super().running(spec, run, now)
 
     def on_result(self, run: RunResult) -> None:
-        if run.incomplete is not None and run.exit_code is ExitCode.BAD_INPUT:
-            raise EnvironmentFailure(f"{run.path}: the run is incomplete: {run.incomplete.reason}")
-        if isinstance(run.overall, Inconclusive) and run.exit_code is ExitCode.BAD_INPUT:
-            raise BadInput(f"{run.path}: {run.overall.detail}")
+        if run.has_user_error:
+            raise BadInput(describe_verdict(run.overall))
 
 
 def _run_task(
@@ -264,7 +268,9 @@ def _task_result(
         faults=run.faults,
         run=_run_name(run.directory),
         seconds=_elapsed_s(clock),
-        effective=_effective_faults(run),
+        workload=run.options.workload_alias or run.options.workload,
+        requested_faults=run.options.faults,
+        calls=len(run.history.ops),
         goals=_goals(task, run) if task.live else {},
         impact=run.impact,
         calls_requested=_calls_requested(run) if task.live else 0,
@@ -308,7 +314,7 @@ def apply_known_failures(
             cause=_cause(rest),
         )
     overall = combine(new.values())
-    lines = failure_lines(new, run.history, "see the report")
+    lines = failure_lines(new, run.history)
     return structs.replace(
         result,
         sentence=verdict_message(overall),
@@ -330,14 +336,6 @@ def _inconclusive_checks(run: RunResult) -> Iterator[tuple[str, Inconclusive]]:
             )
             if not is_consequence:
                 yield name, undecided
-
-
-def _effective_faults(run: RunResult) -> tuple[str, ...]:
-    """Return the kinds of the faults that took effect, or that may have broken the run."""
-    effects = {it.fault: it.effect for it in run.events if isinstance(it, FaultEnded)}
-    began = (it for it in run.events if isinstance(it, FaultBegan))
-    counted = (True, None) if run.anomalies else (True,)
-    return tuple(sorted({it.kind for it in began if effects.get(it.fault) in counted}))
 
 
 def _goals(task: Task, run: RunResult) -> dict[str, bool]:
@@ -438,4 +436,4 @@ def _store(settings: WorkerSettings) -> RunStore:
 
 
 def _run_name(run: RunDirectory | None) -> str:
-    return "" if run is None else f"{run.path.parent.name}/{run.path.name}"
+    return "" if run is None else run.name

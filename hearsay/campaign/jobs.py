@@ -14,13 +14,13 @@ class CampaignBudget(Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
     """Limits on the time and the number of runs that a campaign may spend.
 
     Attributes:
-        seconds: Time limit of the campaign, if any; no run begins that would end later.
-        task_seconds: A run or a shrinking that takes longer is ended.
-        check_seconds: Time limit of one run's checks.
-        shrink_seconds: Time for shrinking one failure; CPU time in the simulator.
+        seconds: Time limit of the campaign; a run is not started if it would end later.
+        task_seconds: Time limit for a single run, or for a single job of shrinking.
+        check_seconds: Time limit for checking one run.
+        shrink_seconds: Time for shrinking one failure; in the simulator, this is CPU time.
         groups: At most this many failures are shrunk.
-        reruns: Repetitions of a failed live run, to see how often it fails.
-        failures: No run begins after this many have failed.
+        reruns: Number of times that a failed live run is repeated, to see how often it fails.
+        failures: The campaign starts no more runs after this many have failed.
     """
 
     seconds: float | None = None

@@ -80,10 +80,9 @@ def _junit_xml(
 
 
 def _test_case(summary: Summary, task: Task, result: TaskResult) -> ET.Element:
-    mode = "live" if task.live else "simulated"
     case = ET.Element(
         "testcase",
-        classname=f"{mode}.{task.given_options.get('workload', 'any')}",
+        classname=f"{task.mode}.{task.given_options.get('workload', 'any')}",
         name=printable(task.title),
         time=f"{result.seconds:.3f}",
     )

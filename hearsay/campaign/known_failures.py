@@ -97,7 +97,10 @@ def read_known_failures(
     workloads, faults = [*workloads, *WORKLOADS, *WORKLOAD_ALIASES], [*faults, *FAULT_KINDS]
     for number, entry in enumerate(entries):
         if not all((text := entry.signature).partition(": ")):
-            problem = f"{text!r} does not begin with 'CHECKER: KIND'; copy a summary's entry"
+            problem = (
+                f"{text!r} does not have the form 'CHECKER: KIND'; copy the entry from a"
+                " campaign's summary"
+            )
             raise file.error_at(("known", number, "signature"), problem)
         if not entry.reason.strip():
             raise file.error_at(("known", number, "reason"), "is empty; say why this is accepted")

@@ -12,7 +12,6 @@ from typing import Final
 
 from hearsay.campaign import wording
 from hearsay.campaign.summary import EndReason, FailureGroup, Summary
-from hearsay.histories.formatting import format_count
 from hearsay.report.wording import printable
 
 SECTION_BYTES_MAX: Final = 100_000
@@ -46,9 +45,12 @@ def markdown(summary: Summary) -> str:
         *_known_section(summary),
         "### What was covered",
         "\n".join(_truncate_section(_coverage_lines(summary))),
+        "\n".join(_truncate_section(_fault_table(summary))),
         _escape(wording.describe_canary(summary)),
-        "All paths lie in the run store, which is `runs/` unless you chose another."
-        f" The whole summary is {_code_span(summary.page)}.",
+        (
+            "All paths are relative to the run store, which is `runs/` by default. The"
+            f" full summary is {_code_span(summary.page)}."
+        ),
     )
     return "\n\n".join(filter(None, parts)) + "\n\n"
 
@@ -61,17 +63,16 @@ def markdown_of_error(problem: str) -> str:
 
 def _failure_section(group: FailureGroup, summary: Summary) -> Iterator[str]:
     first = group.members[0]
-    title = "New failure" if group.verdict == "invalid" else "Not judged"
-    yield f"### {title} in {format_count(group.size, 'run')}: {_code_span(group.signature)}"
+    title = "New failure" if group.verdict == "invalid" else "No verdict"
+    yield f"### {title}: {_code_span(group.signature)}"
     lines = first.sentence.splitlines()[:_LINES_MAX]
     yield _code_block(lines) if len(lines) > 1 else _code_span(first.sentence)
     if group.evidence:
         yield _code_block(group.evidence)
     if group.story:
         yield from ("The smallest run found that fails in this way:", _code_block(group.story))
-    elif group.verdict == "invalid":
-        yield f"It was not shrunk: {_code_span(group.not_shrunk)}"
-    yield f"Repeat the whole run{wording.describe_reruns(group)}:"
+    yield _code_span(wording.describe_repeatability(group))
+    yield "Repeat the whole run:"
     yield _code_block([first.command], "sh")
     files = {
         "Report of the shrunk run": group.shrunk_run and f"{group.shrunk_run}/report.html",
@@ -98,18 +99,15 @@ def _known_section(summary: Summary) -> Iterator[str]:
 
 
 def _coverage_lines(summary: Summary) -> Iterator[str]:
-    for title, text in wording.coverage_rows(summary).items():
+    yield from (f"- {_code_span(line)}" for line in wording.overview_lines(summary))
+    for title, text in wording.detail_rows(summary).items():
         yield f"- {title.capitalize()}: {_code_span(text)}"
-    for one in summary.coverage:
-        for title, values in (("Tried", one.reached), ("Not reached", one.not_reached)):
-            lists = (
-                f"{_escape(name)} {_code_span(', '.join(texts))}" for name, texts in values.items()
-            )
-            yield from [f"- {title}: {'; '.join(lists)}"] if values else ()
-    listed = [cell for cell in summary.table if cell.has_runs and not cell.is_random]
-    for mode in dict.fromkeys(cell.world for cell in listed):
-        workloads = dict.fromkeys(cell.workload for cell in listed if cell.world == mode)
-        yield f"- Workloads of {mode} runs: {_code_span(', '.join(workloads))}"
+
+
+def _fault_table(summary: Summary) -> Iterator[str]:
+    if rows := wording.fault_rows(summary):
+        yield from ("| fault | injected | without effect |", "|---|---:|---:|")
+        yield from (f"| {_escape(it.kind)} | {it.injected:,} | {it.ineffective:,} |" for it in rows)
 
 
 def _truncate_section(parts: Iterable[str]) -> Iterator[str]:

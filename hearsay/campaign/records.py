@@ -62,9 +62,10 @@ class TaskResult(Struct, frozen=True, kw_only=True, tag="Ran"):
         faults: The kinds of faults that were injected, each once, in alphabetical order.
         run: The run's path relative to the run store, or empty if the run was not kept.
         seconds: The time that the task took, including the checks.
-        effective: Those of ``faults`` that took effect; in an invalid run, all that may have.
+        workload, requested_faults: The run's ``--workload`` and ``--faults``, whoever chose them.
+        calls: The number of calls in its history.
         goals: What a live run was to test, such as "power faults", and whether it did.
-        impact: What the faults of a live run did.
+        impact: What its faults did.
         calls_requested: The number of calls that the rate of a live run asks for between faults.
         warnings: The warnings of a live run.
         is_bad_input: True if it could not be run for an error in the user's code or options.
@@ -86,7 +87,9 @@ class TaskResult(Struct, frozen=True, kw_only=True, tag="Ran"):
     run: str
     seconds: float
     cause: str = ""
-    effective: tuple[str, ...] = ()
+    workload: str = ""
+    requested_faults: tuple[str, ...] = ()
+    calls: int = 0
     goals: dict[str, bool] = {}
     impact: Impact | None = None
     calls_requested: int = 0

@@ -82,10 +82,10 @@ class Matrix(_Options, frozen=True, kw_only=True, forbid_unknown_fields=True):  
 
     Attributes:
         world: Real processes, or the simulator of the built-in cluster.
-        randomize: Vary the options that a live run leaves open; simulated runs always do.
-        fault_pool: Kinds of faults; a run gets the first and some variants, or one variant alone.
-        share: The weight by which the matrix shares the time with the others.
-        explore: The strategy that chooses a simulated run from its seed, as for --explore.
+        randomize: Vary the options that are not set here. Simulated runs always do that.
+        fault_pool: Kinds of faults to choose from. Most runs include the first of them.
+        share: Share of the campaign's time, relative to the other matrices.
+        explore: How simulated runs are chosen, as with 'hearsay simulate --explore'.
         seeds: "7", "1..4", or {fresh = N} for up to N new seeds in each campaign.
     """
 
@@ -103,10 +103,10 @@ class Spec(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     Attributes:
         name: Name of the campaign; by default the file's.
         known: The file that lists known failures.
-        canary: The self-test's bug, or "none"; by default only the built-in cluster has one.
-        keep: The runs that stay in the store.
-        fail_fast: End the search at the first violation, and shrink that, even after the budget.
-        no_effect_percent: The campaign is inconclusive if no fault took effect in more runs.
+        canary: Bug for the self-test, or "none". By default, only the built-in cluster has one.
+        keep: Which runs are kept in the store.
+        fail_fast: Stop at the first violation, and shrink it even if that exceeds the budget.
+        no_effect_percent: Largest share of runs in which no fault may take effect.
     """
 
     matrix: tuple[Matrix, ...]
@@ -402,7 +402,7 @@ def _spec_errors(spec: Spec) -> Iterator[tuple[FieldPath, str]]:
     if spec.canary not in ("", NO_CANARY) and spec.canary not in (bugs := bugs_of(BUILT_IN)):
         yield ("canary",), unknown_bug_message(spec.canary, bugs)
     if spec.known and not os.path.isfile(spec.known):  # noqa: PTH113  It never raises.
-        yield ("known",), f"there is no file {spec.known}; an empty one will do"
+        yield ("known",), f"the file {spec.known} does not exist; create it, even if it is empty"
     if not 0 <= spec.no_effect_percent < 100:
         yield ("no_effect_percent",), f"{spec.no_effect_percent:g} must be at least 0 and below 100"
     if not spec.matrix:

@@ -15,7 +15,7 @@ from msgspec import Struct, structs
 from hearsay.base.errors import BadInput
 from hearsay.base.exit_codes import ExitCode, worst
 from hearsay.base.files import read_json
-from hearsay.campaign.coverage import Coverage, coverage_of, impact_summary
+from hearsay.campaign.coverage import Coverage, coverage_of
 from hearsay.campaign.groups import Group
 from hearsay.campaign.known_failures import format_known_entries
 from hearsay.campaign.records import (
@@ -39,7 +39,7 @@ from hearsay.runs.options import RunOptions
 from hearsay.runs.run_warnings import WarningKind
 from hearsay.runs.store import CAMPAIGNS
 
-SCHEMA_VERSION: Final = 2
+SCHEMA_VERSION: Final = 3
 MEMBERS_MAX: Final = 20
 """At most this many failures of a group are listed; ``records.jsonl`` has all of them."""
 
@@ -75,6 +75,7 @@ class FailedRun(Struct, frozen=True, kw_only=True):
     description: str = ""
     run: str
     command: str
+    is_bad_input: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -160,8 +161,8 @@ class SummaryRow(Struct, frozen=True, kw_only=True):
     is_random: bool = False
 
     @property
-    def has_runs(self) -> bool:
-        return sum(self.counts.values()) > self.counts[NOT_RUN]
+    def done(self) -> int:
+        return sum(self.counts.values()) - self.counts[NOT_RUN]
 
 
 class Summary(Struct, frozen=True, kw_only=True):
@@ -174,9 +175,8 @@ class Summary(Struct, frozen=True, kw_only=True):
         verdict: That of the worst run; ``KNOWN`` in place of "valid" if a known failure showed.
         tasks: The number of planned runs; of extra ones, only those that were made.
         counts: The number of runs for each verdict.
-        faults: The number of live runs in which each kind of fault was injected.
-        simulated_faults: The same for simulated runs.
-        impact: What the faults of all live runs did.
+        impacts: What the faults did, in the "live" and in the "simulated" runs.
+        calls: The number of calls in the runs that were checked.
         checked: The number of runs on which each checker came to a verdict.
         invariants: The invariants that were checked in any run.
         seed: The seed from which runs were generated, if any were.
@@ -198,9 +198,8 @@ class Summary(Struct, frozen=True, kw_only=True):
     exit_code: int
     tasks: int
     counts: dict[str, int]
-    faults: dict[str, int]
-    simulated_faults: dict[str, int] = {}
-    impact: Impact = Impact()
+    impacts: dict[str, Impact] = {}
+    calls: int = 0
     checked: dict[str, int]
     invariants: tuple[str, ...]
     doubts: tuple[InconclusiveReason, ...] = ()
@@ -217,6 +216,11 @@ class Summary(Struct, frozen=True, kw_only=True):
     def page(self) -> str:
         """Return the path of the HTML page, relative to the run store."""
         return f"{CAMPAIGNS}/{self.campaign}/summary.html"
+
+    @property
+    def impact(self) -> Impact:
+        """Return what the faults of all runs did."""
+        return sum(self.impacts.values(), Impact())
 
     @property
     def done(self) -> int:
@@ -269,9 +273,8 @@ def summarize(
         exit_code=code,
         tasks=len(planned_tasks(tasks, results)),
         counts=counts,
-        faults=_fault_counts(result for result in runs if tasks[result.task].live),
-        simulated_faults=_fault_counts(result for result in runs if not tasks[result.task].live),
-        impact=impact_summary(runs),
+        impacts=_impacts_by_mode(tasks, runs),
+        calls=sum(result.calls for result in runs if result.is_conclusive),
         checked=Counter(sorted(name for result in runs for name in result.checked)),
         invariants=tuple(sorted({name for result in runs for name in result.invariants})),
         doubts=reasons,
@@ -364,17 +367,17 @@ def _coverage_gaps(table: Sequence[SummaryRow], no_effect_percent: float) -> Ite
     for mode, counts in _counts_by_mode(row for row in table if not row.is_random).items():
         if 100 * counts[NO_EFFECT] > no_effect_percent * counts.total():
             yield (
-                f"no fault took effect in {format_count(counts[NO_EFFECT], 'run')}, which is more"
-                f" than the {no_effect_percent:g}% of {mode} runs that are allowed"
+                f"no fault took effect in {format_count(counts[NO_EFFECT], 'run')}, but that is"
+                f" allowed in at most {no_effect_percent:g}% of the {mode} runs"
             )
     for mode, counts in _counts_by_mode(table).items():
         if not counts.total():
             yield f"no {mode} run was made"
     for mode, counts in _counts_by_mode(row for row in table if row.faults != "none").items():
         if mode == "live" and not (counts["valid"] or counts["invalid"] or counts[KNOWN]):
-            yield "no live run with faults was judged"
+            yield "no live run with faults reached a verdict"
         elif 2 * (counts[NO_EFFECT] + counts[TOLERATED]) > counts.total():
-            yield f"most {mode} runs with faults proved nothing"
+            yield f"most {mode} runs with faults tested too little"
 
 
 def _missed_goals(tasks: Sequence[Task], results: CampaignResults) -> Iterator[InconclusiveReason]:
@@ -384,7 +387,10 @@ def _missed_goals(tasks: Sequence[Task], results: CampaignResults) -> Iterator[I
             is_met[tasks[result.task].system_name, goal] |= is_met_here
     for system, goal in (key for key in is_met if not is_met[key]):
         headline = f"no run tested {goal}"
-        advice = "'hearsay run' says why a fault has no effect, and longer runs reach more versions"
+        advice = (
+            "'hearsay run' explains why a fault has no effect; an upgrade test needs longer runs"
+            " to reach more versions"
+        )
         detail = f"{headline} in {system}; {advice}"
         yield InconclusiveReason(Cause.LITTLE_TESTED, detail, headline=headline)
 
@@ -394,7 +400,7 @@ def _too_few_answers(
 ) -> Iterator[InconclusiveReason]:
     answered, requested = Counter[str](), Counter[str]()
     for result in results.by_task.values():
-        if result.impact is not None:
+        if result.impact is not None and tasks[result.task].live:
             system = tasks[result.task].system_name
             answered[system] += result.impact.served_during + result.impact.served_between
             requested[system] += result.calls_requested
@@ -402,8 +408,8 @@ def _too_few_answers(
         if count < min(ANSWERS_MIN, ANSWERED_SHARE_MIN * requested[system]):
             headline = "hardly any answers were checked"
             detail = (
-                f"{headline}: {system} answered {format_count(count, 'call')} in all, and --rate"
-                f" asks for {requested[system]:,}; raise --budget or --concurrency"
+                f"{headline}: {system} answered only {format_count(count, 'call')} in total,"
+                f" although --rate asks for {requested[system]:,}; raise --budget or --concurrency"
             )
             yield InconclusiveReason(Cause.LITTLE_TESTED, detail, headline=headline)
 
@@ -433,8 +439,12 @@ def _verdict_counts(results: Iterable[TaskResult]) -> dict[str, int]:
     return counts
 
 
-def _fault_counts(runs: Iterable[TaskResult]) -> dict[str, int]:
-    return Counter(sorted(kind for result in runs for kind in result.faults))
+def _impacts_by_mode(tasks: Sequence[Task], runs: Iterable[TaskResult]) -> dict[str, Impact]:
+    impacts: dict[str, Impact] = defaultdict(Impact)
+    for result in runs:
+        if result.impact is not None:
+            impacts[tasks[result.task].mode] += result.impact
+    return dict(sorted(impacts.items()))
 
 
 def _warning_summaries(runs: Iterable[TaskResult]) -> Iterator[WarningSummary]:
@@ -462,9 +472,7 @@ def _known_summaries(record: CampaignRecord, results: CampaignResults) -> Iterat
 def _summarize_group(group: Group, tasks: Sequence[Task], tests: Mapping[int, str]) -> FailureGroup:
     shrunk = group.shrunk
     if shrunk is None:
-        not_shrunk = (
-            "the budget did not allow it" if group.is_violation else "no violation was proven"
-        )
+        not_shrunk = "there was no time left" if group.is_violation else "no violation was proven"
     else:
         not_shrunk = shrunk.problem
     return FailureGroup(
@@ -514,8 +522,9 @@ def _failed_run(result: TaskResult, task: Task) -> FailedRun:
         verdict=result.verdict,
         sentence=result.sentence,
         description=result.description,
-        run=result.run,
+        run=result.run or result.logs,
         command=task.command(),
+        is_bad_input=result.is_bad_input,
     )
 
 
@@ -525,7 +534,7 @@ def _table(tasks: Sequence[Task], results: CampaignResults) -> tuple[SummaryRow,
     for task in tasks:
         result = results.by_task.get(task.number)
         counts = rows.setdefault(
-            (_row_key(task), task.is_random), dict.fromkeys((*VERDICTS, NOT_RUN), 0)
+            (_row_key(task, result), task.is_random), dict.fromkeys((*VERDICTS, NOT_RUN), 0)
         )
         counts[NOT_RUN if result is None else result.verdict] += 1
     return tuple(
@@ -551,13 +560,12 @@ def _counts_by_mode(table: Iterable[SummaryRow]) -> dict[str, Counter[str]]:
     return counts
 
 
-def _row_key(task: Task) -> tuple[str, ...]:
-    mode = "live" if task.live else "simulated"
+def _row_key(task: Task, result: TaskResult | None) -> tuple[str, ...]:
     options = task.given_options
     if task.live:
         options = structs.asdict(RunOptions(seed=task.seed, **task.given_options))
     workload, nodes = (str(options.get(name) or "random") for name in ("workload", "nodes"))
-    workload = options.get("workload_alias") or workload
+    workload = (result and result.workload) or options.get("workload_alias") or workload
     faults = options.get("faults")
     kinds = "random" if faults is None else ", ".join(faults) or "none"
-    return (mode, workload, kinds, nodes, options.get("bug") or "")
+    return (task.mode, workload, kinds, nodes, options.get("bug") or "")

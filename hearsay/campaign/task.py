@@ -55,6 +55,10 @@ class Task(Struct, frozen=True, kw_only=True):
     is_probe: bool = False
 
     @property
+    def mode(self) -> str:
+        return "live" if self.live else "simulated"
+
+    @property
     def is_random(self) -> bool:
         return self.choices_index is not None
 
@@ -69,7 +73,7 @@ class Task(Struct, frozen=True, kw_only=True):
     @property
     def title(self) -> str:
         """Return a one-line label, such as "live register faults=kill,pause nodes=3 seed=7"."""
-        mode = "deterministic" if self.is_deterministic else "live" if self.live else "simulated"
+        mode = "deterministic" if self.is_deterministic else self.mode
         name = self.given_options.get("workload_alias") or self.given_options.get("workload")
         workload = name or ("register" if self.live else "any")
         formatted = option_strings(self.given_options)

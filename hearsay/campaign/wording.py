@@ -2,85 +2,138 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from typing import assert_never
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Final, NamedTuple, assert_never
 
 from hearsay.base.exit_codes import ExitCode
 from hearsay.campaign.records import KNOWN, NO_EFFECT, TOLERATED
 from hearsay.campaign.summary import EndReason, FailureGroup, KnownSummary, Summary
-from hearsay.checker.impact import no_failover_warning
+from hearsay.checker.impact import Impact, no_failover_warning
 from hearsay.checker.raft.violations import Invariant
-from hearsay.histories.formatting import format_count
+from hearsay.histories.formatting import describe_elapsed, format_count, join_names
+from hearsay.runs.run_warnings import WarningKind
+
+_ROUTINE_WARNINGS: Final = (
+    WarningKind.SKIPPED_FAULT,
+    WarningKind.UNAVAILABLE,
+    WarningKind.EARLY_FAULT,
+    WarningKind.NO_FAILOVER,
+)
+"""Chance causes these in some runs of every campaign, so they say little about the whole."""
 
 
 def headline(summary: Summary) -> str:
     """Return the verdict, followed by the sentence from ``describe_results``."""
     cause = "Bad input" if summary.exit_code == ExitCode.BAD_INPUT else "The environment failed"
     labels = {KNOWN: "Known failures only", "environment": cause}
-    return (
-        f"{labels.get(summary.verdict, summary.verdict.capitalize())}: {describe_results(summary)}"
-    )
+    label = labels.get(summary.verdict, summary.verdict.capitalize())
+    return f"{label}: {describe_results(summary)}"
 
 
 def describe_results(summary: Summary) -> str:
-    """Say in one sentence what the campaign found."""
-    failing = summary.counts["invalid"]
-    done = format_count(summary.done, "run")
-    causes = sum(group.verdict == "invalid" for group in summary.groups)
-    known = summary.counts[KNOWN]
-    if failing:
-        reasons = format_count(causes, "new reason" if summary.known else "reason")
-        others = f", and {known:,} more for known ones" if known else ""
-        return f"{failing:,} of {done} failed, apparently for {reasons}{others}."
+    """Say what the campaign found: "no violation in 212 runs (7 live, 205 simulated), 2 min."."""
     if not summary.done:
-        return "Nothing was run."
+        return "nothing was run."
+    runs = format_count(summary.done, "run")
+    if len(modes := {mode: count for mode, count in summary.runs_by_mode.items() if count}) > 1:
+        runs += f" ({format_counts(modes)})"
+    elapsed = describe_elapsed(summary.seconds)
+    known = summary.counts[KNOWN]
+    if failing := summary.counts["invalid"]:
+        failed = "the only run failed" if summary.done == 1 else f"{failing:,} of {runs} failed"
+        causes = sum(group.verdict == "invalid" for group in summary.groups)
+        ways = f" in {causes:,} different ways" if causes > 1 else ""
+        others = f", besides {known:,} with known failures" if known else ""
+        return f"{failed}{ways}{others}, {elapsed}."
     if summary.counts["environment"] == summary.done:
-        return f"No run could be made, in {format_count(summary.done, 'attempt')}."
+        return f"no run could be made, in {format_count(summary.done, 'attempt')}."
+    found = f"no {'new ' if known else ''}violation in {runs}"
     if undecided := summary.counts["inconclusive"] + summary.counts["environment"]:
-        violation = "new violation" if known else "violation"
-        return f"No {violation} was found, but {undecided:,} of {done} could not be judged."
-    if summary.done < summary.tasks:
-        done = f"{summary.done:,} of {format_count(summary.tasks, 'run')}"
-    message = f"Nothing wrong was found in {done}"
-    if known:
-        message = f"Nothing new was found in {done}; {known:,} of them failed in a known way"
-    if summary.doubts:  # The warnings have the details, which may quote the user's own words.
-        return f"{message}, but {summary.doubts[0].headline or summary.doubts[0].detail}."
+        return f"{found}, but {undecided:,} of them reached no verdict."
+    if summary.doubts:  # The warnings have the details, which may quote the user's own text.
+        return f"{found}, but {summary.doubts[0].headline or summary.doubts[0].detail}."
+    return f"{found}, {elapsed}."
+
+
+def overview_lines(summary: Summary) -> Iterator[str]:
+    """Yield a few sentences that say how much the campaign has tested, and what it has not."""
+    impact = summary.impact
+    if summary.calls:
+        yield f"{impact}; {format_count(summary.calls, 'call')} checked."
     if vacuous := summary.counts[NO_EFFECT] + summary.counts[TOLERATED]:
-        message += f"; {vacuous:,} of them proved nothing"
-    return f"{message}."
+        yield f"{format_count(vacuous, 'run')} tested too little to count."
+    missing = [
+        *(name for name, count in impact.exercised.items() if not count),
+        *(name for name in sorted(impact.assertions) if not impact.assertions[name]),
+    ]
+    if missing:
+        yield f"Never happened: {_list_some(missing)}."
+    futile = [kind for kind, count in impact.ineffective.items() if count == impact.injected[kind]]
+    if futile:
+        yield f"Never had an effect: {_list_some(sorted(futile))}."
+    if not_injected := [kind for it in summary.coverage for kind in it.not_injected]:
+        yield f"Not injected yet: {_list_some(not_injected)}."
 
 
-def coverage_rows(summary: Summary) -> dict[str, str]:
-    """Say which runs were made, which faults they had, and what was checked in them."""
-    modes = " and ".join(f"{count:,} {mode}" for mode, count in summary.runs_by_mode.items())
-    faults = {"live": summary.faults, "simulated": summary.simulated_faults}
-    by_mode = {
-        mode: f"{format_counts(verdicts)}; faults: {_format_run_counts(faults[mode]) or 'none'}"
-        for mode, verdicts in summary.verdicts_by_mode.items()
-    }
-    exercised = summary.impact.exercised
-    assertions = summary.impact.assertions
+def _list_some(names: Sequence[str], names_max: int = 4) -> str:
+    if len(names) > names_max:
+        names = [*names[: names_max - 1], f"{len(names) - names_max + 1} more"]
+    return join_names(names)
+
+
+class FaultRow(NamedTuple):
+    """The number of faults of one kind: in each mode of ``Summary.impacts``, and in all."""
+
+    kind: str
+    by_mode: tuple[int, ...]
+    injected: int
+    ineffective: int
+
+
+def fault_rows(summary: Summary) -> list[FaultRow]:
+    """Return a row for each kind of fault that was injected, in alphabetical order."""
+    impact = summary.impact
+    return [
+        FaultRow(
+            kind,
+            tuple(it.injected.get(kind, 0) for it in summary.impacts.values()),
+            count,
+            impact.ineffective.get(kind, 0),
+        )
+        for kind, count in sorted(impact.injected.items())
+    ]
+
+
+def detail_rows(summary: Summary) -> dict[str, str]:
+    """Say which runs were made, what happened in them, and what was checked."""
+    impact, live = summary.impact, summary.impacts.get("live", Impact())
+    workloads = Counter[str]()
+    for row in summary.table:
+        workloads[row.workload] += row.done
+    service = live.describe_service() if live.faults else ""
+    assertions = impact.assertions
     came_true = f"{sum(assertions.values()):,} of {len(assertions):,} came true"
     rows = {
-        "runs": f"{modes} in {summary.seconds:,.0f} s: {format_counts(summary.counts)}",
-        "live": by_mode.get("live", ""),
-        "effects": str(summary.impact) if summary.impact.faults else "",
-        "exercised": ", ".join(f"{name}: {count:,}" for name, count in exercised.items() if count),
-        "never seen": ", ".join(name for name, count in exercised.items() if not count),
+        **{f"{mode} runs": format_counts(it) for mode, it in summary.verdicts_by_mode.items()},
+        "workloads": _format_run_counts(dict((+workloads).most_common())),
+        "live service": "; ".join(filter(None, (service, live.describe_stalls()))),
+        "happened": ", ".join(
+            f"{name}: {count:,}" for name, count in impact.exercised.items() if count
+        ),
+        "never happened": ", ".join(name for name, count in impact.exercised.items() if not count),
         "assertions": came_true if assertions else "",
         "never true": ", ".join(name for name in sorted(assertions) if not assertions[name]),
-        "simulated": by_mode.get("simulated", ""),
-        "checked": _format_run_counts(summary.checked) or "nothing",
+        "checkers": _format_run_counts(summary.checked) or "none reached a verdict",
         "invariants": _invariants(summary),
     }
     return {title: text for title, text in rows.items() if text}
 
 
 def _invariants(summary: Summary) -> str:
-    exercised = ", ".join(summary.invariants)
+    checked = ", ".join(summary.invariants)
     others = ", ".join(sorted({each.kind for each in Invariant} - set(summary.invariants)))
-    return f"{exercised}; not exercised: {others}" if exercised and others else exercised
+    return f"{checked}; not checked: {others}" if checked and others else checked
 
 
 def format_counts(verdicts: Mapping[str, int]) -> str:
@@ -101,20 +154,26 @@ def describe_canary(summary: Summary) -> str:
     if (canary := summary.canary) is None:
         return ""
     intro = (
-        f"The self-test planted the bug {canary.bug} in Hearsay's own simulated cluster, to test"
-        " Hearsay's checkers and not your system."
+        f"As a self-test, Hearsay planted the bug {canary.bug} in its own simulated cluster. This"
+        " tests Hearsay's checkers, not your system."
     )
     if canary.caught:
-        return f"{intro} They found it in run {canary.runs}."
-    return (
-        f"{intro} They missed it in {format_count(canary.runs, 'run')}, so no run counts as valid."
-    )
+        return f"{intro} They found the bug in run {canary.runs}."
+    runs = format_count(canary.runs, "run")
+    return f"{intro} They missed the bug in {runs}, so no run counts as valid."
 
 
-def describe_reruns(group: FailureGroup) -> str:
-    """Return " (2 of 3 repetitions failed in the same way)", or "" if there were none."""
-    reruns = format_count(group.run_again, "repetition")
-    return f" ({group.failed_again} of {reruns} failed in the same way)" if group.run_again else ""
+def describe_repeatability(group: FailureGroup) -> str:
+    """Say how often a failure was seen, and what repeating and shrinking it have shown."""
+    parts = [f"Seen in {format_count(group.size, 'run')}"]
+    if group.run_again:
+        parts[0] += f", and in {group.failed_again} of {format_count(group.run_again, 'replay')}"
+    if group.shrunk_run:
+        faults = ", ".join(dict.fromkeys(group.shape or ())) or "none"
+        parts.append(f"A smaller run fails too (faults: {faults})")
+    elif group.verdict == "invalid":
+        parts.append(f"It was not shrunk: {group.not_shrunk}")
+    return " ".join(f"{part}." for part in parts)
 
 
 def describe_known(known: KnownSummary) -> str:
@@ -127,48 +186,48 @@ def describe_occurrences(known: KnownSummary) -> str:
     return f"seen in {format_count(known.size, 'run')}" if known.size else "not seen this time"
 
 
-def warnings(summary: Summary) -> list[str]:
-    """Return the warnings that the console, the Markdown, the page and the JUnit file all show."""
+def warnings(summary: Summary, *, with_routine: bool = True) -> list[str]:
+    """Return the warnings, the most important first; see ``_ROUTINE_WARNINGS`` for the others."""
     lines = [reason.detail for reason in summary.doubts]
-    if summary.impact.failovers and (
-        ineffective := summary.impact.attempt_kinds - summary.impact.failed_over
-    ):
-        lines.append(no_failover_warning(ineffective))
+    live = summary.impacts.get("live", Impact())
+    if with_routine and live.failovers and (kinds := live.attempt_kinds - live.failed_over):
+        lines.append(no_failover_warning(kinds))
     lines += [
-        f"dropped {value}, since the system does not start: {reason}"
+        f"stopped trying {value}, because the system does not start with it: {reason}"
         for coverage in summary.coverage
         for value, reason in coverage.dropped.items()
     ]
-    lines += [
-        f"in {format_count(it.runs, 'live run')}{', such as' if it.runs > 1 else ''}: {it.example}"
-        for it in summary.warnings
-    ]
+    for warning in summary.warnings:
+        if with_routine or warning.kind not in _ROUTINE_WARNINGS:
+            lines.append(f"{warning.example} (seen in {format_count(warning.runs, 'live run')})")
     return [f"warning: {line}" for line in lines]
 
 
 def known_file_hint(summary: Summary) -> str:
     """Say where the entry for a new failure belongs."""
     file = summary.known_file or "a file that you name with --known"
-    return f"Add this to {file}, and give a reason. Remove a condition to accept more runs."
+    return f"Add this entry to {file}, and give a reason. Remove a condition to accept more runs."
 
 
 def describe_end_reason(summary: Summary) -> str:
     left = f"{summary.tasks - summary.done:,}"
     match summary.ending:
         case EndReason.COMPLETE:
-            seeded = f"Runs were generated from seed {summary.seed}."
+            seeded = f"The runs were generated from seed {summary.seed}."
             return "All runs were made." if summary.seed is None else seeded
         case EndReason.BUDGET_SPENT:
             if summary.done == summary.tasks:
-                return "Time ran out before all failures were examined."
-            return f"Time ran out; {left} of {summary.tasks:,} runs were not made."
+                return "Time ran out before all failures were shrunk and replayed."
+            return f"Time ran out, so {left} of {summary.tasks:,} runs were not made."
         case EndReason.ENOUGH_FAILURES:
             if summary.seed is not None:  # Such runs only fill the time, so none is missing.
-                return "The search ended early, because enough runs had failed."
-            return f"Enough runs have failed; {left} of {summary.tasks:,} runs did not begin."
+                return "The campaign stopped early, because it had found enough failures."
+            return f"Enough runs had failed, so {left} of {summary.tasks:,} runs were not made."
         case EndReason.INTERRUPTED:
             rest = f" with {left} runs left" if summary.seed is None else ""
-            return f"Interrupted{rest}; to go on, repeat the command with --resume."
+            return (
+                f"The campaign was interrupted{rest}. To go on, repeat the command with --resume."
+            )
         case _:
             assert_never(summary.ending)
 

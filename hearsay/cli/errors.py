@@ -23,7 +23,7 @@ def explain_failure(error: BaseException) -> tuple[str, ExitCode]:
         case HistoryError():
             return text, ExitCode.BAD_INPUT
         case MemoryError():
-            return "out of memory; a shorter run or history needs less", ExitCode.ENVIRONMENT
+            return "out of memory; try a shorter run or history", ExitCode.ENVIRONMENT
         case OSError(errno=errno.ENOSPC):
             line = "no space left on the disk; 'hearsay runs --prune' deletes old runs"
             return line, ExitCode.ENVIRONMENT

@@ -46,7 +46,7 @@ app = typer.Typer(
     name="hearsay",
     cls=CommandGroup,
     context_settings={"help_option_names": ["--help", "-h"]},
-    epilog="Begin with 'hearsay docs tutorial'. 'hearsay COMMAND -h' explains a command.",
+    epilog="If you are new, read 'hearsay docs tutorial'. 'hearsay COMMAND -h' explains a command.",
     rich_markup_mode=None,
     pretty_exceptions_enable=False,
 )
@@ -79,7 +79,7 @@ def _options(
 ) -> None:
     """Find consistency bugs in replicated systems.
 
-    Run a cluster, inject faults, record what clients saw, and check it.
+    Hearsay runs your system, injects faults, and checks the answers that clients get.
     """
 
 

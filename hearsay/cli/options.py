@@ -41,7 +41,7 @@ StoreOption = Annotated[Path, typer.Option(help="Directory that holds all runs."
 SystemOption = Annotated[
     str | None,
     typer.Option(
-        help="System to use for a stored run. [default: the run's]",
+        help="Use this system file instead of the one with which the run was made.",
         metavar="FILE.py",
         autocompletion=complete_system,
     ),
@@ -62,7 +62,7 @@ TargetArgument = Annotated[
     ),
 ]
 JobsOption = Annotated[
-    int, typer.Option(help="Number of processes; 0: one for each core.", metavar="N")
+    int, typer.Option(help="Number of processes; 0 means one for each core.", metavar="N")
 ]
 CheckJobsOption = Annotated[
     int,
@@ -80,8 +80,8 @@ StalenessOption = Annotated[
 ModelOption = Annotated[
     str | None,
     typer.Option(
-        help="Kind of object that the file is about, such as cas-register, queue, set or "
-        "mutex; or your own, as FILE.py:NAME.",
+        help="Kind of object that the calls in the file operate on, such as cas-register, queue,"
+        " set or mutex; or your own model, as FILE.py:NAME.",
         autocompletion=completer_for("checker.models.catalogue:MODELS"),
         rich_help_panel=CHECKING,
     ),
@@ -117,8 +117,8 @@ FormatOption = Annotated[
 NilReadsOption = Annotated[
     str | None,
     typer.Option(
-        help="Meaning of a read of null or 'key does not exist', if the file leaves it open: "
-        "absent or ignored. By default a history must be valid in both readings.",
+        help="What a read of null or 'key does not exist' means in this file: the key was absent,"
+        " or the read should be ignored. By default, the history must be valid either way.",
         autocompletion=completer_for("analysis.check_spec:NIL_READS"),
         metavar="MEANING",
         rich_help_panel=READING,
@@ -136,9 +136,9 @@ TimeUnitOption = Annotated[
 WorkloadOption = Annotated[
     str | None,
     typer.Option(
-        help="Workload whose checkers judge the file, such as append, bank or kafka "
-        "('hearsay list workloads' lists them; names of other tools, such as rw-register, "
-        "work, too).",
+        help="Check the file with the checkers of this workload, such as append, bank or kafka."
+        " 'hearsay list workloads' lists them; names from other tools, such as rw-register,"
+        " work too.",
         autocompletion=complete_workload,
         rich_help_panel=CHECKING,
     ),
@@ -214,8 +214,8 @@ AroundOption = Annotated[
 WithinOption = Annotated[
     float | None,
     duration_option(
-        help="Time to show before and after the moment that --around selects; it needs a unit. "
-        "[default: 100ms]",
+        help="Time to show before and after the moment that --around selects, with a unit."
+        " [default: 100ms]",
         rich_help_panel=SELECTING,
     ),
 ]
@@ -251,7 +251,10 @@ OptionsOption = Annotated[
         metavar=OPTIONS["option"].metavar, help=OPTIONS["option"].help, rich_help_panel=CHECKING
     ),
 ]
-DEFAULT_STORE = Path("runs")
+VerboseOption = Annotated[
+    bool,
+    typer.Option("--verbose", "-v", help="Print details that otherwise only the HTML page shows."),
+]
 
 Command: TypeAlias = Callable[..., None]
 

@@ -27,7 +27,7 @@ class ProgressBar(CheckProgress):
             transient=True,
         )
         if path is None:
-            self._task = self.progress.add_task("judging", total=None)
+            self._task = self.progress.add_task("checking", total=None)
             return
         size_bytes = sum(source.size_bytes() for source in sources_of(path))
         self._task = self.progress.add_task(f"reading {path.name}", total=size_bytes)
@@ -39,7 +39,7 @@ class ProgressBar(CheckProgress):
     def on_check(self, operations: int) -> None:
         """Replace the progress bar by a pulsing one, since the time for checking is unknown."""
         self.progress.update(self._task, visible=False)
-        self._task = self.progress.add_task(f"judging {operations:,} operations", total=None)
+        self._task = self.progress.add_task(f"checking {operations:,} operations", total=None)
 
     def on_explain(self) -> None:
         """Say the verdict while the bar goes on pulsing."""

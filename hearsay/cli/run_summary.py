@@ -1,82 +1,107 @@
-"""The last step of commands that check a run: print a summary."""
+"""Print the result of a run: its verdict, the proof, and what to do next."""
 
 from __future__ import annotations
 
-import shlex
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from typing import Final
 
 from rich.console import Console
 
 from hearsay.base.exit_codes import ExitCode
-from hearsay.checker.impact import describe_longest
 from hearsay.checker.reasons import reasons_of
-from hearsay.checker.stats import outages_by_service, stats
-from hearsay.checker.verdict import Invalid, Valid
+from hearsay.checker.stats import stats
+from hearsay.checker.verdict import Inconclusive, Invalid, Valid
 from hearsay.cli.planted_bugs import style_verdict
 from hearsay.histories.formatting import format_count
 from hearsay.library.run_result import RunResult
 from hearsay.report.text import (
+    explanation_lines,
     failure_lines,
     ineffective_fault_lines,
     metric_lines,
+    omission_lines,
     reason_lines,
 )
 from hearsay.report.versions import version_lines
-from hearsay.runs.verdict_file import verdict_message
+
+WARNINGS_MAX: Final = 3
+OK_SHARE_MIN: Final = 0.8
+"""If a smaller share of a valid run's calls succeeded, the reasons of the others are shown."""
 
 
 def print_run_summary(
-    run: RunResult, console: Console, extra_lines: Sequence[str] = ()
+    run: RunResult, console: Console, extra_lines: Sequence[str] = (), *, verbose: bool = False
 ) -> ExitCode:
-    """Print a summary of a run, and return its exit code.
+    """Print the result of a run, followed by ``extra_lines``, and return its exit code.
 
-    ``extra_lines`` holds extra lines to print at the end.  Of an invalid run only the first
-    violation is shown; ``hearsay explain`` prints the full details.
+    Unless ``verbose``, an invalid run shows only its first violation, and an error in the user's
+    code hides its consequences.  ``hearsay explain`` prints everything.
     """
     verdict = run.overall
-    path = shlex.quote(str(run.path))
-    counts = [*_statistics_lines(run), *version_lines(run.options, run.events)]
-    warnings = [f"warning: {it}" for it in run.warnings]
-    if not isinstance(verdict, Invalid):
-        counts += [*metric_lines(run.metrics), *reason_lines(reasons_of(run.history))]
-        warnings = [*ineffective_fault_lines(run.events), *warnings]
-    message, style = style_verdict(verdict, verdict_message(verdict), run.options.bug)
-    proof = failure_lines(run.verdicts, run.history, f"hearsay explain {path}")
-    unsaved = [f"The verdict was not saved: {run.unsaved}"] if run.unsaved else []
-    footer = run.report_lines()
-    if isinstance(verdict, Invalid) and run.path:
-        footer.append(f"log     hearsay log {path}")
-    if not isinstance(verdict, Valid):
-        footer.append(f"repeat  {run.command}")
-    for lines, colour in (
-        (counts, ""),
-        (warnings, "yellow"),
-        ([message], style),
-        (proof, ""),
-        (unsaved, "yellow"),
-        (footer, ""),
-        (extra_lines, ""),
-    ):
-        for line in lines:
-            console.print(line, style=colour)
-    if run.incomplete is not None:
+    message, style = style_verdict(verdict, run.message, run.options.bug)
+    console.print(message, style=style)
+    has_details = verbose or not (isinstance(verdict, Invalid) or run.has_user_error)
+    for line in _verdict_lines(run, verbose=verbose):
+        console.print(line)
+    if has_details:
+        for line in _statistics_lines(run, verbose=verbose):
+            console.print(line)
+        warnings = [
+            f"warning: {it}" for it in (*ineffective_fault_lines(run.events), *run.warnings)
+        ]
+        for line in warnings if verbose else first_warnings(warnings):
+            console.print(line, style="yellow")
+    if run.incomplete is not None and not run.has_user_error:
         console.print(f"The run is incomplete: {run.incomplete.reason}.", style="yellow")
+    if run.unsaved:
+        console.print(f"The verdict was not saved: {run.unsaved}", style="yellow")
+    for line in (*_next_steps(run, verbose=verbose), *extra_lines):
+        console.print(line)
     return run.exit_code
 
 
-def _statistics_lines(run: RunResult) -> list[str]:
-    """Return the counts of operations and faults, the longest outage, and what faults did."""
-    statistics = stats(run.history)
-    counts = statistics.counts
-    by_service = outages_by_service(run.history)
-    outages = (statistics.unavailable, by_service["reads"], by_service["changes"])
-    longest = (max((window.length for window in windows), default=0) for windows in outages)
-    outage_text = describe_longest("outage", *longest)
-    faults = format_count(len(run.history.effective_faults), "fault")
-    message = (
-        f"{format_count(counts.total, 'operation')}: {counts.ok:,} ok, {counts.failed:,} failed,"
-        f" {counts.unknown:,} unknown"
+def first_warnings(warnings: Sequence[str]) -> Sequence[str]:
+    """Return as many warnings as leave the verdict on the screen, and the number of the others."""
+    if len(warnings) <= WARNINGS_MAX:
+        return warnings
+    rest = len(warnings) - WARNINGS_MAX + 1
+    return [*warnings[: WARNINGS_MAX - 1], f"{rest} more warnings are on the HTML page."]
+
+
+def _verdict_lines(run: RunResult, *, verbose: bool) -> Iterator[str]:
+    if verbose:
+        yield from explanation_lines(run.verdicts, run.history)
+    elif isinstance(run.overall, Invalid):
+        explain = "" if run.directory is None else run.directory.command("explain")
+        yield from failure_lines(run.verdicts, run.history, explain)
+    else:
+        yield from omission_lines(run.verdicts)
+
+
+def _statistics_lines(run: RunResult, *, verbose: bool) -> Iterator[str]:
+    """Yield the numbers of operations and faults, and what the faults did."""
+    counts = stats(run.history).counts
+    yield (
+        f"  {format_count(counts.total, 'operation')}: {counts.ok:,} ok, {counts.failed:,} failed,"
+        f" {counts.unknown:,} unknown."
     )
-    if run.impact is not None and run.impact.faults:
-        return [message + outage_text, str(run.impact)]
-    return [f"{message}; {faults}{outage_text}{run.impact.longest_stall if run.impact else ''}"]
+    if verbose or not isinstance(run.overall, Valid) or counts.ok < OK_SHARE_MIN * counts.total:
+        yield from (f"  {line}" for line in reason_lines(reasons_of(run.history)))
+    if (impact := run.impact) is None:
+        yield f"  {format_count(len(run.history.effective_faults), 'fault')}."
+    else:
+        service = impact.describe_service() if verbose and impact.faults else ""
+        yield f"  {'; '.join(filter(None, (str(impact), service, impact.describe_stalls())))}."
+    yield from (f"  {line}." for line in version_lines(run.options, run.events))
+    yield from metric_lines(run.metrics)
+
+
+def _next_steps(run: RunResult, *, verbose: bool) -> Iterator[str]:
+    is_undecided = isinstance(run.overall, Inconclusive) and not run.has_user_error
+    if is_undecided and run.directory is not None and not verbose:
+        yield f"more    {run.directory.command('explain')}"
+    yield from run.report_lines()
+    if verbose or run.directory is None:
+        yield f"repeat  {run.command}"
+    elif is_undecided or isinstance(run.overall, Invalid):
+        yield f"repeat  {run.directory.command('replay')}"

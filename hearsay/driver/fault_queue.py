@@ -110,7 +110,7 @@ class FaultQueue:
         for number in sorted(self._remaining):
             fault = self.faults[number]
             if fault.trigger is None or number in self.trigger_events or now_ns < fault.at:
-                yield number, "skipped: the workload ended before the fault was due"
+                yield number, "was skipped, because the workload ended before the fault was due"
             else:
                 yield number, self._never_fired(number, "before the workload ended")
         self._remaining.clear()
@@ -133,8 +133,8 @@ class FaultQueue:
     def _never_fired(self, number: int, until: str) -> str:
         if seen := self._armed.get(number):
             count = self._trigger(number).count
-            return f"never fired: its event happened only {seen} of {count} times {until}"
-        return f"never fired: its event did not happen {until}"
+            return f"never began, because its event happened only {seen} of {count} times {until}"
+        return f"never began, because its event did not happen {until}"
 
     def _deadline_ns(self, number: int) -> int:
         within_ns = self._trigger(number).within_ns

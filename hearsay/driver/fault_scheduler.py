@@ -159,9 +159,9 @@ class FaultScheduler:
         if self._faults[number].trigger is not None:  # Events come just when the nemesis is busy.
             at = Nanos(min(now - self.start, at + SHIFT_MAX))
         if not self.begins_faults:
-            self.record_miss(number, "left out: this future has no new faults", now)
+            self.record_miss(number, "was skipped, because no new fault begins in a bisection", now)
         elif now >= self.start + at + (duration or LATENESS_MAX):
-            self.record_miss(number, "skipped: the previous fault took too long", now)
+            self.record_miss(number, "was skipped, because the previous fault took too long", now)
         else:
             self._pending_undo_at = Nanos(self.start + at + duration)
             self._start_nemesis_step(Inject(number))

@@ -98,7 +98,7 @@ class NemesisRunner:
                 )
         except NoTarget as no_target:
             self._apply_effects(
-                self._driver.record_miss(number, f"left out: {no_target}", self._now())
+                self._driver.record_miss(number, f"was skipped: {no_target}", self._now())
             )
         except ProcessControlError:
             raise

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import partial
 from itertools import takewhile, zip_longest
@@ -60,7 +60,7 @@ class Futures:
             similar = f", or simulate it: {original.command('replay', '--simulated')}"
             raise BadInput(
                 f"{original.path} is a live run, so it cannot be replayed up to a given time;"
-                f" make it with --deterministic{similar if simulate else ''}"
+                f" repeat it with --deterministic{similar if simulate else ''}"
             )
         events = read_journal(original.journal).events
         self._events = [it for it in events if not isinstance(it, JournalHeader)]
@@ -110,18 +110,24 @@ class Futures:
                 )
 
 
-def bisect(store: RunStore, futures: Futures, anomaly: str, jobs: int) -> Iterator[BranchPoint]:
+def bisect(
+    store: RunStore,
+    futures: Futures,
+    anomaly: str,
+    jobs: int,
+    on_tick: Callable[[], None] = lambda: None,
+) -> Iterator[BranchPoint]:
     """Search for the interval in which the signature ``anomaly`` became nearly certain.
 
-    After each step, store the state with the run, and yield the point that has changed.  Errors are
-    those of ``Futures.run``.
+    After each step, store the state with the run, and yield the point that has changed.
+    ``on_tick`` is that of ``Pool``.  Errors are those of ``Futures.run``.
     """
     limits = (BranchPoint(futures.start_ns), BranchPoint(futures.end_ns))
     state = Bisection(anomaly=anomaly, points=limits)
     file = futures.original.bisection
     with (
         scratch_dir(store) as scratch,
-        Pool(partial(_try_future, futures, scratch, anomaly), jobs) as pool,
+        Pool(partial(_try_future, futures, scratch, anomaly), jobs, on_tick=on_tick) as pool,
     ):
         while (probe := state.next_probe()) is not None:
             seeds = range(state.futures, state.futures + min(jobs, probe.futures_max))

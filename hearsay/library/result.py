@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Final
 
 from hearsay.base.errors import BadInput, ReportError
 from hearsay.base.exit_codes import ExitCode
-from hearsay.base.files import wrap_os_errors, write_atomically
+from hearsay.base.files import short_path, wrap_os_errors, write_atomically
 from hearsay.checker.metrics import Metric
 from hearsay.checker.signature import signatures
 from hearsay.checker.transactions.checker import TransactionChecker
@@ -175,7 +175,7 @@ class Result:
         """Return a line that says where the report is or why there is none, if one was due."""
         if self.no_report:
             return [f"report  none ({self.no_report})"]
-        return [] if self.report is None else [f"report  {self.report}"]
+        return [] if self.report is None else [f"report  {short_path(self.report)}"]
 
     def _lines(self) -> Iterator[str]:
         yield from verdict_lines(self.verdicts, self.history)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
@@ -14,7 +13,7 @@ from hearsay.checker.base import Budget
 from hearsay.checker.impact import Impact
 from hearsay.checker.metrics import LIMIT_EXCEEDED
 from hearsay.checker.reasons import reasons_of
-from hearsay.checker.verdict import Verdict
+from hearsay.checker.verdict import Verdict, is_user_error
 from hearsay.histories.cluster.event import FaultBegan
 from hearsay.histories.user_calls import restore_calls
 from hearsay.library.result import Result
@@ -42,7 +41,7 @@ class RunResult(Result):
     Attributes:
         options: The options with which it was made, such as `options.seed`.
         directory: Its files (see `path`); `None` if they were not kept.
-        impact: What the faults of a live run did: `impact.failovers`, `impact.restarts` ...
+        impact: What its faults did: `impact.failovers`, `impact.restarts` ...
         incomplete: The `reason` why it ended early, if it did.
         unsaved: The reason why its verdict could not be stored; else "".
         typed_warnings: The `warnings`, each with its `kind` and its `text`.
@@ -77,22 +76,25 @@ class RunResult(Result):
         code = exit_code_of(self.overall)
         return code if self.incomplete is None else worst((code, self.incomplete.code))
 
+    @property
+    def has_user_error(self) -> bool:
+        """True if an error in your code has kept the run from a verdict; `message` names it."""
+        return is_user_error(self.overall)
+
     def shrink_lines(self) -> list[str]:
         """Return a line with the command that shrinks the run, if it is stored and invalid."""
         # That a part of the run exceeds a limit on the whole would explain nothing.
-        if all(each.kind == LIMIT_EXCEEDED for each in self.anomalies) or self.path is None:
+        if all(each.kind == LIMIT_EXCEEDED for each in self.anomalies) or self.directory is None:
             return []
-        store = self.path.parents[1]
-        name = str(self.path.relative_to(store))
-        argv = ["hearsay", "shrink", name, "--store", str(store)]
-        return [f"shrink  {shlex.join(argv)}"]
+        return [f"shrink  {self.directory.command('shrink')}"]
 
     def _lines(self) -> Iterator[str]:
-        yield from Result._lines(self)  # noqa: SLF001  ``super()`` does not work with slots.
-        if not self.anomalies:  # A client's exceptions show only here.
-            yield from reason_lines(reasons_of(self.history))
-        if self.incomplete is not None:
-            yield f"The run is incomplete: {self.incomplete.reason}."
+        if not self.has_user_error:  # Else the message has the cause, and the rest follows from it.
+            yield from Result._lines(self)  # noqa: SLF001  ``super()`` does not work with slots.
+            if not self.anomalies:  # A client's exceptions show only here.
+                yield from reason_lines(reasons_of(self.history))
+            if self.incomplete is not None:
+                yield f"The run is incomplete: {self.incomplete.reason}."
         if self.path is not None:
             yield f"run     {self.path}"
         yield from self.shrink_lines()

@@ -52,7 +52,7 @@ JOBS_MAX: Final = 8
 CONSECUTIVE_ERRORS_MAX: Final = 8
 """Shrinking ends when this many trials in a row had no verdict."""
 
-_OUT_OF_BUDGET: Final = "reached the --budget limit"
+_OUT_OF_BUDGET: Final = "its --budget was spent"
 _SCRATCH_PREFIX: Final = ".hearsay-trials-"
 
 
@@ -69,7 +69,7 @@ class ShrinkResult:
         total: All trials.
         is_deterministic: True if the runs are deterministic, so that ``run`` fails in every replay.
         errors: For each trial without a verdict, the reason.
-        end_reason: Why the search ended ("done", "interrupted" ...); "" while it goes on.
+        end_reason: Why the search stopped early, such as "it was interrupted"; otherwise "".
     """
 
     anomaly: str
@@ -89,7 +89,7 @@ class ShrinkResult:
         if self.is_deterministic:
             return "fails in every replay"
         rate = f"{self.best_counts.failures} of {format_count(self.best_counts.completed, 'run')}"
-        return f"fails in {rate}" if self.is_measured else f"failed in {rate} of the search"
+        return f"fails in {rate}" if self.is_measured else f"failed in {rate} during the search"
 
 
 def default_jobs() -> int:
@@ -107,6 +107,7 @@ def shrink_live(
     jobs: int = 0,
     campaign: str = "",
     on_progress: Callable[[ShrinkResult], None] = lambda _: None,
+    on_tick: Callable[[], None] = lambda: None,
 ) -> ShrinkResult:
     """Look for a smaller run that fails like ``run``, and keep the best so far in ``store``.
 
@@ -118,6 +119,7 @@ def shrink_live(
         jobs: The number of trials at a time; 0 chooses it.  One job forks no worker.
         campaign: The campaign that the result belongs to.
         on_progress: Called before the first trial, and after each.
+        on_tick: Called a few times a second while several trials are under way.
 
     Raises:
         BadInput: The run has not failed in that way, or its system can no longer be loaded.
@@ -145,12 +147,17 @@ def shrink_live(
         work = partial(_run_trial, options, anomaly, scratch)
         result = _BestRunStore(store, campaign, state)
         trials = _TrialScheduler(search, seconds, runs_max, jobs)
+
+        def tick() -> None:
+            on_tick()
+            trials.check_limits()
+
         try:
             with Pool(
                 work,
                 jobs,
                 on_worker_death=_on_worker_lost if jobs > 1 else None,
-                on_tick=trials.check_limits,
+                on_tick=tick,
             ) as pool:
                 on_progress(state)
                 for trial, outcome in pool.imap_unordered(trials):
@@ -161,9 +168,9 @@ def shrink_live(
         except _SearchStopped as ended:
             end_reason = str(ended)
         except KeyboardInterrupt:
-            end_reason = "interrupted"
+            end_reason = "it was interrupted"
         if trials.errors and not search.total.completed:
-            raise EnvironmentFailure(f"no trial came to a verdict: {trials.errors[-1]}")
+            raise EnvironmentFailure(f"no trial reached a verdict: {trials.errors[-1]}")
         return replace(result.update(search, trials), end_reason=end_reason)
 
 
@@ -217,7 +224,7 @@ class _TrialScheduler:
     def __init__(self, search: LiveSearch, seconds: float, runs_max: int, jobs: int) -> None:
         self.failed: dict[Candidate, RunDirectory] = {}
         self.errors: list[str] = []
-        self.end_reason = "done"
+        self.end_reason = ""
         self._is_late = False
         self._search = search
         self._seconds = seconds
@@ -237,7 +244,7 @@ class _TrialScheduler:
         # One round more, since the trials under way must end first.
         measuring_s = trial_s * (math.ceil(self._search.measurements / self._jobs) + 1)
         if runs_left <= min(self._search.measurements, self._runs_max // 2):
-            self.end_reason, self._is_late = "reached the --runs limit", True
+            self.end_reason, self._is_late = "it reached the limit of --runs", True
         elif self._deadline_s - monotonic_seconds() < min(measuring_s, self._seconds / 2):
             self.end_reason, self._is_late = _OUT_OF_BUDGET, True
         if runs_left <= 0 or (trial := self._search.propose(measure_only=self._is_late)) is None:
@@ -263,7 +270,7 @@ class _TrialScheduler:
         if monotonic_seconds() >= self._deadline_s:
             raise _SearchStopped(_OUT_OF_BUDGET)
         if self._consecutive_errors >= CONSECUTIVE_ERRORS_MAX:
-            raise _SearchStopped("gave up")
+            raise _SearchStopped("too many trials in a row reached no verdict")
 
 
 class _BestRunStore:

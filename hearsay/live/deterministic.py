@@ -73,7 +73,7 @@ def read_machine(run: RunDirectory) -> MachineRecord:
     """Read ``machine.json``, with the paths of this checkout; raise ``BadInput`` if it is bad."""
     if not run.machine.exists():
         raise BadInput(
-            f"{run.path} broke off, so it cannot be replayed; make it again with:"
+            f"{run.path} ended abnormally, so it cannot be replayed; run it again with:"
             f" {run.read_record().command}"
         )
     record = read_json(run.machine, MachineRecord)
@@ -206,7 +206,8 @@ def _require_same_attributes(host: dict[str, str], guest: dict[str, str]) -> Non
         if (ours := host.get(name, "unset")) != (theirs := guest.get(name, "unset")):
             raise BadOption(
                 "--deterministic",
-                f"{name} is {ours:.80} here, but {theirs:.80} in the machine, which imports your"
-                " file anew, with few environment variables; pass the value with --set, or let a"
-                " variable at the top level of the file hold the finished object",
+                f"{name} is {ours:.80} here, but {theirs:.80} inside the deterministic machine,"
+                " which imports your file again with only a few environment variables; pass the"
+                " value with --set, or assign the fully configured object to a variable at the"
+                " top level of the file",
             )

@@ -136,6 +136,7 @@ async def run_live(
         with (
             JournalWriter(run.journal, header) as journal,
             _journaling_state(workload, journal, clock),
+            _journaling_user_error(driver, live_system, journal, clock),
             _journaling_last_assertions(live_system, journal, clock),
             LoopErrors() as errors,
         ):
@@ -217,6 +218,16 @@ def _journaling_state(
         journal.write(WorkloadState(time=clock.now(), values=state))
 
 
+@contextmanager
+def _journaling_user_error(
+    driver: Driver, live_system: LiveSystem, journal: JournalWriter, clock: RunClock
+) -> Iterator[None]:
+    """Journal a bug in the user's code, so that every later check of the run names it, too."""
+    yield
+    if problem := driver.user_error or live_system.guarded.user_error:
+        journal.write(Note(time=clock.now(), text=str(problem), topic="user-error"))
+
+
 async def _prepare_main_phase(driver: Driver, live_system: LiveSystem) -> None:
     driver.extend_recovery(Nanos(round(live_system.nodes.restart_timeout_min_s * 1e9)))
     await live_system.connect_first_clients(driver.concurrency)
@@ -260,8 +271,9 @@ async def _await_first_settling(options: RunOptions, run: RunDirectory, system: 
     system.guarded.raise_user_error()
     if reason is not None and options.bug is None:  # A planted bug may well be the reason.
         raise EnvironmentFailure(
-            f"the system did not settle within {timeout_s:g} s of its start (recovery_timeout_s),"
-            f" so nothing was tested: {system.with_election(reason)}; see the logs in {run.nodes}"
+            f"the system was not ready for the test within {timeout_s:g} s of its start"
+            f" (recovery_timeout_s), so nothing was tested: {system.with_election(reason)}; see"
+            f" the logs in {run.nodes}"
         )
 
 

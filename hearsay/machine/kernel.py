@@ -80,8 +80,8 @@ def find_kernel() -> Path:
     """Return the kernel; raise ``EnvironmentFailure`` if there is none, with the remedy."""
     if not (path := kernel_path()).is_file():
         raise EnvironmentFailure(
-            "--deterministic needs a kernel; build it once, in a few minutes and without root:"
-            " hearsay kernel"
+            "--deterministic needs a special Linux kernel, which takes a few minutes to build and"
+            " needs no root: hearsay kernel"
         )
     return path
 
@@ -162,7 +162,7 @@ def add_hooks(tree: Path) -> None:
         if count != 1 or not before:
             raise BadOption(
                 "--source",
-                f"a hook finds no place in {hook.file}; Hearsay works with Linux"
+                f"Hearsay's patch does not apply to {hook.file}; use the source of Linux"
                 f" {join_names(recipe.versions)}",
             )
         if "seeded_" in hook.put:
@@ -211,7 +211,7 @@ def _fetch_debian_source(folder: Path, progress: Progress) -> Path:
         "#clear APT::Update;\n"
     )
     apt_config = ("-c", folder / "apt.conf")
-    problem = "this machine's apt names no mirror of Debian"
+    problem = "apt on this machine has no Debian mirror configured"
     for mirror in _mirrors():
         (folder / "sources.list").write_text(f"deb [signed-by={_KEYRING}] {mirror} {_SUITE} main\n")
         try:

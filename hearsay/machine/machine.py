@@ -143,8 +143,8 @@ def require_machine(settings: MachineSettings) -> None:
     """
     if (SHARED_DIR / JOB_FILE).exists():
         raise BadInput(
-            "the machine of a deterministic run imports this file, and it starts a run again; put"
-            " that under: if __name__ == '__main__':"
+            "a deterministic run imports this file, which would start another run; put that call"
+            " under: if __name__ == '__main__':"
         )
     find_kernel()
     if (free_mb := _available_memory_bytes() >> 20) < settings.memory_mb:

@@ -134,7 +134,10 @@ def parse_fault_time(text: str) -> tuple[float, float]:
 def _requested_pace(options: RunOptions, fault_time: str) -> FaultTiming:
     min_s, max_s = parse_fault_time(fault_time)
     if options.at_events:
-        reason = "it cannot be combined with --at-events, whose faults are cut to fit their events"
+        reason = (
+            "it cannot be combined with --at-events, which chooses the length of each fault to"
+            " suit its event"
+        )
         raise BadOption("--fault-time", reason)
     if options.faults and options.time_s < max_s + 1:
         raise BadOption(

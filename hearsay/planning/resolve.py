@@ -147,8 +147,8 @@ def _check_system_fits(system: System, options: RunOptions) -> None:
     if options.deterministic and overrides(system, "address"):
         raise BadOption(
             "--deterministic",
-            f"the nodes of {type(system).__name__} run outside Hearsay, where virtual time"
-            " cannot reach; make a live run",
+            f"the nodes of {type(system).__name__} run outside Hearsay, so they cannot run in"
+            " virtual time; leave out this option",
         )
 
 

@@ -110,8 +110,8 @@ def system_for(options: RunOptions, objects: UserObjects = NO_OBJECTS) -> System
     system = with_network(system, options.network)
     if system.network == "hosts" and overrides(system, "address"):
         raise BadInput(
-            f"--network hosts: the nodes of {type(system).__name__} run outside Hearsay, where"
-            " hosts cannot reach; use --network proxies"
+            f"--network hosts: the nodes of {type(system).__name__} run outside Hearsay, so it"
+            " cannot give them hosts; use --network proxies"
         )
     entry = SYSTEMS.get(options.system)
     is_routed = isinstance(system.messages, MaelstromNetwork)

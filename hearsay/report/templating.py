@@ -14,6 +14,7 @@ from jinja2 import Environment, PackageLoader, StrictUndefined
 
 from hearsay.histories.formatting import describe_duration, format_count, list_names
 from hearsay.report.wording import (
+    as_sentence,
     printable,
     shorten,
 )
@@ -30,7 +31,7 @@ def jinja_environment(package: str, **filters: Callable[..., Any]) -> Environmen
         finalize=_finalize,
     )
     env.filters.update(counted=format_count, duration=describe_duration, short=shorten, **filters)
-    env.filters.update(names=list_names)
+    env.filters.update(names=list_names, as_sentence=as_sentence)
     return env
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from itertools import groupby
 from string import digits
 from typing import Final, assert_never
@@ -17,14 +17,16 @@ from hearsay.checker.verdict import (
     Anomaly,
     Inconclusive,
     Invalid,
+    InvariantScope,
     Valid,
     Verdict,
     by_time,
     combine,
+    is_user_error,
 )
 from hearsay.histories.cluster.event import Event
 from hearsay.histories.cluster.log_lines import fatal_line
-from hearsay.histories.formatting import format_count, join_names
+from hearsay.histories.formatting import format_count
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_op, time_formatter_for
 from hearsay.report.log_diff import log_diff_lines
@@ -40,7 +42,6 @@ COLOURS: Final = {"valid": "green", "invalid": "red", "inconclusive": "yellow"}
 
 _FAULTS_MAX: Final = 10
 _REASONS_MAX: Final = 3
-_NAMES_MAX: Final = 6
 _DETAILS_MAX: Final = 12
 _PROOF_MAX: Final = 40
 _EVIDENCE_MAX: Final = 12
@@ -54,14 +55,6 @@ _METRICS_WIDTH: Final = 80
 
 _SUMMARY_LINES: Final = 8
 """The summary of a failure shows at most this many operations, or lines of a log."""
-
-_CORE_INVARIANTS: Final = (
-    "election safety",
-    "log matching",
-    "leader completeness",
-    "state-machine safety",
-)
-"""The invariants that a valid run names first."""
 
 
 def reason_lines(reasons: Sequence[Reason]) -> Iterator[str]:
@@ -81,13 +74,9 @@ def ineffective_fault_lines(events: Sequence[Event]) -> Iterator[str]:
         for fault in fault_outcomes(events)
         if fault.has_begun and fault.took_effect is False
     ]
-    yield from (
-        f"  {shorten(description, _WIDTH_MAX)}" for description in ineffective[:_FAULTS_MAX]
-    )
+    yield from (shorten(description, _WIDTH_MAX) for description in ineffective[:_FAULTS_MAX])
     if len(ineffective) > _FAULTS_MAX:
-        yield (
-            f"  ... and {format_count(len(ineffective) - _FAULTS_MAX, 'more fault')} had no effect"
-        )
+        yield f"{format_count(len(ineffective) - _FAULTS_MAX, 'more fault')} had no effect"
 
 
 def metric_lines(metrics: Mapping[str, Metric]) -> list[str]:
@@ -101,11 +90,13 @@ def metric_lines(metrics: Mapping[str, Metric]) -> list[str]:
     return lines
 
 
-def failure_lines(verdicts: Mapping[str, Verdict], history: History, explain: str) -> list[str]:
+def failure_lines(
+    verdicts: Mapping[str, Verdict], history: History, explain: str = ""
+) -> list[str]:
     """Return what follows the headline of the first violation: its proof and its diagnosis.
 
-    If anything is left out, the last line suggests the command ``explain``.  If the verdict is not
-    invalid, return the lines of ``verdict_lines`` instead.
+    If anything is left out, the last line suggests the command ``explain``, if one is given.
+    If the verdict is not invalid, return the lines of ``verdict_lines`` instead.
     """
     overall = combine(verdicts.values())
     if not isinstance(overall, Invalid):
@@ -115,7 +106,7 @@ def failure_lines(verdicts: Mapping[str, Verdict], history: History, explain: st
     is_truncated = lines != list(_summary(first, history, _PROOF_MAX))
     if others and first.has_legend and overall.note:  # Later cycles may break weaker levels.
         lines.append(f"  In all, {printable(overall.note)}.")
-    if others or is_truncated:
+    if explain and (others or is_truncated):
         lines.append(f"more    {explain}")
     return lines
 
@@ -180,8 +171,11 @@ def explanation_lines(verdicts: Mapping[str, Verdict], history: History) -> Iter
 
 def verdict_lines(verdicts: Mapping[str, Verdict], history: History) -> Iterator[str]:
     """Yield the lines below a verdict: its explanation, or what a valid one does not cover."""
-    if isinstance(combine(verdicts.values()), Valid):
+    overall = combine(verdicts.values())
+    if isinstance(overall, Valid):
         return omission_lines(verdicts)
+    if is_user_error(overall):
+        return iter(())  # Whatever the other checks miss is only a consequence.
     return explanation_lines(verdicts, history)
 
 
@@ -192,36 +186,29 @@ def omission_lines(verdicts: Mapping[str, Verdict]) -> Iterator[str]:
         yield from (f"  {line}" for line in (seen.allowed_text, seen.left_out_text) if line)
         for verdict in verdicts.values():
             if isinstance(verdict, Valid) and verdict.scope:
-                yield f"  Invariants held: {_list_invariants(verdict.scope.checked)}."
-                if len(verdicts) == 1:  # Otherwise the list would bury the workload's verdict.
-                    yield from (f"  {line}" for line in describe_scope(verdict)[1:])
-                elif verdict.scope.unchecked:
-                    yield (
-                        f"  Invariants not exercised: {_list_invariants(verdict.scope.unchecked)}."
-                    )
+                if len(verdicts) == 1:
+                    yield from (f"  {line}" for line in describe_scope(verdict))
+                else:  # The lists would bury the workload's verdict.
+                    yield f"  {_count_invariants(verdict.scope)}."
 
 
-def _list_invariants(invariants: Iterable[str]) -> str:
-    names = sorted(invariants, key=lambda name: name not in _CORE_INVARIANTS)
-    if len(names) > _NAMES_MAX:
-        names[len(_CORE_INVARIANTS) :] = [f"{len(names) - len(_CORE_INVARIANTS)} more"]
-    return join_names(names)
+def _count_invariants(scope: InvariantScope) -> str:
+    held = f"{format_count(len(scope.checked), 'invariant')} of the replicated log held"
+    return f"{held}; {len(scope.unchecked)} could not be checked" if scope.unchecked else held
 
 
 def describe_scope(verdict: Verdict) -> list[str]:
     """Return a line on the invariants that were checked, and one on what the others need."""
     if isinstance(verdict, Inconclusive) or (scope := verdict.scope) is None:
         return []
+    held = f"Invariants checked: {', '.join(scope.checked)}."
     if not scope.unchecked:
-        return [f"invariants checked: all {len(scope.checked)}"]
+        return [held]
     by_need: dict[str, list[str]] = {}
     for name, need in scope.unchecked.items():
         by_need.setdefault(need, []).append(name)
     missing = (f"{', '.join(names)} (needs {need})" for need, names in by_need.items())
-    return [
-        f"invariants checked: {', '.join(scope.checked)}",
-        f"not exercised: {'; '.join(missing)}",
-    ]
+    return [held, f"Not checked: {'; '.join(missing)}."]
 
 
 def _invalid_lines(verdicts: Mapping[str, Verdict], history: History) -> Iterator[str]:

@@ -30,7 +30,7 @@ FILE_NAME: Final = ".hearsay-index.sqlite"
 SCHEMA_VERSION: Final = 6
 """The schema version of the SQLite table of runs. A table of another version is rebuilt."""
 
-UNCHECKED: Final = "not judged"
+UNCHECKED: Final = "not checked"
 UNREADABLE: Final = "unreadable"
 VERDICTS: Final = ("valid", "invalid", "inconclusive", UNCHECKED, UNREADABLE)
 """The possible values of ``RunSummary.verdict``."""

@@ -88,7 +88,9 @@ def _parse_concurrency(flag: str, value: object, others: Mapping[str, Any]) -> A
     if not isinstance(value, str):
         return convert_value(flag, value, int)
     if (found := re.fullmatch(r"(-?[0-9]{1,30})(n?)", value)) is None:
-        raise BadOption(flag, f"{value!r} is neither a whole number nor one per node, as 2n")
+        raise BadOption(
+            flag, f"{value!r} is neither a whole number nor a number per node, such as 2n"
+        )
     if not found[2]:
         return int(found[1])
     if not isinstance(nodes := others.get("nodes"), int):

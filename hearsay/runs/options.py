@@ -10,6 +10,7 @@ import random
 import shlex
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, replace
+from pathlib import Path
 from typing import Annotated, Any, Final, TypeAlias, get_args, get_type_hints
 
 import msgspec
@@ -31,6 +32,8 @@ from hearsay.runs.option_types import (
 )
 from hearsay.runs.system_table import BUILT_IN
 from hearsay.workloads.aliases import WORKLOAD_ALIASES
+
+DEFAULT_STORE: Final = Path("runs")
 
 DURATION: Final = "DURATION"
 """The metavar of options that take "30s" or "5m"."""
@@ -154,8 +157,9 @@ class RunOptions(Struct, frozen=True, kw_only=True):
     network: Annotated[
         str | None,
         RunOption(
-            help="How nodes reach each other: proxies, or hosts (each node has its own address and "
-            "name, for TCP and UDP).  [default: what your system says, or proxies]",
+            help="How nodes reach each other: through TCP proxies (proxies), or each with its own"
+            " IP address and host name (hosts).  [default: as in your system file, or"
+            " proxies]",
             only_live=True,
             group=SYSTEM,
             metavar="KIND",
@@ -164,9 +168,9 @@ class RunOptions(Struct, frozen=True, kw_only=True):
     consistency_model: Annotated[
         str | None,
         RunOption(
-            help="Guarantee to check: for single objects linearizable, sequential, regular, safe "
-            "or monotonic-reads; for transactions a level such as snapshot-isolation.  "
-            "[default: what your system guarantees, or the strictest]",
+            help="Guarantee to check. For single objects: linearizable, sequential, regular, safe"
+            " or monotonic-reads. For transactions: an isolation level, such as"
+            " snapshot-isolation.  [default: as in your system file, or the strictest]",
             only_live=True,
             group=CHECKING,
             metavar="MODEL",
@@ -184,8 +188,8 @@ class RunOptions(Struct, frozen=True, kw_only=True):
     faults: Annotated[
         tuple[str, ...],
         RunOption(
-            help="Kinds of faults, each alone or as kind:variant, separated by commas "
-            "('hearsay list faults' lists them), or all, or none.",
+            help="Faults to inject, such as kill,partition:halves; or all, or none. 'hearsay list"
+            " faults' lists them.",
             metavar="KIND,...",
             group=FAULTS,
             parser=FAULT_LIST,
@@ -203,8 +207,8 @@ class RunOptions(Struct, frozen=True, kw_only=True):
     at_events: Annotated[
         bool,
         RunOption(
-            help="Let every other fault strike at an event: a new leader, a restart, a change of a "
-            "file, a line of a log.",
+            help="Time half of the faults to hit right after an event, such as an election, a"
+            " restart, a write to a file or a line in a log.",
             group=FAULTS,
         ),
     ] = False
@@ -221,9 +225,10 @@ class RunOptions(Struct, frozen=True, kw_only=True):
     failover_time_s: Annotated[
         float | None,
         RunOption(
-            help="Let a fault on the leader wait this long for a failover, even beyond --time. "
-            "Less than the default also shortens all faults and pauses in proportion.  "
-            "[default: 12s, within --time; a campaign measures it]",
+            help="How long a fault on the leader waits for another node to take over; this may"
+            " extend the run. A value below 12s also shortens all other faults, and the gaps"
+            " between them.  [default: 12s, without extending the run; a campaign measures"
+            " it]",
             name="failover-time",
             unit=" s",
             metavar=DURATION,
@@ -245,7 +250,7 @@ class RunOptions(Struct, frozen=True, kw_only=True):
     time_s: Annotated[
         float,
         RunOption(
-            help="Time for which clients work and faults are injected.",
+            help="How long clients make calls and faults are injected.",
             name="time",
             unit=" s",
             metavar=DURATION,
@@ -256,8 +261,8 @@ class RunOptions(Struct, frozen=True, kw_only=True):
     concurrency: Annotated[
         int,
         RunOption(
-            help="Number of concurrent clients, or 2n for two per node. Unless you set it, each "
-            "node has at least one.",
+            help="Number of concurrent clients, or a number per node such as 2n. By default,"
+            " every node gets at least one.",
             metavar="N[n]",
             group=CLIENTS,
             parser=CLIENT_COUNT,
@@ -267,7 +272,7 @@ class RunOptions(Struct, frozen=True, kw_only=True):
     rate_hz: Annotated[
         float,
         RunOption(
-            help="Operations per second, of all clients together.",
+            help="Total number of calls per second, from all clients.",
             name="rate",
             unit=" operations a second",
             group=CLIENTS,
@@ -278,7 +283,7 @@ class RunOptions(Struct, frozen=True, kw_only=True):
     operation_timeout_ms: Annotated[
         int,
         RunOption(
-            help="Time that a client waits for an answer; it needs a unit.",
+            help="How long a client waits for an answer, with a unit.",
             name="timeout",
             unit=" ms",
             group=CLIENTS,
@@ -322,8 +327,8 @@ class RunOptions(Struct, frozen=True, kw_only=True):
     deterministic: Annotated[
         bool,
         RunOption(
-            help="Make the run in virtual time, so that it can be replayed exactly. It needs "
-            "'hearsay kernel'.",
+            help="Run the system in virtual time, so that the run can be replayed exactly. Run"
+            " 'hearsay kernel' once before.",
             only_live=True,
         ),
     ] = False

@@ -140,7 +140,7 @@ def validate_options(options: RunOptions) -> None:
     if options.bug is not None and options.bug not in (bugs := bugs_of(BUILT_IN)):
         raise BadOption("--bug", unknown_bug_message(options.bug, bugs))
     if options.machine and not options.deterministic:
-        raise BadOption("--machine", "only a deterministic run has one; add --deterministic")
+        raise BadOption("--machine", "it only applies to deterministic runs; add --deterministic")
     machine_settings(options.machine, options.seed)
 
 

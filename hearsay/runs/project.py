@@ -71,8 +71,8 @@ def resolve_for_looking(
             exists = files_of(text.rpartition(":")[0] or text)
             reason = "Hearsay has no record that you made this run" if exists else "it is missing"
             raise BadInput(
-                f"{run.record}: {field}: {text} is not loaded, because {reason}; name yours:"
-                f" {run.command('check')} {option}"
+                f"{run.record}: {field}: Hearsay does not load {text}, because {reason}; name your"
+                f" own file: {run.command('check')} {option}"
             )
     return replace(run, is_trusted=True, local_options=structs.replace(record.options, **overrides))
 

@@ -28,7 +28,7 @@ import msgspec
 
 from hearsay.base import mounts
 from hearsay.base.errors import BadInput, EnvironmentFailure
-from hearsay.base.files import read_json, wrap_os_errors, write_atomically
+from hearsay.base.files import read_json, short_path, wrap_os_errors, write_atomically
 from hearsay.base.spelling import did_you_mean
 from hearsay.checker.verdict import Valid, Verdict, combine
 from hearsay.histories.cluster.assertions import ASSERTIONS_SUFFIX
@@ -38,7 +38,7 @@ from hearsay.nemesis import schedule as schedules
 from hearsay.nemesis.errors import NemesisError
 from hearsay.nemesis.schedule import Schedule
 from hearsay.runs import own_runs
-from hearsay.runs.options import RunOptions
+from hearsay.runs.options import DEFAULT_STORE, RunOptions
 from hearsay.runs.record import SCHEMA_VERSION, RunRecord
 from hearsay.runs.verdict_file import read_verdicts
 
@@ -67,9 +67,16 @@ class RunDirectory:
     is_trusted: bool = field(default=False, compare=False)
     local_options: RunOptions | None = field(default=None, compare=False)
 
+    @property
+    def name(self) -> str:
+        """Return the name of the run in its store, such as "register/20261128T021700Z-7"."""
+        return f"{self.path.parent.name}/{self.path.name}"
+
     def command(self, verb: str, *options: str) -> str:
-        """Return the command ``hearsay VERB`` for this run, to be pasted in any directory."""
-        return shlex.join(("hearsay", verb, str(self.path), *options))
+        """Return the command ``hearsay VERB`` for this run, as typed in the current directory."""
+        is_in_default_store = self.path.resolve() == (DEFAULT_STORE / self.name).resolve()
+        run = self.name if is_in_default_store else str(short_path(self.path))
+        return shlex.join(("hearsay", verb, run, *options))
 
     @property
     def record(self) -> Path:

@@ -108,8 +108,7 @@ def check_nodes(system: str, node_count: int) -> None:
     if entry and entry.nodes_max and node_count > entry.nodes_max:
         raise BadOption(
             "--nodes",
-            f"{node_count} is too many for {system}, which has at most {entry.nodes_max};"
-            " other systems (--system) may have more",
+            f"{node_count} is too many for {system}, which supports at most {entry.nodes_max}",
         )
 
 

@@ -25,6 +25,7 @@ from hearsay.checker.verdict import (
     Valid,
     Verdict,
     combine,
+    is_user_error,
 )
 
 SCHEMA_VERSION: Final = 1
@@ -71,7 +72,10 @@ def verdict_name(verdict: Verdict) -> str:
 
 def verdict_message(verdict: Verdict) -> str:
     """Return the verdict as one sentence."""
-    return f"{verdict_name(verdict).capitalize()}: {describe_verdict(verdict)}"
+    description = describe_verdict(verdict)
+    if is_user_error(verdict):
+        return description[0].upper() + description[1:]
+    return f"{verdict_name(verdict).capitalize()}: {description}"
 
 
 def describe_verdict(verdict: Verdict) -> str:

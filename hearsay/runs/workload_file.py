@@ -121,7 +121,10 @@ def workloads_of(system: System) -> dict[str, str | Workload]:
     with wrap_user_errors(where, type(system)):
         entries: object = system.workloads
     if isinstance(entries, str) or not isinstance(entries, Collection):
-        raise BadOption("--system", f"{where} is {entries!r}, not a tuple; one entry needs a comma")
+        raise BadOption(
+            "--system",
+            f"{where} is {entries!r}, not a tuple; a tuple with one entry needs a trailing comma",
+        )
     found = (each if isinstance(each, str) else _instantiate(each) for each in entries)
     return {each if isinstance(each, str) else each.name: each for each in found}
 
@@ -173,7 +176,10 @@ def _validation_error(chosen: Any) -> str:
     if model not in (None, *MODELS) and not isinstance(model, Model):
         return f".model is {model!r}, not an instance of a hearsay.Model or a stock model's name"
     if not isinstance(checkers, Collection) or not all(map(_is_checker, checkers)):
-        return f".checkers is {checkers!r:.80}, not a tuple of functions; one needs a comma"
+        return (
+            f".checkers is {checkers!r:.80}, not a tuple of functions; a tuple with one entry"
+            " needs a trailing comma"
+        )
     for member in ("model", "checkers", "final_calls"):
         # Misspelt, one of these would be left out silently, and the run might be valid without it.
         if getattr_static(chosen, member) is getattr(Workload, member):
@@ -181,7 +187,7 @@ def _validation_error(chosen: Any) -> str:
             for typo in get_close_matches(member, [each for each in own if each[0] != "_"], 1, 0.9):
                 return f".{typo} means nothing to Hearsay; did you mean {member}?"
     if model is None and not checkers:
-        return " has neither a model nor checkers, so nothing would be judged"
+        return " has neither a model nor checkers, so nothing would be checked"
     kinds: Collection[object] = shapes_of(chosen.answers)
     for kind in kinds:
         if not (isinstance(kind, type) and issubclass(kind, Call)):

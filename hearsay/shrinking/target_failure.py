@@ -21,7 +21,7 @@ from hearsay.shrinking.candidate import ViolationTiming
 def stored_verdicts(run: RunDirectory) -> dict[str, Verdict]:
     """Return the verdicts of a run; raise ``BadInput`` if it has none yet."""
     if not run.verdict.exists():
-        raise BadInput(f"{run.path}: not judged yet; to judge it: {run.command('check')}")
+        raise BadInput(f"{run.path} was not checked yet; to check it: {run.command('check')}")
     return read_verdicts(run.verdict)
 
 

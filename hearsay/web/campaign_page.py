@@ -33,7 +33,7 @@ def render_campaign_page(summary: Summary) -> str:
         "summary.html",
         summary=summary,
         wording=wording,  # The template calls the functions of this module by name.
-        cells=[cell for cell in summary.table if cell.has_runs],
+        cells=[cell for cell in summary.table if cell.done],
         verdicts=(*VERDICTS, NOT_RUN),
         words=_VERDICT_LABELS,
         tones=_CSS_CLASSES,

@@ -148,7 +148,7 @@ def _description(verdict: Verdict | None, problems: list[str], *, in_progress: b
         return problems[0]
     if in_progress:
         return "The run is still going on."
-    return "The run was interrupted, or has not been judged yet."
+    return "The run was interrupted, or has not been checked yet."
 
 
 def _configuration(record: RunRecord) -> dict[str, str]:

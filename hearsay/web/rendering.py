@@ -7,7 +7,7 @@ from typing import Final
 
 from jinja2 import Environment
 
-from hearsay.histories.formatting import describe_duration
+from hearsay.histories.formatting import describe_elapsed
 from hearsay.report import templating
 
 STYLE: Final = "hearsay.css"
@@ -25,14 +25,6 @@ def read_static(name: str) -> str:
 
 @cache
 def _environment() -> Environment:
-    env = templating.jinja_environment("hearsay.web", seconds=_format_seconds)
+    env = templating.jinja_environment("hearsay.web", seconds=describe_elapsed)
     env.globals["style"] = read_static(STYLE)
     return env
-
-
-def _format_seconds(seconds: float) -> str:
-    """Return a duration in words: "42.0 s", "12 min", "3 h 20 min"."""
-    if seconds < 120:
-        return describe_duration(round(seconds * 1e9))
-    minutes = round(seconds / 60)
-    return f"{minutes} min" if minutes < 120 else f"{minutes // 60} h {minutes % 60} min"

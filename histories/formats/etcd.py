@@ -154,7 +154,7 @@ class _Operation(_EtcdStruct, frozen=True):
 
 def notes_on(files: Sequence[PurePath]) -> Iterator[str]:
     """Yield sentences on what a verdict about these files of a report does not cover."""
-    yield "Keys and values are judged; revisions, counts, leases and watches are not."
+    yield "Keys and values are checked; revisions, counts, leases and watches are not."
     if len(files) == 1 and files[0].parent.name.startswith("client-"):
         yield f"This file has one client's calls; to check all, name {files[0].parent.parent}."
 

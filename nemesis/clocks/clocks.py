@@ -80,7 +80,7 @@ class NodeClock:
             return Evidence(
                 f"{self._node} read its clock, which {active.last_reading}", effect=True
             )
-        return Evidence(f"{self._node} did not read its clock meanwhile", effect=False)
+        return Evidence(f"{self._node} did not read its clock during the fault", effect=False)
 
     async def heal(self) -> None:
         if self._deviation.active:

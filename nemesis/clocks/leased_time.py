@@ -163,7 +163,7 @@ class LeasedTime:
 def vdso_unsupported_reason() -> str | None:
     """Try whether the vDSO can be patched on this machine; if not, return the reason."""
     if (machine := os.uname().machine) != "x86_64":
-        return f"Hearsay can make clocks wrong only on x86-64, not on {machine}"
+        return f"clock faults need x86-64, and this machine is {machine}"
     try:
         offset = _plan_own_patch(CLOCKS)[0].offset + _own_vdso().start
         with Path("/proc/self/mem").open("r+b", buffering=0) as memory:

@@ -66,7 +66,9 @@ class ClusterView:
         if isinstance(target, Victim):
             nodes = [node for node in nodes if node in self.victims.get(target, ())]
             if not nodes:
-                raise NoTarget(f"{describe_target(target)} does not exist, or is out of action")
+                raise NoTarget(
+                    f"{describe_target(target)} does not exist, or is already unavailable"
+                )
         return resolve(
             target, nodes, self.leader, self.rng, self.sources, trigger_node=self.trigger_node
         )

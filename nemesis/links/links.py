@@ -47,8 +47,9 @@ class Links:
         if _between_nodes(links) and not self._layer.has_peer_traffic:
             otherwise = f"; or else {USE_HOSTS}" if isinstance(self._layer, ProxyLayer) else ""
             raise IneffectiveFault(
-                "no node has ever reached another one through Hearsay's network; the system must"
-                f" use the addresses of Node.address_of() or Node.peers{otherwise}"
+                "the nodes never contacted each other through Hearsay's proxies, so it cannot cut"
+                " their links; configure them with the addresses from Node.address_of() or"
+                f" Node.peers{otherwise}"
             )
         await self._layer.impose(links, condition)
         self._bypasses.begin(links, condition)
@@ -185,8 +186,8 @@ class _BypassDetector:
         if not pairs:
             return None
         return Evidence(
-            f"{list_names(pairs)} were connected past the proxies; nodes must advertise the"
-            " addresses of Node.address_of(), not their own ports; or else "
-            f"{USE_HOSTS}",
+            f"{list_names(pairs)} were connected directly, bypassing the proxies; let the nodes"
+            " advertise the addresses from Node.address_of() instead of their own ports, or"
+            f" {USE_HOSTS}",
             effect=False,
         )

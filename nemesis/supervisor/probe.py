@@ -46,8 +46,10 @@ _SANDBOX_REMEDY: Final = (
     "a sandbox forbids seccomp; leave it, or use docker run --security-opt seccomp=unconfined"
 )
 _REMEDIES: Final = {
-    errno.EBUSY: "another supervisor watches Hearsay itself; on WSL2, set networkingMode=NAT in"
-    " .wslconfig",
+    errno.EBUSY: (
+        "another program already intercepts Hearsay's system calls; on WSL2, set"
+        " networkingMode=NAT in .wslconfig"
+    ),
     errno.EPERM: _SANDBOX_REMEDY,
     errno.EACCES: _SANDBOX_REMEDY,
 }

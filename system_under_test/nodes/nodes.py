@@ -221,7 +221,8 @@ class Nodes:
         if len(same := [version for version, it in commands.items() if it == latest]) > 1:
             self.guarded.report_user_error(
                 f"command() starts the same program for the versions {' and '.join(same)}, so an"
-                " upgrade tests nothing; let its words, env or image differ by node.version"
+                " upgrade would test nothing; make its arguments, env or image depend on"
+                " node.version"
             )
         return command
 

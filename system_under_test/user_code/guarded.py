@@ -108,7 +108,7 @@ class GuardedSystem:
         nobody can blame it.
         """
         if self.user_error is not None and (self._is_error_fatal or not self.has_answered):
-            raise UserCodeFailed(self.user_error)
+            raise UserCodeFailed(f"error in your code: {self.user_error}")
 
     @property
     def has_client_programs(self) -> bool:
@@ -388,7 +388,7 @@ class GuardedSystem:
     def report_user_error(self, problem: str) -> None:
         """Record the first bug in the user's code, and pass it to ``on_user_error``."""
         if self.user_error is None:
-            self.user_error = f"--system: {problem}"
+            self.user_error = problem
             if self.on_user_error is not None:
                 self.on_user_error(self.user_error)
 

@@ -13,7 +13,6 @@ from hearsay.checker.base import Budget
 from hearsay.checker.impact import impact_of
 from hearsay.checker.signature import signatures
 from hearsay.checker.stalls import check_stalls, stalls_of
-from hearsay.checker.stats import outages_by_service
 from hearsay.checker.verdict import Inconclusive, Invalid, Valid
 from hearsay.histories.call import Failed, Indeterminate, Ok, Outcome, Read, Write
 from hearsay.histories.cluster.event import (
@@ -173,8 +172,6 @@ def test_reads_hide_no_stall_of_changes_at_their_node(reader: str, found: tuple[
     assert (
         signatures({"it": check_stalls([*stalls_of(events, history, NODES)], history, 5)}) == found
     )
-    outages = outages_by_service(history)
-    assert (len(outages["reads"]), len(outages["changes"])) == (0, 1)
 
 
 def test_the_impact_counts_overlapping_faults_but_each_call_once() -> None:
@@ -187,10 +184,10 @@ def test_the_impact_counts_overlapping_faults_but_each_call_once() -> None:
         ]
     )
     impact = impact_of(events, history, NODES, stalls_of(events, history, NODES))
-    assert str(impact) == (
-        "3 faults, 1 failover, 4 restarts; 50 calls served during faults and 40 between;"
-        " longest stall 5.4 s"
-    )
+    assert str(impact) == "3 faults, 1 failover and 4 restarts"
+    assert (impact.served_during, impact.served_between) == (50, 40)
+    assert impact.describe_stalls() == "the longest stall was 5.4 s"
+    assert (impact + impact).injected == {"kill": 4, "pause": 2}
     assert impact.attempt_kinds == {"kill", "pause"}
     assert impact.failed_over == {"kill"}
     assert ((impact + impact).faults, (impact + impact).stall_ns) == (6, impact.stall_ns)

@@ -47,7 +47,7 @@ def table_of(kind: Any) -> Iterator[str]:
             yield f"| `{field.name}` | {message} | {meanings[field.name]} |"
     if kind is Matrix:
         names = ", ".join(f"`{field.name}`" for field in fields if field.name in options)
-        yield from ("", f"It also takes a value or a list for {names}.")
+        yield from ("", f"A matrix also accepts a value, or a list of values, for {names}.")
 
 
 def describe_type(kind: Any) -> str:

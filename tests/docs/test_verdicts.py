@@ -17,14 +17,14 @@ def row_of(cause: Cause) -> str:
     run = "" if cause in (Cause.LITTLE_TESTED, Cause.SELF_TEST_FAILED) else code
     campaign = {
         Tolerance.NEVER: code,
-        Tolerance.IN_RANDOM_RUNS: f"tolerated in a random run with faults; else {code}",
+        Tolerance.IN_RANDOM_RUNS: f"tolerated in a random run with faults; otherwise {code}",
         Tolerance.IN_ANY_RUN: "tolerated",
     }
     return f"| {cause.value} | {rule.description} | {run} | {campaign[rule.tolerance]} |"
 
 
 def test_the_page_has_every_cause(golden: GoldenFiles) -> None:
-    head = ("| cause | meaning | a run exits with | its campaign |", "|---|---|---|---|")
+    head = ("| cause | meaning | exit code of the run | in a campaign |", "|---|---|---|---|")
     text, count = re.subn(
         r"(<!-- causes -->\n).*?(<!-- end -->)",
         lambda found: "\n".join((found[1], *head, *map(row_of, Cause), "", found[2])),

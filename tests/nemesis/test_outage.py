@@ -46,7 +46,7 @@ async def test_faults_by_role_silence_a_minority_together(seed: int) -> None:
     assert not system.dead & system.paused
     assert len(held) == 3
     assert len(refused) == 1
-    assert refused[0].endswith("out of action; hitting another node would leave no majority")
+    assert refused[0].endswith("unavailable; hitting another node would leave no majority")
 
 
 async def test_a_minority_is_fewer_when_others_are_out() -> None:
@@ -55,7 +55,7 @@ async def test_a_minority_is_fewer_when_others_are_out() -> None:
     assert len(held[1].nodes) == 1
     assert (
         held[1].detail
-        == "some nodes were spared to keep a majority: n0 and n2 are already out of action"
+        == "some nodes were spared to keep a majority: n0 and n2 are already unavailable"
     )
 
 
@@ -73,22 +73,22 @@ async def test_a_node_that_is_out_is_not_hit_again() -> None:
     held, refused = await overlapped(
         system, Kill(Named((N0,))), Pause(Named((N0, N1))), Kill(Named((N1,)))
     )
-    assert (held[1].nodes, held[1].detail) == ((N1,), "n0 is already out of action")
-    assert refused == ["n1 is already out of action"]
+    assert (held[1].nodes, held[1].detail) == ((N1,), "n0 is already unavailable")
+    assert refused == ["n1 is already unavailable"]
 
 
 async def test_whoever_is_named_is_hit_beyond_a_minority_and_that_is_reported() -> None:
     system = FakeSystem(count=3)
     held, _ = await overlapped(system, Kill(Named((N0,))), Kill(All()))
     assert system.dead == {N0, N1, N2}
-    out = "n0 is already out of action"
+    out = "n0 is already unavailable"
     assert held[1].detail == f"{out}; no majority is left, because {out}"
 
 
 async def test_a_partition_that_leaves_no_majority_says_so() -> None:
     system = FakeSystem(count=3)
     held, _ = await overlapped(system, Kill(Named((N0,))), Isolate(Named((N2,))))
-    note = "no majority is left, because n0 is already out of action"
+    note = "no majority is left, because n0 is already unavailable"
     assert held[1].detail == f"n0 <-x-> n2, n1 <-x-> n2; {note}"
 
 
@@ -100,7 +100,7 @@ async def test_of_a_cluster_of_which_nodes_are_removed_fewer_may_be_out(seed: in
     assert system.paused <= {N0, N4}
     assert refused in (
         [],
-        ["n1 is already out of action; hitting another node would leave no majority"],
+        ["n1 is already unavailable; hitting another node would leave no majority"],
     )
     assert bool(system.paused) != bool(refused)
 
@@ -119,4 +119,4 @@ async def test_the_leader_that_is_to_end_already_is_replaced_and_the_detail_says
     system = FakeSystem(count=5, leader="n1")
     held, _ = await overlapped(system, Kill(Named((N1,))), Pause(Leader()))
     assert held[1].nodes != (N1,)
-    assert held[1].detail == "random node, because the leader is already out of action"
+    assert held[1].detail == "random node, because the leader is already unavailable"

@@ -62,7 +62,7 @@ def test_the_clients_follow_the_nodes(typed: dict[str, Any], clients: int) -> No
         ({"concurrency": "n2"}, "--concurrency: 'n2' is neither"),
         ({"concurrency": "0n"}, "--concurrency: 0 is too small"),
         ({"nodes": 51}, "--nodes: 51 is not between 1 and 50"),
-        ({"system": None, "nodes": 10}, "--nodes: 10 is too many for .*, which has at most 9"),
+        ({"system": None, "nodes": 10}, "--nodes: 10 is too many for .*, which supports at most 9"),
         ({"options": {"availability": 99}}, "availability: '99' is neither total nor a number"),
     ],
 )

@@ -90,7 +90,7 @@ def test_the_lost_writes_of_the_worked_example_are_found_and_explained(tmp_path:
     assert "Invalid" in done.stdout
     assert "These operations alone prove it" in done.stdout
     assert "raft" not in done.stdout, "no traces were promised"
-    assert f"--system {STORE / 'system.py'}" in done.stdout, "the command that runs it again"
+    assert "repeat  hearsay replay " in done.stdout
 
 
 @pytest.mark.deep
@@ -143,7 +143,7 @@ def test_a_server_that_does_not_start_is_an_environment_that_failed(tmp_path: Pa
             "self.calls = getattr(self, 'calls', 0) + 1\n"
             "        if self.calls > 5: __import__('threading').Event().wait()",
             2,
-            "The run is incomplete: --system: your code blocks the event loop",
+            "Error in your code: your code blocks the event loop",
         ),
     ],
     ids=["leaves processes and exits", "knows no compare-and-set", "blocks after a while"],

@@ -10,7 +10,8 @@ import typer
 from hearsay.cli.command_classes import install_command_classes
 from hearsay.cli.help import OUTPUT
 from hearsay.cli.main import main
-from hearsay.cli.options import DEFAULT_STORE, EPILOG, JobsOption, StoreOption, duration_option
+from hearsay.cli.options import EPILOG, JobsOption, StoreOption, duration_option
+from hearsay.runs.options import DEFAULT_STORE
 from tests.zoo.command import STRATEGIES, ZooOptions, run_zoo
 
 app = typer.Typer(rich_markup_mode=None, add_completion=False)

@@ -43,7 +43,7 @@ def test_hunts_and_directed_schedules_are_counted() -> None:
     [
         (
             ("--explore", "luck"),
-            "--explore: 'luck' is not one of random, pct, alone, pairs, outages",
+            "--explore: 'luck' is not one of random, pct, alone, pairs, long",
         ),
         (("--explore", "pct", "--live"), "--explore: pct needs simulated runs; omit --live"),
     ],

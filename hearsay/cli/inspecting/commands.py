@@ -26,7 +26,6 @@ from hearsay.cli.help import (
     YOUR_SYSTEM,
 )
 from hearsay.cli.options import (
-    DEFAULT_STORE,
     EPILOG,
     AroundOption,
     BeginOption,
@@ -56,7 +55,7 @@ from hearsay.cli.options import (
     WithinOption,
     WorkloadOption,
 )
-from hearsay.runs.options import ONLY_BUILT_IN
+from hearsay.runs.options import DEFAULT_STORE, ONLY_BUILT_IN
 
 app = typer.Typer(rich_markup_mode=None)
 list_app = typer.Typer(
@@ -68,11 +67,11 @@ app.add_typer(list_app, name="list", rich_help_panel=YOUR_SYSTEM)
 @app.command(
     "explain",
     help="Explain the verdict on a run or a history file.\n\n"
-    "For a run, its command, statistics and faults come first.",
+    "This prints all violations in full, and for a run also its statistics and faults.",
     rich_help_panel=HISTORIES,
 )
 @app.command(
-    help="Check history files, or judge stored runs again.",
+    help="Check history files, or check stored runs again.",
     epilog=EPILOG,
     rich_help_panel=HISTORIES,
 )
@@ -138,7 +137,8 @@ def check(
         raise typer.Exit(check_one(first, ""))
     if draw is not None:
         raise BadOption(
-            "--draw", "the pictures of several files would mix; give one file at a time"
+            "--draw",
+            "the pictures of several files would overwrite each other; check one file at a time",
         )
     from hearsay.cli.inspecting.check import check_several
 
@@ -212,13 +212,12 @@ def log(
 ) -> None:
     """Show what a run recorded, in order of time.
 
-    A failed run shows the failing key from the first operation of the proof to the last, unless
-    options select something else.
+    The list merges the operations, the faults, and the traces and logs of the nodes. For a failed
+    run, it shows only the failing key, from the first operation of the proof to the last, unless
+    you select something else.
 
-    There are operations, faults, and the traces and logs of the nodes. Operations alone are
-    shown as a table: with '--only operations', with a filter on them, or for a history file.
-
-    An option that is given several times accepts any of its values.
+    If only operations are selected, they are shown as a table. If you give an option several times,
+    a line may match any of the values.
     """
     from hearsay.cli.inspecting.log import WITHIN_MS, LogSelection, show_log
 
@@ -320,23 +319,24 @@ def faults(
     system: Annotated[
         str | None,
         typer.Option(
-            help="Say which faults work on this system here, how, and why others do not.",
+            help="Show which faults work on this system and this machine, and what the others"
+            " need.",
             autocompletion=complete_system,
         ),
     ] = None,
     settings: Annotated[
         list[str] | None,
         typer.Option(
-            "--set", help="Set an option of the system, as for run.", metavar="NAME=VALUE"
+            "--set", help="Set an option of the system, as in 'hearsay run'.", metavar="NAME=VALUE"
         ),
     ] = None,
     nodes: Annotated[
-        int | None, typer.Option(help="Number of nodes, as for run.", metavar="N")
+        int | None, typer.Option(help="Number of nodes, as in 'hearsay run'.", metavar="N")
     ] = None,
     network: Annotated[
         str | None,
         typer.Option(
-            help="How nodes reach each other: proxies or hosts, as for run.",
+            help="How nodes reach each other: proxies or hosts, as in 'hearsay run'.",
             autocompletion=OPTION_COMPLETERS["network"],
             metavar="KIND",
         ),
@@ -399,7 +399,7 @@ def docs(
 VerdictFilter = Annotated[
     str | None,
     typer.Option(
-        help="List only runs with this verdict: valid, invalid, inconclusive, 'not judged' or "
+        help="List only runs with this verdict: valid, invalid, inconclusive, 'not checked' or "
         "unreadable.",
         autocompletion=completer_for("runs.index:VERDICTS"),
         rich_help_panel=SELECTING,
@@ -483,7 +483,7 @@ def runs(
     limit: Annotated[
         int,
         typer.Option(
-            help="List at most this many runs, the latest ones; 0: all.",
+            help="List only the latest N runs; 0 lists all of them.",
             metavar="N",
             rich_help_panel=SELECTING,
         ),
@@ -524,7 +524,7 @@ def runs(
 
 @app.command(rich_help_panel=HISTORIES)
 def serve(
-    port: Annotated[int, typer.Option(help="Port on 127.0.0.1; 0: any free port.")] = 8080,
+    port: Annotated[int, typer.Option(help="Port on 127.0.0.1; 0 chooses a free one.")] = 8080,
     store: StoreOption = DEFAULT_STORE,
 ) -> None:
     """Show all runs in the browser, on this machine only.

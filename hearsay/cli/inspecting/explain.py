@@ -16,6 +16,7 @@ from rich.table import Table
 from hearsay.analysis.coverage_warnings import coverage_warnings
 from hearsay.base.errors import BadInput, ReportError
 from hearsay.base.exit_codes import ExitCode
+from hearsay.base.files import short_path
 from hearsay.checker.reasons import reasons_of
 from hearsay.checker.stats import stats
 from hearsay.checker.verdict import Valid
@@ -57,25 +58,28 @@ def explain_run(name: str, store: Path, *, as_json: bool) -> ExitCode:
     journal = read_journal(run.journal)
     history = history_of(journal)
     console = Terminal()
-    console.print(f"{run.path}", style="bold")
-    console.print(f"started {record.started}, git commit {record.commit or 'unknown'}", style="dim")
-    console.print(_operation_table(history))
-    metrics = {} if verdict is None else read_metrics(run.verdict)
-    for line in (*metric_lines(metrics), *reason_lines(reasons_of(history))):
-        console.print(line)
-    console.print(_fault_table(history.faults) if history.faults else "No fault was injected.")
-    warnings = (f"warning: {it.text}" for it in coverage_warnings(record, journal.events, history))
-    for line in (*ineffective_fault_lines(journal.events), *warnings):
-        console.print(line, style="yellow")
-    console.print()
     if verdict is None:
-        console.print(f"Not judged yet; to judge it: {run.command('check')}", style="yellow")
+        message = f"The run was not checked yet. To check it: {run.command('check')}"
+        console.print(message, style="yellow")
     else:
         message, style = style_verdict(verdict, verdict_message(verdict), record.options.bug)
         console.print(message, style=style)
         for line in explanation_lines(read_verdicts(run.verdict), history):
             console.print(line)
-        console.print(f"report  {run.report}")
+    console.print()
+    console.print(_operation_table(history))
+    metrics = {} if verdict is None else read_metrics(run.verdict)
+    for line in (*metric_lines(metrics), *reason_lines(reasons_of(history))):
+        console.print(line)
+    console.print()
+    console.print(_fault_table(history.faults) if history.faults else "No fault was injected.")
+    warnings = (it.text for it in coverage_warnings(record, journal.events, history))
+    for line in (*ineffective_fault_lines(journal.events), *warnings):
+        console.print(f"warning: {line}", style="yellow")
+    console.print()
+    console.print(f"started {record.started}, at git commit {record.commit or 'unknown'}")
+    if verdict is not None:
+        console.print(f"report  {short_path(run.report)}")
     console.print(f"repeat  {record.command}")
     return code
 
@@ -111,7 +115,7 @@ def open_report(target: str, store: Path, *, model: str | None, workload: str | 
     flag = "--model" if model else "--workload" if workload else ""
     if (file := history_file(target, store)) is None:
         if flag:
-            raise BadInput(f"{flag}: works only for history files, and {target} is not a file")
+            raise BadInput(f"{flag} only works for history files, and {target} is not a file")
         page = RunStore(store).find(target).report
         is_current = has_trusted_csp(page)
     else:
@@ -127,7 +131,7 @@ def open_report(target: str, store: Path, *, model: str | None, workload: str | 
         if result.no_report:
             raise ReportError(result.no_report)
     console = Terminal()
-    console.print(f"report  {page}")
+    console.print(f"report  {short_path(page)}")
     open_in_browser(page, console)
     return ExitCode.VALID
 

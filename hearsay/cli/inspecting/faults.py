@@ -29,7 +29,9 @@ from hearsay.planning.resolve import require_environment, resolve
 from hearsay.runs.options import RunOptions
 from hearsay.runs.parsing import parse_options
 
-_DEFAULT_VARIANTS_NOTE: Final = "A kind alone chooses among the variants with a star."
+_DEFAULT_VARIANTS_NOTE: Final = (
+    "If you name a kind without a variant, Hearsay chooses among the variants marked with a star."
+)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -128,7 +128,7 @@ def list_runs(options: RunsOptions, store: Path, *, as_json: bool) -> ExitCode:
     """
     run_filter = options.filter()
     if not store.is_dir():
-        raise BadInput(f"there is no store in {store}; 'hearsay run' makes one")
+        raise BadInput(f"there are no runs in {store} yet; 'hearsay run' makes one")
     with closing(RunIndex(store)) as index:
         if options.rebuild:
             index.rebuild()

@@ -57,7 +57,7 @@ def read_source(target: str, store: Path, *, with_traces: bool = False) -> Loade
     if (path := history_file(target, store)) is not None:
         if find_traces(path):
             command = shlex.join(("hearsay", "check", str(path)))
-            raise BadInput(f"{path} holds no history, but traces; try: {command}")
+            raise BadInput(f"{path} contains traces of nodes, not a history; try: {command}")
         with spool_if_pipe(path) as file:
             parsed = read_history(file, codec_of(read_header(file)))
         return LoadedHistory(name=path.stem, history=parsed.history, events=parsed.events)

@@ -15,7 +15,8 @@ from hearsay.runs.store import RunDirectory
 
 FAILURE: Final = "failure"
 AROUND_FAILURE_HINT: Final = (
-    "'--around failure' adds other keys, failed calls and all traces; '--from 0' shows everything."
+    "Add '--around failure' to see the other keys, failed calls and all traces, or '--from 0' to"
+    " see the whole run."
 )
 """The note below what a failed run shows by default."""
 
@@ -57,7 +58,7 @@ def window_around(
         problem = f"{around!r} is neither the number of an operation nor {FAILURE!r}"
         raise BadOption("--around", problem)
     if not isinstance(verdict := run and run.read_verdict(), Invalid):
-        problem = "no failure is known in this run; 'hearsay check' looks for one"
+        problem = "this run has no known failure; 'hearsay check' checks it again"
         raise BadOption("--around", problem)
     first = verdict.anomalies[0]
     if (span := span_of(first, history)) is None:

@@ -35,7 +35,6 @@ from hearsay.campaign.workers import LocalWorkers
 from hearsay.cli.manual import manual_root
 from hearsay.cli.signals import interrupted_once
 from hearsay.cli.terminal import Terminal
-from hearsay.histories.formatting import format_count
 from hearsay.runs.system_table import SYSTEMS
 from hearsay.web.campaign_page import render_campaign_page
 
@@ -63,6 +62,7 @@ class CampaignOptions:
     keep: Literal["failures", "all"] | None = None
     junit: Path | None = None
     markdown: Path | None = None
+    verbose: bool = False
 
     @property
     def given(self) -> dict[str, Any]:
@@ -118,7 +118,7 @@ def run_campaign(options: CampaignOptions, store: Path) -> ExitCode:
     try:
         _export(options, directory.junit.read_bytes(), markdown(summary))
     finally:
-        print_summary(console, summary, store)
+        print_summary(console, summary, store, verbose=options.verbose)
     return ExitCode(summary.exit_code)
 
 
@@ -135,7 +135,10 @@ def execute_campaign(
         store, options.file, spec, text, resume=options.resume, seed=options.given.get("seed")
     )
     if options.resume and not directory.records.exists():
-        console.print("No interrupted campaign with these files and this code has any results.")
+        console.print(
+            "There is nothing to resume, so a new campaign begins: no interrupted campaign has the"
+            " same files and code."
+        )
     # These may differ from the interrupted campaign's.
     budget = replace(record.spec.budget, seconds=options.seconds or record.spec.budget.seconds)
     record = replace(
@@ -156,21 +159,15 @@ def execute_campaign(
     with directory, interrupted_once():
         with _make_workers(options, record, settings, progress.refresh) as workers:
             coordinator = Coordinator(directory, record, workers, progress)
-            progress.attach(
-                coordinator, directory.name, first_seed(record.spec, record.first_fresh)
-            )
+            progress.attach(coordinator, first_seed(record.spec, record.first_fresh))
             try:
-                with progress:
+                with progress.line:
                     end_reason = coordinator.run()
             except CannotRun as failure:
                 mounts.remove_tree(directory.path)  # Resumed, it would count these failures.
                 raise failure.error from None
-        deleted = delete_orphan_runs(store, directory.name, coordinator.results)
+        delete_orphan_runs(store, directory.name, coordinator.results)
         summary = _write_results(directory, store, record, coordinator, end_reason)
-    if deleted:
-        console.print(
-            f"deleted {format_count(deleted, 'run')} that showed nothing new", style="dim"
-        )
     return summary, directory
 
 

@@ -1,89 +1,67 @@
-"""Print the progress and the summary of a campaign."""
+"""Print the progress and the result of a campaign.
+
+The console gets the result, the proof and the next command.  The page has everything else, and
+``--verbose`` prints most of that, too.
+"""
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator
-from datetime import timedelta
-from itertools import chain
+from collections.abc import Iterator, Sequence
 from pathlib import Path
-from typing import Final, Self
+from typing import Final
 
 from rich.console import Console
-from rich.progress import (
-    BarColumn,
-    Progress,
-    TextColumn,
-)
+from rich.table import Table
 
+from hearsay.base.exit_codes import ExitCode
+from hearsay.base.files import short_path
 from hearsay.campaign import wording
 from hearsay.campaign.coordinator import Coordinator
-from hearsay.campaign.coverage import Coverage
 from hearsay.campaign.groups import signature_of
-from hearsay.campaign.records import (
-    KNOWN,
-    TOLERATED,
-    Record,
-    TaskResult,
-)
-from hearsay.campaign.sampling import SETTING_PREFIX
+from hearsay.campaign.records import KNOWN, TOLERATED, Record, TaskResult
 from hearsay.campaign.summary import EndReason, FailureGroup, Summary
 from hearsay.cli.inspecting.runs import warn_if_large
-from hearsay.histories.formatting import format_count
+from hearsay.cli.run_summary import first_warnings
+from hearsay.cli.running.progress_line import ProgressLine
+from hearsay.histories.formatting import describe_elapsed, format_count
 from hearsay.report.text import COLOURS
+from hearsay.runs.store import RunDirectory
 
-PROGRESS_INTERVAL_S: Final = 60.0
-"""Without a terminal, a line of progress is printed after this many seconds."""
+GROUPS_MAX: Final = 4
+"""The console shows the first failure with its proof, and this many in all."""
 
 
 class CampaignProgress:
-    """The progress of a campaign: a bar on a terminal, and a line a minute elsewhere.
-
-    The first failure of each group is printed at once, with its report.
-    """
+    """Shows how far a campaign has come, and names the first invalid run of each kind at once."""
 
     def __init__(self, console: Console, store: Path) -> None:
+        self.line = ProgressLine(console)
         self._console = console
         self._store = store
-        self._bar = Progress(
-            BarColumn(),
-            TextColumn("{task.description}", markup=False),
-            console=console,
-            transient=True,
-            # Workers are forked while the bar is shown, and a fork is unsafe if there are threads.
-            auto_refresh=False,
-            disable=not console.is_terminal,
-        )
-        self._task = self._bar.add_task("")
         self._coordinator: Coordinator | None = None
         self._phase = ""
         self._done = 0
         self._total = 0
         self._counts: Counter[str] = Counter()
         self._signatures: set[str] = set()
-        self._printed_at_s = 0.0
 
-    def attach(self, coordinator: Coordinator, name: str, seed: int | None) -> None:
-        """Print the name and size of the campaign, and how much of it was done before."""
-        self._coordinator, self._printed_at_s = coordinator, coordinator.elapsed_s
+    def attach(self, coordinator: Coordinator, seed: int | None) -> None:
+        """Print the size of the campaign, and how much of it was done before."""
+        self._coordinator = coordinator
         before, limit_s = coordinator.results.by_task, coordinator.spec.budget.seconds
         self._counts.update(result.verdict for result in before.values())
         count = sum(not task.is_probe for task in coordinator.tasks)
         size = (
-            format_count(count, "run") if limit_s is None else f"up to {_format_elapsed(limit_s)}"
+            f"Making {format_count(count, 'run')}"
+            if limit_s is None
+            else f"Testing for up to {describe_elapsed(limit_s)}"
         )
         seeds = "" if seed is None else f", from seed {seed}"
         resumed = (
             f"; {format_count(len(before), 'run')} made before the interruption" if before else ""
         )
-        self._console.print(f"campaign {name}: {size}{seeds}{resumed}")
-
-    def __enter__(self) -> Self:
-        self._bar.start()
-        return self
-
-    def __exit__(self, *_: object) -> None:
-        self._bar.stop()
+        self._console.print(f"{size}{seeds}{resumed}.", style="dim")
 
     def refresh(self) -> None:
         """Show the progress by time, or by runs if there is no time limit."""
@@ -92,106 +70,125 @@ class CampaignProgress:
         self._coordinator.check_deadline()
         seconds, limit_s = self._coordinator.elapsed_s, self._coordinator.spec.budget.seconds
         if limit_s is None:
-            done, total = float(self._done), float(self._total)
-            stage = (
-                f"{_format_elapsed(seconds)}, {self._phase}, {self._done:,} of {self._total:,} done"
-            )
+            fraction = self._done / max(self._total, 1)
+            stage = f"{self._phase}, {self._done:,} of {self._total:,} done"
         else:
-            done, total = seconds, limit_s
-            stage = f"{_format_elapsed(seconds)} of {_format_elapsed(limit_s)}, {self._phase}"
-        message = f"{stage}: {wording.format_counts(self._counts)}"
-        self._bar.update(self._task, description=message, completed=done, total=total, refresh=True)
-        if not self._console.is_terminal and seconds >= self._printed_at_s + PROGRESS_INTERVAL_S:
-            self._printed_at_s = seconds - seconds % PROGRESS_INTERVAL_S
-            self._console.print(message)
+            fraction, stage = seconds / limit_s, self._phase
+        self.line.show(seconds, f"{stage}: {wording.format_counts(self._counts)}", fraction)
 
     def on_phase(self, phase: str, total: int) -> None:
         self._phase, self._done, self._total = phase, 0, total
 
     def on_record(self, record: Record) -> None:
-        assert self._coordinator is not None
         self._done += 1
         if not isinstance(record, TaskResult):
             return
         self._counts[record.verdict] += 1
-        has_failed = record.has_failed and record.verdict != TOLERATED
-        is_new = has_failed and signature_of(record) not in self._signatures
-        if is_new and not self._coordinator.is_unable_to_start:
+        if record.verdict == "invalid" and signature_of(record) not in self._signatures:
             self._signatures.add(signature_of(record))
-            title = self._coordinator.tasks[record.task].title
-            style = COLOURS.get(record.verdict, "magenta")
-            self._console.print(
-                f"{_format_elapsed(record.at)} {record.verdict}: {title}", style=style
-            )
-            self._console.print(f"    {record.sentence}")
-            if record.run:
-                self._console.print(f"    report  {self._store / record.run / 'report.html'}")
+            explain = RunDirectory(self._store / record.run).command("explain")
+            self._console.print(f"A run failed: {explain}", style="red")
 
 
-def _format_elapsed(seconds: float) -> str:
-    return str(timedelta(seconds=int(seconds)))
-
-
-def print_summary(console: Console, summary: Summary, store: Path) -> None:
-    """Print what a campaign has tested and found; the verdict comes last."""
-    warn_if_large(store, console)
-    for line in chain(*map(_coverage_lines, summary.coverage)):
-        console.print(line, style="dim")
-    versions = ", ".join(f"{name} {value}" for name, value in wording.versions(summary).items())
-    for title, text in {"versions": versions, **wording.coverage_rows(summary)}.items():
-        console.print(f"{title:12}{text}")
-    for known in summary.known:
-        message = (
-            f"{wording.describe_known(known)}, {wording.describe_occurrences(known)}:"
-            f" {known.reason}"
-        )
-        console.print(f"{'known':12}{message}")
-    for line in wording.warnings(summary):
-        console.print(line, style="yellow")
-    for group in summary.groups:
-        console.print(f"\n{group.members[0].sentence}", style="bold")
-        console.print("\n".join(_group_lines(group, store)))
+def print_summary(
+    console: Console, summary: Summary, store: Path, *, verbose: bool = False
+) -> None:
+    """Print what a campaign has found.  A violation or an error in the user's code comes first."""
+    if verbose:
+        _print_details(console, summary)
+    groups = [group for group in summary.groups if verbose or group.verdict != TOLERATED]
+    is_invalid = summary.exit_code == ExitCode.INVALID
+    leading = [
+        group
+        for group in groups
+        if (group.verdict == "invalid" if is_invalid else group.members[0].is_bad_input)
+    ]
     console.print()
-    if summary.canary is not None and not summary.canary.caught:
-        console.print(wording.describe_canary(summary), style="yellow")
+    _print_groups(console, leading, store, verbose=verbose)
     colour = COLOURS.get(summary.verdict, "yellow" if summary.verdict == KNOWN else "magenta")
     console.print(wording.headline(summary), style=f"bold {colour}")
-    if summary.ending is not EndReason.COMPLETE:
-        console.print(wording.describe_end_reason(summary), style="yellow")
-    console.print(f"page    {store / summary.page}")
+    if not leading:
+        for line in (*wording.overview_lines(summary), *_known_lines(summary)):
+            console.print(f"  {line}")
+    # Stopping at a failure is what the user asked for.
+    if summary.ending in (EndReason.BUDGET_SPENT, EndReason.INTERRUPTED):
+        console.print(f"  {wording.describe_end_reason(summary)}", style="yellow")
+    if verbose or not leading:
+        warnings = wording.warnings(summary, with_routine=verbose)
+        for line in warnings if verbose else first_warnings(warnings):
+            console.print(line, style="yellow")
+        if others := [group for group in groups if group not in leading]:
+            console.print()
+            _print_groups(console, others, store, verbose=verbose)
+    warn_if_large(store, console)
+    console.print(f"summary {short_path(store / summary.page)}")
 
 
-def _coverage_lines(coverage: Coverage) -> Iterator[str]:
-    for title, values in (("covered", coverage.reached), ("not reached", coverage.not_reached)):
-        if values:
-            yield f"{title}:"
-            lines = [f"{name}: {', '.join(texts)}" for name, texts in values.items()]
-            settings = [
-                line.removeprefix(SETTING_PREFIX)
-                for line in lines
-                if line.startswith(SETTING_PREFIX)
-            ]
-            yield from (f"    {line}" for line in lines if not line.startswith(SETTING_PREFIX))
-            yield from [f"    {SETTING_PREFIX}{'; '.join(settings)}"] if settings else ()
-    if coverage.left_out:
-        yield "never tried:"
-        yield from (
-            f"    {', '.join(names)}: {reason}" for reason, names in coverage.left_out.items()
-        )
+def _known_lines(summary: Summary) -> Iterator[str]:
+    for known in summary.known:
+        if known.size:
+            occurrences = wording.describe_occurrences(known)
+            yield f"Known failure, {occurrences}: {known.reason} ({wording.describe_known(known)})"
 
 
-def _group_lines(group: FailureGroup, store: Path) -> Iterator[str]:
+def _print_groups(
+    console: Console, groups: Sequence[FailureGroup], store: Path, *, verbose: bool
+) -> None:
+    shown = groups if verbose else groups[:GROUPS_MAX]
+    for position, group in enumerate(shown):
+        colour = COLOURS.get(group.verdict, "magenta")
+        console.print(group.members[0].sentence, style=f"bold {colour}")
+        for line in _group_lines(group, store, with_proof=verbose or not position, verbose=verbose):
+            console.print(line)
+        console.print()
+    if rest := len(groups) - len(shown):
+        console.print(f"The summary shows {format_count(rest, 'more failure')}.\n")
+
+
+def _group_lines(
+    group: FailureGroup, store: Path, *, with_proof: bool, verbose: bool
+) -> Iterator[str]:
     """Yield the lines below a failure's headline: its proof, its files and its command."""
     first = group.members[0]
+    run = RunDirectory(store / first.run)
+    if group.verdict == "environment":  # It has no report, and perhaps too little for a replay.
+        yield f"repeat  {first.command}"
+        return
+    if not with_proof:
+        yield f"more    {run.command('explain')}"
+        return
     yield from group.evidence
-    # Without a violation, the signature would only repeat the headline.
-    signature = f", as {group.signature}" if group.verdict == "invalid" else ""
-    yield f"seen    in {format_count(group.size, 'run')}{signature}{wording.describe_reruns(group)}"
-    if first.run:
-        yield f"report  {store / first.run / 'report.html'}"
+    yield f"  {wording.describe_repeatability(group)}"
+    if verbose:
+        yield f"  Signature: {group.signature}"
+    yield f"report  {short_path(run.report)}"
     if group.shrunk_run:
-        faults = ", ".join(dict.fromkeys(group.shape or ())) or "none"
-        yield f"shrunk  {store / group.shrunk_run / 'report.html'} (faults: {faults})"
-    if group.test:
-        yield f"test    {store / group.test}"
-    yield f"repeat  {first.command}"
+        yield f"shrunk  {short_path(RunDirectory(store / group.shrunk_run).report)}"
+    if verbose and group.test:
+        yield f"test    {short_path(store / group.test)}"
+    yield f"repeat  {first.command if verbose else run.command('replay')}"
+
+
+def _print_details(console: Console, summary: Summary) -> None:
+    if rows := wording.fault_rows(summary):
+        faults = Table("fault", *summary.impacts, "without effect")
+        for row in rows:
+            faults.add_row(row.kind, *(f"{it:,}" for it in (*row.by_mode, row.ineffective)))
+        console.print(faults)
+    for title, text in _detail_rows(summary):
+        console.print(f"{title:16}{text}")
+    if canary := wording.describe_canary(summary):
+        console.print(canary)
+
+
+def _detail_rows(summary: Summary) -> Iterator[tuple[str, str]]:
+    yield "versions", ", ".join(" ".join(item) for item in wording.versions(summary).items())
+    yield from wording.detail_rows(summary).items()
+    for coverage in summary.coverage:
+        if coverage.not_injected:
+            yield "not injected", ", ".join(coverage.not_injected)
+        for title, values in (("tried", coverage.reached), ("not tried", coverage.not_reached)):
+            if values:
+                yield title, "; ".join(f"{name}: {', '.join(it)}" for name, it in values.items())
+        for reason, names in coverage.left_out.items():
+            yield "cannot try", f"{', '.join(names)}: {reason}"

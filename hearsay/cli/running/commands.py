@@ -16,15 +16,15 @@ from hearsay.cli.help import (
     YOUR_SYSTEM,
 )
 from hearsay.cli.options import (
-    DEFAULT_STORE,
     EPILOG,
     RunArgument,
     StoreOption,
     SystemOption,
+    VerboseOption,
     duration_option,
     takes_run_options,
 )
-from hearsay.runs.options import ONLY_BUILT_IN, RUN
+from hearsay.runs.options import DEFAULT_STORE, ONLY_BUILT_IN, RUN
 from hearsay.runs.system_table import BUILT_IN, SYSTEMS
 
 app = typer.Typer(rich_markup_mode=None)
@@ -49,8 +49,9 @@ def run(
             rich_help_panel=RUN,
         ),
     ] = False,
+    verbose: VerboseOption = False,
     quiet: Annotated[
-        bool, typer.Option("--quiet", help="Print only the result, not what happens meanwhile.")
+        bool, typer.Option("--quiet", help="Print only the result, without any progress.")
     ] = False,
     json: Annotated[
         bool,
@@ -63,9 +64,10 @@ def run(
     ] = False,
     store: StoreOption = DEFAULT_STORE,
 ) -> None:
-    """Run a live cluster with faults, and check what clients saw.
+    """Run a system under faults, and check the answers that clients get.
 
-    The operations of the clients are recorded and checked, and an HTML report shows the result.
+    Hearsay starts the nodes, lets clients call them while it injects faults, and records every call
+    and answer. Then it checks that record, and writes an HTML report.
     """
     from hearsay.cli.running.run import make_runs
 
@@ -74,6 +76,7 @@ def run(
         store,
         repeat=repeat,
         stop_on_violation=stop_on_violation,
+        verbose=verbose,
         quiet=quiet,
         as_json=json,
         open_report=open_report,
@@ -87,8 +90,8 @@ def shrink(
     anomaly: Annotated[
         str | None,
         typer.Option(
-            help="Signature that the shrunk run must keep, as 'hearsay explain' prints it; default:"
-            " the first in the run."
+            help="The failure to keep while shrinking, named by the signature that 'hearsay"
+            " explain' prints. [default: the run's first]"
         ),
     ] = None,
     budget: Annotated[
@@ -101,7 +104,8 @@ def shrink(
     jobs: Annotated[
         int,
         typer.Option(
-            help="Number of live runs at a time; 0: two for each core, at most 8.", metavar="N"
+            help="Number of live runs at a time; 0 means two for each core, but at most 8.",
+            metavar="N",
         ),
     ] = 0,
     system: SystemOption = None,
@@ -109,9 +113,10 @@ def shrink(
 ) -> None:
     """Find a smaller run that still fails, and write a test for it.
 
-    The system is run again with fewer faults, less time, fewer clients and fewer nodes. The result
-    is stored as a new run, with a schedule.toml and a pytest test. Ctrl-C keeps the best so far.
-    The built-in cluster is shrunk in its simulator, if it fails there, too.
+    Hearsay repeats the run with fewer faults, clients and nodes, and for a shorter time. It stores
+    the smallest run that fails in the same way, with a schedule.toml and a pytest test. If you
+    press Ctrl-C, it keeps the smallest run so far. The built-in cluster is shrunk in its simulator,
+    which is much faster, provided that the failure also happens there.
     """
     from hearsay.cli.running.shrink import ShrinkOptions, shrink_run
 
@@ -133,7 +138,8 @@ def campaign(
     jobs: Annotated[
         int,
         typer.Option(
-            help="Number of runs at a time; 0: one for each core, or more while cores are idle.",
+            help="Number of runs at a time; 0 means one for each core, or more while cores are"
+            " idle.",
             metavar="N",
             rich_help_panel=WORKERS,
         ),
@@ -157,7 +163,7 @@ def campaign(
     budget: Annotated[
         float | None,
         duration_option(
-            help="Time limit for the campaign. [default: the file's, or 5m]",
+            help="Time limit for the whole campaign. [default: as in the campaign file, or 5m]",
             rich_help_panel=CAMPAIGN,
         ),
     ] = None,
@@ -165,7 +171,8 @@ def campaign(
         bool | None,
         typer.Option(
             "--fail-fast/--no-fail-fast",
-            help="Stop at the first violation, and shrink it. [default: the file's, or no]",
+            help="Stop at the first violation, and shrink it. [default: as in the campaign file,"
+            " or off]",
             show_default=False,
             rich_help_panel=CAMPAIGN,
         ),
@@ -174,14 +181,15 @@ def campaign(
         Path | None,
         typer.Option(
             metavar="FILE",
-            help="Report the failures that this file lists, but do not fail for them.",
+            help="File of known failures. They are reported, but do not fail the campaign.",
             rich_help_panel=CAMPAIGN,
         ),
     ] = None,
     keep: Annotated[
         Literal["failures", "all"] | None,
         typer.Option(
-            help="Runs that stay in the store. [default: the file's, or failures]",
+            help="Which runs to keep in the store: failures or all. [default: as in the campaign"
+            " file, or failures]",
             rich_help_panel=CAMPAIGN,
         ),
     ] = None,
@@ -189,7 +197,8 @@ def campaign(
         bool,
         typer.Option(
             "--resume",
-            help="Go on with an interrupted campaign; your system must not have changed.",
+            help="Resume an interrupted campaign. Your system must not have changed in the"
+            " meantime.",
             rich_help_panel=CAMPAIGN,
         ),
     ] = False,
@@ -207,14 +216,17 @@ def campaign(
             rich_help_panel=CAMPAIGN,
         ),
     ] = None,
+    verbose: VerboseOption = False,
     store: StoreOption = DEFAULT_STORE,
 ) -> None:
-    """Search for bugs in many runs, random or described in a file.
+    """Search for bugs by making many different runs.
 
-    By default it tests the built-in cluster for two minutes, live and simulated, with all faults.
-    With a system, each run has another mix of workload, faults, time-outs, rate, size and
-    settings. An option that you give holds in all runs, also with a file. Failures are grouped and
-    shrunk, and one HTML report shows them all. Interrupted? Repeat the command with --resume.
+    If you name a system, each run gets another mix of workload, faults, time-outs, rate, cluster
+    size and settings. You can also describe the runs in a campaign file. Without either, the
+    built-in cluster is tested for two minutes.
+
+    Any option of 'hearsay run' that you give applies to all runs. Similar failures are grouped and
+    shrunk, and an HTML page summarizes everything.
     """
     from hearsay.cli.running.campaign import CampaignOptions, run_campaign
 
@@ -231,6 +243,7 @@ def campaign(
         resume=resume,
         junit=junit,
         markdown=markdown,
+        verbose=verbose,
     )
     raise typer.Exit(run_campaign(campaign_options, store))
 
@@ -246,9 +259,10 @@ def kernel(
         ),
     ] = None,
 ) -> None:
-    """Build the kernel for --deterministic, unless it is there.
+    """Build the Linux kernel that --deterministic needs.
 
-    It takes a few minutes and no root, and goes into your cache. See 'hearsay docs deterministic'.
+    This takes a few minutes the first time, and needs no root. The kernel is kept in
+    ~/.cache/hearsay. See 'hearsay docs deterministic'.
     """
     from hearsay.cli.running.deterministic import make_kernel
 
@@ -286,27 +300,30 @@ def replay(
         str | None,
         typer.Option(
             metavar="SEEDS",
-            help="Range of seeds, A..B, or one seed; the run is continued from --until once "
-            "with each seed. [default for a simulated run: 0..99]",
+            help="Continue the run from --until once for each of these seeds: a range A..B, or"
+            " one seed. [default for a simulated run: 0..99]",
         ),
     ] = None,
     jobs: Annotated[
         int,
-        typer.Option(help="Number of processes for --then; 0: one for each core.", metavar="N"),
+        typer.Option(
+            help="Number of processes for --then; 0 means one for each core.", metavar="N"
+        ),
     ] = 0,
     system: SystemOption = None,
     store: StoreOption = DEFAULT_STORE,
 ) -> None:
-    """Run a stored run again.
+    """Repeat a stored run.
 
     A deterministic or simulated run is repeated exactly, and the two journals are compared. Any
     other run is repeated with the same calls and faults, but with new timing.
 
-    With --until, a deterministic run stops, and leaves the nodes' files of that instant.
+    --until stops a deterministic run at the given time, and keeps the nodes' files as they are at
+    that instant.
 
-    With --then, a deterministic or simulated run goes on differently from there, once for each
-    seed: with the same planned faults, but other calls, timing, losses and fault targets. That
-    shows how close a valid run came to failing.
+    --then continues a deterministic or simulated run from there, once for each seed. Each of these
+    futures has the same planned faults, but different calls, timing and fault targets. That shows
+    how close a valid run came to failing.
     """
     from hearsay.cli.running.deterministic import replay_and_compare, replay_and_inspect
     from hearsay.cli.running.futures import run_futures
@@ -344,21 +361,21 @@ def bisect(
     anomaly: Annotated[
         str | None,
         typer.Option(
-            help="Signature of the failure, as 'hearsay explain' prints it; default: the first in"
-            " the run."
+            help="The failure to look for, named by the signature that 'hearsay explain' prints."
+            " [default: the run's first]"
         ),
     ] = None,
     jobs: Annotated[
-        int, typer.Option(help="Number of runs at a time; 0: one for each core.", metavar="N")
+        int, typer.Option(help="Number of runs at a time; 0 means one for each core.", metavar="N")
     ] = 0,
     system: SystemOption = None,
     store: StoreOption = DEFAULT_STORE,
 ) -> None:
-    """Find the interval in which a failure became nearly certain.
+    """Find the moment at which a failure became nearly certain.
 
-    A deterministic or simulated run is replayed up to various times, and continued with other seeds
-    and without new faults. Its report then shows how many of these futures fail. This takes 20 runs
-    or more; Ctrl-C keeps the counts so far.
+    Hearsay replays a deterministic or simulated run up to various times, and continues it from each
+    with other seeds and without new faults. The run's report then shows how many of these
+    continuations fail. This takes 20 runs or more. If you press Ctrl-C, the counts so far are kept.
     """
     from hearsay.cli.running.futures import bisect_run
     from hearsay.planning.system_file import code_overrides

@@ -10,6 +10,7 @@ from rich.console import Console
 from hearsay.base import files, mounts
 from hearsay.base.errors import BadOption
 from hearsay.base.exit_codes import ExitCode
+from hearsay.base.files import short_path
 from hearsay.checker.verdict import Invalid
 from hearsay.cli.progress_bar import stage_bar
 from hearsay.cli.running.run import replay_live
@@ -70,7 +71,7 @@ def replay_and_inspect(original: RunDirectory, store: Path, until: str, command:
     is_same = _compare_runs(original, target, files_read, console, until_ns=at_ns)
     identical = "; until then the replay is identical to the original" if is_same else ""
     console.print(f"Stopped at {format_seconds(at_ns)}{identical}.", style="bold")
-    console.print(f"files   {target.nodes}")
+    console.print(f"files   {short_path(target.nodes)}")
     output, code = command_result or ("", 0)
     if output:
         print_text(output.removesuffix("\n"))

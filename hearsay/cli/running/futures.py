@@ -13,9 +13,11 @@ from hearsay.base.errors import BadInput, BadOption
 from hearsay.base.exit_codes import ExitCode, worst
 from hearsay.base.files import read_json
 from hearsay.base.operating_system import cpu_count
+from hearsay.base.wall_clock import monotonic_seconds
 from hearsay.checker.anomalies import name_of_kind
 from hearsay.checker.verdict import Invalid, Verdict
 from hearsay.cli.running.deterministic import parse_until_ns
+from hearsay.cli.running.progress_line import ProgressLine
 from hearsay.cli.signals import interrupted_once
 from hearsay.cli.terminal import Terminal
 from hearsay.library.futures import Futures, bisect, exact_seconds
@@ -25,7 +27,7 @@ from hearsay.library.shrink import scratch_dir
 from hearsay.runs.limits import parse_seeds
 from hearsay.runs.pool import imap_unordered
 from hearsay.runs.store import RunDirectory, RunStore
-from hearsay.shrinking.bisection import FUTURES_AT_END, Bisection
+from hearsay.shrinking.bisection import FUTURES_AT_END, Bisection, BranchPoint
 from hearsay.shrinking.target_failure import stored_verdicts, target_signatures
 
 DEFAULT_SEEDS: Final = "0..99"
@@ -64,7 +66,7 @@ def run_futures(
             message = f"seed {seed}: {result.message}"
             if result.exit_code is not ExitCode.VALID and result.directory is not None:
                 kept = runs.adopt(result.directory)
-                message += f"\n  run     {kept.path}\n  repeat  {result.command}"
+                message += f"\n  repeat  {kept.command('replay')}"
             return _Continuation(result.exit_code, _first_anomaly_name(result.overall), message)
 
     continuations: list[_Continuation] = []
@@ -78,7 +80,7 @@ def run_futures(
     console.print(_summary(at_ns / 1e9, continuations), style="bold")
     codes = [continuation.code for continuation in continuations]
     if len(continuations) < len(seeds):
-        console.print("interrupted", style="yellow")
+        console.print("The search was interrupted.", style="yellow")
         codes.append(ExitCode.INCONCLUSIVE)
     return worst(codes)
 
@@ -94,17 +96,25 @@ def bisect_run(run: RunDirectory, store: Path, *, anomaly: str | None, jobs: int
     runs = RunStore(store)
     futures = Futures(run)
     anomaly = target_signatures(run, stored_verdicts(run), anomaly)[0]
-    console.print(f"bisecting {run.path.name} ({anomaly}); no new fault begins in a future")
-    point = None
-    with interrupted_once(), suppress(KeyboardInterrupt):
-        for point in bisect(runs, futures, anomaly, min(jobs or cpu_count(), FUTURES_AT_END)):
-            console.print(point.describe(), style="dim")
+    console.print(f"Bisecting {run.name} ({anomaly}).", style="dim")
+    started_s = monotonic_seconds()
+    point: BranchPoint | None = None
+    with interrupted_once(), suppress(KeyboardInterrupt), ProgressLine(console) as line:
+
+        def refresh() -> None:
+            message = "trying the first futures" if point is None else point.describe()
+            line.show(monotonic_seconds() - started_s, message)
+
+        refresh()
+        jobs = min(jobs or cpu_count(), FUTURES_AT_END)
+        for point in bisect(runs, futures, anomaly, jobs, refresh):  # noqa: B007  refresh reads it.
+            refresh()
     if point is None:
         raise KeyboardInterrupt
     bisection = read_json(run.bisection, Bisection)
     console.print(bisection.describe(), style="bold")
     result = analyze_run(runs, run, budget_of(CHECK_SECONDS, CheckProgress()))
-    console.print(f"report  {result.report or result.no_report}")
+    console.print("\n".join(result.report_lines()))
     if (interval_ns := bisection.interval_ns()) is not None:
         begin, end = map(exact_seconds, interval_ns)
         console.print(f"log     {run.command('log', '--from', begin, '--to', end)}")

@@ -40,6 +40,7 @@ def make_runs(
     *,
     repeat: int = 1,
     stop_on_violation: bool = False,
+    verbose: bool = False,
     quiet: bool = False,
     as_json: bool = False,
     open_report: bool = False,
@@ -47,6 +48,7 @@ def make_runs(
     """Make ``repeat`` runs with consecutive seeds, and return the worst exit code of all.
 
     Args:
+        verbose: If true, print each fault as it happens, and all details of the result.
         quiet: If true, print only results.
         as_json: If true, print the results as JSON, and everything else to standard error.
         open_report: If true, open the last report in a browser.
@@ -57,7 +59,7 @@ def make_runs(
     console = Terminal(stderr=as_json)
     if raw_options.get("bug") == "list":
         return list_bugs(console)
-    watcher = TerminalWatcher(console, quiet=quiet, as_json=as_json)
+    watcher = TerminalWatcher(console, verbose=verbose, quiet=quiet, as_json=as_json)
     try:
         worst = run(
             **raw_options,
@@ -87,7 +89,7 @@ def _campaign_hint(options: RunOptions) -> str:
     kept = {"settings": options.settings, "deterministic": options.deterministic}
     given = as_arguments(system | kept)
     command = shlex.join(("hearsay", "campaign", *given, "--budget", "5m"))
-    return f"One run shows little; to try many: {command}"
+    return f"One run proves little. To make many: {command}"
 
 
 @dataclass(slots=True)
@@ -95,32 +97,34 @@ class TerminalWatcher(RunWatcher):
     """A listener that prints the progress and the result of each run.
 
     Attributes:
+        verbose: If true, print each fault as it happens, and all details of the result.
         quiet: If true, print only results.
         as_json: If true, print each result as JSON, too.
         report: The report of the last run.
     """
 
     console: Console
+    verbose: bool = False
     quiet: bool = False
     as_json: bool = False
     report: Path | None = None
 
     def running(self, spec: RunSpec, run: RunDirectory, now: Callable[[], Nanos]) -> StatusLine:
         console = Terminal(quiet=True) if self.quiet else self.console
-        console.print(f"seed {spec.options.seed}, run {run.path}")
+        console.print(f"Starting run {run.name} with seed {spec.options.seed}.", style="dim")
         for line in describe_omitted_faults(spec.options, spec.catalogue):
             console.print(line, style="dim")
-        return StatusLine(console, spec.options, now)
+        return StatusLine(console, spec.options, now, verbose=self.verbose)
 
     def checking(self) -> AbstractContextManager[CheckProgress]:
         return nullcontext(CheckProgress()) if self.quiet else show_progress()
 
     def on_interrupted(self, run: RunDirectory) -> None:
-        message = f"The run is stored, but not judged; to judge it: {run.command('check')}"
+        message = f"The run is stored, but was not checked. To check it: {run.command('check')}"
         self.console.print(message, style="yellow")
 
     def on_result(self, run: RunResult) -> None:
-        print_run_summary(run, self.console, run.shrink_lines())
+        print_run_summary(run, self.console, run.shrink_lines(), verbose=self.verbose)
         self.report = run.report
         if self.as_json and run.directory is not None:
             print(json.dumps(summary_of(run.directory), indent=2))

@@ -9,17 +9,18 @@ from pkgutil import resolve_name
 from rich.console import Console
 
 from hearsay.base.exit_codes import ExitCode
+from hearsay.base.files import short_path
 from hearsay.base.wall_clock import monotonic_seconds
 from hearsay.cli.run_summary import print_run_summary
+from hearsay.cli.running.progress_line import ProgressLine
 from hearsay.cli.signals import interrupted_once
 from hearsay.cli.terminal import Terminal
 from hearsay.histories.formatting import format_count
 from hearsay.library.shrink import DEFAULT_BUDGET_S, ShrinkResult, shrink_live
 from hearsay.planning.system_file import code_overrides
 from hearsay.runs.project import resolve_for_rerun
-from hearsay.runs.store import RunDirectory, RunStore
+from hearsay.runs.store import RunStore
 from hearsay.runs.system_table import SYSTEMS
-from hearsay.shrinking.candidate import Candidate
 from hearsay.shrinking.reproduction import describe_size
 
 
@@ -51,78 +52,82 @@ def shrink_run(shrink_options: ShrinkOptions, store: Path, system: str | None) -
             if code is not None:
                 return code
         seconds = shrink_options.seconds or DEFAULT_BUDGET_S
-        shrunk = shrink_live(
-            runs,
-            original,
-            anomaly=shrink_options.anomaly,
-            seconds=max(seconds / 2, seconds - (monotonic_seconds() - started_s)),
-            runs_max=shrink_options.runs,
-            jobs=shrink_options.jobs,
-            on_progress=_Progress(console, original, started_s).show,
-        )
+        with ProgressLine(console) as line:
+            progress = _Progress(console, line, started_s)
+            shrunk = shrink_live(
+                runs,
+                original,
+                anomaly=shrink_options.anomaly,
+                seconds=max(seconds / 2, seconds - (monotonic_seconds() - started_s)),
+                runs_max=shrink_options.runs,
+                jobs=shrink_options.jobs,
+                on_progress=progress.on_trial,
+                on_tick=progress.refresh,
+            )
         return _print_result(shrunk, console)
 
 
 @dataclass(slots=True)
 class _Progress:
-    """Prints a line for each trial, and names the files whenever the best candidate changes."""
+    """Shows the number of trials, and the size of the smallest run that has failed."""
 
     console: Console
-    original: RunDirectory
+    line: ProgressLine
     started_s: float
-    best: Candidate | None = None
+    message: str = ""
 
-    def show(self, state: ShrinkResult) -> None:
+    def on_trial(self, state: ShrinkResult) -> None:
         trials = state.total.completed + len(state.errors)
         if not trials:
             size = describe_size(state.original)
-            self.console.print(f"shrinking {self.original.path.name} ({state.anomaly}): {size}")
-            self.console.print("Ctrl-C keeps the best so far.", style="dim")
-            return
-        message = (
-            f"{monotonic_seconds() - self.started_s:5.0f} s  {format_count(trials, 'trial')}, "
-        )
-        message += "none failed" if state.best is None else f"best: {describe_size(state.best)}"
-        if state.run is not None and state.best != self.best:
-            self.console.print(f"{message}; kept in {state.run.path}")
-        else:
             self.console.print(
-                message + (f"; {state.failure_rate}" if state.best else ""), style="dim"
+                f"Shrinking a run with {size}. Ctrl-C keeps the smallest so far.", style="dim"
             )
-        self.best = state.best
+        best = "none has failed" if state.best is None else f"best: {describe_size(state.best)}"
+        self.message = f"{format_count(trials, 'trial')}, {best}"
+        self.refresh()
+
+    def refresh(self) -> None:
+        self.line.show(monotonic_seconds() - self.started_s, self.message)
 
 
 def _print_result(shrunk: ShrinkResult, console: Console) -> ExitCode:
-    prefix = f"{shrunk.end_reason} after {format_count(shrunk.total.completed, 'trial')}"
-    if shrunk.errors:
-        console.print(
-            f"{format_count(len(shrunk.errors), 'more trial')} had no verdict; the last:"
-            f" {shrunk.errors[-1]}",
-            style="yellow",
-        )
-    if shrunk.best is None and shrunk.is_deterministic and shrunk.total.completed:
-        message = f"{prefix}: no smaller run failed, but the original fails in every replay."
-        console.print(message, style="yellow")
-        return ExitCode.INVALID
+    trials = format_count(shrunk.total.completed, "trial")
     if shrunk.best is None or shrunk.run is None or shrunk.run.directory is None:
-        reason = (
-            "It may be rare or fixed; try more --budget, or --jobs 1 if it depends on timing."
-            if shrunk.total.completed
-            else "No trial ended in time; try more --budget."
-        )
-        console.print(
-            f"{prefix}: the failure ({shrunk.anomaly}) did not come again, so nothing was shrunk."
-            f" {reason}",
-            style="yellow",
-        )
-        return ExitCode.INCONCLUSIVE
-    files = shrunk.run.directory
-    print_run_summary(
-        shrunk.run, console, (f"faults  {files.schedule_toml}", f"test    {files.regression_test}")
+        if not shrunk.total.completed:
+            problem = "no trial ended in time. Try a larger --budget."
+        elif shrunk.is_deterministic:
+            problem = f"no smaller run failed in {trials}. The original fails in every replay."
+        else:
+            problem = (
+                f"the failure ({shrunk.anomaly}) did not happen again in {trials}. It may be rare,"
+                " or fixed. Try a larger --budget, or --jobs 1 if it depends on timing."
+            )
+        console.print(f"Nothing was shrunk: {problem}", style="bold yellow")
+        _print_limits(shrunk, console)
+        is_certain = shrunk.is_deterministic and shrunk.total.completed
+        return ExitCode.INVALID if is_certain else ExitCode.INCONCLUSIVE
+    console.print(
+        f"Shrunk in {trials} to {describe_size(shrunk.best)}. It {shrunk.failure_rate}.",
+        style="bold",
     )
-    sizes = f"{describe_size(shrunk.best)} (from {describe_size(shrunk.original)})"
-    console.print(f"{prefix}: {sizes}", style="bold")
     for line in shrunk.best.schedule.describe().splitlines():
         console.print(f"  {line}")
-    console.print(f"It {shrunk.failure_rate}.", style="bold")
+    _print_limits(shrunk, console)
+    console.print()
+    files = shrunk.run.directory
+    paths = (
+        f"faults  {short_path(files.schedule_toml)}",
+        f"test    {short_path(files.regression_test)}",
+    )
+    print_run_summary(shrunk.run, console, paths)
     return ExitCode.INVALID
+
+
+def _print_limits(shrunk: ShrinkResult, console: Console) -> None:
+    """Say what has kept the search from trying everything."""
+    if shrunk.end_reason:
+        console.print(f"The search stopped early, because {shrunk.end_reason}.", style="yellow")
+    if shrunk.errors:
+        trials = format_count(len(shrunk.errors), "more trial")
+        console.print(f"{trials} reached no verdict; the last: {shrunk.errors[-1]}", style="yellow")

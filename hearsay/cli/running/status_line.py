@@ -7,11 +7,11 @@ from typing import Final, Self, assert_never
 
 from rich.console import Console
 from rich.live import Live
-from rich.progress_bar import ProgressBar
 from rich.table import Table
 from rich.text import Text
 
 from hearsay.base.units import Nanos
+from hearsay.cli.running.progress_line import bar_with_text
 from hearsay.driver.driver import Phase
 from hearsay.histories.call import Failed, Indeterminate, Ok
 from hearsay.histories.cluster.event import (
@@ -38,16 +38,24 @@ REFRESH_HZ: Final = 4
 
 
 class StatusLine:
-    """The progress of a live run: a status line on a terminal, else a line when it begins.
+    """The progress of a live run, as one line on a terminal.
 
-    Each fault and each death of a node is printed as it happens, and stays on the screen.
+    If ``verbose``, each fault and each death of a node is also printed as it happens.
     """
 
-    def __init__(self, console: Console, options: RunOptions, now: Callable[[], Nanos]) -> None:
+    def __init__(
+        self,
+        console: Console,
+        options: RunOptions,
+        now: Callable[[], Nanos],
+        *,
+        verbose: bool = False,
+    ) -> None:
         """Set up the display without starting it; ``now`` returns the time of the run."""
         self._console = console
         self._options = options
         self._now = now
+        self._verbose = verbose
         self._ok = self._failed = self._unknown = 0
         self._phase: Phase | None = None
         self._phase_deadline = FOREVER
@@ -69,13 +77,13 @@ class StatusLine:
 
     def enter_phase(self, phase: Phase, deadline: Nanos) -> None:
         self._phase, self._phase_deadline = phase, deadline
-        if phase is Phase.MAIN and not self._console.is_terminal:
+        if phase is Phase.MAIN:
             self._print(self._now(), phase.value)
 
     def _describe_phase(self) -> str:
         """Return the current phase in words and, except for the main phase, its remaining time."""
         if self._phase is None:
-            return "starting the cluster"
+            return "starting the nodes"
         if self._phase is Phase.MAIN or self._phase_deadline == FOREVER:
             return self._phase.value
         seconds = max(0, self._phase_deadline - self._now()) / 1e9
@@ -113,18 +121,17 @@ class StatusLine:
                 assert_never(event)
 
     def _print(self, time: Nanos, text: str, style: str = "dim") -> None:
-        self._console.print(f"{time / 1e9:6.1f} s  {text}", style=style)
+        if self._verbose:
+            self._console.print(f"{time / 1e9:6.1f} s  {text}", style=style)
 
     def _render(self) -> Table:
         seconds = self._now() / 1e9
         faults = ", ".join(self._faults.values()) if self._phase is Phase.MAIN else ""
-        line = Table.grid(padding=(0, 1))
-        line.add_row(
-            ProgressBar(total=self._options.time_s, completed=seconds, width=24),
-            f"{seconds:5.1f} s",
-            Text(f"{self._ok:,} ok", style="green"),
-            Text(f"{self._failed:,} failed", style="blue"),
-            Text(f"{self._unknown:,} unknown", style="yellow"),
-            Text(faults or self._describe_phase(), style="magenta"),
+        status = Text.assemble(
+            f"{seconds:4.1f} s  ",
+            (f"{self._ok:,} ok  ", "green"),
+            (f"{self._failed:,} failed  ", "blue"),
+            (f"{self._unknown:,} unknown  ", "yellow"),
+            (faults or self._describe_phase(), "magenta"),
         )
-        return line
+        return bar_with_text(status, seconds / self._options.time_s)

@@ -11,20 +11,20 @@ from hearsay.cli.help import (
     BUILT_IN_CLUSTER,
 )
 from hearsay.cli.options import (
-    DEFAULT_STORE,
     EPILOG,
     JobsOption,
     StoreOption,
+    VerboseOption,
     takes_run_options,
 )
 from hearsay.lab.cli.cluster import commands as clusters
-from hearsay.runs.options import RUN
+from hearsay.runs.options import DEFAULT_STORE, RUN
 
 ExploreOption = Annotated[
     str,
     typer.Option(
-        help="Strategy that chooses the runs: random; pct (random priorities of messages); alone,"
-        " pairs or outages (short runs that try the faults in order).",
+        help="How to choose the runs: random; pct (random priorities for messages); or alone,"
+        " pairs or long, which try the faults systematically.",
         autocompletion=completer_for("lab.exploration.explorers:EXPLORERS"),
         metavar="STRATEGY",
     ),
@@ -64,15 +64,16 @@ def simulate(
         ),
     ] = False,
     resume: Annotated[
-        bool, typer.Option("--resume", help="Go on after an interruption.", rich_help_panel=RUN)
+        bool, typer.Option("--resume", help="Resume after an interruption.", rich_help_panel=RUN)
     ] = False,
+    verbose: VerboseOption = False,
     store: StoreOption = DEFAULT_STORE,
 ) -> None:
-    """Run many simulated clusters, and check what clients saw.
+    """Test the built-in cluster in virtual time, with many seeds.
 
     Each seed is one run in virtual time, with the same code for nodes, clients and faults as a live
-    run. The same seed gives the same run again. The runs form a campaign, with a page that groups
-    their failures.
+    run. The same seed gives the same run again. As in a campaign, an HTML page summarizes the
+    results.
     """
     from hearsay.cli.planted_bugs import list_bugs
     from hearsay.cli.running.campaign import CampaignOptions
@@ -81,7 +82,7 @@ def simulate(
 
     if options.get("bug") == "list":
         raise typer.Exit(list_bugs(Terminal()))
-    campaign_options = CampaignOptions(typed=options, jobs=jobs, resume=resume)
+    campaign_options = CampaignOptions(typed=options, jobs=jobs, resume=resume, verbose=verbose)
     code = run_seeds(
         campaign_options, store, seeds=seeds, explore=explore, failures=failures, keep=keep
     )

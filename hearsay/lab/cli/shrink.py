@@ -9,6 +9,7 @@ from rich.console import Console
 from rich.status import Status
 
 from hearsay.base.exit_codes import ExitCode
+from hearsay.base.files import short_path
 from hearsay.base.wall_clock import cpu_deadline_after, deadline_after
 from hearsay.checker.base import Budget
 from hearsay.checker.signature import Signature
@@ -46,9 +47,10 @@ def shrink_simulated(
     is_out_of_time = cpu_deadline_after(seconds)
     if not record.is_simulated:
         # Live trials may need the other half of the time.
-        found = _find_failing_plan(
-            original, record, options, cpu_deadline_after(seconds / 2), console
-        )
+        with console.status("looking for a simulated run that fails in the same way"):
+            found = _find_failing_plan(
+                original, record, options, cpu_deadline_after(seconds / 2), console
+            )
         if found is None:
             return None
         plan, failures = found
@@ -57,7 +59,6 @@ def shrink_simulated(
         failures = _target_signatures(
             simulate(plan).verdicts(trial_budget()), options.anomaly, original
         )
-    console.print(f"shrinking {original.path.name}")
     with console.status("") as status:
         shrinker = Shrinker(
             plan,
@@ -66,22 +67,26 @@ def shrink_simulated(
             should_continue=lambda progress: progress.runs < options.runs and not is_out_of_time(),
             on_run=lambda progress: _show_progress(status, progress),
         )
-        outcome = _search(shrinker)
+        end_reason = _search(shrinker)
     if shrinker.best.script is None:
-        console.print(f"{outcome} before anything was shrunk", style="yellow")
+        message = f"Nothing was shrunk, because {end_reason or 'no smaller run failed'}."
+        console.print(message, style="bold yellow")
         return ExitCode.INCONCLUSIVE
-    console.print(
-        f"{outcome} after {format_count(shrinker.runs, 'run')}: {_describe_size(shrinker.best)}",
-        style="bold",
-    )
+    trials = format_count(shrinker.runs, "simulated run")
+    console.print(f"Shrunk in {trials} to {_describe_size(shrinker.best)}:", style="bold")
     regression = regression_of(shrinker.best, shrinker.failure)
     for line in regression.story:
         console.print(f"  {line}")
+    if end_reason:
+        console.print(f"A smaller run may exist, because {end_reason}.", style="yellow")
+    console.print()
     anomaly = () if options.anomaly is None else ("--anomaly", options.anomaly)
     budget = Budget(deadline=deadline_after(CHECK_SECONDS))
     result = store_regression(runs, regression, original.command("shrink", *anomaly), budget)
     assert result.directory is not None
-    return print_run_summary(result, console, [f"test    {result.directory.regression_test}"])
+    return print_run_summary(
+        result, console, [f"test    {short_path(result.directory.regression_test)}"]
+    )
 
 
 def trial_budget() -> Budget:
@@ -103,15 +108,15 @@ def _find_failing_plan(
     for number, plan in enumerate(reseeded_plans(plan_from_live_run(run, record))):
         if number == options.runs or is_out_of_time():
             console.print(
-                f"none of {number:,} similar simulated runs failed in the same way,"
-                " so live runs are tried",
+                f"None of {number:,} similar simulated runs failed in the same way, so the run is"
+                " shrunk with live trials.",
                 style="yellow",
             )
             return None
         found = failures_in(simulate(plan).verdicts(trial_budget()))
         if failures := tuple(failure for failure in found if failure in wanted):
             console.print(
-                f"found a simulated run that fails in the same way (attempt {number + 1:,})"
+                f"A simulated run fails in the same way (attempt {number + 1:,}).", style="dim"
             )
             return plan, failures
     return None
@@ -125,14 +130,14 @@ def _target_signatures(
 
 
 def _search(shrinker: Shrinker) -> str:
-    """Run the shrinker; return a phrase that tells the user why it stopped."""
+    """Run the shrinker; return the reason why it stopped early, or ""."""
     try:
         shrinker.search()
     except BudgetExhausted:
-        return "reached the --budget or --runs limit"
+        return "the search reached the limit of --budget or --runs"
     except KeyboardInterrupt:
-        return "interrupted"
-    return "done"
+        return "the search was interrupted"
+    return ""
 
 
 def _show_progress(status: Status, progress: Shrinker) -> None:

@@ -55,7 +55,7 @@ def run_seeds(
     for result in directory.read_findings().by_task.values():
         if result.is_bad_input:
             raise CannotRun(result).error
-    print_summary(console, summary, store)
+    print_summary(console, summary, store, verbose=options.verbose)
     if matrix.bug is not None and not summary.counts["invalid"]:
         console.print(
             describe_missed_bug(matrix.bug, "any of these runs"), style=COLOURS["inconclusive"]

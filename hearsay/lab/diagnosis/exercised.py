@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
+from itertools import pairwise
 from typing import Any, Final
 
 from hearsay.histories.cluster import trace
@@ -18,6 +19,17 @@ _COUNTED: Final[Mapping[str, tuple[type[trace.TraceEvent], Callable[[Any], bool]
     # The gateway names its sessions so, and gets all answers to its writes by AckEntriesRPC.
     "acknowledgements to gateways": (trace.Answered, lambda it: it.client.startswith("gateway-")),
 }
+
+
+def count_failovers(traces: Mapping[str, Sequence[trace.NodeEvent]]) -> int:
+    """Return how often the leader of a term was another node than the leader before it."""
+    leaders = {
+        event.term: node
+        for node, events in traces.items()
+        for event in events
+        if type(event) is trace.RoleChanged and event.role == "leader"
+    }
+    return sum(leaders[old] != leaders[new] for old, new in pairwise(sorted(leaders)))
 
 
 def count_exercised(traces: Mapping[str, Sequence[trace.NodeEvent]]) -> dict[str, int]:

@@ -12,7 +12,7 @@ from hearsay.base.errors import BadOption
 from hearsay.base.seeds import derive_rng
 from hearsay.base.spelling import not_one_of
 from hearsay.base.units import MS
-from hearsay.lab.exploration.ordered import alone, outages, pairs
+from hearsay.lab.exploration.ordered import alone, long_faults, pairs
 from hearsay.lab.exploration.swarm import sample_plan
 from hearsay.lab.simulated.plan import Plan
 from hearsay.runs.options import GivenOptions
@@ -46,7 +46,7 @@ EXPLORERS: Final[dict[str, Explorer]] = {
     "pct": with_priorities,
     "alone": alone,
     "pairs": pairs,
-    "outages": outages,
+    "long": long_faults,
 }
 
 

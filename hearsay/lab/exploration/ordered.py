@@ -61,7 +61,7 @@ COMPANIONS: Final = (
 Isolation is the most frequent, since nothing else makes logs diverge as often.
 """
 
-LONG_OUTAGES: Final = (
+LONG_FAULTS: Final = (
     "partition:isolate",
     "partition:one-way",
     "partition:non-transitive",
@@ -117,10 +117,10 @@ def pairs(seed: int, given: GivenOptions, needs: Collection[Need] = ()) -> Plan:
     return _dense_plan(seed, faults, {"at_once": 2, "at_events": at_events}, given)
 
 
-def outages(seed: int, given: GivenOptions, needs: Collection[Need] = ()) -> Plan:
+def long_faults(seed: int, given: GivenOptions, needs: Collection[Need] = ()) -> Plan:
     """Return the plan of a run with few calls, and one fault that lasts for a minute or two."""
     del needs
-    faults = (LONG_OUTAGES[seed % len(LONG_OUTAGES)],)
+    faults = (LONG_FAULTS[seed % len(LONG_FAULTS)],)
     return _dense_plan(seed, faults, {"at_once": 1, "nodes": 3}, given, is_long=True)
 
 

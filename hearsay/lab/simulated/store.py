@@ -4,13 +4,17 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from msgspec import structs
+
 from hearsay.analysis.requested_checkers import checkers_of
 from hearsay.base.files import wrap_os_errors
 from hearsay.base.wall_clock import deadline_after
 from hearsay.checker.base import Budget
+from hearsay.checker.impact import impact_of
 from hearsay.checker.verdict import Valid, combine
-from hearsay.histories.cluster.event import JournalHeader
+from hearsay.histories.cluster.event import JournalHeader, without_calls
 from hearsay.histories.journal import JournalWriter, write_trace
+from hearsay.lab.diagnosis.exercised import count_exercised, count_failovers
 from hearsay.lab.simulated.audits import write_audits
 from hearsay.lab.simulated.run import SimulationResult
 from hearsay.library.run_result import RunResult, analyze_run
@@ -57,12 +61,21 @@ def analyze_simulated(
     """Check a finished simulated run and store it; a valid run is stored only if ``keep_valid``."""
     plan = simulated.plan
     verdicts = simulated.verdicts(Budget(deadline=deadline_after(check_seconds)))
+    history = simulated.history()
+    impact = structs.replace(
+        impact_of(without_calls(simulated.events), history, list(simulated.traces), stalls=()),
+        # Only the driver of a live run watches the leader, so the journal has no failovers.
+        attempts=(),
+        failovers=count_failovers(simulated.traces),
+        exercised=count_exercised(simulated.traces),
+    )
     if isinstance(combine(verdicts.values()), Valid) and not keep_valid:
         return RunResult(
             options=plan.options,
             command=command,
             verdicts=verdicts,
-            history=simulated.history(),
+            history=history,
+            impact=impact,
             events=simulated.events,
             _checkers=checkers_of(plan.options, simulated.workload),
         )
@@ -78,4 +91,4 @@ def analyze_simulated(
     run = write_run(store, record, simulated)
     budget = Budget(deadline=deadline_after(check_seconds))
     objects = replace(plan.objects, used_workload=simulated.workload)
-    return analyze_run(store, run, budget, objects=objects)
+    return replace(analyze_run(store, run, budget, objects=objects), impact=impact)

@@ -36,9 +36,7 @@ CORRECTED_WRITE: Final = LeftOut(
 INFERRED_WRITE: Final = LeftOut(
     "values of writes of unknown outcome, which were taken from a later read"
 )
-DELETE_FOUND_KEY: Final = LeftOut(
-    "answers that a delete found its key, of which the order is not judged"
-)
+DELETE_FOUND_KEY: Final = LeftOut("answers that a delete found its key, whose order is not checked")
 
 PREVIOUS: Final = "previous"
 """The answer ``{:previous 3}`` says that the object held 3 just before the call."""

@@ -291,7 +291,11 @@ class PageCache:
         reached = self._data_files & {*losses, *undone}
         missed = self._data_files.intersection(chain.from_iterable(skipped.values()))
         if not parts:
-            reason = "all was synced" if reached else "no data that it wrote were within reach"
+            reason = (
+                "all was synced"
+                if reached
+                else "it had not written to any file that this fault covers"
+            )
             parts.append(f"lost nothing, because {reason}")
         elif not reached:
             parts.append("had written no data since its start")

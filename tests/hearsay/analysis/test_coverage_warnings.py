@@ -77,7 +77,7 @@ def test_shortfall_that_a_fault_explains_needs_no_warning(tmp_path: Path) -> Non
 
 def test_a_missed_rate_is_reported(tmp_path: Path) -> None:
     (warning,) = warnings_of(stored(tmp_path, rate_hz=100))
-    assert "clients made 20 calls a second while no fault was active, not 100" in warning
+    assert "made only 20 calls a second instead of 100" in warning
 
 
 def test_a_node_that_answered_nothing_is_reported(tmp_path: Path) -> None:
@@ -85,7 +85,7 @@ def test_a_node_that_answered_nothing_is_reported(tmp_path: Path) -> None:
         "n2 answered nothing: none of its 100 calls succeeded (most often: not now)"
     ]
     assert warnings_of(stored(tmp_path, concurrency=2)) == [
-        "n2 answered nothing: no client asked it; raise --concurrency"
+        "n2 answered nothing, because no client was assigned to it; raise --concurrency"
     ]
 
 

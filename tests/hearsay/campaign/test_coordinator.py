@@ -338,7 +338,7 @@ def test_runs_that_no_record_speaks_of_are_swept_away(tmp_path: Path) -> None:
     orphan = stored(tmp_path, RunOptions(seed=3), None)
     foreign = stored(tmp_path, RunOptions(seed=4), None)
     known = findings(task_result(0, run=f"register/{spoken_of.path.name}"))
-    assert delete_orphan_runs(tmp_path, "nightly/1", known) == 1
+    delete_orphan_runs(tmp_path, "nightly/1", known)
     assert not orphan.path.exists()
     assert {run.name for run in search_runs(tmp_path)} == {
         f"register/{one.path.name}" for one in (spoken_of, foreign)
@@ -349,8 +349,10 @@ def test_runs_that_no_record_speaks_of_are_swept_away(tmp_path: Path) -> None:
 def test_a_run_to_which_an_error_points_is_kept(tmp_path: Path) -> None:
     failed = stored(tmp_path, RunOptions(seed=3), None)
     error = structs.replace(task_result(0, "environment"), logs=f"register/{failed.path.name}")
-    assert delete_orphan_runs(tmp_path, "nightly/1", findings(error)) == 0
-    assert delete_orphan_runs(tmp_path, "nightly/1", findings()) == 1
+    delete_orphan_runs(tmp_path, "nightly/1", findings(error))
+    assert failed.path.exists()
+    delete_orphan_runs(tmp_path, "nightly/1", findings())
+    assert not failed.path.exists()
 
 
 @pytest.mark.parametrize(

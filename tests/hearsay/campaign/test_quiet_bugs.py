@@ -82,7 +82,7 @@ seeds = "1"
 @pytest.mark.parametrize(
     ("flaw", "faults", "code", "message"),
     [
-        ("absent", "membership:transfer", 0, "election safety, terms never go back; not exercised"),
+        ("absent", "membership:transfer", 0, "election safety, terms never go back; not checked"),
         ("no-transfer", "membership:transfer", 3, "no-effect"),
         ("two-leaders", "none", 1, "both leader of term 2"),
         ("write-cycle", "none", 1, "G0"),

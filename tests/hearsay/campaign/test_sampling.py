@@ -248,17 +248,19 @@ def test_an_error_in_the_users_code_stays_bad_input_in_a_campaign(tmp_path: Path
 
 
 @pytest.mark.deep
-def test_only_checked_runs_and_effective_faults_count_as_covered(tmp_path: Path) -> None:
+def test_a_kind_of_fault_is_missing_only_if_no_run_has_injected_it(tmp_path: Path) -> None:
     results = {
-        0: replace(failing(0, "partition:isolate"), effective=("partition:isolate",)),
-        1: replace(task_result(1, TOLERATED), effective=("power",)),
+        0: failing(0, "partition:isolate"),
+        1: task_result(1, TOLERATED, faults=("power",)),
+        2: replace(task_result(2, faults=("kill",)), requested_faults=("kill:all", "pause")),
     }
     summary = conducted(tmp_path, lambda number: results.get(number, task_result(number)))
     (coverage,) = summary.coverage
-    assert coverage.reached["faults"] == ("none", "partition")
-    assert {"power", "kill"} <= {*coverage.not_reached["faults"]}
-    assert "crash:torn, damage: only with Files(tolerates_damage=...)" in render_campaign_page(
-        summary
+    assert {"pause", "kill:loop"} <= {*coverage.not_injected}
+    assert not {"partition", "power", "kill", "kill:all"} & {*coverage.not_injected}
+    assert (
+        "crash:torn, damage</td><td>the system must declare Files(tolerates_damage=...)"
+        in render_campaign_page(summary)
     )
     assert summary.groups[0].shape == ("kill",)
 
@@ -273,10 +275,13 @@ def test_a_matrix_covers_its_workload_and_the_kinds_of_its_variants_for_the_othe
     choices = choices_of(spec := read_spec(file)[0])
     tasks = tasks_of(spec, 1, choices)
     first = next(task.number for task in tasks if task.choices_index == 0)
-    findings = CampaignResults(by_task={first: replace(task_result(first), effective=("kill",))})
-    (coverage,) = coverage_of(choices, tasks, findings)
+    result = replace(
+        task_result(first, faults=("kill",)), workload="log", requested_faults=("kill:once",)
+    )
+    (coverage,) = coverage_of(choices, tasks, CampaignResults(by_task={first: result}))
     assert coverage.reached["workload"] == ("log",)
-    assert coverage.reached["faults"] == ("kill:once", "kill")
+    assert "workload" not in coverage.not_reached
+    assert not {"kill:once", "kill"} & {*coverage.not_injected}
 
 
 @pytest.mark.deep
@@ -295,22 +300,21 @@ def test_an_interrupted_campaign_keeps_its_runs_though_the_system_changed(tmp_pa
 
 @pytest.mark.deep
 @pytest.mark.parametrize(
-    ("fault", "effect", "verdict", "reached"),
+    ("fault", "effect", "verdict"),
     [
-        ("tidy", None, "invalid", ("tidy",)),
-        ("tidy", False, "invalid", ()),
-        ("pause", None, TOLERATED, ()),
-        ("", None, "inconclusive", ()),
+        ("tidy", None, "invalid"),
+        ("tidy", False, "invalid"),
+        ("pause", None, TOLERATED),
+        ("", None, "inconclusive"),
     ],
 )
-def test_a_run_is_kept_unless_valid_and_a_fault_that_broke_it_was_reached(
+def test_a_run_is_kept_unless_valid(
     store: RunStore,
     monkeypatch: pytest.MonkeyPatch,
     *,
     fault: str,
     effect: bool | None,
     verdict: str,
-    reached: tuple[str, ...],
 ) -> None:
     spec, text = default_spec({"system": "tidied.py", "faults": fault or "none"}, 10)
     directory, record = open_campaign(store.root, None, spec, text)
@@ -327,7 +331,7 @@ def test_a_run_is_kept_unless_valid_and_a_fault_that_broke_it_was_reached(
     )
     result = job_runner.run_job(settings, RunJob(task=task))
     assert isinstance(result, TaskResult)
-    assert (result.verdict, result.effective, result.has_failed) == (verdict, reached, True)
+    assert (result.verdict, result.has_failed) == (verdict, True)
     assert (store.root / result.run / "journal.jsonl").is_file()
 
 

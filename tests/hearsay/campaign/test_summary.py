@@ -22,7 +22,7 @@ from hearsay.campaign.records import CampaignRecord, CanaryResult, Record
 from hearsay.campaign.spec import Matrix, Spec
 from hearsay.campaign.summary import EndReason, Summary, is_finished, read_summary, summarize
 from hearsay.campaign.task import Task
-from hearsay.campaign.wording import describe_results, warnings
+from hearsay.campaign.wording import describe_results, overview_lines, warnings
 from hearsay.checker.failover import FailoverAttempt
 from hearsay.checker.impact import Impact
 from hearsay.cli.running.campaign_output import print_summary
@@ -42,7 +42,7 @@ def summary(
     tasks: int = 4,
     entries: tuple[KnownFailure, ...] = (),
     subject: CodeUnderTest | None = None,
-    without_faults: Sequence[Task] = (),
+    more_tasks: Sequence[Task] = (),
 ) -> Summary:
     known = findings(*records)
     record = CampaignRecord(
@@ -58,7 +58,7 @@ def summary(
     return summarize(
         "small/1",
         record,
-        [task(number, live=number == 1) for number in range(tasks)] + list(without_faults),
+        [task(number, live=number == 1) for number in range(tasks)] + list(more_tasks),
         known,
         group_findings(known),
         end_reason=ending,
@@ -101,9 +101,9 @@ def test_the_worst_run_decides_and_a_missed_canary_makes_the_best_unknown(
 @pytest.mark.parametrize(
     ("spared", "code", "message"),
     [
-        ({0, 2}, 0, "41 runs; 2 of them proved nothing."),
-        ({0, 2, 3}, 3, "3 runs, which is more than the 5% of simulated runs that are allowed."),
-        ({1}, 3, "1 run, which is more than the 5% of live runs that are allowed."),
+        ({0, 2}, 0, "2 runs tested too little to count."),
+        ({0, 2, 3}, 3, "3 runs, but that is allowed in at most 5% of the simulated runs."),
+        ({1}, 3, "1 run, but that is allowed in at most 5% of the live runs."),
     ],
 )
 def test_runs_without_effect_are_counted_apart_up_to_a_share(
@@ -114,7 +114,7 @@ def test_runs_without_effect_are_counted_apart_up_to_a_share(
     ]
     made = summary(*runs, CAUGHT, tasks=41)  # Task 1 is live, the other 40 are simulated.
     assert (made.exit_code, made.counts["no-effect"], made.groups) == (code, len(spared), ())
-    assert describe_results(made).endswith(message)
+    assert message in (describe_results(made)[-len(message) :], *overview_lines(made))
     assert message in render_campaign_page(made)
     cases = ET.fromstring(junit(made, [task(n) for n in range(41)], findings(*runs)))  # noqa: S314
     assert len(cases.findall(".//skipped")) == len(spared)
@@ -134,20 +134,20 @@ def test_a_campaign_that_was_broken_off_is_unknown_at_best() -> None:
 def test_a_campaign_that_made_no_live_run_is_inconclusive() -> None:
     cut_short = summary(task_result(0), task_result(2), CAUGHT, ending=EndReason.BUDGET_SPENT)
     assert cut_short.exit_code == 3
-    message = "Nothing wrong was found in 2 of 4 runs, but no live run was made."
+    message = "no violation in 2 runs, but no live run was made."
     assert describe_results(cut_short) == message
     both = summary(
         task_result(0), task_result(1), CAUGHT, ending=EndReason.BUDGET_SPENT
     )  # Task 1 is live.
     assert both.exit_code == 0
-    assert describe_results(both) == "Nothing wrong was found in 2 of 4 runs."
+    assert describe_results(both) == "no violation in 2 runs (1 live, 1 simulated), 12 s."
 
 
 def test_a_campaign_that_checked_no_run_with_faults_is_inconclusive() -> None:
     without_faults = [Task(number=2, live=True, seed=2, given_options={"faults": ()})]
-    made = summary(task_result(0), task_result(2), CAUGHT, tasks=2, without_faults=without_faults)
+    made = summary(task_result(0), task_result(2), CAUGHT, tasks=2, more_tasks=without_faults)
     assert made.exit_code == 3
-    assert describe_results(made).endswith(", but no live run with faults was judged.")
+    assert describe_results(made).endswith(", but no live run with faults reached a verdict.")
     assert (
         summary(
             task_result(0),
@@ -155,7 +155,7 @@ def test_a_campaign_that_checked_no_run_with_faults_is_inconclusive() -> None:
             task_result(2),
             CAUGHT,
             tasks=2,
-            without_faults=without_faults,
+            more_tasks=without_faults,
         ).exit_code
         == 0
     )
@@ -189,14 +189,13 @@ def test_the_page_says_what_failed_why_and_how_to_see_it_again() -> None:
             CAUGHT,
         )
     )
-    assert "2 of 2 runs failed, apparently for 1 reason" in made
+    assert "2 of 2 runs (1 live, 1 simulated) failed" in made
     assert "raft: two leaders" in made
-    assert "failed in the same way <b>1 time</b>, so it is flaky" in made
-    assert "so it is flaky" in made
+    assert "Seen in 2 runs, and in 1 of 2 replays." in made
     assert "0 s  kill" in made
     assert 'href="../../../register/1-shrunk/report.html"' in made
     assert task(1, live=True).command() in made
-    assert "found it in run 4" in made
+    assert "found the bug in run 4" in made
     assert "<script" not in made
 
 
@@ -209,7 +208,7 @@ def test_a_missed_canary_is_reported() -> None:
     assert describe_results(summary(task_result(0), task_result(1), MISSED)).endswith(
         "but the self-test failed."
     )
-    assert "They missed it in 50 runs" in render_campaign_page(summary(task_result(0), MISSED))
+    assert "They missed the bug in 50 runs" in render_campaign_page(summary(task_result(0), MISSED))
 
 
 @pytest.mark.parametrize("render", [render_campaign_page, markdown])
@@ -282,7 +281,7 @@ def test_markdown_shows_the_verdict_then_new_then_known_failures() -> None:
     new = replace(failing(0, "kill"), evidence=("op 3: read 1",))
     made = summary(LISTED, new, shrunk(0, "kill"), CAUGHT, entries=ENTRIES)
     parts = (
-        "1 of 2 runs failed, apparently for 1 new reason, and 1 more for known ones",
+        "1 of 2 runs (1 live, 1 simulated) failed, besides 1 with known failures",
         *("op 3: read 1", "0 s  kill", task(0).command(), "register/0-shrunk/report.html"),
         'signature = "raft: two leaders"',
         *("seen in 1 run: bug 12", "not seen this time: bug 13", "What was covered"),
@@ -309,11 +308,12 @@ def test_the_summary_names_only_what_the_runs_tested(render: Callable[[Summary],
     first = replace(
         task_result(0, faults=("kill",)), checked=("bank",), invariants=("log matching",)
     )
-    message = render(summary(first, task_result(1, faults=("kill", "pause"))))
+    second = replace(task_result(1), impact=Impact(injected={"pause": 1234}))
+    message = render(summary(first, second))
     for tested in (
-        "1 valid; faults: kill (1 run), pause (1 run)",  # Live and simulated runs count apart.
+        "1,234",
         "bank (1 run)",
-        "log matching; not exercised: a",
+        "log matching; not checked: a",
     ):
         assert tested in message
     assert "invariants" not in render(summary(task_result(0))).lower()
@@ -330,11 +330,12 @@ def attempted(number: int, kind: str = "kill", *, fails_over: bool) -> Record:
 def test_a_campaign_needs_a_failover_and_every_form_has_the_same_warnings(
     tmp_path: Path, fails_over: bool, code: int
 ) -> None:
-    runs = attempted(0, "pause", fails_over=False), attempted(1, fails_over=fails_over)
-    made = summary(*runs, CAUGHT)
+    runs = attempted(1, fails_over=fails_over), attempted(2, "pause", fails_over=False)
+    second = task(2, live=True)
+    made = summary(task_result(0), *runs, CAUGHT, tasks=2, more_tasks=[second])
     assert made.exit_code == code
-    print_summary(console := Console(record=True, width=1000), made, tmp_path)
-    cases = junit(made, [task(0), task(1)], findings(*runs)).decode()
+    print_summary(console := Console(record=True, width=1000), made, tmp_path, verbose=True)
+    cases = junit(made, [task(1), second], findings(*runs)).decode()
     (warning,) = warnings(made)
     for shown in (
         console.export_text(),
@@ -351,8 +352,8 @@ def test_the_warnings_of_runs_are_counted_by_kind() -> None:
     made = summary(first, replace(task_result(1), warnings=tuple(rate.of(["9 a second"]))), CAUGHT)
     assert made.exit_code == 0
     assert warnings(made) == [
-        "warning: in 2 live runs, such as: 14 a second",
-        "warning: in 1 live run: n0",
+        "warning: 14 a second (seen in 2 live runs)",
+        "warning: n0 (seen in 1 live run)",
     ]
     assert warnings(summary(task_result(0), task_result(1), CAUGHT)) == []
 
@@ -360,8 +361,8 @@ def test_the_warnings_of_runs_are_counted_by_kind() -> None:
 @pytest.mark.parametrize(
     ("answered", "requested", "code"),
     [
-        pytest.param(82, 2_000, 3, id="hardly any"),
-        pytest.param(200, 20_000, 0, id="slow"),
+        pytest.param(164, 4_000, 3, id="hardly any"),
+        pytest.param(400, 40_000, 0, id="slow"),
         pytest.param(40, 100, 0, id="small"),
     ],
 )
@@ -374,7 +375,7 @@ def test_a_campaign_needs_answers(answered: int, requested: int, code: int) -> N
 def test_the_failover_of_one_system_says_nothing_of_another() -> None:
     other = Task(number=2, live=True, seed=2, given_options={"system": "etcd"})
     runs = task_result(0), attempted(1, fails_over=True), attempted(2, fails_over=False)
-    assert summary(*runs, CAUGHT, tasks=2, without_faults=[other]).exit_code == 3
+    assert summary(*runs, CAUGHT, tasks=2, more_tasks=[other]).exit_code == 3
 
 
 def test_every_form_names_the_users_commit_and_version_or_is_silent() -> None:

@@ -215,7 +215,7 @@ def test_the_surroundings_of_an_operation_are_shown_and_it_is_among_them(
     [
         (("--around", "999999"), "--around: the run has no operation 999999"),
         (("--around", "0x"), "--around: '0x' is neither the number of an operation nor 'failure'"),
-        (("--around", "failure"), "--around: no failure is known"),
+        (("--around", "failure"), "--around: this run has no known failure"),
         (("--around", "1", "--from", "2"), "--around: cannot be combined with --from"),
         (("--around", "1", "--within", "5"), "--within: 5 needs a unit: write 5ms or 5s"),
         (("--only", "trace", "--key", "k1"), "--only trace: with --key, only operations are shown"),
@@ -271,8 +271,9 @@ def test_report_of_a_file_is_written_again_when_the_file_has_changed(
     assert opened == [page.as_uri()] * 2
 
 
-def test_explanation_of_a_run_begins_with_its_statistics_and_faults(store: Path) -> None:
+def test_explanation_of_a_run_has_its_statistics_and_faults_below_the_verdict(store: Path) -> None:
     message = hearsay_here("explain", "--store", store).stdout
-    assert message.index("p99 ms") < message.index("what it did") < message.index("\nValid: ")
+    assert message.startswith("Valid: ")
+    assert message.index("p99 ms") < message.index("what it did")
     shown = json.loads(hearsay_here("explain", "--json", "--store", store).stdout)
     assert all(shown[field] for field in ("command", "operations", "faults", "checkers"))

@@ -390,7 +390,7 @@ def test_fault_undone_at_once_is_injected_though_a_little_late() -> None:
     run.run()
     steps = [effect for _, effect in run.effects if isinstance(effect, Inject | Undo)]
     assert steps == [Inject(0), Undo(0), Inject(2), Undo(2)]
-    assert "fault 1 skipped" in text_of(run)
+    assert "fault 1 was skipped" in text_of(run)
 
 
 def test_a_fault_that_still_holds_at_the_end_is_ended_by_healing() -> None:

@@ -77,9 +77,10 @@ def test_waiting_fault_holds_up_no_other_and_is_reported_if_it_never_fires() -> 
     run = played(faults, {2_000: RESTART})
     assert steps(run) == [(1_000, Inject(3)), (1_100, Undo(3))]
     assert misses(run) == [
-        "fault 0 never fired: its event did not happen within 2 s",
-        "fault 1 never fired: its event happened only 1 of 2 times before the workload ended",
-        "fault 2 skipped: the workload ended before the fault was due",
+        "fault 0 never began, because its event did not happen within 2 s",
+        "fault 1 never began, because its event happened only 1 of 2 times before the workload"
+        " ended",
+        "fault 2 was skipped, because the workload ended before the fault was due",
     ]
 
 
@@ -95,7 +96,7 @@ def test_fault_that_waits_for_a_slow_step_keeps_its_duration_unless_it_is_far_to
     run = played([fault(0, 9_000), fault(0, 2_000, Restarts())], {100: RESTART}, step_ms=1_000)
     assert steps(run)[2] == (3_000, Undo(1))
     run = played(faults, {100: RESTART}, step_ms=2_100)
-    assert misses(run) == ["fault 1 skipped: the previous fault took too long"]
+    assert misses(run) == ["fault 1 was skipped, because the previous fault took too long"]
 
 
 def test_fault_at_a_time_hurries_nothing() -> None:
@@ -106,7 +107,7 @@ def test_repetition_waits_until_the_fault_before_is_undone() -> None:
     faults = [fault(0, 500, Restarts(within_ns=ms(5_000)), repeats=n > 0) for n in range(4)]
     run = played(faults, dict.fromkeys((1_000, 1_200, 2_000), RESTART))
     assert run.times(Inject) == [1_000 * MS, 2_000 * MS]
-    assert [text[:19] for text in misses(run)] == ["fault 2 never fired", "fault 3 never fired"]
+    assert [text[:19] for text in misses(run)] == ["fault 2 never began", "fault 3 never began"]
 
 
 def test_busy_file_does_not_fire_a_trigger_for_quiet_ones() -> None:

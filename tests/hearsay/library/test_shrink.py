@@ -99,7 +99,7 @@ def test_the_result_is_one_run_with_a_command_and_a_test(
     found = shrunk(store)
     assert found.best is not None
     assert [kind_of(step.fault) for step in found.best.steps] == ["tidy"]
-    assert (found.end_reason, found.is_measured) == ("reached the --runs limit", True)
+    assert (found.end_reason, found.is_measured) == ("it reached the limit of --runs", True)
     assert found.best_counts.failures == found.best_counts.completed > 1
     assert len(list(store.runs())) == 2
     assert visible(store) == ["latest", "latest-failed", "register"]
@@ -139,7 +139,7 @@ def test_the_best_so_far_is_stored_at_once_and_survives_an_interruption(store: R
 
 def test_a_single_job_begins_no_trial_that_would_overrun_the_limit(store: RunStore) -> None:
     found = shrunk(store, seconds=1)
-    assert (found.end_reason, found.total.completed) == ("reached the --budget limit", 0)
+    assert (found.end_reason, found.total.completed) == ("its --budget was spent", 0)
 
 
 @pytest.mark.deep

@@ -104,7 +104,7 @@ def test_a_future_learns_of_its_branches_only_when_they_come(machine: FakeMachin
 def test_a_machine_must_test_the_same_configuration(machine: FakeMachine) -> None:
     assert "Tunable.sync" not in describe_attributes(machine.spec), "--set reaches the machine"
     machine.attributes = {"Tunable.batch": "1"}
-    with pytest.raises(BadInput, match=r"Tunable\.batch is 8 here, but 1 in the machine"):
+    with pytest.raises(BadInput, match=r"Tunable\.batch is 8 here, but 1 inside the"):
         machine.run()
     with pytest.raises(BadInput, match="broke off, so it cannot be replayed"):
         read_machine(machine.cluster.store.find("latest"))

@@ -9,8 +9,9 @@ from typing import Any
 from unittest.mock import MagicMock
 
 import pytest
+from rich.console import Console
 
-from hearsay import Call, Failed, Node, Ok, Outcome, Read, Replicated, Status
+from hearsay import Call, Failed, Node, Outcome, Read, Replicated, Status
 from hearsay.base.errors import EnvironmentFailure
 from hearsay.base.units import MS, SECOND
 from hearsay.base.user_errors import UserCodeFailed
@@ -21,8 +22,9 @@ from hearsay.campaign.records import TaskResult
 from hearsay.campaign.task import Task
 from hearsay.checker.causes import Cause
 from hearsay.checker.verdict import Inconclusive
+from hearsay.cli.running.run import TerminalWatcher
 from hearsay.driver.driver import Phase
-from hearsay.histories.call import Code
+from hearsay.histories.call import Code, Ok
 from hearsay.histories.cluster.event import (
     AssertionFailed,
     Completed,
@@ -248,7 +250,27 @@ def test_a_client_that_keeps_crashing_is_the_users_error(virtual: VirtualCluster
     run = virtual.run(Crashing)
     crashed = [it.op for it in events_of(run, Completed) if it.node == "n2"]
     assert [it.op for it in events_of(run, Interference)] == crashed
-    assert (run.exit_code, cause_of(run)) == (2, Cause.CLIENT_CRASHED)
+    assert (run.exit_code, cause_of(run)) == (2, Cause.USER_ERROR)
+
+
+class AnsweringText(Store):
+    async def answer(self, node: str, call: Call) -> Outcome:
+        outcome = await super().answer(node, call)
+        is_value = isinstance(outcome, Ok) and outcome.values and outcome.values[0] is not None
+        return Ok("1") if is_value else outcome
+
+
+@pytest.mark.parametrize(("kind", "error"), [(Crashing, "KeyError"), (AnsweringText, "TypeError")])
+def test_an_error_in_the_users_code_is_the_headline_and_is_shown_once(
+    virtual: VirtualCluster, kind: type[Store], error: str
+) -> None:
+    console = Console(record=True, width=1000)
+    run = make_run(virtual.store, virtual.spec(kind), TerminalWatcher(console, quiet=True))
+    assert run.exit_code == 2
+    for text in (console.export_text(), str(run)):
+        assert text.startswith("Error in your code: ")
+        assert error in text.splitlines()[0]
+        assert text.count(error) == 1
 
 
 @pytest.mark.parametrize("kind", [Store, Crashing])
@@ -363,7 +385,7 @@ def test_a_bug_in_the_client_ends_the_run_and_earlier_answers_are_checked(
     good, began_ns = iter([True] * answers), virtual.now_ns
     with pytest.raises(UserCodeFailed, match="no outcome") as failed:
         virtual.run(Buggy)
-    assert ("the run is incomplete" in str(failed.value)) == is_checked
+    assert ("the run is stored in" in str(failed.value)) == is_checked
     assert virtual.now_ns < began_ns + SECOND
 
 

@@ -89,7 +89,7 @@ def test_missing_tools_are_named_with_their_packages(monkeypatch: pytest.MonkeyP
 
 
 @pytest.mark.parametrize(
-    ("is_archive", "message"), [(True, "finds no place.*7.2"), (False, "cannot unpack")]
+    ("is_archive", "message"), [(True, "does not apply.*7.2"), (False, "cannot unpack")]
 )
 def test_another_source_stops_the_build_and_leaves_nothing(
     monkeypatch: pytest.MonkeyPatch, *, is_archive: bool, message: str

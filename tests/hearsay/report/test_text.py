@@ -9,7 +9,6 @@ import pytest
 
 from hearsay.base.units import Nanos
 from hearsay.checker.causes import Cause
-from hearsay.checker.raft.violations import Invariant
 from hearsay.checker.verdict import Anomaly, Inconclusive, Invalid, InvariantScope, Verdict
 from hearsay.histories.cluster.event import Event, FaultBegan, FaultEnded, JournalHeader, Note
 from hearsay.histories.notation_parser import parse_history
@@ -89,8 +88,8 @@ def test_faults_without_effect_are_named_and_the_others_counted() -> None:
         events.append(FaultBegan(time=Nanos(0), fault=fault, kind="kill", nodes=(), detail=""))
         events.append(FaultEnded(time=Nanos(0), fault=fault, evidence="it was down", effect=False))
     first, *_, last = ineffective_fault_lines(events)
-    assert first == "  fault 1 (kill n0) had no effect: it was down"
-    assert last == "  ... and 2 more faults had no effect"
+    assert first == "fault 1 (kill n0) had no effect: it was down"
+    assert last == "2 more faults had no effect"
 
 
 def test_a_valid_verdict_shows_what_each_checker_has_checked() -> None:
@@ -140,22 +139,13 @@ def test_no_number_is_cut_in_two() -> None:
     assert {word.strip("[],") for word in line.split()} == {"1234567", "..."}
 
 
-def test_unchecked_invariants_are_named_below_a_valid_verdict() -> None:
+def test_unchecked_invariants_are_counted_below_a_valid_verdict_and_named_by_explain() -> None:
     scope = InvariantScope(checked=("a",), unchecked={"b": "logs", "c": "logs"})
     result = {"reads": valid(), "raft": replace(valid(), scope=scope)}
     assert list(verdict_lines(result, HISTORY)) == [
-        "  Invariants held: a.",
-        "  Invariants not exercised: b and c.",
+        "  1 invariant of the replicated log held; 2 could not be checked."
     ]
-    assert "  not exercised: b, c (needs logs)" in explanation_lines(result, HISTORY)
-
-
-def test_a_valid_verdict_names_the_best_known_invariants_in_one_line() -> None:
-    scope = InvariantScope(checked=tuple(each.kind for each in Invariant), unchecked={})
-    assert list(verdict_lines({"raft": replace(valid(), scope=scope)}, HISTORY)) == [
-        "  Invariants held: election safety, log matching, leader completeness, state-machine"
-        " safety and 20 more."
-    ]
+    assert "  Not checked: b, c (needs logs)." in explanation_lines(result, HISTORY)
 
 
 def test_the_reason_of_the_overall_verdict_is_not_repeated() -> None:

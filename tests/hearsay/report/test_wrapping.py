@@ -48,7 +48,9 @@ def test_a_broken_command_means_the_same_to_a_shell(label: str) -> None:
 
 
 def test_prose_around_a_command_gets_no_backslash() -> None:
-    line = f"hearsay: not judged; to judge it: hearsay check latest; {WORDS}, see 'hearsay docs ci'"
+    line = (
+        f"hearsay: not checked; to judge it: hearsay check latest; {WORDS}, see 'hearsay docs ci'"
+    )
     for width in range(30, 100):
         text = "\n".join(wrap(line, width))
         assert "\\" not in text

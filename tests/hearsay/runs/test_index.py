@@ -65,7 +65,7 @@ def seeds(root: Path, which: RunFilter) -> list[int]:
         (RunFilter(), [1, 2, 3, 4]),
         (RunFilter(verdict="valid"), [1]),
         (RunFilter(verdict="invalid"), [2]),
-        (RunFilter(verdict="not judged"), [4]),
+        (RunFilter(verdict="not checked"), [4]),
         (RunFilter(workload="set"), [3, 4]),
         (RunFilter(fault="kill"), [1, 2]),
         (RunFilter(fault="none"), [3]),
@@ -153,7 +153,7 @@ def test_an_index_that_has_seen_all_follows_every_change(store: Path) -> None:
         assert index.refresh() == 0
         fresh = stored(store, RunOptions(seed=5), None)
         assert index.refresh() == 1
-        assert index.search(RunFilter(verdict="not judged", workload="register"))[0].seed == 5
+        assert index.search(RunFilter(verdict="not checked", workload="register"))[0].seed == 5
         run_check(store, fresh, valid())
         assert index.refresh() == 1
         assert len(index.search(RunFilter(verdict="valid"))) == 2
@@ -174,10 +174,10 @@ def test_a_verdict_written_without_a_word_to_the_store_is_seen(store: Path) -> N
         index.refresh()
         age(store)
         index.refresh()
-        (run,) = index.search(RunFilter(verdict="not judged"))
+        (run,) = index.search(RunFilter(verdict="not checked"))
         write_verdicts(store / run.name / "verdict.json", {"c": valid()})
         assert index.refresh() == 1
-        assert index.count(RunFilter(verdict="not judged")) == 0
+        assert index.count(RunFilter(verdict="not checked")) == 0
 
 
 def test_a_rebuilt_index_is_the_same(store: Path) -> None:

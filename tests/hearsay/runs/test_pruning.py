@@ -49,7 +49,7 @@ def test_valid_runs_go_and_failures_stay(store: Path) -> None:
 
 
 def test_a_run_under_way_stays_and_an_abandoned_one_goes(store: Path) -> None:
-    unchecked = RunFilter(verdict="not judged")
+    unchecked = RunFilter(verdict="not checked")
     (run,) = search_runs(store, unchecked)
     assert prune(store, unchecked, keep=0) == []
     files = [path for path in (store / run.name).rglob("*") if path.is_file()]

@@ -129,7 +129,7 @@ def test_a_long_list_comes_in_pages(tmp_path: Path) -> None:
     for seed in range(60):
         stored(tmp_path, RunOptions(seed=seed), None)
     client = Client(create_app(tmp_path))
-    first, second = client.get("/?verdict=not+judged"), client.get("/?page=2")
+    first, second = client.get("/?verdict=not+checked"), client.get("/?page=2")
     assert first.text.count('name="run"') == 50
     assert second.text.count('name="run"') == 10
     assert "51 to 60" in second.text

@@ -248,7 +248,7 @@ async def test_each_condition_is_shown_and_its_reading_proved(clock: NodeClock) 
         assert (await program.hours_ahead())[0] == 0
         await clock.impose(Skewed(HOUR))
         unread = await clock.lift(Skewed(HOUR))
-        assert unread == Evidence("n0 did not read its clock meanwhile", effect=False)
+        assert unread == Evidence("n0 did not read its clock during the fault", effect=False)
 
         await clock.impose(Bumped(HOUR))
         assert (await program.hours_ahead())[0] == 1
@@ -276,7 +276,7 @@ async def test_drifting_clock_gains_time_and_keeps_it(clock: NodeClock, static: 
 
 def test_another_processor_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(os, "uname", lambda: os.uname_result(("", "", "", "", "aarch64")))
-    assert "only on x86-64, not on aarch64" in str(vdso_unsupported_reason())
+    assert "need x86-64, and this machine is aarch64" in str(vdso_unsupported_reason())
 
 
 def test_a_wrong_address_in_the_trial_is_not_blamed_on_the_machine(

@@ -32,7 +32,7 @@ async def test_nodes_that_never_used_their_links_cannot_be_parted(cluster: Clust
     system = Links(cluster.layer, cast("Nodes", nodes))
     await cluster.connect(CLIENTS, "b")
     with pytest.raises(
-        IneffectiveFault, match=r"must use the addresses of Node\.address_of.*--network hosts"
+        IneffectiveFault, match=r"with the addresses from Node\.address_of.*--network hosts"
     ):
         await system.impose([AB], Cut())
     await system.impose([AB, Link(CLIENTS, "b")], Cut())

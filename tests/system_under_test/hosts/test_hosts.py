@@ -222,7 +222,7 @@ class Misnumbered(Servers):
         (Elsewhere, {"network": "hosts"}, "run outside Hearsay"),
         (None, {"network": "hosts"}, "gossip-raft runs only with --network proxies"),
         (Servers, {"network": "host"}, "--network: .*hosts"),
-        (Servers, {"faults": "calls:drop-reply"}, "sees no calls; use --network proxies"),
+        (Servers, {"faults": "calls:drop-reply"}, "not calls; use --network proxies"),
         (Misnumbered, {}, "ports go from 1 to 65535"),
     ],
 )

@@ -41,7 +41,9 @@ def cluster_up(
     ] = None,
     gateway_port: Annotated[
         int,
-        typer.Option(help="Port of the gateway on 127.0.0.1; 0: any free port.", metavar="PORT"),
+        typer.Option(
+            help="Port of the gateway on 127.0.0.1; 0 chooses a free one.", metavar="PORT"
+        ),
     ] = 8000,
     data: ClusterData = CLUSTER_DATA,
     bug: Annotated[

@@ -116,8 +116,8 @@ def _write_configuration(config: Configuration) -> None:
     other = load_configuration(config.file).cluster if config.file.exists() else config.cluster
     if other != config.cluster:
         raise BadInput(
-            f"{config.file}: describes the cluster {other!r}, and would be overwritten; name this"
-            " file to run that cluster, or choose another folder with --data"
+            f"{config.file}: describes the cluster {other!r}, and would be overwritten; pass this"
+            " file with --configuration to run that cluster, or choose another folder with --data"
         )
     write_atomically(config.file, config.encode())
 

@@ -26,10 +26,10 @@ def check(*arguments: str) -> object:
 @pytest.mark.parametrize(
     ("typed", "problem"),
     [
-        (("--consistency-model", "linearizable"), "has its own condition"),
+        (("--consistency-model", "linearizable"), "its own consistency rule"),
         (("--staleness-max", "0"), "needs --consistency-model bounded-staleness"),
         (("--jobs", "0"), "--jobs: 0 is too small; it must be at least 1"),
-        (("--option", "accounts=3"), "--option accounts: it tells the clients"),
+        (("--option", "accounts=3"), "--option accounts only affects"),
         (("--rename", "raed=read"), "--rename: "),
         (("--rename", "read"), "does not have the form NAME=NAME"),
         (("--sequential-keys",), "needs a workload of general transactions"),

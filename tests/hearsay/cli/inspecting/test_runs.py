@@ -38,7 +38,7 @@ def test_runs_are_listed_oldest_first_and_filtered(store: Path) -> None:
     assert seeds(store, "--verdict", "invalid", "--fault", "kill", "--bug", "any") == [2]
     assert seeds(store, "--since", "2026-01-02", "--until", "2026-01", "--rebuild") == [2]
     table = hearsay_here("runs", "--store", store).stdout
-    for text in ("20260102T030405Z-2", "invalid", "stale-read", "not judged"):
+    for text in ("20260102T030405Z-2", "invalid", "stale-read", "not checked"):
         assert text in table
 
 
@@ -94,8 +94,8 @@ def test_pruning_counts_what_remains_even_if_the_index_cannot_be_written(store: 
         (("runs", "--verdict", "fine"), "--verdict: 'fine' is not one of valid, invalid"),
         (("runs", "--since", "yesterday"), "--since: 'yesterday' is not a time"),
         (("runs", "--limit", "-1"), "--limit"),
-        (("runs",), "there is no store in nowhere"),
-        (("runs", "--prune"), "there is no store in nowhere"),
+        (("runs",), "there are no runs in nowhere"),
+        (("runs", "--prune"), "there are no runs in nowhere"),
         (("serve", "--port", "70000"), "--port: 70000 is more than 65,535"),
         (("serve",), "--store: nowhere: there is no such directory"),
     ],

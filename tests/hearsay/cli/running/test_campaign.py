@@ -248,16 +248,10 @@ def test_options_add_to_a_file_and_a_failure_is_reported_once(tmp_path: Path) ->
     failed = hearsay(*arguments, "--bug", "stale-read")
     assert failed.returncode == 1, failed
     signature = "audits: a strong read is confirmed"
-    at_once, _, summary = failed.stdout.partition("\nversions")
-    for part in (at_once, summary):
-        assert part.count("Invalid: At ") == part.count("report.html") == 1
-    for fact in (
-        "The rule",
-        signature,
-        "Diagnosis",
-        " invalid: simulated",
-        "seeds 0..0",
-    ):
+    _, notice, _, headline, *_ = failed.stdout.splitlines()
+    assert notice.startswith("A run failed: hearsay explain ")
+    assert headline.startswith("Invalid: At ")
+    for fact in ("Invalid: At ", "report.html", "The rule", "Diagnosis", "hearsay replay "):
         assert failed.stdout.count(fact) == 1, fact
     assert "…" not in failed.stdout
 
@@ -267,42 +261,39 @@ def test_options_add_to_a_file_and_a_failure_is_reported_once(tmp_path: Path) ->
     known.write_text("".join(map(entry.format, signatures)))
     excused = hearsay(*arguments, "--bug", "stale-read", "--known", known)
     assert excused.returncode == 0, excused
-    assert f'{signature} if faults = ["partition"], seen in 2 runs' in excused.stdout
+    assert f'seen in 2 runs: x ({signature} if faults = ["partition"])' in excused.stdout
 
-    valid = hearsay(*arguments, "--keep", "all")
+    valid = hearsay(*arguments, "--keep", "all", "-v")
     assert [run.verdict for run in search_runs(tmp_path / "runs")].count("valid") == 2
-    for tested in ("2 valid; faults: partition:", "linearizable (2 runs)", "log matching"):
+    for tested in ("2 valid", "partition:", "linearizable (2 runs)", "log matching"):
         assert tested in valid.stdout
     assert "vacuity" not in valid.stdout
 
 
-@pytest.mark.parametrize(
-    ("limit", "lines"),
-    [
-        (600, [f"0:0{n} of 0:10:00, running: 1 valid" for n in ("1:01", "2:00")]),
-        (None, [f"0:0{n}, running, 1 of 9 done: 1 valid" for n in ("1:01", "2:00")]),
-    ],
-)
+@pytest.mark.parametrize(("limit", "stage"), [(600, "running"), (None, "running, 1 of 9 done")])
 def test_progress_is_a_line_a_minute_even_if_no_run_ends(
-    limit: int | None, lines: list[str], capsys: pytest.CaptureFixture[str]
+    limit: int | None, stage: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
     coordinator = Mock(elapsed_s=0, tasks=(), results=CampaignResults())
     coordinator.spec.budget.seconds = limit
     screen = CampaignProgress(Terminal(), Path())
-    screen.attach(coordinator, "small/1", None)
+    screen.attach(coordinator, None)
     screen.on_phase("running", 9)
     screen.on_record(Mock(TaskResult, verdict="valid", has_failed=False))
     for coordinator.elapsed_s in (1, 59, 61, 62, 119, 120):
         screen.refresh()
+    lines = [f"{time} {stage}: 1 valid" for time in ("0:01:01", "0:02:00")]
     assert capsys.readouterr().out.splitlines()[1:] == lines
 
 
-def test_a_terminal_gets_a_bar_that_fills_with_time() -> None:
+def test_a_terminal_gets_one_line_with_a_bar_that_fills_with_time() -> None:
     coordinator = Mock(elapsed_s=90, tasks=(), results=CampaignResults())
     coordinator.spec.budget.seconds = 180
-    console = Console(file=(shown := io.StringIO()), force_terminal=True, no_color=True, width=99)
-    with CampaignProgress(console, Path()) as screen:
-        screen.attach(coordinator, "small/1", None)
+    console = Console(file=(shown := io.StringIO()), force_terminal=True, no_color=True, width=40)
+    screen = CampaignProgress(console, Path())
+    screen.attach(coordinator, None)
+    with screen.line:
+        screen.on_phase("a phase with a name that is too long", 1)
         screen.refresh()
-    assert "0:01:30 of 0:03:00" in shown.getvalue()
-    assert max(map(len, re.findall("━+", shown.getvalue()))) == 20, "half of the bar"
+    assert "0:01:30 a phase with a…" in shown.getvalue()
+    assert max(map(len, re.findall("━+", shown.getvalue()))) == 8, "half of the bar"

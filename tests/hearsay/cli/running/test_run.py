@@ -82,7 +82,7 @@ def test_an_interrupted_run_keeps_no_data_of_its_nodes(
         library.make_run(RunStore(tmp_path), resolve(options), command.TerminalWatcher(Terminal()))
     (node,) = tmp_path.glob("register/*/nodes/n0")
     assert sorted(path.name for path in node.iterdir()) == left
-    message = f"not judged; to judge it: hearsay check {node.parents[1]}"
+    message = f"not checked. To check it: hearsay check {node.parents[1]}"
     assert (message in capsys.readouterr().out) == is_killed
 
 

@@ -44,7 +44,7 @@ def test_a_failure_that_needs_no_fault_loses_them_all(tmp_path: Path) -> None:
 
     done = hearsay(*shlex.split(named), "--runs", "4", "--jobs", "2", cwd=tmp_path)
     assert done.returncode == 1, done
-    assert "4 trials: 0 faults, 1 s" in done.stdout
+    assert "4 trials to 0 faults, 1 s" in done.stdout
     assert "It fails in 2 of 2 runs." in done.stdout
 
     result = RunStore(tmp_path / "runs").find("latest-failed")

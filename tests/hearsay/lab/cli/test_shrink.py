@@ -54,7 +54,7 @@ def test_a_live_run_must_be_checked_before_it_is_shrunk(tmp_path: Path) -> None:
     run = RunStore(tmp_path).create(new_record(plan.options, "hearsay run --seed 1", (), 17))
     done = hearsay_here("shrink", "latest", "--store", tmp_path)
     assert done.returncode == 2, done
-    assert f"not judged yet; to judge it: hearsay check {run.path}" in done.stderr
+    assert f"was not checked yet; to check it: hearsay check {run.path}" in done.stderr
 
 
 @pytest.mark.deep

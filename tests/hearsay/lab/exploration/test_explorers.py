@@ -34,7 +34,7 @@ def test_correct_nodes_bear_priorities_and_a_stored_run_can_be_run_again(
 
 
 @pytest.mark.deep
-@pytest.mark.parametrize("explorer", ["random", "alone", "pairs", "outages"])
+@pytest.mark.parametrize("explorer", ["random", "alone", "pairs", "long"])
 @pytest.mark.parametrize("nodes", [1, 2, 3])
 def test_a_seed_chooses_only_faults_that_are_possible_with_the_given_nodes(
     explorer: str, nodes: int

@@ -189,5 +189,6 @@ def test_a_file_that_cannot_be_read_is_named(tmp_path: Path) -> None:
 def test_the_file_of_the_repository_is_the_one_that_the_documentation_describes() -> None:
     configuration = load_configuration(ROOT / FILE)
     assert len(configuration.addresses) == 3
-    assert f"http://{configuration.gateway}/put_all" in (ROOT / "README.md").read_text()
-    assert configuration.file.read_text() in (ROOT / "docs" / "cluster.md").read_text()
+    page = (ROOT / "docs" / "cluster.md").read_text()
+    assert f"http://{configuration.gateway}/put_all" in page
+    assert configuration.file.read_text() in page

@@ -16,7 +16,7 @@ from hearsay.checker.base import Budget
 from hearsay.checker.causes import Cause
 from hearsay.checker.verdict import Inconclusive, Invalid
 from hearsay.histories.cluster.event import NodeDied
-from hearsay.lab.exploration.ordered import PAIRED, alone, outages, pairs
+from hearsay.lab.exploration.ordered import PAIRED, alone, long_faults, pairs
 from hearsay.lab.simulated.audits import AUDITS
 from hearsay.lab.simulated.run import simulate
 from hearsay.lab.simulated.store import analyze_simulated
@@ -154,7 +154,7 @@ def test_a_follower_that_cannot_reach_its_leader_must_pull_from_one_that_can(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     Mistake(Puller._may_chain, "self._is_usable(peer)", "False").plant(monkeypatch)
-    plans = (outages(seed, {"faults": ("partition:non-transitive",)}) for seed in range(10))
+    plans = (long_faults(seed, {"faults": ("partition:non-transitive",)}) for seed in range(10))
     violations = (simulate(plan, audit_until_ns=60 * SECOND).audits.violation for plan in plans)
     assert any(it and "which is ahead of it" in it.explanation for it in violations)
 
@@ -162,7 +162,7 @@ def test_a_follower_that_cannot_reach_its_leader_must_pull_from_one_that_can(
 @pytest.mark.deep
 @pytest.mark.parametrize("seed", full_after(4, range(len(PAIRED))))
 def test_no_check_blames_a_correct_cluster(seed: int) -> None:
-    verdicts = simulate((outages if seed % 30 == 7 else pairs)(seed, {})).verdicts(Budget())
+    verdicts = simulate((long_faults if seed % 30 == 7 else pairs)(seed, {})).verdicts(Budget())
     assert not isinstance(verdicts[AUDITS], Inconclusive), verdicts[AUDITS]
     assert not [verdict for verdict in verdicts.values() if isinstance(verdict, Invalid)]
 
