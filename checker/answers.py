@@ -9,7 +9,16 @@ from hearsay.checker.causes import Cause
 from hearsay.checker.fault_timeline import UndisturbedPeriods
 from hearsay.checker.reasons import reasons_of
 from hearsay.checker.verdict import Anomaly, Inconclusive, Observations, Verdict, conclude
-from hearsay.histories.call import Code, Dequeue, Indeterminate, Ok, Read, Txn, function_of
+from hearsay.histories.call import (
+    Code,
+    Dequeue,
+    Indeterminate,
+    Ok,
+    Read,
+    Txn,
+    function_of,
+    lacks_answer,
+)
 from hearsay.histories.cluster.event import Completed, Event, Note
 from hearsay.histories.history import History
 from hearsay.histories.op import Op
@@ -78,12 +87,12 @@ def check_answers(history: History, events: Sequence[Event] = ()) -> Verdict:
 
 def _explain_mostly_indeterminate(history: History, events: Sequence[Event]) -> str:
     """Return a message if most undisturbed calls got no definite answer; else ""."""
-    if not any(isinstance(op.outcome, Indeterminate) for op in history.ops):
+    if not any(lacks_answer(op.outcome) for op in history.ops):
         return ""
     undisturbed = _undisturbed_ops(history, events)
     # Thousands of quick final reads must not outweigh the calls that were to test the system.
     for calls in (undisturbed, [op for op in undisturbed if op.invoked < history.last_reads_from]):
-        unknown = tuple(op for op in calls if isinstance(op.outcome, Indeterminate))
+        unknown = tuple(op for op in calls if lacks_answer(op.outcome))
         if 2 * len(unknown) > len(calls) >= UNDISTURBED_CALLS_MIN:
             which = "calls" if calls is undisturbed else "calls before the final reads"
             return (

@@ -15,7 +15,7 @@ from typing import Final, NamedTuple
 from hearsay.checker.availability import SOURCE
 from hearsay.checker.fault_timeline import FAULT_ONSET_SLACK_NS, INJECTION_MAX_NS, fault_periods
 from hearsay.checker.verdict import Anomaly, Observations, Verdict, conclude
-from hearsay.histories.call import Indeterminate, Ok
+from hearsay.histories.call import Ok, lacks_answer
 from hearsay.histories.cluster.event import (
     Completed,
     Event,
@@ -157,7 +157,7 @@ def _unserved_calls(
     for op in (it for it in ops if it.node or it.index in ends):
         ended = ends.get(op.index, op.invoked)
         if not isinstance(op.outcome, Ok) or ended - op.invoked > STALL_MIN_NS:
-            may_be_lost = isinstance(op.outcome, Indeterminate) and ended > fault_free_until_ns
+            may_be_lost = lacks_answer(op.outcome) and ended > fault_free_until_ns
             until = op.invoked if may_be_lost else ended
             calls.append(_UnservedCall(op.node, op.invoked, ended, until))
     return calls

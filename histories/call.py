@@ -453,9 +453,11 @@ class Code(Enum):
     MALFORMED = "malformed"
     """An answer came, but broke the system's protocol."""
     CLIENT_STARTING = "client starting"
-    """The client program was not ready yet."""
+    """The client program was not ready yet, or still busy with a call that had timed out."""
     CLIENT_CRASHED = "client crashed"
     """The client program ended, or the client's code raised an error that looks like a bug."""
+    CLIENT_GONE = "client gone"
+    """The client program was replaced, or ended after another client had started it."""
 
 
 class _Unanswered(Struct, frozen=True, gc=False, omit_defaults=True, repr_omit_defaults=True):
@@ -472,9 +474,16 @@ class Failed(_Unanswered, frozen=True, tag_field="type", tag="fail"):
 class Indeterminate(_Unanswered, frozen=True, tag_field="type", tag="info"):
     """The outcome of an operation that may have taken effect, or may yet, at most once.
 
-    A time-out is always indeterminate, never ``Failed``: if a lost reply counted as a failure,
-    checkers would report anomalies that did not happen.
+    A call that was sent and timed out is always indeterminate, never ``Failed``: if a lost reply
+    counted as a failure, checkers would report anomalies that did not happen.
     """
 
 
 Outcome: TypeAlias = Ok | Failed | Indeterminate
+
+
+def lacks_answer(outcome: Outcome) -> bool:
+    """Return whether the outcome is unknown, or the call timed out before it could be sent."""
+    if isinstance(outcome, Failed):
+        return outcome.code in (Code.TIMED_OUT, Code.CLIENT_STARTING)
+    return isinstance(outcome, Indeterminate)

@@ -10,7 +10,7 @@ from hearsay.driver.effects import CloseClient, Dispatch, OpenClient
 from hearsay.driver.in_flight import CallInFlight, CallsInFlight
 from hearsay.driver.options import DriverOptions
 from hearsay.driver.outbox import Outbox
-from hearsay.histories.call import Call, Indeterminate, Outcome
+from hearsay.histories.call import Call, Code, Failed, Indeterminate, Outcome
 from hearsay.histories.cluster.event import Completed, Invoked
 from hearsay.histories.op import ProcessId
 from hearsay.workloads.generators.base import Invoke
@@ -98,7 +98,7 @@ class ProcessPool:
         if not self.free:
             self._all_busy_ns += now - self._all_busy_since
         self._outbox.journal(Completed(time=now, op=op, process=process, outcome=outcome))
-        if isinstance(outcome, Indeterminate) or self._count_toward_reconnect(process):
+        if _ends_process(outcome) or self._count_toward_reconnect(process):
             self._retire(process)
         else:
             self.free.append(process)
@@ -127,3 +127,13 @@ class ProcessPool:
     def _open(self, process: ProcessId) -> None:
         self._outbox.add(OpenClient(process, self.node_index(process)))
         self.free.append(process)
+
+
+def _ends_process(outcome: Outcome) -> bool:
+    """Return whether the call may still be open, or the process has lost its client program.
+
+    Another program would be another session, to which no session guarantee carries over.
+    """
+    if isinstance(outcome, Failed):
+        return outcome.code in (Code.CLIENT_CRASHED, Code.CLIENT_GONE)
+    return isinstance(outcome, Indeterminate)

@@ -31,7 +31,7 @@ from hearsay.driver.effects import (
     WriteEvent,
 )
 from hearsay.driver.nemesis_runner import NemesisRunner
-from hearsay.histories.call import Call, Code, Indeterminate, Ok, Outcome, Txn
+from hearsay.histories.call import Call, Code, Failed, Indeterminate, Ok, Outcome, Txn
 from hearsay.histories.cluster.assertions import Assertion
 from hearsay.histories.cluster.event import (
     AssertionFailed,
@@ -62,7 +62,10 @@ so the limit is longer than a usual start; a slower one goes on by itself.  The 
 """
 
 _CLIENT_TROUBLES: Final = {
-    Code.CLIENT_STARTING: "the client program was still starting; see nodes/clients.log",
+    Code.CLIENT_STARTING: (
+        "the client program was still starting, or busy with an earlier call; see nodes/clients.log"
+    ),
+    Code.CLIENT_GONE: "the client program had ended, or was replaced; see nodes/clients.log",
     Code.CLIENT_CRASHED: "the client crashed instead of answering that the outcome is unknown",
 }
 
@@ -332,15 +335,13 @@ class LiveRun:
     def _with_client_state(self, event: Completed) -> Completed:
         """Add what only the client knows: which node got the call, and whether any did."""
         client, outcome = self._clients[event.process], event.outcome
-        if (
-            type(outcome) is Indeterminate
-            and client.connecting
-            and self._system.guarded.has_client_programs
-        ):
-            outcome = Indeterminate(
-                f"{outcome.reason}; the client program was still starting",
-                code=Code.CLIENT_STARTING,
-            )
+        if type(outcome) is Indeterminate and client.connecting:
+            # The driver closes this client in the same batch, so the call is never sent later.
+            if self._system.guarded.has_client_programs:
+                reason = "not sent: the client program was still starting, or busy with a late call"
+                outcome = Failed(reason, code=Code.CLIENT_STARTING)
+            else:
+                outcome = Failed("not sent: connect() did not return in time", code=outcome.code)
         return replace(event, node=client.last_node, outcome=outcome)
 
     def _connect_hang_notes(self, completed: Completed) -> list[Note]:
@@ -355,9 +356,12 @@ class LiveRun:
         ):
             return []
         self._has_warned = True
+        when = f"at {completed.time / 1e9:.1f} s, so nothing was tested meanwhile"
         text = (
-            f"all clients hung in connect() at {completed.time / 1e9:.1f} s, so nothing was tested"
-            " meanwhile; give it a time limit, or lower Clients.connect_timeout_s"
+            f"all client programs were starting or busy with calls that had timed out {when}"
+            if self._system.guarded.has_client_programs
+            else f"all clients hung in connect() {when}; give it a time limit, or lower"
+            " Clients.connect_timeout_s"
         )
         return [Note(time=completed.time, text=text, topic="clients")]
 
@@ -367,7 +371,7 @@ class LiveRun:
         if isinstance(outcome, Ok):
             return []
         found = []
-        if outcome.code is Code.CLIENT_STARTING or outcome.code is Code.CLIENT_CRASHED:
+        if outcome.code in _CLIENT_TROUBLES:
             found.append(
                 Interference(
                     time=now,

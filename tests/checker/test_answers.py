@@ -7,7 +7,7 @@ import pytest
 from hearsay.base.units import SECOND, Nanos
 from hearsay.checker.answers import check_answers
 from hearsay.checker.verdict import Inconclusive, Valid, Verdict
-from hearsay.histories.call import Failed, Indeterminate, Ok, Outcome, Write
+from hearsay.histories.call import Code, Failed, Indeterminate, Ok, Outcome, Write
 from hearsay.histories.cluster.event import (
     Completed,
     Event,
@@ -63,7 +63,12 @@ def test_last_dequeues_that_are_all_unanswered_leave_the_run_unknown() -> None:
     assert isinstance(check_answers(replace(history, last_reads_from=Nanos(3))), Valid)
 
 
-OUTCOMES: dict[str, Outcome] = {".": Ok(), "?": Indeterminate("timeout"), "f": Failed("aborted")}
+OUTCOMES: dict[str, Outcome] = {
+    ".": Ok(),
+    "?": Indeterminate("timeout"),
+    "f": Failed("aborted"),
+    "u": Failed("not sent", code=Code.CLIENT_STARTING),
+}
 
 
 def of_run(narrative: str, last_reads_from_s: int = 1000) -> Verdict:
@@ -81,6 +86,11 @@ def of_run(narrative: str, last_reads_from_s: int = 1000) -> Verdict:
             events.append(Completed(time=time, op=op, process=process, outcome=outcome, node="n0"))
     history = replace(pair_events(events), last_reads_from=Nanos(last_reads_from_s * SECOND))
     return check_answers(history, events)
+
+
+def test_calls_that_time_out_unsent_test_nothing_but_refusals_do() -> None:
+    assert isinstance(of_run(".uu" * 4), Inconclusive)
+    assert isinstance(of_run(".ff" * 4), Valid)
 
 
 def test_a_run_whose_calls_mostly_get_no_answer_without_a_fault_says_so() -> None:

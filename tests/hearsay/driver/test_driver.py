@@ -108,6 +108,15 @@ def test_an_indeterminate_call_retires_its_process_and_the_worker_keeps_its_node
     assert {effect.node_index for effect in opened[:4]} == {0}
 
 
+@pytest.mark.parametrize(("code", "expected"), [(Code.CLIENT_GONE, [0, 1]), (None, [0, 0])])
+def test_a_process_ends_with_its_client_program(code: Code | None, expected: list[int]) -> None:
+    def fails(process: ProcessId, call: Call, now: Nanos) -> Iterable[tuple[int, Outcome]]:  # noqa: ARG001
+        yield MS, Failed("no", code=code) if now < SECOND else answer(call)
+
+    run = virtual_run(Limit(2, READS), fails, options=some_options(concurrency=1)).run()
+    assert [event.process for event in run.invoked[:2]] == expected
+
+
 def test_fewer_workers_than_nodes_move_on_so_that_every_node_gets_final_reads() -> None:
     run = virtual_run(Limit(2, READS), options=some_options(concurrency=2)).run()
     contacts = {e.process: e.node_index for _, e in run.effects if isinstance(e, OpenClient)}

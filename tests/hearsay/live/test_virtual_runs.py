@@ -302,8 +302,8 @@ def test_clients_that_hang_in_connect_get_one_warning_and_programs_an_excuse(
     monkeypatch.setattr(GuardedSystem, "has_client_programs", is_program)
     run = virtual.run(Hanging, options={"reconnect_ops": 2}, timeout="100ms")
     hung = {it.op: it.outcome for it in events_of(run, Completed) if not isinstance(it.outcome, Ok)}
-    assert {it.code for it in hung.values()} == {
-        Code.CLIENT_STARTING if is_program else Code.TIMED_OUT
+    assert {(type(it), it.code) for it in hung.values()} == {
+        (Failed, Code.CLIENT_STARTING if is_program else Code.TIMED_OUT)
     }
     assert [it.op for it in events_of(run, Interference)] == (list(hung) if is_program else [])
     (note,) = notes_on(run, "clients")
