@@ -66,7 +66,7 @@ TEST_PACKAGES = ("gcc", "git", "libc6-dev")
 """Debian packages that the tests need, for the small programs that they inject faults into."""
 DEEP_PACKAGES = ("bubblewrap", "busybox-static", "nodejs", "skopeo", "umoci")
 """Further packages for the slow tests: of images, and of the client in JavaScript."""
-FULL_PACKAGES = ("etcd-server", "graphviz")
+FULL_PACKAGES = ("default-jdk-headless", "etcd-server", "graphviz", "postgresql", "redis-server")
 """Further packages for the tests with the marker ``full``."""
 TYPED = ("hearsay", "benchmarks", "examples")
 

@@ -41,22 +41,22 @@ def is_ready(line: bytes) -> bool:
     return b"".join(line.split()) == READY_LINE.encode()
 
 
-def encode_call(call_id: int, call: Call) -> bytes:
-    """Return the line for ``call``, with its newline."""
-    return b'{"id":%d,%b\n' % (call_id, msgspec.json.encode(to_json(call))[1:])
+def encode_call(call_id: int, call: Call, client: int | None = None) -> bytes:
+    """Return the line for ``call``, with its newline.  A shared program also gets ``client``."""
+    head = b'{"id":%d,' % call_id + (b"" if client is None else b'"client":%d,' % client)
+    return b"%b%b\n" % (head, msgspec.json.encode(to_json(call))[1:])
 
 
-def decode_outcome(call_id: int, line: bytes) -> Outcome:
-    """Return the outcome in ``line``; raise ``ValueError`` if it is none, or another call's."""
+def decode_answer(line: bytes) -> tuple[int, Outcome]:
+    """Return the call's ID and the outcome in ``line``; raise ``ValueError`` if it has none."""
     try:
         answer = _DECODER.decode(line)
-        if answer.id != call_id:
-            raise ValueError(f"the call in flight has the id {call_id}")
         if isinstance(answer, _Ok):
-            return Ok(*map(from_json, answer.values or ()))
+            return answer.id, Ok(*map(from_json, answer.values or ()))
     except (msgspec.DecodeError, TypeError, OverflowError, RecursionError) as error:
         raise ValueError(str(error)) from error
-    return Failed(answer.reason) if isinstance(answer, _Failed) else Indeterminate(answer.reason)
+    kind = Failed if isinstance(answer, _Failed) else Indeterminate
+    return answer.id, kind(answer.reason)
 
 
 def describe_ok(call_id: int, call: Call, shapes: Answers) -> str:

@@ -2,9 +2,23 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Mapping, Sequence
-from dataclasses import KW_ONLY, dataclass, field
+from dataclasses import KW_ONLY, dataclass, field, replace
 from pathlib import Path
+from typing import Any, Final, Self
+
+SOURCE_SUFFIXES: Final = (
+    *(".py", ".js", ".mjs", ".cjs", ".ts", ".java", ".jar", ".sh", ".bash", ".rb", ".pl", ".php"),
+    *(".lua", ".go", ".exs", ".clj", ".dll", ".so", ".sql"),
+    *(".conf", ".config", ".cfg", ".cnf", ".ini", ".properties", ".toml", ".xml", ".yaml", ".yml"),
+    *(".pem", ".crt", ".key"),
+)
+"""The endings of scripts and configuration files.
+
+Any other file may be data that a start by hand has left beside the system file.  Nodes must neither
+share it nor overwrite it.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -12,6 +26,9 @@ class Command:
     """A program with its arguments, and the variables that it gets beside Hearsay's own.
 
     For example, ``Command(["./server", "--fast"], env={"PORT": node.port()})``.
+
+    A relative path of a program, a script or a configuration file begins at the system file.  All
+    other relative paths, such as "data", begin in the node's directory.
 
     Attributes:
         image: One of the names in ``System.images``.  As with ``docker run``, ``argv`` then follows
@@ -40,3 +57,32 @@ class Command:
             raise ValueError(f"volumes is {volumes!r}, but must map absolute paths: {example}")
         if volumes and self.image is None:
             raise ValueError("a Command with volumes needs an image")
+
+    def with_sources(self, system_directory: Path, node_directory: Path) -> Self:
+        """Return this command with absolute paths for the user's programs, scripts and settings.
+
+        Those are the ones that exist in ``system_directory``, and not in ``node_directory``.
+        """
+
+        def locate(word: Any) -> Any:
+            if isinstance(word, list | tuple):  # A node may be several programs.
+                return [locate(inner) for inner in word]
+            if not isinstance(word, str | Path):
+                return word
+            option, equals, value = str(word).partition("=")
+            if equals and option.startswith("-"):
+                return f"{option}={locate(value)}"
+            # Unlike the methods of Path, these functions never raise, whatever the word is.
+            file = system_directory / word
+            is_own = os.path.lexists(node_directory / word)
+            if is_own or not os.path.isfile(file):  # noqa: PTH113
+                return word
+            # As in a shell, a bare name is never a program of ours.  Path("./a") drops its "./".
+            is_path = isinstance(word, Path) or "/" in word
+            is_program = is_path and os.access(file, os.X_OK)
+            return str(file) if is_program or file.suffix in SOURCE_SUFFIXES else word
+
+        if self.image is not None:  # Its arguments and variables are paths in the image.
+            return replace(self, volumes={path: locate(it) for path, it in self.volumes.items()})
+        env = {name: locate(value) for name, value in self.env.items()}
+        return replace(self, argv=[locate(word) for word in self.argv], env=env)

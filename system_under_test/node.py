@@ -17,6 +17,7 @@ from hearsay.system_under_test.images.sandbox import host_command
 from hearsay.system_under_test.processes.guard import guarded
 from hearsay.system_under_test.processes.ports import LOOPBACK
 from hearsay.system_under_test.processes.users import subprocess_user_args
+from hearsay.system_under_test.program_pool import ProgramPool
 
 Value = TypeVar("Value")
 
@@ -64,6 +65,9 @@ class Node:
         process: In ``System.connect``, the number of the process that needs the client.
         images: The unpacked ``System.images``, which ``run`` needs.
         assertions: Gives each program that Hearsay starts a file for its assertions.
+        system_directory: The directory of your system file.  Relative paths of programs, scripts
+            and configuration files in commands begin there.
+        programs: In ``System.connect``, the running programs that a ``ProgramClient`` takes over.
     """
 
     name: str
@@ -84,6 +88,8 @@ class Node:
     process: int | None = None
     images: Mapping[str, Image] = field(default_factory=dict, repr=False)
     assertions: AssertionFiles = field(default_factory=AssertionFiles, compare=False, repr=False)
+    system_directory: Path = field(default_factory=Path.cwd, compare=False, repr=False)
+    programs: ProgramPool | None = field(default=None, compare=False, repr=False)
 
     @property
     def trace(self) -> Path:
@@ -134,6 +140,7 @@ class Node:
             RuntimeError: It failed; the message has its last lines.
         """
         given = command[0] if isinstance(command[0], Command) else Command(command)
+        given = given.with_sources(self.system_directory, self.directory)
         assertions = self.assertions.add(self.directory, "run", self.user)
         given = replace(given, env={OUTPUT_ENV_VAR: assertions, **given.env})
         program = host_command(given, self.images, self.directory, [assertions])

@@ -116,7 +116,9 @@ class Clients:
             while its node is down.  After each call, set the client's attribute ``asked`` to the
             name of the node that got the call.
         roles: The roles of the nodes to which clients connect; by default all.
-        connect_timeout_s: The seconds after which ``System.connect`` is given up.
+        connect_timeout_s: The seconds after which ``System.connect`` is given up.  A client program
+            is replaced if it takes this long to get ready, or if none of its calls succeeds for
+            this long.
         interleaves_transactions: False if transactions are executed one at a time.  Otherwise
             clients send them in bursts, to make them conflict.
         grace_ms: Hearsay waits this much longer than ``--timeout`` for a call.  Set it if your
@@ -164,6 +166,7 @@ class Defaults:
         nodes: The number of nodes.
         faults: The kinds of faults; ``()`` is none.
         timeout_ms: How long a client waits for an answer.
+        time_s: How long clients work and faults are injected, unless a campaign chooses that.
     """
 
     workload: str | None = None
@@ -171,10 +174,11 @@ class Defaults:
     nodes: int | None = None
     faults: Sequence[str] | None = None
     timeout_ms: int | None = None
+    time_s: float | None = None
 
     def __post_init__(self) -> None:
         _require_types(self, workload=str | None, options=dict[str, dict[str, Any]])
-        _require_types(self, nodes=int | None, timeout_ms=int | None)
+        _require_types(self, nodes=int | None, timeout_ms=int | None, time_s=float | None)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -203,7 +203,8 @@ class System(abc.ABC):
         """Return the OCI images that a ``Command`` may name: ``{"etcd": "etcd.tar"}``.
 
         An attribute, ``images = ...``, does the same.  Each is an archive from ``docker save``, an
-        OCI directory, or a reference for skopeo, such as "docker://NAME:TAG".
+        OCI directory, or a reference for skopeo, such as "docker://NAME:TAG".  A relative path
+        begins at the system file.
         """
         return {}
 
@@ -258,9 +259,9 @@ class System(abc.ABC):
 
         Faults of the clients' links hit that address.  If this method raises an error of
         your client library or of the network, nothing was sent, and the call that needed the client
-        has failed.  The first clients connect before the run begins.  Later, a call that takes
-        longer than ``--timeout``, connecting included, is indeterminate; but connecting then goes
-        on for up to ``Clients.connect_timeout_s``, and later calls use the client.
+        has failed.  The first clients connect before the run begins.  Later, a call that reaches
+        ``--timeout`` without getting its connection has failed; but connecting then
+        goes on for up to ``Clients.connect_timeout_s``, and later calls use the client.
 
         With a second parameter it also gets all nodes, at the addresses where clients reach them.
         """

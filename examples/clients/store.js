@@ -1,5 +1,7 @@
 // A client of the tutorial's store, for hearsay.ProgramClient: node store.js HOST:PORT
-// It handles no errors. If it ends during a call, that call is indeterminate, which is always safe.
+// It works on one call at a time, so Hearsay starts one copy for each client.
+// It handles no errors, but ends when its connection does. That is always safe: the call in flight
+// gets an unknown outcome, and Hearsay starts the program again.
 
 const { once } = require("node:events");
 const net = require("node:net");

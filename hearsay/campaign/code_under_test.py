@@ -12,7 +12,7 @@ from typing import Any, Final
 from msgspec import Struct
 
 from hearsay.base.user_errors import UserException, call_with_timeout
-from hearsay.planning.system_file import load_system
+from hearsay.planning.system_file import load_system, system_directory
 from hearsay.report.wording import shorten
 from hearsay.runs.parsing import parse_system_settings
 from hearsay.runs.system_table import BUILT_IN
@@ -80,7 +80,10 @@ def _version_of(name: str, settings: Mapping[str, str]) -> str:
     except UserException as error:  # If the server is missing, the first run will say so.
         version = f"unknown: {error}"
     version = shorten(version.strip().partition("\n")[0], _VERSION_CHARACTERS_MAX)
-    images = (f"{key}@{load_image(str(it)).digest:.19}" for key, it in system.images.items())
+    directory = system_directory(name)
+    images = (
+        f"{key}@{load_image(str(it), directory).digest:.19}" for key, it in system.images.items()
+    )
     return " ".join(filter(None, (version, *images)))
 
 

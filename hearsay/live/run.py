@@ -37,7 +37,7 @@ from hearsay.planning.driver_setup import actual_schedule, make_driver
 from hearsay.planning.faults import describe_omitted_faults, scale_of
 from hearsay.planning.journal_header import journal_header
 from hearsay.planning.resolve import RunSpec
-from hearsay.planning.system_file import with_network
+from hearsay.planning.system_file import system_directory, with_network
 from hearsay.runs.options import OPTIONS, RunOptions
 from hearsay.runs.store import RunDirectory
 from hearsay.runs.trace_digests import write_trace_digests
@@ -306,6 +306,7 @@ def _make_live_system(
         faults=[step.fault for step in schedule.steps],
         messages=run.messages,
         images=spec.images,
+        system_directory=system_directory(options.system),
     )
     live_system.operator.transfer_timeout_s *= scale_of(options)
     live_system.guarded.shapes = shapes_of(workload.answers)

@@ -90,6 +90,7 @@ class LiveSystem:
         faults: Collection[Fault] = (),
         messages: Path = Path(os.devnull),
         images: Mapping[str, Image] | None = None,
+        system_directory: Path | None = None,
     ) -> None:
         """Make the network, without starting anything.
 
@@ -104,6 +105,7 @@ class LiveSystem:
             faults: Those that may be injected. Some need means that are set up before nodes start.
             messages: The file for the record of all messages, if they pass a router.
             images: The unpacked ``System.images``.
+            system_directory: The directory of the system file; by default the current one.
 
         Raises:
             BadInput: Clients must follow the leader, but the system cannot name its leader.
@@ -132,7 +134,13 @@ class LiveSystem:
             network = ProxyNetwork(system, self.names, rng, self._processes)
         self._network = network
         self._views = NodeViews(
-            network, system, self.names, directory, workload, images=images or {}
+            network,
+            system,
+            self.names,
+            directory,
+            workload,
+            images=images or {},
+            system_directory=system_directory or Path.cwd(),
         )
         self.harness_host: Final = network.host(HARNESS)
         self.guarded: Final = GuardedSystem(system, self.harness_host, network.host(CLIENTS))
@@ -244,6 +252,7 @@ class LiveSystem:
         pending = itertools.chain.from_iterable(self._pending_connects.values())
         await wait_all(client.close() for connections in pending for client in connections.values())
         await wait_all(client.close() for client in self._first_clients.values())
+        await self.guarded.close_programs()
         if self.nodes.is_set_up:
             await self._links.heal()
             await self.operator.close()
@@ -293,7 +302,7 @@ class LiveSystem:
         """
         if process in self._first_clients:
             return self._first_clients.pop(process)
-        nodes = self._views.of_client(process, self.nodes.all)
+        nodes = self._views.of_client(process, self.nodes.all, self.guarded.programs)
         # A smart client is called even while its node is down.
         serves = (lambda _: True) if self.guarded.system.clients.smart else self.nodes.is_serving
         choose = self._node_selector(self._client_nodes or self.names, node_index)

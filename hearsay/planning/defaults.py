@@ -66,6 +66,7 @@ def defaults_of(system: System, nodes: object) -> dict[str, Any]:
         "timeout": None
         if (timeout_ms := system.defaults.timeout_ms) is None
         else f"{timeout_ms}ms",
+        "time": system.defaults.time_s,
     }
     if isinstance(nodes, int) and nodes > OPTIONS["concurrency"].default:
         defaults["concurrency"] = nodes  # Each node gets a client.

@@ -27,6 +27,7 @@ from hearsay.planning.faults import (
 from hearsay.planning.system_file import (
     count_nodes,
     inspector_of,
+    system_directory,
     system_for,
 )
 from hearsay.runs.options import GivenOptions, RunOptions
@@ -129,7 +130,8 @@ def with_images(spec: RunSpec) -> RunSpec:
         EnvironmentFailure: This computer cannot fetch or run images.
     """
     sources = spec.system.images
-    images = {name: load_image(str(source)) for name, source in sources.items()}
+    directory = system_directory(spec.options.system)
+    images = {name: load_image(str(source), directory) for name, source in sources.items()}
     digests = {name: image.digest for name, image in images.items()}
     for name, digest in digests.items():
         if (recorded := spec.options.images.get(name, digest)) != digest:

@@ -9,6 +9,7 @@ from __future__ import annotations
 import copy
 import importlib
 import importlib.util
+import os
 import re
 import shlex
 import sys
@@ -16,7 +17,7 @@ from importlib import metadata
 from pathlib import Path
 
 from hearsay.base.errors import BadInput, BadOption
-from hearsay.base.loading import load
+from hearsay.base.loading import files_of, load
 from hearsay.base.spelling import not_one_of
 from hearsay.nemesis.catalogue import Catalogue
 from hearsay.nemesis.supported import catalogue_of
@@ -57,9 +58,17 @@ def load_system(import_path: str, objects: UserObjects = NO_OBJECTS) -> System:
         return objects.system
     if import_path in SYSTEMS:
         return _load_bundled(import_path)
+    _refuse_other_files(import_path)
     if import_path.isidentifier() and importlib.util.find_spec(import_path) is None:
         raise BadOption("--system", not_one_of(import_path, SYSTEMS))
     return load(import_path, System, "--system")  # type: ignore[type-abstract]  # Only for isinstance.
+
+
+def system_directory(import_path: str) -> Path:
+    """Return where the relative paths of a system begin: at its file, if it is the user's own."""
+    source = import_path.rpartition(":")[0] or import_path
+    files = [] if import_path in SYSTEMS else files_of(source)
+    return files[-1].parent if files else Path.cwd()
 
 
 def code_overrides(system: str | None, run: RunDirectory) -> dict[str, object]:
@@ -168,6 +177,33 @@ def count_nodes(system: System, requested: int | None) -> int | None:
     return total or (system.defaults.nodes if requested is None else requested)
 
 
+def _refuse_other_files(import_path: str) -> None:
+    """Raise ``BadInput`` if ``import_path`` names a file that is not Python, and no module."""
+    path = import_path.rpartition(":")[0] or import_path
+    if path.endswith(".py") or files_of(path):
+        return
+    if path.endswith((".yaml", ".yml")):
+        raise BadOption(
+            "--system",
+            f"{path} is a YAML file, but a system is described in Python, because Hearsay also"
+            " needs a client that calls it. If this is a Compose file, run 'hearsay init' and name"
+            " your image in the file that it writes (see 'hearsay docs images'). To let Docker"
+            " Compose run the containers instead, start from 'hearsay docs compose/system.py'.",
+        )
+    if path.endswith(".toml"):
+        raise BadOption(
+            "--system",
+            f"{path} is not a Python file. If it describes a campaign, run: hearsay campaign"
+            f" {shlex.quote(path)}",
+        )
+    if "/" in path or os.path.exists(path):  # noqa: PTH110  It never raises.
+        raise BadOption(
+            "--system",
+            f"{path} is not a Python file. Hearsay needs a short one that says how to start your"
+            " server and how to call it; 'hearsay init' writes one that you can adapt.",
+        )
+
+
 def _load_bundled(name: str) -> System:
     """Return a system that comes with Hearsay.
 
@@ -179,12 +215,12 @@ def _load_bundled(name: str) -> System:
     except ModuleNotFoundError as error:
         raise BadInput(
             f"--system {name}: the Python package {error.name} is not installed;"
-            f" try: {_install_command(name.partition('_')[0])}"
+            f" try: {install_command(name.partition('_')[0])}"
         ) from error
     return system
 
 
-def _install_command(extra: str) -> str:
+def install_command(extra: str) -> str:
     """Return the command that adds the packages of one of Hearsay's extras to this environment."""
     marker = f'; extra == "{extra}"'
     requirements = metadata.requires("hearsay") or ()

@@ -23,6 +23,7 @@ from hearsay.system_under_test.hosts.host import Host
 from hearsay.system_under_test.images.image import Image
 from hearsay.system_under_test.node import Node
 from hearsay.system_under_test.processes.ports import LOOPBACK, ReservedPort
+from hearsay.system_under_test.program_pool import ProgramPool
 from hearsay.system_under_test.system import System
 
 
@@ -110,6 +111,7 @@ class NodeViews:
         workload: str,
         *,
         images: Mapping[str, Image],
+        system_directory: Path,
     ) -> None:
         self._network = network
         self._system = system
@@ -117,6 +119,7 @@ class NodeViews:
         self._directory = directory
         self._workload = workload
         self._images = images
+        self._system_directory = system_directory
         self.assertions: Final = AssertionFiles()
         self._services = tuple(system.ports)
         self._roles = nodes_by_role(system)
@@ -144,6 +147,7 @@ class NodeViews:
             version=next(iter(self._system.versions), ""),
             images=self._images,
             assertions=self.assertions,
+            system_directory=self._system_directory,
         )
 
     def of_node(self, node: Node) -> tuple[Node, ...]:
@@ -153,13 +157,16 @@ class NodeViews:
             for name in self._nodes
         )
 
-    def of_client(self, process: ProcessId, nodes: Sequence[Node]) -> dict[str, Node]:
+    def of_client(
+        self, process: ProcessId, nodes: Sequence[Node], programs: ProgramPool
+    ) -> dict[str, Node]:
         """Return ``nodes`` by name as a client sees them, perhaps with the addresses of proxies."""
         return {
             node.name: replace(
                 self._seen_from(CLIENTS, node),
                 peers=self._routes(CLIENTS, [peer for peer in self._nodes if peer != node.name]),
                 process=process,
+                programs=programs,
             )
             for node in nodes
         }

@@ -46,10 +46,11 @@ class _ToolFailed(Exception):
     """skopeo or umoci has failed; the text is its last line."""
 
 
-def load_image(source: str) -> Image:
+def load_image(source: str, directory: Path = Path()) -> Image:
     """Return the image in an archive, in an OCI directory, or at one of skopeo's references.
 
-    A process looks up each reference once, and a path again whenever its file has changed.
+    A relative path begins in ``directory``.  A process looks up each reference once, and a path
+    again whenever its file has changed.
 
     Raises:
         BadInput: The image does not exist, is damaged, or is for another processor.
@@ -60,7 +61,7 @@ def load_image(source: str) -> Image:
             f"images need {' and '.join(missing)}; try: apt install {' '.join(missing)}"
         )
     try:
-        reference, config = _inspect(*_references(source))
+        reference, config = _inspect(*_references(source, directory))
         _require_native(source, config)
         folder = user_cache_dir().resolve() / "images" / hashlib.sha256(config).hexdigest()
         with wrap_os_errors(folder.parent):
@@ -76,11 +77,14 @@ def load_image(source: str) -> Image:
     return _read(folder, config)
 
 
-def _references(source: str) -> tuple[tuple[str, ...], int]:
+def _references(source: str, directory: Path) -> tuple[tuple[str, ...], int]:
     """Return what skopeo may call ``source``, and when its file was last changed."""
-    if source.startswith((*_REMOTE, *_LOCAL)):
+    if source.startswith(_REMOTE):
         return (source,), 0
-    path = Path(source).expanduser().absolute()
+    if source.startswith(_LOCAL):
+        transport, _, location = source.partition(":")
+        return (f"{transport}:{os.path.join(directory, location)}",), 0  # noqa: PTH118  It has a tag.
+    path = (directory / Path(source).expanduser()).absolute()
     file = path / "index.json" if os.path.isdir(path) else path  # noqa: PTH112  It never raises.
     try:
         with file.open("rb") as opened:

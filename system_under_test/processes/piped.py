@@ -7,7 +7,7 @@ import errno
 import os
 import shutil
 import subprocess
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack
 from pathlib import Path
 from typing import Final
@@ -21,22 +21,35 @@ class PipedProcess:
     """A running program.  All that it starts is killed when it, the event loop or Hearsay ends."""
 
     def __init__(
-        self, argv: Sequence[str], env: Mapping[str, str], log: Path, line_bytes_max: int
+        self,
+        argv: Sequence[str],
+        *,
+        env: Mapping[str, str],
+        cwd: Path,
+        log: Path,
+        line_bytes_max: int,
+        on_end: Callable[[], None],
     ) -> None:
-        """Start the program, and append its stderr to ``log``; raise ``OSError`` on failure."""
-        if shutil.which(argv[0], path=env.get("PATH")) is None:  # The guard could only exit.
-            code = errno.EACCES if Path(argv[0]).exists() else errno.ENOENT
+        """Start the program, and append its stderr to ``log``; raise ``OSError`` on failure.
+
+        ``on_end`` is called in another thread, when nothing of the program is left.
+        """
+        program = cwd / argv[0] if "/" in argv[0] else argv[0]
+        if shutil.which(program, path=env.get("PATH")) is None:  # The guard could only exit.
+            code = errno.EACCES if (cwd / argv[0]).exists() else errno.ENOENT
             raise OSError(code, os.strerror(code), argv[0])
         pipe = subprocess.PIPE
         with log.open("ab") as stderr, ExitStack() as cleanup:
             self._program = subprocess.Popen(  # noqa: S603  The command is the user's own.
                 guarded(argv),
                 env=env,
+                cwd=cwd,
                 stdin=pipe,
                 stdout=pipe,
                 stderr=stderr,
                 start_new_session=True,
             )
+            cleanup.callback(on_end)
             # Until it is reaped, no other process can get its ID and our signals.
             cleanup.callback(self._program.wait)
             cleanup.callback(self._program.kill)
@@ -52,9 +65,13 @@ class PipedProcess:
         """Send ``data`` without blocking.  Something must have been read from ``stdout`` before."""
         self._stdin.write(data)
 
+    def begin_kill(self) -> None:
+        """Kill what still runs, without waiting for that; ``stdout`` then ends."""
+        self._is_ending.set()
+
     async def kill(self) -> int:
         """Kill what still runs; return the program's exit status, negative for a signal."""
-        self._is_ending.set()
+        self.begin_kill()
         await asyncio.shield(self._task)
         return self._program.returncode
 

@@ -33,7 +33,8 @@ from hearsay.histories.call import (
 )
 from hearsay.histories.values import freeze_outcome, set_fields, unpacking_hint
 from hearsay.system_under_test.node import Node
-from hearsay.system_under_test.program_client import ProgramClient, ProgramEnded, ProgramError
+from hearsay.system_under_test.program_client import ProgramClient, ProgramEnded
+from hearsay.system_under_test.program_pool import ProgramError
 from hearsay.system_under_test.system import Client
 from hearsay.system_under_test.user_code.guarded import GuardedSystem
 from hearsay.system_under_test.user_code.threads import Job, UserThread
@@ -60,7 +61,7 @@ class OperationClient(Protocol):
 
     @property
     def connecting(self) -> bool:
-        """Return whether the latest call is known to be waiting for its connection."""
+        """Return whether the latest call is known to be unsent, and waiting for its connection."""
         return False
 
     def send(self, call: Call, done: DoneCallback) -> None:
@@ -112,7 +113,7 @@ class GuardedClient(OperationClient):
 
     @property
     def connecting(self) -> bool:
-        return self._connecting is not None
+        return self._connecting is not None and not self._is_call_sent
 
     @property
     def last_node(self) -> str:
@@ -232,12 +233,14 @@ class GuardedClient(OperationClient):
 
     async def _connect(self) -> Failed | UserException | None:
         """Connect the user's client, or return what went wrong: nobody may be awaiting this."""
+        if self._client is not None:
+            return None
         timeout_s = self._system.system.clients.connect_timeout_s
         try:
             async with asyncio.timeout(timeout_s):
                 self._client = await self._system.connect(self._node, self._nodes, self._thread)
                 if isinstance(self._client, ProgramClient):
-                    await self._system.start_program(self._client, self._thread)
+                    await self._system.run_client(self._client.start, thread=self._thread)
         except TimeoutError:
             await self._disconnect()
             self._thread.close()  # A plain function still blocks it.
@@ -313,8 +316,6 @@ class RoutedClient(OperationClient):
         trying. (The proxy would accept the connection, and the outcome would then be
         indeterminate.)
         """
-        if not self._clients and self._pending_connections:
-            self._clients = self._pending_connections.pop(0)
         self._current_node = name = self._first_node or self._choose_node()
         self._first_node = ""
         client = self._client_of(name)
@@ -337,6 +338,8 @@ class RoutedClient(OperationClient):
         await asyncio.gather(*(client.close() for client in self._clients.values()))
 
     def _client_of(self, name: str) -> GuardedClient:
+        if not self._clients and self._pending_connections:
+            self._clients = self._pending_connections.pop(0)
         if name not in self._clients:
             nodes = tuple(self._nodes.values())
             self._clients[name] = GuardedClient(self._system, self._nodes[name], nodes)

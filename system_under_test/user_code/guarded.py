@@ -26,7 +26,7 @@ from hearsay.system_under_test.command import Command
 from hearsay.system_under_test.hosts.host import Host, on_host
 from hearsay.system_under_test.node import Node
 from hearsay.system_under_test.processes.errors import ProcessFailed
-from hearsay.system_under_test.program_client import ProgramClient
+from hearsay.system_under_test.program_pool import ProgramPool
 from hearsay.system_under_test.system import Client, Settling, System, overrides
 from hearsay.system_under_test.user_code.broken_client import BrokenClientDetector
 from hearsay.system_under_test.user_code.remote_commands import remote_commands
@@ -63,6 +63,7 @@ class GuardedSystem:
         shapes: The shapes that the workload demands of answers.
         has_answered: True if any call of any client has ended with ``Ok``.
         sent_kinds: The unusual kinds of values in calls so far, which answers may hold too.
+        programs: The client programs of the run.
     """
 
     def __init__(
@@ -79,8 +80,7 @@ class GuardedSystem:
         self.shapes: Answers = {}
         self.sent_kinds = SentKinds()
         self._broken_client = BrokenClientDetector()
-        self._first_programs: list[ProgramClient] = []
-        """The client programs that were started before any call succeeded."""
+        self.programs: Final = ProgramPool(system.clients.connect_timeout_s)
         self._loop: UserLoop | None = None
         self._watchdog: asyncio.Task[None] | None = None
 
@@ -100,6 +100,12 @@ class GuardedSystem:
                 f"your code did not stop when the run ended; it is at {location}"
             )
 
+    async def close_programs(self) -> None:
+        """Kill the client programs.  If their event loop is blocked, they die with Hearsay."""
+        if self.has_client_programs:
+            with suppress(UserException):
+                await self._run_with_timeout(QUERY_TIMEOUT_S, self.programs.close)
+
     def raise_user_error(self) -> None:
         """Raise ``UserCodeFailed`` if a bug was found in the user's Python code.
 
@@ -112,15 +118,15 @@ class GuardedSystem:
 
     @property
     def has_client_programs(self) -> bool:
-        return bool(self._first_programs)
+        return self.programs.first is not None
 
     def require_program_answer(self) -> None:
         """Raise ``UserCodeFailed`` if client programs ran, but answered no call."""
-        programs = self._first_programs
-        if programs and not self.has_answered and all(program.silence for program in programs):
+        first = self.programs.first
+        if first is not None and not self.has_answered and not self.programs.has_answer:
             raise UserCodeFailed(
-                f"--system: the client program answered no call: it {programs[0].silence};"
-                f" its stderr is in {programs[0].log}"
+                f"--system: the client program answered no call: it {first.silence};"
+                f" its stderr is in {first.spec.log}"
             )
 
     # --- methods of the system -------------------------------------------------
@@ -152,6 +158,8 @@ class GuardedSystem:
             raise UserCodeFailed(f"--system: command() returned env={env!r}, not a dict")
         if command.image is not None and self.system.user is not None:
             raise UserCodeFailed("--system: an image runs as its own user; remove System.user")
+        command = command.with_sources(node.system_directory, node.directory)
+        argv, env = command.argv, command.env
         if argv and all(isinstance(argument, list | tuple) and argument for argument in argv):
             command = replace(command, entrypoint=False)
             first, *others = (shlex.join(map(str, program)) for program in argv)
@@ -245,12 +253,6 @@ class GuardedSystem:
             problem = f"{client!r} is not a client: it needs the methods call() and close()"
             raise UserException(TypeError(problem), defined_at(method))
         return cast("Client", client)
-
-    async def start_program(self, client: ProgramClient, thread: UserThread) -> None:
-        """Start the program of ``client``; raise ``UserException`` if it does not get ready."""
-        if not self.has_answered:
-            self._first_programs.append(client)
-        await self.run_client(client.start, thread=thread)
 
     async def not_ready_reason(self, node: Node) -> str | None:
         """Return why ``node`` does not serve yet; ``None`` if it does.

@@ -16,12 +16,13 @@ import pytest
 from hearsay import Call, Clients, Command, Failed, Indeterminate, Node, Ok, ProgramClient, Read
 from hearsay.base.user_errors import UserCodeFailed
 from hearsay.histories.call import function_name
-from hearsay.system_under_test.client_lines import READY_LINE, decode_outcome, encode_call
+from hearsay.system_under_test.client_lines import READY_LINE, decode_answer, encode_call
 from hearsay.system_under_test.user_code.client import GuardedClient
 from hearsay.system_under_test.user_code.guarded import GuardedSystem
 from hearsay.workloads.catalogue import WORKLOADS
 from tests.commands import command, hearsay, hearsay_here
 from tests.processes import ROOT, TIMEOUT_S, eventually, wait_until_dead
+from tests.skips import require_program
 from tests.system_under_test.user_code.test_guarded import StandIn, guarded
 
 READY = f"echo '{READY_LINE}'"
@@ -38,16 +39,17 @@ class Upload(Call):
 async def running(
     folder: Path, script: str, clients: Clients | None = None, shell: str = "sh"
 ) -> AsyncIterator[tuple[GuardedSystem, GuardedClient]]:
-    node = Node(name="n0", ports={}, directory=folder / "n0")
     program = Command([shell, "-c", script], env={"FIVE": FIVE})
     stand_in = StandIn(connect=lambda: ProgramClient(node, program))
     stand_in.clients = clients or Clients()
     async with guarded(stand_in) as system, asyncio.timeout(TIMEOUT_S):
+        node = Node(name="n0", ports={}, directory=folder / "n0", programs=system.programs)
         client = GuardedClient(system, node, ())
         try:
             yield system, client
         finally:
             await client.close()
+            await system.close_programs()
 
 
 def logged_pids(folder: Path) -> list[int]:
@@ -69,14 +71,14 @@ def test_the_page_shows_each_outcome() -> None:
     page = (ROOT / "docs/clients.md").read_text().splitlines()
     ready, *lines = (line[2:] for line in page if line.startswith("< "))
     assert ready == READY_LINE
-    outcomes = [decode_outcome(at, line.encode()) for at, line in enumerate(lines, 1)]
+    outcomes = [decode_answer(line.encode())[1] for line in lines]
     assert outcomes == [Ok(), Ok(None), Failed("not the leader"), Indeterminate("connection reset")]
 
 
 def test_own_calls_and_values_look_as_in_a_journal() -> None:
     line = json.loads(encode_call(7, Upload(b"\xff")))
     assert line == {"id": 7, "f": "upload", "fields": {"id": {"$bytes": "ff"}}}
-    assert decode_outcome(7, b'{"id":7,"type":"ok","values":[{"$bytes":"ff"}]}') == Ok(b"\xff")
+    assert decode_answer(b'{"id":7,"type":"ok","values":[{"$bytes":"ff"}]}') == (7, Ok(b"\xff"))
 
 
 @pytest.mark.parametrize("name", ["register", "lock", "kafka", "bank"])
@@ -113,7 +115,7 @@ async def test_long_lines_pass_and_stderr_is_kept(tmp_path: Path) -> None:
     ],
 )
 async def test_a_wrong_line_is_quoted_and_prevents_a_verdict(line: str, tmp_path: Path) -> None:
-    script = f"{READY}; read a; echo $FIVE; echo '{line}'; cat"
+    script = f"{READY}; read a; echo $FIVE; read a; echo '{line}'; cat"
     async with running(tmp_path, script, Clients(refusals=(OSError,))) as (system, client):
         assert await client.call(READ) == Ok(5)
         assert isinstance(await client.call(READ), Indeterminate)
@@ -154,10 +156,11 @@ async def test_an_exit_fails_a_call_only_before_the_program_is_ready(
 @pytest.mark.parametrize("start", [":", f"{READY}; read a"])
 async def test_a_hanging_program_is_killed_with_its_children(start: str, tmp_path: Path) -> None:
     script = f"{start}; setsid sh -c 'echo $PPID $$ >&2; exec sleep 999' & wait"
-    async with running(tmp_path, script) as (_, client):
+    async with running(tmp_path, script) as (system, client):
         client.send(READ, lambda *_: None)
         pids = await asyncio.to_thread(logged_pids, tmp_path)
         await client.close()
+        await system.close_programs()
         wait_until_dead(*pids)
 
 
@@ -214,6 +217,40 @@ def test_an_outage_is_a_finding_only_if_the_programs_live(
     use_program(tmp_path, "sh", "-c", f"if mkdir used; then {first}; else {later}; fi")
     with (tmp_path / "system.py").open("a") as file:
         file.write("Store.start_timeout_s = Store.recovery_timeout_s = Store.stall_max_s = 8\n")
+        file.write("Store.clients = hearsay.Clients(connect_timeout_s=2)\n")
     options = ("--faults", "none", "--time", "12", "--concurrency", "1", "--rate", "20")
     done = hearsay("run", "--system", "system.py", *options, cwd=tmp_path)
     assert done.returncode == code, done
+
+
+@pytest.mark.full
+@pytest.mark.live
+def test_a_program_that_clings_to_a_dead_connection_is_not_the_systems_failure(
+    tmp_path: Path,
+) -> None:
+    info = """sed -u 's/,.*/,"type":"info","reason":"closed"}/'"""
+    use_program(tmp_path, "sh", "-c", f"node {ROOT}/examples/clients/store.js $0; exec {info}")
+    server = tmp_path / "server.py"
+    server.write_text(server.read_text().replace('open("a")', 'open("a", buffering=1)'))
+    options = ("--faults", "kill", "--time", "8", "--concurrency", "2")
+    done = hearsay("run", "system.py", *options, cwd=tmp_path)
+    assert done.returncode == 0, done
+
+
+@pytest.mark.full
+@pytest.mark.live
+@pytest.mark.parametrize(("runtime", "file"), [("node", "fetch.js"), ("java", "Client.java")])
+def test_one_shared_example_serves_a_run_with_kills(
+    runtime: str, file: str, tmp_path: Path
+) -> None:
+    require_program(runtime)
+    hearsay_here("init", cwd=tmp_path)
+    script = f"echo $$ >> starts; exec {runtime} {ROOT}/examples/clients/{file} $0"
+    argv = f"['sh', '-c', {script!r}, f'{{node.host}}:{{node.port()}}']"
+    with (tmp_path / "system.py").open("a") as text:
+        text.write("from hearsay import ProgramClient\n")
+        text.write(f"MySystem.connect = lambda _, node: ProgramClient(node, {argv}, shared=True)\n")
+    done = hearsay("run", "system.py", "--faults", "kill", cwd=tmp_path)
+    assert done.returncode == 0, done
+    [pid] = (tmp_path / "starts").read_text().split()
+    wait_until_dead(int(pid))

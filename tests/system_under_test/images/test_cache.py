@@ -29,6 +29,8 @@ def test_every_form_of_an_image_is_unpacked_into_one_folder_once(
     image = load_image(str(archive))
     for source in (layout, packed, f"oci:{layout}:latest"):
         assert load_image(str(source)) == image
+    for relative in (archive.name, f"oci:{layout.name}:latest"):
+        assert load_image(relative, archive.parent) == image
     assert shares == [0, 1 / 3, 2 / 3]
 
 
