@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import inspect
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Annotated, Any, TypeAlias
 
 import typer
 
+from hearsay.base.errors import BadOption
 from hearsay.cli.completion import (
     OPTION_COMPLETERS,
     complete_run,
@@ -257,6 +258,22 @@ VerboseOption = Annotated[
 ]
 
 Command: TypeAlias = Callable[..., None]
+
+
+def with_system_argument(options: Mapping[str, Any], argument: str | None) -> dict[str, Any]:
+    """Return the run options with the system that a command's argument names, if there is one.
+
+    Raises:
+        BadInput: ``--system`` names another system.
+    """
+    if argument is None:
+        return dict(options)
+    if options.get("system") not in (None, argument):
+        raise BadOption(
+            "--system",
+            f"it names {options['system']}, but the argument names {argument}; give only one",
+        )
+    return {**options, "system": argument}
 
 
 def takes_run_options(*, live: bool, randomized: bool = False) -> Callable[[Command], Command]:

@@ -1,1 +1,1 @@
-"""``hearsay init --ci``: set up a campaign that tests a user's system every night."""
+"""``hearsay init``: write a starter for a user's system, and a job that tests it every night."""

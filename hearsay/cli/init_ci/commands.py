@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import Annotated
+from typing import Annotated, Literal
 
 import typer
 
@@ -19,9 +19,16 @@ def init(
         str | None,
         typer.Argument(
             metavar="FILE",
-            help="File of your system.  [default: my_system.py; with --ci, the one that is here]",
+            help="File of your system.  [default: system.py; with --ci, the one that is here]",
         ),
     ] = None,
+    starter: Annotated[
+        Literal["http", "sql", "redis"],
+        typer.Option(
+            help="Kind of your system: an HTTP/JSON service, an SQL database, or a server that"
+            " speaks the protocol of Redis."
+        ),
+    ] = "http",
     ci: Annotated[
         bool,
         typer.Option("--ci", help="Also write a campaign, a nox session and a GitHub workflow."),
@@ -33,14 +40,16 @@ def init(
 ) -> None:
     """Write a starter file for your system, or a nightly CI job.
 
+    A starter runs as it is, and marks the lines that you change to test your own system.
+
     With --ci, FILE may exist already, and may be FILE.py:NAME or the name of a bundled system. No
     file is overwritten. See 'hearsay docs ci'.
     """
     from hearsay.cli.init_ci.scaffold import write_nightly
-    from hearsay.cli.inspecting.systems import TEMPLATE_FILE, write_template
+    from hearsay.cli.init_ci.starters import SYSTEM_FILE, write_starter
 
     if ci:
-        raise typer.Exit(write_nightly(file, deterministic=deterministic))
+        raise typer.Exit(write_nightly(file, starter=starter, deterministic=deterministic))
     if deterministic:
         raise BadOption("--deterministic", "it is for the nightly job; add --ci")
-    raise typer.Exit(write_template(Path(file or TEMPLATE_FILE)))
+    raise typer.Exit(write_starter(starter, Path(file or SYSTEM_FILE)))

@@ -17,15 +17,17 @@ from typing import Final
 
 from hearsay.base.errors import BadInput
 from hearsay.base.exit_codes import ExitCode
+from hearsay.cli.init_ci.starters import install_commands, starter_files
 from hearsay.cli.init_ci.system_discovery import NamedSystem, find_system
 from hearsay.cli.init_ci.wheel import install_url, pack_wheel, wheel_name
-from hearsay.cli.inspecting.systems import template_for
 from hearsay.cli.terminal import print_text
 
 _TEMPLATES: Final = Path(__file__).with_name("templates")
 
 
-def write_nightly(given: str | None, *, deterministic: bool = False) -> ExitCode:
+def write_nightly(
+    given: str | None, *, starter: str = "http", deterministic: bool = False
+) -> ExitCode:
     """Write the missing files of a nightly job for the system ``given``, and say what to do next.
 
     Raises:
@@ -41,7 +43,9 @@ def write_nightly(given: str | None, *, deterministic: bool = False) -> ExitCode
     if file is None:
         steps.append(f"Install {given}, here and at the workflow's TODO.")
     elif not file.exists():
-        _write_if_absent(file, template_for(Path(_display_path(file))))
+        for path, text in starter_files(starter, Path(_display_path(file))).items():
+            _write_if_absent(path, text)
+        steps += (f"Install what the starter needs: {it}" for it in install_commands(starter))
         steps.append(f"Fill in what is marked with TODO in {_display_path(file)}.")
 
     label = re.sub(r"[^A-Za-z0-9]+", "_", f"{subdir}/{target.system.replace('.py', '')}").strip("_")

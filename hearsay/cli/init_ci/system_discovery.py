@@ -9,7 +9,7 @@ from pathlib import Path
 
 from hearsay.base.errors import BadInput
 from hearsay.base.spelling import not_one_of
-from hearsay.cli.inspecting.systems import TEMPLATE_FILE
+from hearsay.cli.init_ci.starters import SYSTEM_FILE
 from hearsay.runs.system_table import SYSTEMS
 
 
@@ -39,7 +39,7 @@ def find_system(given: str | None) -> NamedSystem:
     file = Path(path)
     if file.is_dir():
         raise BadInput(
-            f"{given} is a folder; name the file of your system, such as {file / TEMPLATE_FILE}"
+            f"{given} is a folder; name the file of your system, such as {file / SYSTEM_FILE}"
         )
     if file.suffix != ".py":
         raise BadInput(f"name a FILE.py or a bundled system: {not_one_of(given, SYSTEMS)}")
@@ -66,7 +66,7 @@ def _only_system_file() -> str:
             f"several files here describe a system ({', '.join(found)}); name one, as in"
             f" 'hearsay init --ci {found[0]}'"
         )
-    return found[0] if found else TEMPLATE_FILE
+    return found[0] if found else SYSTEM_FILE
 
 
 def _is_system_file(path: Path) -> bool:

@@ -1,4 +1,4 @@
-"""``hearsay list systems`` and ``hearsay init``: show and copy the files that describe systems."""
+"""``hearsay list systems``: show and copy the files that describe systems."""
 
 from __future__ import annotations
 
@@ -10,17 +10,13 @@ from collections.abc import Mapping
 from dataclasses import asdict, dataclass
 from importlib.util import find_spec
 from pathlib import Path
-from typing import Final
 
 from hearsay.base.errors import BadInput, BadOption
 from hearsay.base.exit_codes import ExitCode
 from hearsay.base.spelling import not_one_of
-from hearsay.base.user_errors import BUNDLED_DIR
 from hearsay.cli.terminal import print_columns, print_docstring, print_text
 from hearsay.runs.system_table import SYSTEMS
 from hearsay.system_under_test.system import System
-
-TEMPLATE_FILE: Final = "my_system.py"
 
 
 @dataclass(frozen=True, slots=True)
@@ -121,27 +117,13 @@ def copy_system(name: str | None, destination: Path) -> ExitCode:
     """
     if name is None:
         raise BadOption("--copy", f"name the system to copy: {', '.join(SYSTEMS)}")
-    return _write(_read_template(file_of(name), destination), destination)
+    write_new_file(destination, read_system_file(file_of(name), destination))
+    print_text(f"Wrote {destination}. To test it: hearsay run {shlex.quote(str(destination))}")
+    return ExitCode.VALID
 
 
-def write_template(destination: Path) -> ExitCode:
-    """Write a template for a user's system to the file ``destination``.
-
-    Raises:
-        BadInput: There is such a file already.
-    """
-    return _write(template_for(destination), destination)
-
-
-def template_for(destination: Path) -> bytes:
-    """Return the template for a user's system.
-
-    Raise ``BadInput`` if ``destination`` cannot be its name.
-    """
-    return _read_template(BUNDLED_DIR / "_template.py", destination)
-
-
-def _read_template(source: Path, destination: Path) -> bytes:
+def read_system_file(source: Path, destination: Path) -> bytes:
+    """Return the text of ``source``; raise ``BadInput`` if ``destination`` cannot be its name."""
     text = source.read_text(encoding="utf-8")
     if destination.suffix != ".py":
         raise BadInput(f"{destination}: the name of the file must end with .py")
@@ -152,7 +134,8 @@ def _read_template(source: Path, destination: Path) -> bytes:
     return text.encode()
 
 
-def _write(text: bytes, destination: Path) -> ExitCode:
+def write_new_file(destination: Path, text: bytes) -> None:
+    """Create a file; raise ``BadInput`` if it exists already, or cannot be written."""
     try:
         with destination.open("xb") as file:
             file.write(text)
@@ -162,7 +145,3 @@ def _write(text: bytes, destination: Path) -> ExitCode:
         ) from None
     except OSError as error:
         raise BadInput(f"{destination}: cannot write it: {error.strerror}") from error
-    print_text(
-        f"Wrote {destination}. To test it: hearsay run --system {shlex.quote(str(destination))}"
-    )
-    return ExitCode.VALID

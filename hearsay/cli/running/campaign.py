@@ -17,7 +17,6 @@ from hearsay.base import mounts
 from hearsay.base.errors import BadInput, BadOption, HearsayError
 from hearsay.base.exit_codes import ExitCode
 from hearsay.base.files import wrap_os_errors
-from hearsay.base.loading import is_import_path
 from hearsay.base.operating_system import cpu_count
 from hearsay.base.wall_clock import utc_now
 from hearsay.campaign.coordinator import CannotRun, Coordinator, delete_orphan_runs, open_campaign
@@ -33,9 +32,9 @@ from hearsay.campaign.spec import Spec, default_spec, first_seed, read_spec
 from hearsay.campaign.summary import EndReason, Summary, summarize
 from hearsay.campaign.workers import LocalWorkers
 from hearsay.cli.manual import manual_root
+from hearsay.cli.options import with_system_argument
 from hearsay.cli.signals import interrupted_once
 from hearsay.cli.terminal import Terminal
-from hearsay.runs.system_table import SYSTEMS
 from hearsay.web.campaign_page import render_campaign_page
 
 if TYPE_CHECKING:
@@ -84,12 +83,10 @@ class CampaignOptions:
         """
         if self.file is None and "system" not in self.given:
             return dataclasses.replace(self, file=manual_root() / "campaigns" / "campaign.toml")
-        name = str(self.file or "")
-        if name.endswith(".toml") or not (is_import_path(name) or name in SYSTEMS):
+        if self.file is None or self.file.suffix == ".toml":
             return self
-        if "system" in self.given:
-            raise BadOption("--system", f"the argument {name} names a system, too; give only one")
-        return dataclasses.replace(self, file=None, typed={**self.typed, "system": name})
+        typed = with_system_argument(self.typed, str(self.file))
+        return dataclasses.replace(self, file=None, typed=typed)
 
 
 def run_campaign(options: CampaignOptions, store: Path) -> ExitCode:

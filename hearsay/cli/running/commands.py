@@ -23,6 +23,7 @@ from hearsay.cli.options import (
     VerboseOption,
     duration_option,
     takes_run_options,
+    with_system_argument,
 )
 from hearsay.runs.options import DEFAULT_STORE, ONLY_BUILT_IN, RUN
 from hearsay.runs.system_table import BUILT_IN, SYSTEMS
@@ -35,6 +36,13 @@ app = typer.Typer(rich_markup_mode=None)
 def run(
     options: dict[str, Any],
     *,
+    file: Annotated[
+        str | None,
+        typer.Argument(
+            metavar="[SYSTEM]",
+            help="File of your system, or the name of a bundled one; the same as --system.",
+        ),
+    ] = None,
     repeat: Annotated[
         int,
         typer.Option(
@@ -72,7 +80,7 @@ def run(
     from hearsay.cli.running.run import make_runs
 
     code = make_runs(
-        options,
+        with_system_argument(options, file),
         store,
         repeat=repeat,
         stop_on_violation=stop_on_violation,

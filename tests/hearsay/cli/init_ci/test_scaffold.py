@@ -110,7 +110,7 @@ def test_an_empty_folder_gets_a_starter_and_a_second_call_keeps_everything(
 ) -> None:
     put("server.py", "from os import system\n")
     write_nightly(None)
-    assert system_of() == "my_system.py"
+    assert system_of() == "system.py"
     assert read_spec(Path("nightly.toml"))[0].matrix[0].randomize
     assert Path(argv_of(WORKFLOW, "python -m pip")[-1]).read_bytes() == b"wheel"
     assert capsys.readouterr().out.count("wrote ") == 6

@@ -1,4 +1,4 @@
-"""``hearsay list systems`` and ``hearsay init`` list and copy files, and never overwrite one."""
+"""``hearsay list systems`` lists and copies files, and never overwrites one."""
 
 from __future__ import annotations
 
@@ -12,7 +12,6 @@ from hearsay.cli.inspecting.systems import (
     file_of,
     read_system_info,
     show_systems,
-    write_template,
 )
 from hearsay.planning.system_file import load_system
 from hearsay.runs.system_table import SYSTEMS
@@ -63,9 +62,3 @@ def test_a_copy_that_cannot_be_made_says_why(
 def test_a_mistyped_name_is_answered_with_the_one_that_was_meant() -> None:
     with pytest.raises(BadInput, match=r"'etdc' is unknown; did you mean etcd\? If not, "):
         load_system("etdc")
-
-
-def test_the_start_of_a_system_can_be_loaded(tmp_path: Path) -> None:
-    start = tmp_path / "started_system.py"
-    write_template(start)
-    assert type(load_system(str(start))).__name__ == "MySystem"

@@ -208,7 +208,7 @@ def test_a_wrong_file_or_option_exits_2_and_leaves_nothing(tmp_path: Path) -> No
         ((ROOT / "campaigns" / "smoke.toml", "--faults", "plague"), "hearsay: --faults: "),
         ((ROOT / "campaigns" / "smoke.toml", "--system", "etcd"), "hearsay: --system: simulated"),
         ((ROOT / "campaigns" / "smoke.toml", "--known", "none.toml"), "none.toml: No such file"),
-        (("a.py", "--system", "b.py"), "the argument a.py names a system, too"),
+        (("a.py", "--system", "b.py"), "but the argument names a.py"),
         ((ROOT / "campaigns" / "smoke.toml", "--dask", "--scheduler", "tcp://x"), "one of them"),
     ):
         done = hearsay_here("campaign", *arguments, "--store", tmp_path / "runs")

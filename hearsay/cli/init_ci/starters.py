@@ -1,0 +1,110 @@
+"""Write a starter: a system file that runs as it is, and that the user then adapts."""
+
+from __future__ import annotations
+
+import os
+import shlex
+from dataclasses import dataclass
+from importlib.util import find_spec
+from pathlib import Path
+from typing import Final
+
+from hearsay.base.errors import BadInput
+from hearsay.base.exit_codes import ExitCode
+from hearsay.cli.inspecting.systems import read_system_file, write_new_file
+from hearsay.cli.manual import manual_root
+from hearsay.cli.terminal import print_text
+from hearsay.planning.system_file import install_command
+from hearsay.system_under_test.programs import find_program
+
+SYSTEM_FILE: Final = "system.py"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _Starter:
+    """A file in examples/starters, and what it needs.
+
+    Attributes:
+        companions: The files that are written beside it.
+        server: The program that it starts, and the Debian package that has it.
+        driver: The module that its client imports, and Hearsay's extra that installs it.
+    """
+
+    file: str
+    subject: str
+    companions: tuple[str, ...] = ()
+    server: tuple[str, str] | None = None
+    driver: tuple[str, str] | None = None
+
+
+_STARTERS: Final = {
+    "http": _Starter(
+        file="http_system.py",
+        subject="the HTTP/JSON store in example_server.py",
+        companions=("example_server.py",),
+    ),
+    "sql": _Starter(
+        file="sql_system.py",
+        subject="PostgreSQL",
+        server=("postgres", "postgresql"),
+        driver=("psycopg", "postgres"),
+    ),
+    "redis": _Starter(
+        file="redis_system.py",
+        subject="Redis",
+        server=("redis-server", "redis-server"),
+        driver=("redis", "redis"),
+    ),
+}
+
+
+def write_starter(name: str, destination: Path) -> ExitCode:
+    """Write the starter ``name`` to ``destination``, and print what to do next.
+
+    Raises:
+        BadInput: There is such a file already, or it cannot be written.
+    """
+    files = starter_files(name, destination)
+    for path, text in files.items():
+        # A companion may be there from an earlier starter, and the user may have changed it.
+        if path == destination or not os.path.lexists(path):
+            write_new_file(path, text)
+    print_text(f"Wrote {destination}, which tests {_STARTERS[name].subject}. Try it:\n")
+    for command in (*install_commands(name), f"hearsay run {shlex.quote(str(destination))}"):
+        print(f"  {command}")  # A command must stay on one line, so that it can be copied.
+    print_text(
+        "\nTo test your own system, change the lines that are marked with TODO."
+        " 'hearsay docs your-own-system' explains them."
+    )
+    return ExitCode.VALID
+
+
+def starter_files(name: str, destination: Path) -> dict[Path, bytes]:
+    """Return the contents of a starter's files by their paths; ``destination`` comes first.
+
+    Raises:
+        BadInput: The system file cannot have the name ``destination``.
+    """
+    starter, folder = _STARTERS[name], manual_root() / "examples" / "starters"
+    if destination.name in starter.companions:
+        raise BadInput(f"{destination}: the starter needs this name for its server; choose another")
+    files = {destination: read_system_file(folder / starter.file, destination)}
+    for companion in starter.companions:
+        files[destination.with_name(companion)] = (folder / companion).read_bytes()
+    return files
+
+
+def install_commands(name: str) -> list[str]:
+    """Return the commands that install what the starter needs, and this machine lacks."""
+    starter, commands = _STARTERS[name], []
+    if starter.server is not None:
+        program, package = starter.server
+        try:
+            find_program(program, package=package)
+        except FileNotFoundError:
+            commands.append(f"sudo apt install {package}")
+    if starter.driver is not None:
+        module, extra = starter.driver
+        if find_spec(module) is None:
+            commands.append(install_command(extra))
+    return commands
