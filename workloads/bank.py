@@ -3,6 +3,9 @@
 A transfer is one request with two increments.  A snapshot is one transaction that reads every
 account.  Transfers only move money, so the sum of all accounts must be the same in every snapshot.
 
+A run begins with transfers of the amount 0, which create the accounts.  Your client must accept
+them, although a real bank might not.
+
 Finds: snapshots in which money has appeared or vanished, because they saw a transfer half done,
 mixed balances from two moments, or because one increment of a transfer was lost.
 Misses: stale snapshots, whose sum is right, too; and whole transfers that are lost or made twice.

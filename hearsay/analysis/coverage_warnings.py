@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 from hearsay.base.units import SECOND
 from hearsay.checker.fault_outcomes import fault_outcomes
 from hearsay.checker.fault_timeline import UndisturbedPeriods
-from hearsay.histories.call import Ok
+from hearsay.histories.call import Dequeue, Failed, Ok
 from hearsay.histories.cluster.event import (
     Event,
     Interference,
@@ -85,6 +85,7 @@ def coverage_warnings(
         *WarningKind.UNAVAILABLE.of(_unavailable_during_faults(history.effective_faults, calls)),
         *WarningKind.MISSING_POLLS.of(note.text for note in notes if note.topic == "polls"),
         *WarningKind.STUCK_CLIENTS.of(note.text for note in notes if note.topic == "clients"),
+        *WarningKind.FAILED_DEQUEUES.of(_failed_dequeues(history)),
     ]
 
 
@@ -93,6 +94,20 @@ def _skipped_faults(events: Sequence[Event]) -> Iterator[str]:
     yield from skipped[:SKIPPED_FAULTS_MAX]
     if more := len(skipped[SKIPPED_FAULTS_MAX:]):
         yield f"{format_count(more, 'more fault')} never began"
+
+
+def _failed_dequeues(history: History) -> Iterator[str]:
+    """Warn if the client seems to report an empty queue as a failure, which hides lost elements."""
+    dequeues = [op for op in history.ops if isinstance(op.call, Dequeue)]
+    # The final dequeues go on until the queues are empty, so every healthy run has an ``Ok()``.
+    if any(op.outcome == Ok() for op in dequeues):
+        return
+    if any(type(op.outcome) is Failed and op.invoked >= history.last_reads_from for op in dequeues):
+        yield (
+            "no dequeue found its queue empty, but some failed after all faults were over, so lost"
+            " elements may go unnoticed; if a queue is empty, your client must return Ok() without"
+            " a value, and not Failed(...)"
+        )
 
 
 def _invoked_in(span: _Span, calls: Sequence[Op]) -> Sequence[Op]:

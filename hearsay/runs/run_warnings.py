@@ -16,6 +16,7 @@ class WarningKind(Enum):
     SKIPPED_FAULT = "skipped fault"
     MISSING_POLLS = "missing polls"
     STUCK_CLIENTS = "stuck clients"
+    FAILED_DEQUEUES = "failed dequeues"
     NO_FAILOVER = "no failover"
     NO_INVARIANT = "no invariant"
     TORN_JOURNAL = "torn journal"

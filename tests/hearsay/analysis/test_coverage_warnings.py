@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
+from hearsay.analysis.coverage_warnings import coverage_warnings
 from hearsay.base.units import SECOND, Nanos
-from hearsay.histories.call import Failed, Ok, Write
+from hearsay.histories.call import Dequeue, Failed, Ok, Outcome, Write
 from hearsay.histories.cluster.event import (
     Completed,
     Event,
@@ -21,8 +23,10 @@ from hearsay.histories.cluster.event import (
 )
 from hearsay.histories.journal import JournalWriter
 from hearsay.histories.op import ProcessId
+from hearsay.histories.pairing import pair_events
 from hearsay.runs.options import RunOptions
 from hearsay.runs.provenance import new_record
+from hearsay.runs.run_warnings import WarningKind
 from hearsay.runs.store import RunDirectory, RunStore
 from tests.commands import hearsay_here
 
@@ -73,6 +77,22 @@ def test_shortfall_that_a_fault_explains_needs_no_warning(tmp_path: Path) -> Non
     assert warnings_of(run) == []
     assert warnings_of(stored(tmp_path, is_made=lambda at: not 6 < at < 10)) == []
     assert warnings_of(stored(tmp_path, rate_hz=24)) == []
+
+
+@pytest.mark.parametrize(("when_empty", "is_warned"), [(Failed("empty"), True), (Ok(), False)])
+def test_dequeues_that_fail_at_an_empty_queue_get_a_hint(
+    when_empty: Outcome, *, is_warned: bool
+) -> None:
+    events: list[Event] = [JournalHeader(), Note(time=Nanos(0), text="", topic="main-phase")]
+    for op, outcome in enumerate((Ok(1), when_empty)):
+        time, process = Nanos(op), ProcessId(0)
+        events.append(Invoked(time=time, op=op, process=process, call=Dequeue("q")))
+        events.append(Completed(time=time, op=op, process=process, outcome=outcome, node="n0"))
+    events.append(Note(time=Nanos(2), text="", topic="main-phase"))
+    record = new_record(RunOptions(seed=1, system="x.py"), "hearsay run", (), 0)
+    history = replace(pair_events(events), last_reads_from=Nanos(1))
+    kinds = [it.kind for it in coverage_warnings(record, events, history)]
+    assert (WarningKind.FAILED_DEQUEUES in kinds) == is_warned
 
 
 def test_a_missed_rate_is_reported(tmp_path: Path) -> None:
