@@ -34,7 +34,9 @@ def render_campaign_page(summary: Summary) -> str:
         summary=summary,
         wording=wording,  # The template calls the functions of this module by name.
         cells=[cell for cell in summary.table if cell.done],
-        verdicts=(*VERDICTS, NOT_RUN),
+        verdicts=[
+            it for it in (*VERDICTS, NOT_RUN) if any(row.counts[it] for row in summary.table)
+        ],
         words=_VERDICT_LABELS,
         tones=_CSS_CLASSES,
         up=_STORE_PREFIX,

@@ -29,6 +29,7 @@ from hearsay.histories.call import (
     Transfer,
     Txn,
     fields_of,
+    function_of,
     is_valid_answer_count,
 )
 from hearsay.histories.values import freeze_outcome, set_fields, unpacking_hint
@@ -106,6 +107,8 @@ class GuardedClient(OperationClient):
         """The latest client's attributes; ``last_node`` needs them even after it was closed."""
         self._class_last_node: object = None
         self._is_call_sent = False
+        self._function = ""
+        """The function of the latest call, such as "read"."""
 
     @property
     def connected(self) -> bool:
@@ -134,6 +137,7 @@ class GuardedClient(OperationClient):
 
         The caller must abandon a call that takes too long.
         """
+        self._function = function_of(call)
         if self._client is None or self._start_job is None or self._connecting is not None:
             self._is_call_sent = False
             self._in_flight = spawn(self._connect_and_send(call, done))
@@ -213,7 +217,7 @@ class GuardedClient(OperationClient):
         # A call that timed out was abandoned and does not get here: it says nothing about the
         # client.
         self._in_flight = None
-        self._system.record_end(outcome, user_error)
+        self._system.record_end(self._function, outcome, user_error)
         done(outcome, at_ns)
 
     def _outcome(self, call: Call, answer: object) -> Outcome | UserException:
@@ -387,8 +391,13 @@ def _to_outcome(answer: object, call: Call, shapes: Answers, sent: SentKinds) ->
     for kind, part in find_unusual(values):
         # A driver's b"5", "5" or 5.0 for a 5 would look like a value that nobody wrote.
         if kind not in sent and kind is not UnusualKind.BOOL:
-            advice = "" if isinstance(part, frozenset | dict) else f"; for an int use int({part!r})"
-            raise TypeError(f"{answer!r} contains {kind.value}, but no call has sent such{advice}")
+            advice = (
+                "" if isinstance(part, frozenset | dict) else f"; convert it with int({part!r})"
+            )
+            raise TypeError(
+                f"the client returned {answer!r}, which contains {kind.value}, but Hearsay has"
+                f" written no such value{advice}"
+            )
     return Ok(*values)
 
 

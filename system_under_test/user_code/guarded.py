@@ -377,13 +377,13 @@ class GuardedSystem:
             raise answer
         return answer
 
-    def record_end(self, outcome: Outcome, user_error: str | None = None) -> None:
-        """Record how a call ended, to detect early that the user's client code is broken.
+    def record_end(self, function: str, outcome: Outcome, user_error: str | None = None) -> None:
+        """Record how a call of ``function`` ended, to detect a broken client early.
 
         ``user_error`` is the error message if a bug in that code made the call raise an exception.
         """
         self.has_answered |= isinstance(outcome, Ok)
-        self._broken_client.record_end(user_error)
+        self._broken_client.record_end(function, user_error)
         if user_error is not None and (problem := self._broken_client.problem()) is not None:
             self.report_user_error(problem)
 

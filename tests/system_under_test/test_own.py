@@ -136,9 +136,9 @@ def test_a_server_that_does_not_start_is_an_environment_that_failed(tmp_path: Pa
             "        subprocess.Popen([sys.executable, '-c', wait, __file__])\n"
             "        sys.exit(0)",
             2,
-            "an error in the client ended each of the first 20 calls: SystemExit: 0 (",
+            "error in your code: SystemExit: 0 (",
         ),
-        ("if isinstance(call, CompareAndSet): raise NotImplementedError", 2, "client crashed in"),
+        ("if isinstance(call, CompareAndSet): raise NotImplementedError", 2, "NotImplementedError"),
         (
             "self.calls = getattr(self, 'calls', 0) + 1\n"
             "        if self.calls > 5: __import__('threading').Event().wait()",

@@ -39,7 +39,7 @@ def run(
     file: Annotated[
         str | None,
         typer.Argument(
-            metavar="[SYSTEM]",
+            metavar="SYSTEM",
             help="File of your system, or the name of a bundled one; the same as --system.",
         ),
     ] = None,

@@ -82,13 +82,12 @@ def make_runs(
 
 def _campaign_hint(options: RunOptions) -> str:
     """Return the line that follows a valid run."""
-    system = {} if options.system == BUILT_IN else {"system": options.system}
+    system = () if options.system == BUILT_IN else (options.system,)
+    kept: dict[str, Any] = {"settings": options.settings, "deterministic": options.deterministic}
     entry = SYSTEMS.get(options.system)
     if entry is not None and entry.has_one_workload:
-        system["workload"] = options.workload_alias or options.workload
-    kept = {"settings": options.settings, "deterministic": options.deterministic}
-    given = as_arguments(system | kept)
-    command = shlex.join(("hearsay", "campaign", *given, "--budget", "5m"))
+        kept["workload"] = options.workload_alias or options.workload
+    command = shlex.join(("hearsay", "campaign", *system, *as_arguments(kept)))
     return f"One run proves little. To make many: {command}"
 
 

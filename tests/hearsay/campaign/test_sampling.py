@@ -378,16 +378,11 @@ def test_a_missing_server_is_reported_once_and_leaves_nothing_to_resume(tmp_path
 @pytest.mark.deep
 @pytest.mark.live
 def test_a_valid_run_names_the_campaign(tmp_path: Path) -> None:
-    system = (
-        "--system",
-        str(ROOT / "tests/system_under_test/sets_on_disk.py"),
-        "--set",
-        "syncs=no",
-    )
+    system = (str(ROOT / "tests/system_under_test/sets_on_disk.py"), "--set", "syncs=no")
     more = ("--workload", "set", "--nodes", "1", "--faults", "none", "--time", "2")
     done = hearsay("run", *system, *more, "--store", tmp_path)
     assert done.returncode == 0, done
-    assert f"hearsay campaign {shlex.join(system)} --budget 5m" in done.stdout
+    assert f"hearsay campaign {shlex.join(system)}\n" in done.stdout
 
 
 POOL = '[[matrix]]\nworld = "live"\nrandomize = true\nseeds = "1..45"\nfault_pool = {}\n'

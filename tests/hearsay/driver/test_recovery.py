@@ -459,7 +459,8 @@ def test_a_campaigns_burst_spoils_the_final_reads_but_hides_no_hang() -> None:
 
 
 @pytest.mark.parametrize(
-    ("since", "until", "result"), [(0, SECOND, "error in your code"), (FAULT_AT, HEALED_AT, "valid")]
+    ("since", "until", "result"),
+    [(0, SECOND, "error in your code"), (FAULT_AT, HEALED_AT, "valid")],
 )
 def test_a_client_must_not_keep_crashing_without_a_fault(
     since: int, until: int, result: str
