@@ -7,7 +7,8 @@ from dataclasses import dataclass
 from types import MappingProxyType
 from typing import Final
 
-from hearsay.checker.verdict import Anomaly
+from hearsay.checker.verdict import Anomaly, Invalid
+from hearsay.histories.formatting import capitalize, format_count
 
 _REPLICATION: Final = {
     "election safety": "a term must have at most one leader",
@@ -32,7 +33,7 @@ _REPLICATION: Final = {
     "order",
     "acknowledged entries are kept": "a write that was acknowledged to a client must not be lost",
     "exactly once": "a write must not take effect twice, however often its client sends it",
-    "durable before acknowledged": "a node may promise others only what is already on its disk",
+    "durable before acknowledged": "a node may acknowledge only what is already on its disk",
     "recovery": "a node must restart with all the data on its disk, or know that some was lost",
     "a snapshot equals the replayed log": "a snapshot must equal the result of applying the "
     "entries that it replaces",
@@ -60,7 +61,7 @@ _LIVENESS: Final = {
     "leadership transfer failed": "a leader may hand over only to a node that has its whole log",
     "nothing is committed": "a leader that can reach a majority must commit what it appends",
     "a node falls behind": "a node that no fault disturbs must learn what was committed",
-    "limit exceeded": "the metrics of a run must keep to the limits that its options set",
+    "limit exceeded": "the metrics of a run must stay within the limits that its options set",
     "unbounded backlog": "a leader must refuse writes while it has too many uncommitted entries",
 }
 
@@ -78,6 +79,7 @@ _OBJECTS: Final = {
     "unexpected-element": "a read may find only elements that some client added",
     "lost-element": "an element must not be lost once its addition was acknowledged or seen",
     "lasting-loss": "the final reads must show every change that was acknowledged",
+    "missed-write": "a read must see every write that was acknowledged before it began",
     "lasting-divergence": "the final reads of a register must agree",
     "premature-read": "a value must not be read before its write has begun",
     "stale-read": "once the addition of an element is acknowledged or seen, every later read must "
@@ -99,14 +101,14 @@ _OBJECTS: Final = {
     "no-echo": "without a fault, every echo must be answered",
     "wrong-echo": "an echo must return what was sent",
     "lost-entry": "an entry whose append was acknowledged must stay in the log",
-    "diverging-logs": "all nodes must have the same entry at each place of the log",
+    "diverging-logs": "all nodes must have the same entry at each position of the log",
     "unexpected-entry": "every entry in the log must have been appended by some client",
     "duplicated-entry": "an entry that was appended once must not be in the log twice",
     "torn-batch": "the entries of a batch must be consecutive in the log",
     "out-of-order": "if entry B is sent after entry A was acknowledged, B must come after A in the "
     "log",
     "lost-write": "a consumer that has polled past an acknowledged message, or to the end of its "
-    "log, must have got it",
+    "log, must have received it",
     "duplicate": "a message that was sent once may have only one offset",
     "inconsistent-offsets": "an offset may hold only one message",
     "unexpected-message": "a poll may return only messages that some client sent",
@@ -148,7 +150,7 @@ _TRANSACTIONS: Final = {
     "writes in a cycle",
     "write-skew": "two transactions must not each miss what the other wrote",
     "lost-update": "a transaction that updates a key must have seen the key's latest value",
-    "dirty-update": "a transaction must not build upon what an aborted one wrote",
+    "dirty-update": "a transaction must not build on what an aborted one wrote",
     "garbage-read": "a read may return only values that some transaction wrote",
     "duplicate-elements": "an element that was appended once must not be in the list twice",
     "cyclic-versions": "the versions of a key must follow each other in one order",
@@ -195,7 +197,11 @@ _VARIANTS: Final = {
 }
 
 
-_LABELS: Final = {"nonlinearizable": "not linearizable"}
+_LABELS: Final = {
+    "nonlinearizable": "not linearizable",
+    "not sequentially consistent": "not sequentially consistent",
+}
+"""The kinds that say what the whole history is not."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -208,17 +214,23 @@ class Headline:
     summary: str
     label: str
 
-    def __str__(self) -> str:
-        return f"{self.summary} · {self.label}"
-
 
 def headline_of(anomaly: Anomaly) -> Headline:
     """Return the headline of ``anomaly`` for the terminal, report files and web pages."""
-    summary = anomaly.headline or anomaly.explanation
-    if summary.partition(" ")[0].isalpha():  # Capitalize "process", but not a name such as "n0".
-        summary = summary[:1].upper() + summary[1:]
-    name = name_of_kind(anomaly.kind)
-    return Headline(summary, f"breaks: {name}" if anomaly.kind in _REPLICATION else name)
+    return Headline(capitalize(anomaly.headline or anomaly.explanation), name_of_kind(anomaly.kind))
+
+
+def describe_findings(verdict: Invalid) -> str:
+    """Return sentences that name the kind of the first violation, and count the others."""
+    kind = verdict.anomalies[0].kind
+    if kind in _REPLICATION:
+        text = f'This violates the invariant "{kind}".'
+    elif kind in _LABELS:
+        text = f"The history is {_LABELS[kind]}."
+    else:
+        text = f'This violation is reported as "{kind}".'
+    others = len(verdict.anomalies) - 1 + verdict.more
+    return f"{text} Hearsay found {format_count(others, 'more violation')}." if others else text
 
 
 def name_of_kind(kind: str) -> str:

@@ -73,8 +73,8 @@ def check_answers(history: History, events: Sequence[Event] = ()) -> Verdict:
     if final_reads.ops and not any(isinstance(op.outcome, Ok) for op in final_reads.ops):
         cause = Cause.NOT_SERVING
         problems.append(
-            f"none of the {len(final_reads.ops):,} final reads was answered, though every fault was"
-            f" healed; most frequent reason: {reasons_of(final_reads)[0].text}"
+            f"none of the {len(final_reads.ops):,} final reads was answered, although every fault"
+            f" was healed; most frequent reason: {reasons_of(final_reads)[0].text}"
         )
     undecided = None
     if problems:

@@ -1,6 +1,6 @@
 """Check that a cluster keeps serving while faults leave a majority of its nodes undisturbed.
 
-An outage under such faults breaks no safety invariant, and it ends once every fault is healed, so
+A stall under such faults breaks no safety invariant, and it ends once every fault is healed, so
 no other checker notices it.  This one checks what the nodes did while the faults were active.
 """
 
@@ -108,7 +108,7 @@ def check_availability(
     ]
     observed = Observations(used=len(leaderships), what="leaderships")
     checked = sum(span.must_serve for span in faults.periods)
-    return conclude(found, observed, f"{checked} periods judged")
+    return conclude(found, observed, f"{checked} periods checked")
 
 
 class _NodeTimeline:
@@ -318,7 +318,7 @@ def _identical_election_timeouts(
             "election time-outs are not random",
             f"all {len(durations_ns)} election time-outs were equally long,"
             f" {durations_ns[0] / 1e6:.0f} ms:"
-            " nodes that campaign together split the votes for ever",
+            " nodes that start elections at the same time keep splitting the votes",
             *sorted({node for _, _, node in timeouts}),
             since=timeouts[0][0],
             at=timeouts[ELECTION_TIMEOUTS_MIN - 1][0],
@@ -405,7 +405,7 @@ def _late_commits(
                     "a node falls behind",
                     f"{leader.node} appended entry {index} at {at / 1e9:.3f} s;"
                     f" {limits.commit_ns / 1e9:.1f} s later {', '.join(behind)} did not yet know"
-                    " that it was committed, although no fault had ever been aimed at them",
+                    " that it was committed, although no fault had ever hit them",
                     *behind,
                     since=at,
                     at=deadline_ns,

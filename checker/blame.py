@@ -104,7 +104,8 @@ class Blame:
 
 def excused(anomaly: Anomaly, interference: Interference) -> Inconclusive:
     """Return the verdict on an ``anomaly`` that may be due to ``interference``."""
-    return Inconclusive(Cause.SIDE_EFFECT, f"{anomaly.explanation}; but {interference.description}")
+    reason = f"But the system may not be at fault: {interference.description}"
+    return Inconclusive(Cause.SIDE_EFFECT, f"{anomaly.explanation}. {reason}")
 
 
 def _without_pauses(history: History, pauses: Collection[Interference]) -> History:

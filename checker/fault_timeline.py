@@ -40,8 +40,8 @@ PERMANENT_EFFECTS: Final = Effect.LOSES_DATA | Effect.CHANGES_MEMBERS
 INJECTION_MAX_NS: Final = 10_000_000_000
 """The time allowed for damaging a node's data or changing the membership, in nanoseconds.
 
-Such a fault can cause an outage while it is being injected, but the journal records it only
-afterwards. So availability is not checked for this long before the recorded time.
+Such a fault can keep the system from serving while it is being injected, but the journal records it
+only afterwards. So availability is not checked for this long before the recorded time.
 """
 FAULT_ONSET_SLACK_NS: Final = SECOND // 2
 """A fault may act this long before its beginning is confirmed."""
@@ -84,7 +84,7 @@ class FaultTimeline:
         """Return the periods that overlap [since, until]; each has a constant set of faults.
 
         Return ``None`` if the interval cannot be checked: it extends beyond the run, or a fault
-        such as a lossy link excuses an outage in one of the periods.
+        such as a lossy link excuses a stall in one of the periods.
         """
         if since < 0 or until > self.end_ns:
             return None
@@ -97,7 +97,7 @@ class FaultTimeline:
         """Return the nodes that were available throughout [since, until].
 
         The set is empty if they are not a majority, or if the interval cannot be checked: it
-        extends beyond the run, or a fault such as a lossy link excuses an outage.
+        extends beyond the run, or a fault such as a lossy link excuses a stall.
         """
         spans = self.checkable_periods(since, until)
         if spans is None:

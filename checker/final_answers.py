@@ -32,8 +32,8 @@ class FinalAnswersChecker:
         found = [
             Anomaly(
                 "no-final-answer",
-                f"{node or 'the system'} did not answer its final read, though every fault had been"
-                f" healed: {outcome.reason}",
+                f"{node or 'the system'} did not answer its final read, although every fault had"
+                f" been healed: {outcome.reason}",
                 ops=ops,
             )
             for node, ops in finals.items()

@@ -105,10 +105,10 @@ class Impact(Struct, frozen=True, kw_only=True):
     def describe_stalls(self) -> str:
         """Return a phrase with the longest stall, or "" if there was none.
 
-        Reads or changes are named separately if they stood still much longer than all calls did.
+        Reads or writes are named separately if they stood still much longer than all calls did.
         """
         stalls = [f"{self.stall_ns / 1e9:.1f} s"] if self.stall_ns else []
-        for service, stall_ns in (("reads", self.read_stall_ns), ("changes", self.change_stall_ns)):
+        for service, stall_ns in (("reads", self.read_stall_ns), ("writes", self.change_stall_ns)):
             if stall_ns > self.stall_ns + STALL_MIN_NS:
                 stalls.append(f"{stall_ns / 1e9:.1f} s for {service}")
         return f"the longest stall was {join_names(stalls)}" if stalls else ""

@@ -7,7 +7,6 @@ from typing import Final, assert_never
 
 from hearsay.checker.blame import Blame, excused
 from hearsay.checker.causes import Cause
-from hearsay.checker.fault_timeline import FAULT_ONSET_SLACK_NS
 from hearsay.checker.verdict import Anomaly, Inconclusive, Observations, Verdict, conclude
 from hearsay.histories.call import Code, Ok
 from hearsay.histories.cluster.event import (
@@ -29,6 +28,9 @@ from hearsay.histories.cluster.trace import Booted, NodeEvent, RoleChanged, Vote
 from hearsay.histories.formatting import format_seconds, join_names, natural_key
 
 SOURCE = "Ongaro 2014, section 3.9 (availability); Jepsen: a system must survive its faults"
+
+MEMBER_LAGS: Final = "member lags"
+"""The symptom of a cluster that did not settle because a node's status shows it to be behind."""
 
 ELECTIONS_SHOWN: Final = 3
 """The number of recent elections to describe when the cluster does not settle."""
@@ -132,7 +134,8 @@ def _alarm_anomaly(alarm: LogAlarm) -> Anomaly:
         kind="log alarm",
         symptom=normalize_line(message),
         source="Logs.alarms",
-        explanation=f"{alarm.node} logged, at or before {format_seconds(alarm.time)}: {message}",
+        explanation=f"{alarm.node} logged a forbidden line at or before"
+        f" {format_seconds(alarm.time)}: {message}",
         details=(f"the line matches {alarm.pattern!r}",),
         at=alarm.time,
         nodes=(alarm.node,),
@@ -156,27 +159,35 @@ def _assertion_anomaly(failure: AssertionFailed) -> Anomaly:
 def _unrecovered_anomaly(stuck: Stuck, events: Sequence[Event]) -> Anomaly:
     failed = [it for it in events if type(it) is Completed and it.op in stuck.ops]
     nodes = sorted({it.node for it in failed if it.node}, key=natural_key)
-    late = "an answer, but later than --timeout"
+    late = "an answer that came after the time-out (--timeout)"
     answers = [
         (it.node, late if isinstance(it.outcome, Ok) else it.outcome.reason) for it in failed
     ]
-    reasons = {reason: [it for it in nodes if (it, reason) in answers] for _, reason in answers}
+    # Reasons that differ only in a number, such as the length of a time-out, are listed once.
+    examples = {normalize_line(reason): reason for _, reason in answers}
+    pairs = {(node, normalize_line(reason)) for node, reason in answers}
+    reasons = {
+        reason: [node for node in nodes if (node, name) in pairs]
+        for name, reason in examples.items()
+    }
     who = join_names(nodes) if nodes else "the system"
-    when = f"from {format_seconds(stuck.since)} on{_describe_last_fault(events, stuck.since)}"
     if not stuck.had_served:
         when = f"in the whole run: {next(iter(reasons), '')}"
     elif stuck.timeout_ns:
-        when += f", and did not recover {_describe_timeout(stuck.timeout_ns)}"
+        when = _describe_timeout(stuck.timeout_ns)
     else:
-        when += ", but such calls could not be tried until the recovery time-out"
+        when = (
+            f"at the end of the run (they began to fail at {format_seconds(stuck.since)}), but such"
+            " calls could not be tried until the recovery time-out"
+        )
     details = [
         f"the last calls{f' at {join_names(where)}' if where else ''} ended with: {reason}"
         for reason, where in reasons.items()
     ]
     if stuck.serving:
         details.append(
-            f"{stuck.required} nodes must serve them again, but only {stuck.serving} did; if your"
-            " system serves at fewer nodes after faults by design, declare serving_nodes_min"
+            f"{stuck.required} nodes must serve such calls again, but only {stuck.serving} did; if"
+            " fewer nodes of your system serve after a fault by design, set serving_nodes_min"
         )
     if any(isinstance(it.outcome, Ok) or it.outcome.code is Code.TIMED_OUT for it in failed):
         details.append("if such calls are only slow, give each more time with --timeout")
@@ -200,10 +211,10 @@ def _unsettled_anomaly(
     since = min(_lag_start_times(event), default=healed)
     return Anomaly(
         kind="never settles",
-        symptom="member lags" if _lag_start_times(event) else "",
+        symptom=MEMBER_LAGS if _lag_start_times(event) else "",
         source=SOURCE,
-        explanation=f"the cluster did not settle {_describe_timeout(event.timeout_ns)}"
-        f"{_describe_last_fault(events, since)}: {event.detail}",
+        explanation=f"the cluster did not settle {_describe_timeout(event.timeout_ns)}:"
+        f" {event.detail}",
         details=(*_describe_waits(event), *_describe_elections(traces)),
         at=event.time,
         since=since,
@@ -217,20 +228,7 @@ def _lag_start_times(event: Settled) -> list[int]:
 
 
 def _describe_timeout(timeout_ns: int) -> str:
-    return f"within {timeout_ns / 1e9:g} s of healing (recovery_timeout_s)"
-
-
-def _describe_last_fault(events: Iterable[Event], time_ns: int) -> str:
-    """Name the last fault that had begun at ``time_ns``, as the end of a clause; "" if none had."""
-    began = [
-        it for it in events if type(it) is FaultBegan and it.time - FAULT_ONSET_SLACK_NS <= time_ns
-    ]
-    if not began:
-        return ""
-    target = f" of {join_names(began[-1].nodes)}" if began[-1].nodes else ""
-    # A fault is recorded when it is confirmed, which can be a little later than its first effect.
-    relation = "after" if began[-1].time <= time_ns else "with the"
-    return f", {relation} {began[-1].kind}{target} at {format_seconds(began[-1].time)}"
+    return f"in the {timeout_ns / 1e9:g} s (recovery_timeout_s) after all faults were healed"
 
 
 def _symptom(death: NodeDied) -> str:

@@ -171,7 +171,7 @@ class Model(Generic[State]):
         if (kind, type(value)) in _CONVERSIONS:
             return cast("State", kind(value))
         raise UserCodeFailed(
-            f"--initial: {describe_value(value)} is no {kind.__name__}, as the states of"
+            f"--initial: {describe_value(value)} is not a {kind.__name__}, as the states of"
             f" {self.name} are; give one, or let a method state_from(value) convert it"
         )
 

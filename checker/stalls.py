@@ -37,6 +37,7 @@ STALL_MIN_NS: Final = 500_000_000
 """Shorter stalls are not looked for."""
 
 _GAP_MAX_NS: Final = 1_000_000_000
+_CALLS: Final = {None: "call", "reads": "read", "changes": "write"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -101,14 +102,15 @@ def check_stalls(stalls: Sequence[Stall], history: History, stall_max_s: float) 
     found = [
         Anomaly(
             "stall",
-            f"no {stall.service or 'call'} succeeded for {stall.duration_ns / 1e9:.1f} s"
+            f"no {_CALLS[stall.service]} succeeded for {stall.duration_ns / 1e9:.1f} s"
             f" from {format_seconds(stall.began_ns)} on,"
-            f" although a majority was healthy and connected;"
-            f" {join_names(stall.nodes or ['the system'])} got"
+            f" although a majority of the nodes was healthy and connected;"
+            f" {join_names(stall.nodes or ['the system'])} received"
             f" {format_count(stall.calls, 'call')}",
             symptom=stall.service or "",
             source=SOURCE,
-            rule=f"with a healthy majority, the system serves within {stall_max_s:g} s",
+            rule="while a majority of its nodes is healthy, the system must not stall for more than"
+            f" {stall_max_s:g} s (stall_max_s)",
             details=tuple(
                 f"{it.kind} of {join_names(it.nodes)},"
                 f" {format_seconds(it.began)} to {format_seconds(it.ended)}"

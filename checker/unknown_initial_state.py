@@ -72,7 +72,8 @@ class AnyInitialStateChecker:
         return Inconclusive(
             Cause.INCOMPLETE_EVIDENCE,
             "no initial state that was tried explains the history, but another may; give the "
-            f"initial state with --initial. From the likeliest: {search.refuted[0][1].explanation}",
+            f"initial state with --initial. With the likeliest initial state:"
+            f" {search.refuted[0][1].explanation}",
         )
 
 

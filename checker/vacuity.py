@@ -33,7 +33,7 @@ class VacuityChecker:
         concurrency = peak_concurrency(answered.invoked, answered.completed)
         for number, minimum, what in (
             (acknowledged, self.acknowledged_min, "operations were answered"),
-            (history.observations(), self.observed_min, "answers revealed state"),
+            (history.observations(), self.observed_min, "answers showed any stored data"),
             (concurrency, self.concurrency_min, "operations were in flight at the same time"),
         ):
             if number < minimum:

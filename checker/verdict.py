@@ -30,6 +30,18 @@ class Dependency:
 
 
 @dataclass(frozen=True, slots=True)
+class AnomalySpan:
+    """The moment at which an anomaly is shown (``at_ns``), and the interval in which it arose.
+
+    All times are nanoseconds since the start of the run.
+    """
+
+    at_ns: int
+    began_ns: int
+    ended_ns: int
+
+
+@dataclass(frozen=True, slots=True)
 class Anomaly:
     """One violation, with its evidence; a checker is a function that yields these.
 
@@ -68,6 +80,8 @@ class Anomaly:
         since: The time at which the events that led to it began, if that is known.
         until: The time at which it became visible, if a diagnosis has changed the field ``at`` to
             the time of the cause.
+        span: The part of the run to show, if that is not the time around ``at``.  A hang, for
+            example, is certain only when a time-out ends, but is shown where it began.
         nodes: The nodes whose events show it.
         culprit: The first operation whose answer cannot be explained.
         order: A valid order of the operations answered before the culprit; a long order is cut down
@@ -104,6 +118,7 @@ class Anomaly:
     has_legend: bool = False
     rule: str = ""
     until: int | None = None
+    span: AnomalySpan | None = None
 
     @property
     def caption(self) -> str:

@@ -38,22 +38,23 @@ def final_indices(history: History) -> frozenset[int]:
 
 
 def final_reads_by_key(history: History) -> frozenset[tuple[str, int]]:
-    """Return (key, index of the operation) for each read that the history declares final.
-
-    The key "x" of a transaction on the store "s" is "s/x", as in ``TxnColumns``.
-    """
+    """Return (``full_key``, index of the operation) for each read that is declared final."""
     if not marks_final_reads(history):
         return frozenset()
     reads: dict[str, list[Op]] = {}
     for op in history.through_final_reads().ops:
-        prefix = f"{op.call.key}/" if type(op.call) is Txn and op.call.key else ""
         for key, _ in values_read(op):
-            reads.setdefault(prefix + key, []).append(op)
+            reads.setdefault(full_key(op, key), []).append(op)
     return frozenset(
         (key, op.index)
         for key, key_reads in reads.items()
         for op in final_reads(key_reads, history, are_marked=True)
     )
+
+
+def full_key(op: Op, key: str) -> str:
+    """Return "s/x" for the key "x" in a transaction on the store "s", as ``TxnColumns`` does."""
+    return f"{op.call.key}/{key}" if type(op.call) is Txn and op.call.key else key
 
 
 def steps_of(call: Call) -> tuple[Call | MicroOp, ...]:

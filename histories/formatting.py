@@ -19,6 +19,17 @@ def join_names(names: Sequence[str]) -> str:
     return " and ".join(filter(None, (", ".join(names[:-1]), names[-1])))
 
 
+def capitalize(text: str) -> str:
+    """Return ``text`` with a capital first letter, unless it begins with a name such as n0."""
+    return text[:1].upper() + text[1:] if text.partition(" ")[0].isalpha() else text
+
+
+def join_sentences(*sentences: str) -> str:
+    """Join the sentences that are not empty.  Neither they nor the result end in a full stop."""
+    first, *others = [sentence for sentence in sentences if sentence] or [""]
+    return ". ".join([first, *map(capitalize, others)])
+
+
 def natural_key(name: str) -> tuple[int, str]:
     """Return the key that sorts numbered names as people do: n2 before n10."""
     return len(name), name

@@ -60,7 +60,21 @@ class FaultWindow:
     evidence: str
     effect: bool | None = None
     cuts: tuple[tuple[str, str], ...] = ()
+    lost_files: tuple[tuple[str, str], ...] = ()
     number: int | None = field(default=None, compare=False)
+
+    @property
+    def is_power_loss(self) -> bool:
+        return self.kind.partition(":")[0] == "power"
+
+    @property
+    def may_have_disturbed(self) -> bool:
+        """Return whether the system may have noticed the fault.
+
+        A power loss counts as having no effect if it found no data to drop, but it has ended the
+        processes of its nodes all the same.
+        """
+        return self.effect is not False or self.is_power_loss
 
 
 @dataclass(frozen=True, slots=True)

@@ -236,6 +236,7 @@ class _HistoryBuilder:
             evidence=NEVER_UNDONE if ended is None else ended.evidence,
             effect=None if ended is None else ended.effect,
             cuts=began.cuts,
+            lost_files=began.lost_files,
             number=began.fault,
         )
 

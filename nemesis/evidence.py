@@ -18,10 +18,12 @@ class Evidence:
         description: A description, such as "dropped 812 bytes on 4 links"; "" if there is nothing
             to say.
         effect: True if the fault took effect on the system; ``None`` if that is unknown.
+        lost_files: (node, file) for the files whose unsynced changes a power loss has dropped.
     """
 
     description: str = ""
     effect: bool | None = None
+    lost_files: tuple[tuple[str, str], ...] = ()
 
 
 NO_TRAFFIC: Final = Evidence("there was no traffic on the affected links", effect=False)
@@ -35,4 +37,5 @@ def merge_evidence(parts: Iterable[Evidence]) -> Evidence:
     known = True in effects or (effects and None not in effects)
     # Parts that say the same are mentioned once.
     description = "; ".join(dict.fromkeys(part.description for part in found if part.description))
-    return Evidence(description, True in effects if known else None)
+    lost_files = tuple(file for part in found for file in part.lost_files)
+    return Evidence(description, True in effects if known else None, lost_files)

@@ -45,6 +45,7 @@ class InjectedFault:
         leader: The node that was taken for the leader, if any.
         took_effect: True if the fault took effect, false if it did not, ``None`` if that is not
             known yet.
+        lost_files: See ``Evidence``.
     """
 
     fault: Fault
@@ -54,6 +55,7 @@ class InjectedFault:
     links: frozenset[Link] = frozenset()
     leader: NodeId | None = None
     took_effect: bool | None = None
+    lost_files: tuple[tuple[str, str], ...] = ()
 
 
 async def inject(
@@ -120,6 +122,7 @@ async def inject(
             effects = [Evidence(await heal_all(controls))]
         case _:
             assert_never(fault)
+    merged = merge_evidence(effects)
     return InjectedFault(
         fault=fault,
         kind=kind_of(fault),
@@ -127,7 +130,8 @@ async def inject(
         detail=merge_evidence((Evidence(hit.note), *effects)).description,
         links=links,
         leader=leader,
-        took_effect=merge_evidence(effects).effect,
+        took_effect=merged.effect,
+        lost_files=merged.lost_files,
     )
 
 

@@ -105,8 +105,8 @@ def _check_early_reads(key: str, part: History, initial: int, sums_max: int) -> 
                 "impossible-sum",
                 "Jepsen, counter",
                 (read,),
-                f"{describe_key(key)} was {describe_value(value)}, which is no sum of changes that"
-                f" had begun by then: {describe_op(read)}",
+                f"{describe_key(key)} was {describe_value(value)}, which is not a sum of changes"
+                f" that had begun by then: {describe_op(read)}",
             )
 
 

@@ -8,6 +8,7 @@ from itertools import islice
 from typing import Final, Literal, TypeAlias
 
 from hearsay.checker.by_workload.common import anomaly, elements_of
+from hearsay.checker.by_workload.missed_writes import Access, Miss, with_short_proof
 from hearsay.checker.verdict import SHOWN_MAX, Anomaly, Invalid, Verdict, with_left_out, with_loss
 from hearsay.histories.call import (
     Add,
@@ -27,7 +28,13 @@ from hearsay.histories.call import (
     Value,
     Write,
 )
-from hearsay.histories.final_reads import final_reads, marks_final_reads, steps_of, values_read
+from hearsay.histories.final_reads import (
+    final_reads,
+    full_key,
+    marks_final_reads,
+    steps_of,
+    values_read,
+)
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key, describe_value
 from hearsay.histories.op import FOREVER, Op, precedes
@@ -45,25 +52,31 @@ guarantee that of its whole session, or of all writes that ended before it began
 
 
 def with_losses(
-    verdict: Verdict, history: History, *, in_real_time: bool = False, order: WriteOrder = "reads"
+    verdict: Verdict,
+    history: History,
+    *,
+    in_real_time: bool = False,
+    order: WriteOrder = "reads",
+    may_add_proof: bool = True,
 ) -> Verdict:
     """Return ``verdict`` with the lasting loss in sets, lists, counters and registers, if any.
 
     A loss makes any verdict invalid, and so do final reads of a register that disagree. An invalid
-    verdict keeps its anomalies, and gets the count.
+    verdict keeps its anomalies.  It gets the count, and a shorter proof if there is one.
 
     Args:
         in_real_time: True if the checker demands that every read sees what was acknowledged before
             it began. It has then found any loss already, under another name. Otherwise reads may be
             stale, and only a history that says which of them are final can show a loss.
         order: The order of writes that the checker demands, if it allows stale reads.
+        may_add_proof: False if writes may mean something else here, as in a user's model.
     """
     if in_real_time and not isinstance(verdict, Invalid):
         return verdict
     is_ending_known = marks_final_reads(history)
     if not is_ending_known and not in_real_time:
         return verdict
-    lost: list[tuple[str, Op, Op]] = []
+    lost: list[Miss] = []
     diverged: list[Anomaly] = []
     order = "real time" if in_real_time else order
     count = acknowledged = 0
@@ -91,19 +104,12 @@ def with_losses(
         nouns[noun] = None
         acknowledged += len(key_history.acknowledged())
         count += len(missed)
-        lost += [(key, change, read) for change, read in missed[: SHOWN_MAX - len(lost)]]
-    if (count or diverged) and not isinstance(verdict, Invalid):
-        found = tuple(
-            anomaly(
-                "lasting-loss",
-                "Jepsen, final reads",
-                (change, read),
-                f"a final read of {describe_key(key)} by process {read.process} lacks a change that"
-                f" was acknowledged to process {change.process}",
-            )
-            for key, change, read in lost
-        )
-        found = found or tuple(diverged[:SHOWN_MAX])
+        lost += [key_history.miss(key, *each) for each in missed[: SHOWN_MAX - len(lost)]]
+    if isinstance(verdict, Invalid):
+        if may_add_proof:
+            verdict = with_short_proof(verdict, history, lost, in_real_time=in_real_time)
+    elif count or diverged:
+        found = tuple(miss.final_anomaly() for miss in lost) or tuple(diverged[:SHOWN_MAX])
         verdict = Invalid(found, more=(count or len(diverged)) - len(found))
     return with_loss(verdict, count, acknowledged, " and ".join(nouns))
 
@@ -208,6 +214,22 @@ class _KeyHistory:
                 ):
                     yield op, read
                     break
+
+    def miss(self, key: str, change: Op, read: Op) -> Miss:
+        """Return the details of a ``change`` that the final ``read`` lacks."""
+        seen = self.reads[read.index][1]
+        steps = [step for op, step in self.changes if op is change]
+        sources: list[Op] = []
+        if is_element := isinstance(steps[0], Add | Append):
+            shown = set(map(value_key, elements_of(seen)))
+            value = next(it for it in map(_written_value, steps) if value_key(it) not in shown)
+        elif isinstance(steps[0], Increment):
+            value = steps[0].by
+        else:
+            value, sources = _written_value(steps[-1]), self._writers().get(value_key(seen), [])
+        name = full_key(change, key)
+        write = Access(change, name, value, is_write=True, is_element=is_element)
+        return Miss(write, Access(read, name, seen), tuple(sources[-1:]))
 
     def divergence(self, key: str, final_values: _FinalReads) -> Iterator[Anomaly]:
         """Report two final reads that differ, unless a write may still have been on its way."""

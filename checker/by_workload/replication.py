@@ -16,7 +16,7 @@ from hearsay.histories.op import Op
 
 @dataclass(frozen=True, slots=True)
 class ReplicationChecker:
-    """Check that some read saw a write that another node had taken, if values never recur.
+    """Check that some read saw a write that another node had accepted, if values never recur.
 
     Nodes that keep their writes to themselves are read-committed, and lose nothing that a final
     read could show if each of them has written every key.  It is a violation if no read of the
@@ -35,7 +35,7 @@ class ReplicationChecker:
         unshared = (
             Anomaly(
                 "never-replicated",
-                f"no read ever saw a write that another node had taken: in the end {read.node}"
+                f"no read ever saw a write that another node had accepted: at the end {read.node}"
                 f" still lacks what {write.node} wrote to {describe_key(key)}",
                 ops=(write, read),
                 given="all other reads",

@@ -164,7 +164,7 @@ class _Set:
     def lost_anomaly(self, element: _Element) -> Anomaly:
         """Return the anomaly of a lost element, with the first read since which it is missing."""
         read = self._proof_of_loss(element)
-        suffix = "and that is a final read"
+        suffix = "and that was a final read"
         assert read is not None, "the element is not lost"
         last_seen = max(element.seen, default=-1)
         if last_seen < read.index:
@@ -172,11 +172,11 @@ class _Set:
             suffix = "and no later read has it"
         value = describe_value(element.value)
         key = describe_key(self.key)
-        headline = f"Lost element of {key}: {value} had been added, but is missing in the end"
+        headline = f"Lost element of {key}: {value} had been added, but is missing at the end"
         lacking = [op.node for op in self.finals if op.node and op.index not in element.seen]
         if lacking and (self.quiesced or len(lacking) < len(self.finals)):
             headline += f" at {list_names(lacking)}"
-            suffix += f"; in the end it is missing at {', '.join(sorted(lacking, key=natural_key))}"
+            suffix += f"; at the end it is missing at {', '.join(sorted(lacking, key=natural_key))}"
         return self._missing_anomaly("lost-element", element, read, suffix, headline)
 
     def stale_anomaly(self, element: _Element, read: Op) -> Anomaly:

@@ -13,8 +13,8 @@ from hearsay.histories.op import FOREVER, Op
 from hearsay.histories.values import fast_value_key
 
 METRIC_DESCRIPTIONS: Final[Mapping[str, str]] = {
-    STABLE_LATENCY_MEDIAN: "the median of the ms after which no read misses an element any more",
-    STABLE_LATENCY_MAX: "the most ms after which no read misses an element any more",
+    STABLE_LATENCY_MEDIAN: "the median time in ms until every read finds an added element",
+    STABLE_LATENCY_MAX: "the longest time in ms until every read finds an added element",
 }
 
 _QUANTILES: Final = {

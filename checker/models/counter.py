@@ -27,7 +27,7 @@ class Counter(Model[int]):
         answered = after if outcome is None else _answered_value(call, outcome, after)
         if type(answered) is int and answered == after:
             return after
-        return Inconsistent(f"the sum was {after}, the call answered {describe_value(answered)}")
+        return Inconsistent(f"the sum was {after}, but the answer was {describe_value(answered)}")
 
     def observes_only(self, call: Call, outcome: Ok | None) -> bool:
         return self._delta(call) == 0

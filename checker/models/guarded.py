@@ -124,7 +124,7 @@ class GuardedModel(ModelProxy):
             and (unwrapped.values or self._uses_apply)
             and self._accepts(state, call, unwrapped)
         ):
-            problem = f"{outcome!r:.200} is no answer to {describe_call(call)} in {self._label}"
+            problem = f"{outcome!r:.200} cannot answer {describe_call(call)} in {self._label}"
             raise UserCodeFailed(f"{problem}; {unpacking_hint(unwrapped)}")
         if self._expects_tuple and self._accepts(state, call, Ok(outcome.values)):
             problem = f"{self._label} expects {Ok(outcome.values)!r:.200}"

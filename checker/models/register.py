@@ -102,6 +102,5 @@ class CasRegister(Model[RegisterState]):
 
 
 def _mismatch(state: RegisterState, verb: str, value: Value) -> Inconsistent:
-    return Inconsistent(
-        f"the register held {describe_value(value_from_key(state))}, {verb} {describe_value(value)}"
-    )
+    held = describe_value(value_from_key(state))
+    return Inconsistent(f"the register held {held}, but {verb} {describe_value(value)}")

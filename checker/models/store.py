@@ -56,7 +56,7 @@ class KeyValueStore(Model[StoreState]):
                     if value_key(answer) != current and (answer, current) != ((), _ABSENT):
                         return Inconsistent(
                             f"{describe_key(micro.key)} held {describe_value_key(current)}, "
-                            f"the transaction read {describe_value(answer)}"
+                            f"but the transaction read {describe_value(answer)}"
                         )
                 case Write(value=value):
                     held[micro.key] = value_key(value)
@@ -138,7 +138,9 @@ def describe_value_key(value: Hashable) -> str:
 def read_mismatch(container: str, answer: object, held: Iterable[Hashable]) -> Inconsistent:
     """Say how a read differs from a list or set with these ``value_key`` elements."""
     if not isinstance(answer, tuple | None):
-        return Inconsistent(f"the read answered {describe_value(answer)}, which is no {container}")
+        return Inconsistent(
+            f"the read answered {describe_value(answer)}, which is not a {container}"
+        )
     values = map(value_from_key, held)
     expected = sorted(values, key=describe_value) if isinstance(held, frozenset) else values
     return Inconsistent(f"the read {describe_difference(answer or (), expected)}")

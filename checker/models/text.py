@@ -41,14 +41,14 @@ class Text(Model[str]):
                     return state
                 answer = describe_value(outcome.values[0])
                 was = describe_value(state)
-                return Inconsistent(f"the text was {was}, the read answered {answer}")
+                return Inconsistent(f"the text was {was}, but the read answered {answer}")
             case CompareAndSet(expected=expected, replacement=str() as text):
                 swapped = state == (expected or "")
                 if outcome is not None:
                     found = outcome.values[0]
                     if swapped if found == UNREPORTED else text_of(outcome) != state:
                         was, answer = describe_value(state), describe_value(found)
-                        return Inconsistent(f"the text was {was}, the call found {answer}")
+                        return Inconsistent(f"the text was {was}, but the call found {answer}")
                 return text if swapped else state
             case _:
                 raise UnknownCall(self.name, call)

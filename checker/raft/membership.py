@@ -52,8 +52,8 @@ class ReportedMemberships:
             if voters != expected:
                 violations.report(
                     Invariant.MEMBERSHIP,
-                    f"{ref.node} took the voters to be {', '.join(voters)}, but its log names"
-                    f" {', '.join(expected)}",
+                    f"{ref.node} assumed that the voters were {', '.join(voters)}, but its log"
+                    f" names {', '.join(expected)}",
                     seen,
                     ref,
                 )

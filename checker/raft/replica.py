@@ -293,7 +293,7 @@ class ReplicaMonitor:
             return
         self._report(
             Invariant.DURABLE_FIRST,
-            f"{self._node} told others in term {event.term} that it held entry"
+            f"{self._node} reported in term {event.term} that it had entry"
             f" {event.last_index} of term {event.last_term} before that was durable",
             self._durable_ref,
             ref,

@@ -130,7 +130,7 @@ class VoteMonitor:
         if self._durable_votes.get(event.term) != event.candidate:
             self._report(
                 Invariant.DURABLE_FIRST,
-                f"{self._node} told {event.candidate} of its vote in term {event.term} before"
+                f"{self._node} sent its vote in term {event.term} to {event.candidate} before"
                 " that vote was durable",
                 self._durable_ref,
                 ref,
@@ -153,7 +153,7 @@ class VoteMonitor:
         if event.term < max(self._durable_term, self._sent_term):
             durable = self._durable_term >= self._sent_term
             detail = (
-                f"it had {'persisted' if durable else 'told others of'} term"
+                f"it had {'persisted' if durable else 'announced'} term"
                 f" {max(self._durable_term, self._sent_term)}"
             )
             self._report(

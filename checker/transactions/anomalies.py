@@ -81,19 +81,19 @@ CITATIONS: Final[Mapping[str, str]] = MappingProxyType(
 _TITLES: Final[Mapping[str, str]] = MappingProxyType(
     {
         "G0": "transactions overwrote each other in a cycle",
-        "G1c": "transactions form a cycle in which each saw or replaced a write of the one before",
+        "G1c": "transactions saw or overwrote each other's writes in a cycle",
         "G-single": "a transaction missed a write that must precede it",
-        "G-cursor": "a lost update of one key",
+        "G-cursor": "an update of one key was lost",
         "G-nonadjacent": "transactions saw writes in orders that contradict each other",
-        "G2-item": "transactions fit no order: they form a cycle in which each precedes the next",
+        "G2-item": "no serial order explains these transactions, as each must precede the next",
         "write-skew": "write skew: each of two transactions missed what the other wrote",
-        "fractured-read": "part of a transaction's writes was seen and part was not",
+        "fractured-read": "a reader saw only some of a transaction's writes",
         "observed-transaction-vanishes": "a reader saw a transaction, but later missed its writes",
         "write-conflict": "two transactions wrote the same key, but one missed the other's write",
         "causal-violation": "a transaction missed a write, but saw another that depends on it",
         "prefix-violation": "no order of transactions lets each reader see a prefix of that order",
-        "long-fork": "a long fork: two writes were seen in opposite orders",
-        "G-update": "the transactions that write fit into no order",
+        "long-fork": "long fork: two writes were seen in opposite orders",
+        "G-update": "no serial order explains the transactions that write",
     }
 )
 
@@ -131,19 +131,22 @@ class Finding:
         """
         weakest = weakest_of({model for kind in kinds for model in RULES_OUT[kind]})
         violated = [
-            micro_op
-            for micro_op in models
-            if micro_op not in weakest and not implied_by(micro_op).isdisjoint(weakest)
+            model
+            for model in models
+            if model not in weakest and not implied_by(model).isdisjoint(weakest)
         ]
         such_as = f", such as {join_names(violated)}" if violated else ""
-        names = f"; also a case of {join_names(kinds[1:])}" if len(kinds) > 1 else ""
+        names = f"; it is also a case of {join_names(kinds[1:])}" if len(kinds) > 1 else ""
         reasons = self.details[len(self.details) - len(self.steps) :]
         return Anomaly(
             kind=self.kind,
             source=CITATIONS.get(self.kind, _ADYA),
             evidence=tuple(sorted({int(inferred.columns.index[row]) for row in self.txns})),
             explanation=self.description,
-            details=(*self.details, f"breaks {describe_violated_levels(weakest)}{such_as}{names}"),
+            details=(
+                *self.details,
+                f"This violates {describe_violated_levels(weakest)}{such_as}{names}",
+            ),
             cycle=tuple(map(partial(dependency_of, inferred.columns), self.steps, reasons)),
             elements=self.elements,
             headline=self.headline,
@@ -231,7 +234,11 @@ def _headline(cycle: Cycle, describer: TxnDescriber) -> str:
     missed = cycle.steps[-1]
     if cycle.name == "G-cursor" and len(cycle.steps) == 2:
         key = describer.key(missed.key)
-        seen = describer.describe_read(describer.external_reads(missed.src, missed.key)[-1])
+        written = describer.writes(missed.dst, missed.key)[-1]
+        reads = describer.external_reads(missed.src, missed.key)
+        seen = describer.describe_read(
+            min(reads, key=lambda read: written in describer.versions_read(read))
+        )
         return (
             f"Lost update on {key}: {describer.processes(missed.src)} read {seen} and wrote {key}, "
             f"on top of a write of {describer.processes(missed.dst)} that it had not seen"
@@ -346,7 +353,8 @@ def non_cycle_findings(inferred: Inferred, describer: TxnDescriber) -> Iterator[
             kind="cyclic-versions",
             txns=(),
             description=(
-                f"the values of {describer.key(key)} fit no order: one would precede itself"
+                f"the values of {describer.key(key)} cannot be ordered:"
+                " one of them would precede itself"
             ),
         )
 
@@ -470,8 +478,13 @@ class _ReadFindings:
             yield replace(self.explain_internal(micro_op), kind="read-your-writes-violation")
 
     def explain_future(self, micro_op: int) -> Finding:
-        own = self._describer.writes(self._row(micro_op), int(self._columns.key[micro_op]))
-        version = next(v for v in own if v in self._seen(micro_op))
+        columns = self._columns
+        version = next(
+            int(columns.argument[later])
+            for later in self._describer.micro_ops(self._row(micro_op))
+            if later > micro_op and columns.f[later] != READ
+            if columns.argument[later] in self._seen(micro_op)
+        )
         return self._finding(
             micro_op,
             "future-read",
@@ -564,7 +577,7 @@ def _dirty_updates(inferred: Inferred, describer: TxnDescriber) -> Iterator[Find
         yield Finding(
             kind="dirty-update",
             txns=rows,
-            description=f"T1 failed, but others built upon the "
+            description=f"T1 failed, but others built on the "
             f"{describer.value(version)} that it had "
             f"appended to {describer.key(int(key))}:"
             f" T2 read {describer.describe_read(read, version)}",
@@ -579,9 +592,16 @@ def _lost_updates(inferred: Inferred, describer: TxnDescriber) -> Iterator[Findi
         versions = len(columns.values)
         initial = slot >= versions
         key = int(slot) - versions if initial else int(columns.version_key[slot])
-        read = describer.describe_read(describer.external_reads(int(one), key)[-1])
+        version = -1 if initial else int(slot)
         rows = (int(one), int(other))
         name = describer.key(key)
+        first, second = (
+            next(m for m in describer.external_reads(row, key) if describer.last_seen(m) == version)
+            for row in rows
+        )
+        read = describer.describe_read(first)
+        if describer.versions_read(first) != describer.versions_read(second):
+            read = f"a list that ends in {describer.value(version)}"
         wrote = [describer.describe_write(row, key) for row in rows]
         processes = [describer.processes(row) for row in rows]
         if processes[0] == processes[1]:

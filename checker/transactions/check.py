@@ -456,7 +456,7 @@ def _summary(result: TransactionResult) -> str:
         return ""
     weakest = describe_violated_levels(weakest_of(result.ruled_out))
     return (
-        f"the history breaks {weakest} ({', '.join(result.kinds)}); "
+        f"the history violates {weakest} ({', '.join(result.kinds)}); "
         f"it may still satisfy {', '.join(result.strongest) or 'none'}"
     )
 

@@ -244,31 +244,40 @@ class TxnDescriber:
         )
 
     def _describe_ww(self, step: Step, one: str, other: str) -> str:
+        if self._is_list_append:
+            return self._describe_append_order(step, one, other)
         key = self.key(step.key)
         later = self.writes(step.dst, step.key)
         earlier = self.writes(step.src, step.key)
-        if self._is_list_append:
-            seen = [v for v in later if self._inferred.position[v] >= 0]
-            if not seen:
+        for version in reversed(earlier):
+            if (successor := self._overwrote(step.dst, step.key, version)) is not None:
+                old, new = self.value(version), self.value(successor)
                 return (
-                    f"{one} appended {self.value(earlier[-1])} to {key}, and {other} appended "
-                    f"{self.value(later[0])}, after every element that any read of {key} saw"
+                    f"{other} read {key} -> {old}, which {one} wrote, and overwrote it with {new}"
                 )
-            before = max(
-                (v for v in earlier if self._inferred.position[v] >= 0),
-                key=lambda v: int(self._inferred.position[v]),
-            )
-            return (
-                f"{other} appended {self.value(seen[0])} to {key} after {one} appended "
-                f"{self.value(before)}, as {self._describe_longest_read(step.key, seen[0])} shows"
-            )
-        seen = [self.last_seen(micro_op) for micro_op in self.all_reads(step.dst, step.key)]
-        version = next((v for v in earlier if v in seen), earlier[-1])
-        old, new = self.value(version), self.value(later[-1])
-        if self._has_read(step.dst, step.key, version):
-            return f"{other} read {key} -> {old}, which {one} wrote, and overwrote it with {new}"
+        old, new = self.value(earlier[-1]), self.value(later[-1])
         reason = self._why_later(later[-1])
         return f"{one} wrote {old} to {key}, and {other} overwrote it with {new}{reason}"
+
+    def _describe_append_order(self, step: Step, one: str, other: str) -> str:
+        """Name two appends that show the order of a ww edge.
+
+        The appends of two transactions may be interleaved, so not every pair of them shows it.
+        """
+        key, position = self.key(step.key), self._inferred.position
+        later = self.writes(step.dst, step.key)
+        seen = [v for v in self.writes(step.src, step.key) if position[v] >= 0]
+        if pairs := [(a, b) for a in seen for b in later if position[a] < position[b]]:
+            first, second = min(pairs, key=lambda pair: position[pair[1]] - position[pair[0]])
+            return (
+                f"{other} appended {self.value(second)} to {key} after {one} appended "
+                f"{self.value(first)}, as {self._describe_longest_read(step.key, second)} shows"
+            )
+        unseen = next(v for v in later if position[v] < 0)
+        return (
+            f"a read saw the {self.value(seen[-1])} that {one} appended to {key}, but no read saw"
+            f" the {self.value(unseen)} that {other} appended, so that append came later"
+        )
 
     def _why_later(self, version: int) -> str:
         """Explain why ``version`` comes after another, although its writer did not read that."""
@@ -302,6 +311,7 @@ class TxnDescriber:
         """
         later = self.writes(step.dst, step.key)
         key = self.key(step.key)
+        assumed = None
         for micro_op in self.external_reads(step.src, step.key):
             version = self.last_seen(micro_op)
             read = f"{one} read {key} -> {self.describe_read(micro_op)}"
@@ -319,18 +329,30 @@ class TxnDescriber:
                 what = f"{read}, not the {self.value(later[-1])} that {other} wrote"
                 if version < 0:
                     return what, ""
-                if self._has_read(step.dst, step.key, version):
+                if self._overwrote(step.dst, step.key, version) is not None:
                     return what, f" after also reading {self.value(version)}"
-                return what, f" later{self._why_later(later[-1])}"
-        raise AssertionError(f"no read justifies the rw edge {step}")
+                # Another read of the same transaction may show the order without any assumption.
+                assumed = assumed or (what, f" later{self._why_later(later[-1])}")
+        assert assumed is not None, f"no read justifies the rw edge {step}"
+        return assumed
 
     def _describe_longest_read(self, key: int, version: int) -> str:
         micro_op = int(self._inferred.longest_read[key])
         op = self._columns.index[self._inferred.writes.txn_of[micro_op]]
         return f"the read of {self.key(key)} -> {self.describe_read(micro_op, version)} in op {op}"
 
-    def _has_read(self, row: int, key: int, version: int) -> bool:
-        return any(self.last_seen(micro_op) == version for micro_op in self.all_reads(row, key))
+    def _overwrote(self, row: int, key: int, version: int) -> int | None:
+        """Return what a transaction wrote last to ``key`` after it had read ``version`` there."""
+        columns = self._columns
+        has_read, written = False, None
+        for micro_op in self.micro_ops(row):
+            if columns.key[micro_op] != key:
+                continue
+            if columns.f[micro_op] == READ:
+                has_read |= self.last_seen(micro_op) == version
+            elif has_read:
+                written = int(columns.argument[micro_op])
+        return written
 
     def legend(
         self, rows: Iterable[int], keys: Container[int] | None = None, focus: Container[int] = ()

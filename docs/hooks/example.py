@@ -1,6 +1,6 @@
 """An mkdocs hook that publishes an example report, and makes the screenshot a link to the report.
 
-``python docs/hooks/example.py`` renews the screenshot, ``docs/report.png``. That needs Chromium.
+``python docs/hooks/example.py`` renews the screenshots of that report. That needs Chromium.
 """
 
 from __future__ import annotations
@@ -25,11 +25,13 @@ from hearsay.runs.store import RunStore
 
 PICTURE = Path(__file__).parents[1] / "report.png"
 PAGE = "example-report.html"
-WIDTH, HEIGHT = 1400, 1600
+WIDTH = 1400
+HEIGHTS = {PICTURE: 1600, PICTURE.with_name("failure.png"): 630}
+"""The README shows only the proof and its timeline."""
 RUN = Task(
     number=0,
     live=False,
-    seed=12,
+    seed=3,
     given_options={
         "workload": "register",
         "nodes": 3,
@@ -37,13 +39,13 @@ RUN = Task(
         "time_s": 12.0,
         "concurrency": 6,
         "rate_hz": 40.0,
-        "bug": "stale-read",
+        "reads": "local",
     },
 )
 
 
 def example_report() -> str:
-    """Simulate a cluster with a planted bug, and return its report."""
+    """Simulate a cluster whose followers answer reads, and return its report."""
     plan = sample_plan(RUN.seed, RUN.given_options)
     record = new_record(plan.options, RUN.command(), (), 0, simulation=plan.simulation)
     with TemporaryDirectory() as folder:
@@ -65,8 +67,8 @@ def on_page_markdown(markdown: str, **_: Any) -> str:
     return markdown.replace(picture, f"[{picture}]({PAGE})")
 
 
-def take_picture() -> None:
-    """Write a screenshot of the top of the example report to ``docs/report.png``."""
+def take_pictures() -> None:
+    """Write the screenshots of the top of the example report."""
     from playwright.sync_api import sync_playwright  # noqa: PLC0415  The site needs no browser.
 
     with TemporaryDirectory() as folder, sync_playwright() as playwright:
@@ -77,13 +79,16 @@ def take_picture() -> None:
             # Chromium refuses to run as root unless its sandbox is off.
             args=["--no-sandbox"] if os.geteuid() == 0 else [],
         )
-        page = browser.new_page(viewport={"width": WIDTH, "height": HEIGHT}, color_scheme="light")
-        page.goto(page_file.as_uri())
-        page.wait_for_function("() => typeof hearsay === 'object'")
-        page.wait_for_timeout(500)  # Let the report finish painting its plots.
-        page.screenshot(path=PICTURE)
+        for picture, height in HEIGHTS.items():
+            page = browser.new_page(
+                viewport={"width": WIDTH, "height": height}, color_scheme="light"
+            )
+            page.goto(page_file.as_uri())
+            page.wait_for_function("() => typeof hearsay === 'object'")
+            page.wait_for_timeout(500)  # Let the report finish painting its plots.
+            page.screenshot(path=picture)
         browser.close()
 
 
 if __name__ == "__main__":
-    take_picture()
+    take_pictures()

@@ -33,6 +33,7 @@ from hearsay.checker.failover import (
 from hearsay.checker.fault_outcomes import check_faults, check_upgraded
 from hearsay.checker.final_answers import FinalAnswersChecker
 from hearsay.checker.function_checker import FunctionChecker
+from hearsay.checker.hangs import with_onsets
 from hearsay.checker.initial_state import check_from_initial_state
 from hearsay.checker.linearizability.check import LinearizabilityChecker
 from hearsay.checker.linearizability.weaker.conditions import WeakerChecker
@@ -196,6 +197,9 @@ def run_checks(evidence: Evidence, budget: Budget, only: str | None = None) -> d
             budget = replace(budget, deadline=budget.for_evidence().deadline)
     for name, verdict in (item for result in results for item in result.items()):
         found[name] = combine((found[name], verdict)) if name in found else verdict
+    # A user's checker may mean something else by a kind such as "stall".
+    others = {it.name for it in checkers if not isinstance(it, FinalAnswersChecker)}
+    found |= {name: with_onsets(found[name], history) for name in found.keys() - others}
     order = (*_SHOWN_FIRST, *(it.name for it in checkers), *found)
     ordered = {name: found[name] for name in order if name in found}
     return lead_with_refusals(ordered, evidence.cluster_events)

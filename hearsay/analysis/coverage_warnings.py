@@ -76,13 +76,15 @@ def coverage_warnings(
         it.kind: it.description for it in events if type(it) is Interference and it.kind in _WARNED
     }
     seconds = sum(ended - began for began, ended in fault_free) / SECOND
+    # A single node is expected to answer nothing while it is killed or paused.
+    survivable = history.effective_faults if options.nodes > 1 else ()
     return [
         *skipped,
         *WarningKind.INTERFERENCE.of(interferences.values()),
         *WarningKind.MISSED_RATE.of(_missed_rate(options, len(fault_free_calls), seconds)),
         *WarningKind.EARLY_FAULT.of(_early_fault(options, history.faults, calls)),
         *WarningKind.SILENT_NODE.of(_silent_nodes(options, calls, fault_free_calls)),
-        *WarningKind.UNAVAILABLE.of(_unavailable_during_faults(history.effective_faults, calls)),
+        *WarningKind.UNAVAILABLE.of(_unavailable_during_faults(survivable, calls)),
         *WarningKind.MISSING_POLLS.of(note.text for note in notes if note.topic == "polls"),
         *WarningKind.STUCK_CLIENTS.of(note.text for note in notes if note.topic == "clients"),
         *WarningKind.FAILED_DEQUEUES.of(_failed_dequeues(history)),
@@ -177,5 +179,5 @@ def _unavailable_during_faults(faults: Sequence[FaultWindow], calls: Sequence[Op
     if tried:
         yield (
             f"no call succeeded while a fault was active ({format_count(tried, 'call')} tried), so"
-            " this run only tested the recovery from faults"
+            " only the recovery from the faults was tested"
         )

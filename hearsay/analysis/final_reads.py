@@ -11,6 +11,7 @@ from hearsay.checker.by_workload.total_queue import TotalQueueChecker
 from hearsay.checker.consistency_models import canonical_model_name, implied_by
 from hearsay.checker.linearizability.check import LinearizabilityChecker
 from hearsay.checker.linearizability.weaker.conditions import Condition, WeakerChecker
+from hearsay.checker.models.preparation import is_stock
 from hearsay.checker.transactions.checker import TransactionChecker
 from hearsay.checker.transactions.options import KeyAssumptions
 from hearsay.checker.vacuity import VacuityChecker
@@ -34,8 +35,11 @@ def with_final_reads(verdict: Verdict, checker: Checker, history: History) -> Ve
     match checker:
         case VacuityChecker():
             return verdict
-        case LinearizabilityChecker():
-            verdict = _with_lost_enqueues(with_losses(verdict, history, in_real_time=True), history)
+        case LinearizabilityChecker(model=model):
+            verdict = with_losses(
+                verdict, history, in_real_time=True, may_add_proof=is_stock(model)
+            )
+            verdict = _with_lost_enqueues(verdict, history)
         case WeakerChecker(condition=condition):
             verdict = with_losses(verdict, history, order=_WRITE_ORDERS.get(condition, "real time"))
         case TransactionChecker(models=models, assumed=assumed):

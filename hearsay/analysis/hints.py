@@ -83,10 +83,12 @@ _SUGGESTIONS: Final = (
         CheckOptions(workload="wr"), lambda file: not file.repeats_writes(), _ISOLATION_ADVICE
     ),
     _Suggestion(
-        CheckOptions(model="multi-register"), advice=", if it guarantees strict serializability"
+        CheckOptions(model="multi-register"),
+        advice=", if the system guarantees strict serializability",
     ),
     _Suggestion(
-        CheckOptions(model="key-value-store"), advice=", if it guarantees strict serializability"
+        CheckOptions(model="key-value-store"),
+        advice=", if the system guarantees strict serializability",
     ),
     _Suggestion(CheckOptions(workload="broadcast"), lambda file: file.has_call("broadcast")),
     _Suggestion(CheckOptions(workload="bank"), lambda file: file.has_call("transfer")),
@@ -108,13 +110,13 @@ _SUGGESTIONS: Final = (
     _Suggestion(CheckOptions(workload="total-queue"), lambda file: file.has_call("drain")),
     _Suggestion(
         CheckOptions(model="queue"),
-        advice=", if it is first in, first out; the models stack, priority-queue and"
+        advice=", if the queue is first in, first out; the models stack, priority-queue and"
         " unordered-queue guarantee other orders",
     ),
     _Suggestion(
         CheckOptions(model="mutex"),
-        advice=", if it has one holder at a time and is not reentrant; the models"
-        " reentrant-mutex, fenced-mutex and semaphore guarantee other things",
+        advice=", if the lock has one holder at a time and is not reentrant; otherwise use the"
+        " model reentrant-mutex, fenced-mutex or semaphore",
     ),
 )
 """The kinds of tests that a file may be from; the first that fits is suggested."""

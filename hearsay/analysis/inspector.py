@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from contextvars import copy_context
-from functools import partial
+from functools import cached_property, partial
 from pathlib import Path
 from pkgutil import resolve_name
 from typing import Any, Final, TypeVar
@@ -16,17 +16,21 @@ from hearsay.analysis.diagnosis import (
     lost_addition,
 )
 from hearsay.analysis.messages import NO_MESSAGES, Messages, recorded_messages
+from hearsay.analysis.node_states import NodeStates
 from hearsay.analysis.traces import read_run_traces
 from hearsay.base.errors import BadInput
 from hearsay.base.loading import load
 from hearsay.base.user_errors import call_with_watchdog, user_error_in, wrap_user_errors
 from hearsay.checker.base import Budget
+from hearsay.checker.raft.timeline import cluster_timeline
 from hearsay.checker.verdict import Anomaly, Verdict
 from hearsay.histories.cluster.event import Event
 from hearsay.histories.cluster.messages import FILE_BYTES_MAX, read_counts, read_messages
+from hearsay.histories.cluster.observation import Leading
+from hearsay.histories.cluster.poll import StatusPoll
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.history import History
-from hearsay.histories.journal import Journal
+from hearsay.histories.journal import Journal, read_observations, read_polls
 from hearsay.histories.pairing import history_of
 from hearsay.runs.options import RunOptions
 from hearsay.runs.project import resolve_for_looking
@@ -82,15 +86,16 @@ class Inspector:
         return {}
 
     def diagnose(self, anomaly: Anomaly) -> Diagnosis:
-        """Return the cause of ``anomaly``; by default, the fault that came between its answers.
+        """Return the cause of ``anomaly``; by default, the faults that can explain it.
 
-        If all messages were recorded, the default for a lost element is what became of them.
+        The default also says if the wrong answer came from a follower, or from a node that was
+        behind.  If all messages were recorded, it says what became of those with a lost element.
         """
         lost = lost_addition(self.history, anomaly)
         path = RunDirectory(self.directory).messages
         if lost and read_counts(path) and path.stat().st_size < FILE_BYTES_MAX:
             return diagnose_by_messages(self.history, lost, read_messages(path))
-        return diagnose_by_faults(self.history, anomaly)
+        return diagnose_by_faults(self.history, anomaly, self._node_states.describe)
 
     def warnings(self) -> Sequence[str]:
         """Return remarks that are printed with the verdict, such as "n1 wrote no log"."""
@@ -118,7 +123,18 @@ class Inspector:
 
     def routes(self) -> Mapping[int, str]:
         """Return, by the index of an operation, a text that says which nodes handled it."""
-        return {op.index: f"asked {op.node}" for op in self.history.ops if op.node}
+        return {op.index: f"sent to {op.node}" for op in self.history.ops if op.node}
+
+    @cached_property
+    def _node_states(self) -> NodeStates:
+        run = RunDirectory(self.directory)
+        polls = read_polls(run.polls) if run.polls.exists() else ()
+        traces = {**read_run_traces(run, self.record, self.events).events(), **self.traces()}
+        return NodeStates(
+            polls=[poll for poll in polls if isinstance(poll, StatusPoll)],
+            traced=cluster_timeline(traces, points_max=None),
+            leaders=[it for it in read_observations(run.observations) if isinstance(it, Leading)],
+        )
 
 
 def load_inspector(

@@ -36,4 +36,4 @@ def _anomaly_after(refusals: Sequence[Note], anomaly: Anomaly) -> Anomaly:
 
 
 def _text_after(refusals: Sequence[Note], text: str) -> str:
-    return f"{refusals[-1].text}; after that: {text}" if refusals else text
+    return f"{refusals[-1].text}. After that: {text}" if refusals else text

@@ -13,6 +13,7 @@ from hearsay.analysis.assertions import read_assertions
 from hearsay.analysis.checks import Evidence, run_checks
 from hearsay.analysis.coverage_warnings import coverage_warnings
 from hearsay.analysis.inspector import Inspector, call_inspector, load_inspector
+from hearsay.analysis.logged_errors import stack_trace_warnings
 from hearsay.analysis.requested_checkers import checkers_of
 from hearsay.analysis.traces import NO_INVARIANT_WARNING, invariant_verdicts, read_run_traces
 from hearsay.analysis.workload_state import with_recorded_state
@@ -134,6 +135,7 @@ def analyze(
         *WarningKind.TRACES.of(node_traces.warnings),
         *WarningKind.MALFORMED_ASSERTIONS.of(malformed),
         *coverage_warnings(record, journal.events, history),
+        *WarningKind.STACK_TRACE.of(stack_trace_warnings(run, combine(verdicts.values()))),
     ]
     impact = None
     if not record.is_simulated:

@@ -314,13 +314,13 @@ def apply_known_failures(
             cause=_cause(rest),
         )
     overall = combine(new.values())
-    lines = failure_lines(new, run.history)
+    stack_traces = (f"warning: {it}" for it in run.stack_traces)
     return structs.replace(
         result,
         sentence=verdict_message(overall),
         description=describe_verdict(overall),
         found=signatures(new),
-        evidence=tuple(lines),
+        evidence=(*failure_lines(new, run.history), *stack_traces),
     )
 
 

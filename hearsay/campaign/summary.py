@@ -98,7 +98,7 @@ class FailureGroup(Struct, frozen=True, kw_only=True):
             same way ``failed_again`` times.
         story: The first steps of the shrunk run.
         shrunk_run: The shrunk run's path relative to the run store, or empty.
-        not_shrunk: The reason why there is no shrunk run, or empty.
+        not_shrunk: The reason why an attempt to shrink a run failed, or empty.
         evidence: The proof that the first of them failed.
         test: The path of its pytest file relative to the run store, or empty.
         entry: The lines that would list these failures as known.
@@ -471,10 +471,6 @@ def _known_summaries(record: CampaignRecord, results: CampaignResults) -> Iterat
 
 def _summarize_group(group: Group, tasks: Sequence[Task], tests: Mapping[int, str]) -> FailureGroup:
     shrunk = group.shrunk
-    if shrunk is None:
-        not_shrunk = "there was no time left" if group.is_violation else "no violation was proven"
-    else:
-        not_shrunk = shrunk.problem
     return FailureGroup(
         signature=group.signature,
         verdict=group.first.verdict,
@@ -487,7 +483,7 @@ def _summarize_group(group: Group, tasks: Sequence[Task], tests: Mapping[int, st
         run_again=len(group.reruns),
         story=() if shrunk is None else _truncate_steps(shrunk.story),
         shrunk_run="" if shrunk is None else shrunk.run,
-        not_shrunk=not_shrunk,
+        not_shrunk="" if shrunk is None else shrunk.problem,
         first_seen=min(result.at for result in group.members),
         evidence=group.first.evidence,
         test=tests.get(group.first.task, ""),

@@ -171,8 +171,8 @@ def describe_repeatability(group: FailureGroup) -> str:
     if group.shrunk_run:
         faults = ", ".join(dict.fromkeys(group.shape or ())) or "none"
         parts.append(f"A smaller run fails too (faults: {faults})")
-    elif group.verdict == "invalid":
-        parts.append(f"It was not shrunk: {group.not_shrunk}")
+    elif group.not_shrunk:
+        parts.append(f"It could not be shrunk: {group.not_shrunk}")
     return " ".join(f"{part}." for part in parts)
 
 

@@ -46,11 +46,11 @@ def print_run_summary(
     if has_details:
         for line in _statistics_lines(run, verbose=verbose):
             console.print(line)
-        warnings = [
-            f"warning: {it}" for it in (*ineffective_fault_lines(run.events), *run.warnings)
-        ]
-        for line in warnings if verbose else first_warnings(warnings):
-            console.print(line, style="yellow")
+    # A stack trace often shows the cause, so it comes first, and is shown even beside a proof.
+    others = (*ineffective_fault_lines(run.events), *run.warnings) if has_details else ()
+    warnings = [f"warning: {it}" for it in dict.fromkeys((*run.stack_traces, *others))]
+    for line in warnings if verbose else first_warnings(warnings):
+        console.print(line, style="yellow")
     if run.incomplete is not None and not run.has_user_error:
         console.print(f"The run is incomplete: {run.incomplete.reason}.", style="yellow")
     if run.unsaved:

@@ -118,6 +118,7 @@ class NemesisRunner:
                 detail=injected.detail,
                 cuts=tuple(cut for cut in cuts if CLIENTS not in cut),
                 leader=injected.leader,
+                lost_files=injected.lost_files,
             )
             self._apply_effects(self._driver.record_injection(began, burst=step.burst))
 

@@ -21,7 +21,7 @@ from hearsay.report.text import reason_lines
 from hearsay.report.writing import StoreResult, store_verdict
 from hearsay.runs.options import RunOptions
 from hearsay.runs.project import resolve_for_looking
-from hearsay.runs.run_warnings import RunWarning
+from hearsay.runs.run_warnings import RunWarning, WarningKind
 from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.runs.user_objects import NO_OBJECTS, UserObjects
 from hearsay.runs.verdict_file import exit_code_of
@@ -80,6 +80,11 @@ class RunResult(Result):
     def has_user_error(self) -> bool:
         """True if an error in your code has kept the run from a verdict; `message` names it."""
         return is_user_error(self.overall)
+
+    @property
+    def stack_traces(self) -> list[str]:
+        """The `warnings` about stack traces in the nodes' logs.  A valid run has none."""
+        return [it.text for it in self.typed_warnings if it.kind is WarningKind.STACK_TRACE]
 
     def shrink_lines(self) -> list[str]:
         """Return a line with the command that shrinks the run, if it is stored and invalid."""

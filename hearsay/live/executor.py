@@ -45,7 +45,7 @@ from hearsay.histories.cluster.event import (
 )
 from hearsay.histories.journal import JournalWriter
 from hearsay.histories.op import ProcessId
-from hearsay.live.run_loop import stalled_ns
+from hearsay.live.run_loop import paused_ns
 from hearsay.live.system import LiveSystem
 from hearsay.nemesis.schedule import Schedule
 from hearsay.nemesis.trigger import TriggerEvent
@@ -116,7 +116,7 @@ class LiveRun:
         self._steps: asyncio.Queue[NemesisStep] = asyncio.Queue()
         self._wakeup = asyncio.Event()
         self._wait_until = Nanos(0)
-        self._stalled_ns = stalled_ns()
+        self._paused_ns = paused_ns()
         self._failure: BaseException | None = None
         self._abort_reason: str | None = None
         self._interrupts: set[str] = set()
@@ -235,11 +235,11 @@ class LiveRun:
                 return effects
 
     def _record_pauses(self) -> list[Effect]:
-        previous_ns = self._stalled_ns
-        self._stalled_ns = stalled_ns()
-        if self._stalled_ns == previous_ns:
+        previous_ns = self._paused_ns
+        self._paused_ns = paused_ns()
+        if self._paused_ns == previous_ns:
             return []
-        return [*self._driver.record_pause(self._stalled_ns - previous_ns, self._clock.now())]
+        return [*self._driver.record_pause(self._paused_ns - previous_ns, self._clock.now())]
 
     def _record_interference(self, *nodes: NodeId, disk_errors: bool = True) -> Nanos:
         """Journal why Hearsay may have caused the present trouble of ``nodes``; return the time."""

@@ -16,31 +16,31 @@ from hearsay.system_under_test.hosts.host import HostLoop
 T = TypeVar("T")
 
 TICK_NS: Final = 100_000_000
-STALL_MIN_NS: Final = 1_000_000_000
-"""The loop reads its clock at least at each tick, so a gap of this length is a *stall*."""
+PAUSE_MIN_NS: Final = 1_000_000_000
+"""The loop reads its clock at least at each tick, so a gap of this length is a *pause*."""
 
 
 class RunLoop(HostLoop):
-    """An event loop whose time is that of ``clock``, in nanoseconds, less all stalls."""
+    """An event loop whose time is that of ``clock``, in nanoseconds, less all pauses."""
 
     def __init__(self, clock: Callable[[], int] = monotonic_ns) -> None:
         super().__init__()
         self._clock = clock
         self._last_read_ns = clock()
-        self._stalled_ns = 0
+        self._paused_ns = 0
         self._tick()
 
     def time(self) -> float:
         previous_ns = self._last_read_ns
         self._last_read_ns = self._clock()
-        if self._last_read_ns - previous_ns >= STALL_MIN_NS:
-            self._stalled_ns += self._last_read_ns - previous_ns - TICK_NS
-        return (self._last_read_ns - self._stalled_ns) / 1e9
+        if self._last_read_ns - previous_ns >= PAUSE_MIN_NS:
+            self._paused_ns += self._last_read_ns - previous_ns - TICK_NS
+        return (self._last_read_ns - self._paused_ns) / 1e9
 
-    def stalled_ns(self) -> int:
-        """Return the length of all stalls until now."""
+    def paused_ns(self) -> int:
+        """Return the length of all pauses until now."""
         self.time()
-        return self._stalled_ns
+        return self._paused_ns
 
     def _tick(self) -> None:
         self.call_later(TICK_NS / 1e9, self._tick)
@@ -52,7 +52,7 @@ def run_in_loop(coroutine: Coroutine[Any, Any, T]) -> T:
         return runner.run(coroutine)
 
 
-def stalled_ns() -> int:
-    """Return the length of all stalls of the running loop until now."""
+def paused_ns() -> int:
+    """Return the length of all pauses of the running loop until now."""
     loop = asyncio.get_running_loop()
-    return loop.stalled_ns() if isinstance(loop, RunLoop) else 0
+    return loop.paused_ns() if isinstance(loop, RunLoop) else 0

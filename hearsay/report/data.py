@@ -9,7 +9,7 @@ from hearsay.analysis.messages import NO_MESSAGES, Messages
 from hearsay.checker.anomaly_times import visible_at
 from hearsay.checker.metrics import Metric
 from hearsay.checker.raft.timeline import ClusterTimeline
-from hearsay.checker.verdict import Anomaly, Verdict
+from hearsay.checker.verdict import Anomaly, AnomalySpan, Verdict
 from hearsay.histories.call import Call, Txn, key_of
 from hearsay.histories.cluster.event import Note
 from hearsay.histories.history import FaultWindow, History
@@ -80,18 +80,6 @@ class ReportData:
     is_timed: bool = True
 
 
-@dataclass(frozen=True, slots=True)
-class AnomalySpan:
-    """The time at which an anomaly became visible (``at_ns``), and the interval in which it arose.
-
-    All times are nanoseconds since the start of the run.
-    """
-
-    at_ns: int
-    began_ns: int
-    ended_ns: int
-
-
 def number_faults(faults: Iterable[FaultWindow]) -> Iterator[tuple[int, FaultWindow]]:
     """Yield ``(number, fault)`` pairs; a fault without a number gets its position, from 1."""
     for position, fault in enumerate(faults, start=1):
@@ -100,6 +88,8 @@ def number_faults(faults: Iterable[FaultWindow]) -> Iterator[tuple[int, FaultWin
 
 def span_of(anomaly: Anomaly, history: History) -> AnomalySpan | None:
     """Return when ``anomaly`` happened; ``None`` if no node event or operation dates it."""
+    if anomaly.span is not None:
+        return anomaly.span
     op_indexes = frozenset(
         {*anomaly.evidence, *([] if anomaly.culprit is None else [anomaly.culprit])}
     )

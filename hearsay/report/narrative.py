@@ -10,7 +10,7 @@ from typing import Final
 
 from hearsay.analysis.diagnosis import lost_addition
 from hearsay.base.units import MS
-from hearsay.checker.verdict import Anomaly
+from hearsay.checker.verdict import Anomaly, AnomalySpan
 from hearsay.histories.call import Failed
 from hearsay.histories.cluster import trace
 from hearsay.histories.cluster.event import Event, Note, without_calls
@@ -20,7 +20,7 @@ from hearsay.histories.history import History
 from hearsay.histories.journal import read_observations
 from hearsay.histories.notation import describe_key
 from hearsay.histories.op import FOREVER, Op
-from hearsay.report.data import AnomalySpan, Narrative, failing_keys, keys_in, span_of
+from hearsay.report.data import Narrative, failing_keys, keys_in, span_of
 from hearsay.report.log import journal_lines, message_line, process_lines, read_run_log, trace_lines
 from hearsay.report.node_logs import LogLine, NodeLogs
 from hearsay.report.wording import (
@@ -162,7 +162,9 @@ def _op_lines(
                 )
                 called = f"called at {format_seconds(op.invoked)}"
                 if op.completed == FOREVER:
-                    called = "called now; it may take effect at any later time"
+                    called = (
+                        "called now and never answered, so it may take effect at any later time"
+                    )
                 yield LogLine(
                     at=at,
                     source="operations",

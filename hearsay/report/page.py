@@ -14,13 +14,14 @@ from jinja2 import Environment
 
 from hearsay.base.errors import ReportError
 from hearsay.checker.anomalies import headline_of, rule_broken_by
+from hearsay.checker.anomaly_times import visible_at
 from hearsay.checker.stats import UNAVAILABLE_AFTER, TimeSpan, stats
-from hearsay.checker.verdict import Anomaly, Inconclusive, Invalid, Valid, Verdict
+from hearsay.checker.verdict import Anomaly, AnomalySpan, Inconclusive, Invalid, Valid, Verdict
 from hearsay.histories.formatting import format_count, format_seconds
 from hearsay.histories.history import FaultWindow
 from hearsay.histories.notation import event_number
 from hearsay.report.cycles import draw_cycle
-from hearsay.report.data import AnomalySpan, ReportData, number_faults, span_of
+from hearsay.report.data import ReportData, number_faults, span_of
 from hearsay.report.log_diff import log_diff_rows
 from hearsay.report.measurements import FaultEffect, effect_of, summary_rows
 from hearsay.report.op_diagram import Drawing, layout_ops
@@ -182,11 +183,11 @@ def headline(report: ReportData, anomalies: Sequence[AnomalyView]) -> str:
     """Summarize the verdict in one sentence; for an invalid run, describe ``anomalies[0]``."""
     match report.verdict:
         case Valid(note=note) if [check.name for check in report.checks] == ["raft"]:
-            return f"Nothing wrong was found in {note}."
+            return f"No violation was found in {note}."
         case Valid():
             ops = format_count(len(report.history.ops), "operation")
             faults = format_count(len(report.history.effective_faults), "fault")
-            return f"Nothing wrong was found in {ops} under {faults}."
+            return f"No violation was found in {ops} under {faults}."
         case Invalid(loss=loss):
             first = as_sentence(headline_of(anomalies[0].anomaly).summary)
             return f"{loss}. {first}" if loss else first
@@ -217,8 +218,11 @@ def anomaly_views(report: ReportData) -> tuple[AnomalyView, ...]:
     if not isinstance(report.verdict, Invalid):
         return ()
     history = report.history
-    spans = [(span_of(anomaly, history), anomaly) for anomaly in report.verdict.anomalies]
-    spans.sort(key=lambda each: NEVER if each[0] is None else each[0].at_ns)
+    ordered = sorted(
+        report.verdict.anomalies,
+        key=lambda anomaly: NEVER if (at := visible_at(anomaly, history)) is None else at,
+    )
+    spans = [(span_of(anomaly, history), anomaly) for anomaly in ordered]
     seen = set[str]()
     firsts = list[tuple[AnomalySpan | None, Anomaly]]()
     others = list[tuple[AnomalySpan | None, Anomaly]]()

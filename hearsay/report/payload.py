@@ -17,7 +17,7 @@ from hearsay.base.units import MS
 from hearsay.checker.anomalies import name_of_kind
 from hearsay.checker.raft.timeline import FOLLOWER, ClusterTimeline, Point
 from hearsay.checker.stats import TimeSpan, peak_concurrency
-from hearsay.checker.verdict import Anomaly, Invalid, Verdict
+from hearsay.checker.verdict import Anomaly, AnomalySpan, Invalid, Verdict
 from hearsay.histories.call import Call, function_of
 from hearsay.histories.cluster.fault_effects import Effect, effects_of
 from hearsay.histories.columns import Columns, outcome_code
@@ -30,7 +30,6 @@ from hearsay.nemesis.kinds import FAULT_KINDS
 from hearsay.nemesis.partition import describe_partition
 from hearsay.report.cycles import names_in_cycle
 from hearsay.report.data import (
-    AnomalySpan,
     ReportData,
     failing_keys,
     keys_in,

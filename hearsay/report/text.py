@@ -7,7 +7,7 @@ from itertools import groupby
 from string import digits
 from typing import Final, assert_never
 
-from hearsay.checker.anomalies import headline_of, rule_broken_by
+from hearsay.checker.anomalies import describe_findings, headline_of, name_of_kind, rule_broken_by
 from hearsay.checker.fault_outcomes import fault_outcomes
 from hearsay.checker.metrics import Metric
 from hearsay.checker.reasons import Reason
@@ -104,6 +104,7 @@ def failure_lines(
     first, *others = overall.anomalies
     lines = list(_summary(first, history, _SUMMARY_LINES))
     is_truncated = lines != list(_summary(first, history, _PROOF_MAX))
+    lines.append(f"  {printable(describe_findings(overall))}")
     if others and first.has_legend and overall.note:  # Later cycles may break weaker levels.
         lines.append(f"  In all, {printable(overall.note)}.")
     if explain and (others or is_truncated):
@@ -231,7 +232,7 @@ def _invalid_lines(verdicts: Mapping[str, Verdict], history: History) -> Iterato
 
 def _anomaly_lines(checker: str, anomaly: Anomaly, history: History) -> Iterator[str]:
     source = anomaly.source and f" ({anomaly.source})"
-    yield f"{anomaly.kind}{source}, found by the checker {checker!r}:"
+    yield f"{name_of_kind(anomaly.kind)}{source}, found by the checker {checker!r}:"
     yield f"  {anomaly.explanation}"
     yield f"  (the signature: {signature_of(checker, anomaly)})"
     if rule := anomaly.rule or rule_broken_by(anomaly.kind):

@@ -16,7 +16,7 @@ from hearsay.histories import notation
 from hearsay.histories.abridging import NAMED_MAX, abridge
 from hearsay.histories.call import Add, Append, Call, MicroOp, Outcome, Remove, Send, Txn
 from hearsay.histories.final_reads import steps_of
-from hearsay.histories.formatting import describe_duration
+from hearsay.histories.formatting import capitalize, describe_duration
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER, Op
 
@@ -43,8 +43,7 @@ def shorten(text: str, characters_max: int = TEXT_MAX) -> str:
 
 def as_sentence(text: str) -> str:
     """Add a full stop to ``text``, and capitalize it unless it starts with a name such as n0."""
-    is_word = text.partition(" ")[0].isalpha()
-    return f"{text[:1].upper() if is_word else text[:1]}{text[1:].rstrip('.')}."
+    return f"{capitalize(text).rstrip('.')}."
 
 
 def describe_call(call: Call | MicroOp) -> str:

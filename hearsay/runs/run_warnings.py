@@ -22,6 +22,7 @@ class WarningKind(Enum):
     TORN_JOURNAL = "torn journal"
     TRACES = "traces"
     MALFORMED_ASSERTIONS = "malformed assertions"
+    STACK_TRACE = "stack trace"
     INSPECTOR = "inspector"
 
     def of(self, texts: Iterable[str]) -> list[RunWarning]:

@@ -27,6 +27,7 @@ from hearsay.checker.verdict import (
     combine,
     is_user_error,
 )
+from hearsay.histories.formatting import capitalize
 
 SCHEMA_VERSION: Final = 1
 
@@ -74,7 +75,7 @@ def verdict_message(verdict: Verdict) -> str:
     """Return the verdict as one sentence."""
     description = describe_verdict(verdict)
     if is_user_error(verdict):
-        return description[0].upper() + description[1:]
+        return capitalize(description)
     return f"{verdict_name(verdict).capitalize()}: {description}"
 
 
@@ -83,10 +84,9 @@ def describe_verdict(verdict: Verdict) -> str:
     match verdict:
         case Valid(holds=holds):
             return f"{holds or 'no violation found'}."
-        case Invalid(anomalies=(first, *rest), more=more):
-            others = f" ({len(rest) + more:,} more)" if rest else ""
+        case Invalid(anomalies=(first, *_)):
             loss = f"{verdict.loss}. " if verdict.loss else ""
-            return f"{loss}{headline_of(first)}{others}"
+            return f"{loss}{headline_of(first).summary}"
         case Invalid():
             raise AssertionError("an invalid verdict must include evidence")
         case Inconclusive(cause=cause, detail=detail):

@@ -82,7 +82,7 @@ def fatal_line(lines: Sequence[str], *, fall_back_to_last: bool = True) -> str:
     for line in plain:
         if _field(_parse_json(line), _LEVEL_FIELDS).lower() in _FATAL_LEVELS:
             return line
-    messages = [line for line in plain if not _STACK_TRACE.match(_COLOUR.sub("", line))]
+    messages = [line for line in plain if not _STACK_TRACE.match(without_colours(line))]
     fatal = [line for line in messages[-_TAIL_LINES:] if _has_fatal_keyword(line)]
     return next(reversed(fatal or (messages if fall_back_to_last else ())), "")
 
@@ -94,7 +94,7 @@ def message_of(line: str) -> str:
     """
     record = _parse_json(line)
     if not (message := _field(record, _MESSAGE_FIELDS)):
-        return _COLOUR.sub("", line)
+        return without_colours(line)
     error = _field(record, _ERROR_FIELDS)
     return " ".join((message if error in message else f"{message}: {error}").split())
 
@@ -103,16 +103,30 @@ def crash_frame(lines: Sequence[str]) -> Frame | None:
     """Return the program's innermost frame in the stack trace that comes with its fatal line."""
     if not (fatal := fatal_line(lines)):
         return None
-    if stack := _field(_parse_json(fatal), _STACK_FIELDS):
+    if stack := stack_of(fatal):
         return crash_frame(stack.splitlines())
     index = max(number for number, line in enumerate(lines) if fatal in line)
     # Python prints the stack before the error, innermost last; all others after it.
     before = takewhile(lambda line: line.startswith(" "), reversed(lines[:index]))
     for line in (*(it for it in before if it.lstrip().startswith("File ")), *lines[index + 1 :]):
-        if (found := _FRAME.match(line)) and not _LIBRARY_FRAME.search(line):
+        if (found := _FRAME.match(line)) and not is_library_frame(line):
             function = next(filter(None, found.groups()))
             return None if function == "<module>" else Frame(line, function)
     return None
+
+
+def stack_of(line: str) -> str:
+    """Return the stack trace in a JSON log line; "" if it has none."""
+    return _field(_parse_json(line), _STACK_FIELDS)
+
+
+def is_library_frame(line: str) -> bool:
+    """Return whether this line of a stack trace is in a runtime or a logger."""
+    return _LIBRARY_FRAME.search(line) is not None
+
+
+def without_colours(text: str) -> str:
+    return _COLOUR.sub("", text)
 
 
 def normalize_line(line: str) -> str:
@@ -120,14 +134,14 @@ def normalize_line(line: str) -> str:
 
     "12:00:01 n2: no entry 0x1f in /data/log" becomes "#: no entry # in #".
     """
-    text = _VARYING.sub("#", _COLOUR.sub("", line))
+    text = _VARYING.sub("#", without_colours(line))
     text = re.sub(r"#([^\w#]{0,3}#)+", "#", " ".join(text.split()))
     return "".join(filter(str.isprintable, text))[:_CHARACTERS_MAX].strip()
 
 
 def _has_fatal_keyword(line: str) -> bool:
     """Return whether the message of a line, or its stack trace, has a word like "fatal"."""
-    return any(map(_FATAL.search, (message_of(line), _field(_parse_json(line), _STACK_FIELDS))))
+    return any(map(_FATAL.search, (message_of(line), stack_of(line))))
 
 
 def _parse_json(line: str) -> dict[str, Any]:

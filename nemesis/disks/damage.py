@@ -191,8 +191,9 @@ class DataFiles:
     def _no_effect(self, glob: str = "") -> Evidence:
         patterns = " or ".join(map(repr, (glob,) if glob else self.patterns))
         return Evidence(
-            f"damaged nothing: the node has not written to any file in {self._directory} that"
-            f" matches {patterns} (links and mounts are not followed)",
+            f"found no data to damage: {self._directory.name} has not written to any file that"
+            f" matches {patterns} in {self._directory}. If it keeps its data elsewhere, or behind"
+            " a link or a mount, let it use node.directory instead",
             effect=False,
         )
 

@@ -165,7 +165,7 @@ class UserLoop:
                 async with asyncio.timeout(BLOCKED_MAX_S):
                     await asyncio.wrap_future(heartbeat)
             except TimeoutError:
-                # If the thread is not in the user's code, the whole machine was stalled.
+                # If the thread is not in the user's code, the whole machine was frozen.
                 if (location := blocked_at(self._thread)) is not None:
                     return location
             await pause(HEARTBEAT_INTERVAL_S)

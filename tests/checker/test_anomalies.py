@@ -2,10 +2,10 @@ from __future__ import annotations
 
 import pytest
 
-from hearsay.checker.anomalies import _RULES, headline_of, rule_broken_by
+from hearsay.checker.anomalies import _RULES, describe_findings, headline_of, rule_broken_by
 from hearsay.checker.consistency_models import RULES_OUT
 from hearsay.checker.raft.violations import Invariant
-from hearsay.checker.verdict import Anomaly
+from hearsay.checker.verdict import Anomaly, Invalid
 
 
 @pytest.mark.parametrize("kind", [*RULES_OUT, *(each.kind for each in Invariant)])
@@ -28,20 +28,23 @@ def test_of_an_unknown_kind_nothing_is_reported() -> None:
 
 
 @pytest.mark.parametrize(
-    ("kind", "explanation", "brief", "headline"),
+    ("explanation", "brief", "headline"),
     [
-        (
-            "terms never go back",
-            "n0 restarted in term 0 although it had persisted term 1",
-            "",
-            "n0 restarted in term 0 although it had persisted term 1 · breaks: terms never go back",
-        ),
-        ("nonlinearizable", "a long story", "stale read", "Stale read · not linearizable"),
-        ("G-cursor", "a lost update", "", "A lost update · G-cursor"),
+        ("n0 forgot its term", "", "n0 forgot its term"),
+        ("a long story", "stale read", "Stale read"),
     ],
 )
-def test_a_headline_says_what_happened_and_labels_it(
-    kind: str, explanation: str, brief: str, headline: str
-) -> None:
-    anomaly = Anomaly(kind=kind, source="s", evidence=(), explanation=explanation, headline=brief)
-    assert str(headline_of(anomaly)) == headline
+def test_a_headline_says_only_what_happened(explanation: str, brief: str, headline: str) -> None:
+    assert headline_of(Anomaly("G0", explanation, headline=brief)).summary == headline
+
+
+@pytest.mark.parametrize(
+    ("kind", "more", "text"),
+    [
+        ("terms never go back", 0, 'This violates the invariant "terms never go back".'),
+        ("nonlinearizable", 4, "The history is not linearizable. Hearsay found 4 more violations."),
+        ("G-cursor", 0, 'This violation is reported as "G-cursor".'),
+    ],
+)
+def test_the_kind_and_the_count_are_whole_sentences(kind: str, more: int, text: str) -> None:
+    assert describe_findings(Invalid((Anomaly(kind, ""),), more=more)) == text

@@ -50,7 +50,7 @@ def test_last_reads_that_are_all_unanswered_leave_the_run_unknown(ended: str) ->
     verdict = check_answers(replace(history, last_reads_from=Nanos(8)))
     assert isinstance(verdict, Inconclusive)
     assert verdict.detail == (
-        "none of the 1 final reads was answered, though every fault was healed;"
+        "none of the 1 final reads was answered, although every fault was healed;"
         " most frequent reason: no such table"
     )
     assert isinstance(check_answers(replace(history, last_reads_from=Nanos(3))), Valid)

@@ -33,7 +33,7 @@ def test_an_interference_excuses_only_what_it_can_cause_at_that_time(
     verdict = check_liveness([interference(kind, 0, 1), trouble, SETTLED], {})
     if trouble is UNSETTLED or kind in CAN_KILL:
         assert isinstance(verdict, Inconclusive)
-        assert verdict.detail.endswith(f"; but {kind.value}")
+        assert verdict.detail.endswith(f"may not be at fault: {kind.value}")
     else:
         assert isinstance(verdict, Invalid)
     for since, until in ((0, 0), (2, 3)):

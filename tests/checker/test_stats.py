@@ -143,9 +143,9 @@ def test_reads_in_transactions_count_as_reads() -> None:
     [
         (VacuityChecker(), "", "only 0 operations were answered"),
         (VacuityChecker(), "0: read x: failed [1, 2]", "only 0 operations were answered (of 1"),
-        (VacuityChecker(), "0: write x 1 [1, 2]", "only 0 answers revealed state"),
+        (VacuityChecker(), "0: write x 1 [1, 2]", "only 0 answers showed any stored data"),
         (VacuityChecker(acknowledged_min=1000), RUN, "at least 1,000 are needed"),
-        (VacuityChecker(observed_min=3), RUN, "only 2 answers revealed state"),
+        (VacuityChecker(observed_min=3), RUN, "only 2 answers showed any stored data"),
         (
             VacuityChecker(concurrency_min=3),
             RUN,

@@ -25,7 +25,7 @@ BUGS: Final = (
     ("6c", "CommitsFirstWrites", "G1b"),
     ("g-set", "KeepsElementsToItself", "lost-element"),
     ("pn-counter", "MergesEqualDeltas", "counter-out-of-bounds"),
-    ("lin-kv", "CachesReads", "not linearizable"),
+    ("lin-kv", "CachesReads", "nonlinearizable"),
     ("txn-list-append", "ReadsLocally", "G-single"),
 )
 """Each row has a challenge, a class of ``wrong.py``, and a text that the verdict must contain."""

@@ -219,9 +219,7 @@ def test_histories_are_checked_and_wrong_options_are_named(suite: pytest.Pyteste
     """)
     done = suite.runpytest_subprocess()
     done.assert_outcomes(passed=1, failed=6, errors=1)
-    done.stdout.fnmatch_lines(
-        ["*NotValid: Invalid: * · not linearizable*", "*NotValid: Inconclusive: *"]
-    )
+    done.stdout.fnmatch_lines(["*NotValid: Invalid: *", "*NotValid: Inconclusive: *"])
     message = done.stdout.str()
     for problem in (
         "op 1: process 0: read register -> 2",

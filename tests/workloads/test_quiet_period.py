@@ -80,7 +80,7 @@ def test_a_lost_element_is_named_with_the_nodes_that_lack_it(ending: str) -> Non
     start = f"10: add s 7: {ending}", "0: read s -> [7] [2, 3]", "0: read s -> [7] [100, 101]"
     verdict = checked("g-set", *start, "1: read s -> [] [100, 101]", "2: read s -> [] [100, 101]")
     assert isinstance(verdict, Invalid)
-    assert verdict.anomalies[0].headline.endswith("is missing in the end at n1, n2")
+    assert verdict.anomalies[0].headline.endswith("is missing at the end at n1, n2")
     assert not kinds(checked("g-set", *start, "1: read s -> [7] [100, 101]"))
 
 

@@ -11,6 +11,8 @@ from hearsay.histories.abridging import abridge
 from hearsay.histories.call import (
     UNREPORTED,
     Acquire,
+    Add,
+    Append,
     Call,
     CompareAndSet,
     Dequeue,
@@ -115,6 +117,10 @@ class OpDescriber:
                 return f"process {op.process}'s read of {abridge(values[0])}"
             case Write(value=value), _:
                 return f"process {op.process}'s write of {describe_value(value)}"
+            case Add(element=element), _:
+                return f"process {op.process}'s addition of {describe_value(element)}"
+            case Append(element=element), _:
+                return f"process {op.process}'s append of {describe_value(element)}"
             case CompareAndSet(expected=expected), Ok(values=values) if not strict_equal(
                 values[0], expected
             ):

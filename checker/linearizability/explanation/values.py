@@ -175,7 +175,9 @@ class _ValueExplainer:
                 lost = describe_written(other.call)
                 reason = f"nobody ever saw {lost}, so that write may have been lost"
                 return Explanation(symptoms.LOST_WRITE, f"{finished}; {reason}", name, brief)
-            return Explanation(symptoms.LOST_WRITE, f"{finished}: a stale value", name, brief)
+            return Explanation(
+                symptoms.LOST_WRITE, f"{finished}, so that value is stale", name, brief
+            )
         return None
 
     def explain_replaced(self, op: Op) -> Explanation | None:

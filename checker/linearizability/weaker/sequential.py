@@ -53,7 +53,7 @@ def check_sequential(history: History, model: Model[State], budget: Budget) -> V
         limited = replace(budget, states_max=states_max)
         if _is_linearizable(history, model, limited):
             return conclude(
-                (), count_observations(history), f"{summary}, which are even linearizable"
+                (), count_observations(history), f"{summary}, which are linearizable as well"
             )
         search = _Search(history.ops, model, initial, limited)
         answer = search.run()

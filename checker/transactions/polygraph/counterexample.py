@@ -131,8 +131,12 @@ def explain_no_order(
         value = (
             shrunk_describer.value(seen) if seen >= 0 else shrunk_describer.describe_initial(key)
         )
-        what = f"read {shrunk_describer.key(key)} -> {value}"
-        what += f", although its causal past has the newer value {shrunk_describer.value(later)}"
+        newer = shrunk_describer.value(later)
+        what = f"read {shrunk_describer.key(key)} "
+        if is_list_append:
+            what += f"without {newer}, although that append causally precedes the read"
+        else:
+            what += f"-> {value}, although a later write of {newer} causally precedes the read"
         description, headline = (
             f"T{reader + 1} {what}",
             f"{describer.processes(rows[reader])} {what}",

@@ -388,16 +388,16 @@ class ProofBuilder:
         Example: ``read x -> 1 from T1, not the 2 from T2``.
         """
         read = f"read {self._describer.key(first.key)}"
+        missed = f"the {self._describer.value(second.version)} from {_name(second.writer)}"
         if first.version < 0:
-            read += f" -> {self._describer.describe_initial(first.key)}"
-        else:
-            value = self._describer.value(first.version)
-            read += (
-                f" {'up to' if self._is_list_append else '->'} {value} from {_name(first.writer)}"
-            )
-        return (
-            f"{read}, not the {self._describer.value(second.version)} from {_name(second.writer)}"
-        )
+            # The list may have had elements of transactions that are no part of the proof.
+            if self._is_list_append:
+                return f"{read} without {missed}"
+            return f"{read} -> {self._describer.describe_initial(first.key)}, not {missed}"
+        seen = f"{self._describer.value(first.version)} from {_name(first.writer)}"
+        if self._is_list_append:
+            return f"{read} with the {seen}, but without {missed}"
+        return f"{read} -> {seen}, not {missed}"
 
 
 def _is_restatement(first: _Write, second: _Write, refutation: _Refutation) -> bool:

@@ -97,7 +97,8 @@ def check_file(
             if line != UNTIMED_NOTE:
                 print_error(label + line)
     else:
-        _print_result(result, [*metric_lines(result.metrics), *footer], explain, label)
+        metrics = [] if result.anomalies and explain else metric_lines(result.metrics)
+        _print_result(result, [*metrics, *footer], explain, label)
     return result.exit_code
 
 

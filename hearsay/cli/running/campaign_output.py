@@ -164,6 +164,8 @@ def _group_lines(
     yield f"report  {short_path(run.report)}"
     if group.shrunk_run:
         yield f"shrunk  {short_path(RunDirectory(store / group.shrunk_run).report)}"
+    elif group.verdict == "invalid" and not group.not_shrunk:
+        yield f"shrink  {run.command('shrink')}"
     if verbose and group.test:
         yield f"test    {short_path(store / group.test)}"
     yield f"repeat  {first.command if verbose else run.command('replay')}"

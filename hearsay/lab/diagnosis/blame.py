@@ -27,7 +27,7 @@ from hearsay.lab.diagnosis.traces import ClusterTraces, format_nodes, replay_log
 
 # Rules of the protocol.  A diagnosis quotes the one that was broken (``Diagnosis.rule``).
 RULE_REPORT_MISMATCH: Final = (
-    "a sync source that lacks the puller's last entry must only say that their logs differ"
+    "a sync source that lacks the puller's last entry may only reply that their logs differ"
 )
 RULE_GOSSIPED_COMMIT: Final = (
     "a follower may adopt a gossiped commit point only if its log ends in that point's term"
@@ -54,7 +54,7 @@ def diagnose_commit(run: ClusterTraces, node: str, at_ns: int) -> Diagnosis:
         )
         return Diagnosis(
             f"{node} pulled from {sender}, which sent its own commit point as if their logs"
-            f" matched; but {sender} never had entry {index} of term {term}{detail}",
+            f" matched. But {sender} never had entry {index} of term {term}{detail}",
             (sender,),
             rule=RULE_REPORT_MISMATCH,
         )
@@ -62,7 +62,7 @@ def diagnose_commit(run: ClusterTraces, node: str, at_ns: int) -> Diagnosis:
     conflicting = next((e for e in applied if e.index == index and e.term != term), None)
     if sender == "gossip" and conflicting is not None:
         return Diagnosis(
-            f"the committed entry {index} is of term {conflicting.term};"
+            f"the committed entry {index} is of term {conflicting.term}, but"
             f" {node} adopted a commit point"
             f" from gossip, although its own entry {index} is of term {term}",
             rule=RULE_GOSSIPED_COMMIT,
@@ -196,7 +196,7 @@ def diagnose_snapshot(run: ClusterTraces, node: str, at_ns: int) -> Diagnosis:
     outliers, *others = sorted(nodes_by_digest.values(), key=len)
     if len(outliers) == len(others) == 1 and len(others[0]) > 1:
         message = (
-            f"{format_nodes(others[0])} agree on that snapshot;"
+            f"{format_nodes(others[0])} agree on that snapshot, and"
             f" only the state of {format_nodes(outliers)} differs"
         )
         return Diagnosis(message, tuple(outliers))

@@ -9,9 +9,11 @@ from typing import Final
 from hearsay.analysis.diagnosis import Diagnosis
 from hearsay.analysis.inspector import Inspector
 from hearsay.analysis.messages import Messages, nearest_messages
+from hearsay.checker.answers import check_answers
 from hearsay.checker.base import Budget
+from hearsay.checker.causes import Cause
 from hearsay.checker.leadership_transfers import check_transfers
-from hearsay.checker.verdict import Anomaly, Verdict
+from hearsay.checker.verdict import Anomaly, Inconclusive, Verdict
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.lab.cluster.client_log import Attempt, by_operation, check_indexes, read_attempts
 from hearsay.lab.diagnosis.exercised import count_exercised
@@ -54,7 +56,7 @@ class RaftInspector(Inspector):
         return self._diagnoser.diagnose(anomaly)
 
     def warnings(self) -> Sequence[str]:
-        return self._traces_and_warnings[1]
+        return [*self._traces_and_warnings[1], *self._message_loss_warnings()]
 
     def exercised(self) -> Mapping[str, int]:
         return count_exercised(self.traces())
@@ -83,6 +85,19 @@ class RaftInspector(Inspector):
         if self._logged_attempts:
             return routes_from_attempts(self._logged_attempts, self.traces(), self._writes)
         return routes_from_traces(self.record.options, self.history, self.traces(), self._writes)
+
+    def _message_loss_warnings(self) -> list[str]:
+        """Say so if the simulated network's own loss may be why calls got no answer."""
+        simulation = simulation_options_of(self._run, self.record)
+        if simulation is None or not (loss := simulation.network.link_noise.loss):
+            return []
+        verdict = check_answers(self.history, self.events)
+        if not isinstance(verdict, Inconclusive) or verdict.cause is not Cause.FEW_ANSWERS:
+            return []
+        return [
+            f"the simulated network of this run drops {100 * loss:g} % of all messages, even while"
+            " no fault is active, which may be why so many calls got no answer"
+        ]
 
     @property
     def _run(self) -> RunDirectory:

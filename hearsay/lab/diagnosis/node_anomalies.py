@@ -8,6 +8,7 @@ from typing import Final
 from hearsay.analysis.diagnosis import NO_DIAGNOSIS, Diagnosis, with_faults
 from hearsay.analysis.fault_context import (
     clock_shifted_nodes,
+    describe_damage,
     describe_latest_fault,
     describe_restart_crash,
     faults_on_node,
@@ -24,7 +25,7 @@ from hearsay.histories.cluster.trace import (
     Stopped,
     Voted,
 )
-from hearsay.histories.formatting import format_seconds
+from hearsay.histories.formatting import format_seconds, join_sentences
 from hearsay.histories.history import FaultWindow
 from hearsay.lab.diagnosis import stalls
 from hearsay.lab.diagnosis.blame import (
@@ -105,7 +106,7 @@ class NodeDiagnoser:
             if self.skewed_nodes or any(self._has_stopped(node, at_ns) for node in anomaly.nodes):
                 return NO_DIAGNOSIS
             return stalls.diagnose_lag(self._run, anomaly.nodes, last.node, healed_ns, at_ns)
-        message, lost_ns = "no node has ever led", 0
+        message, lost_ns = "no node ever became leader", 0
         if last is not None:
             crashes = faults_on_node(
                 self._faults, Effect.ENDS_PROCESS, last.node, last.until_ns, at_ns
@@ -113,7 +114,7 @@ class NodeDiagnoser:
             was_killed = crashes and self._run.role(last.node, crashes[0].began - 1) == "leader"
             lost_ns = crashes[0].began if was_killed else last.until_ns
             message = (
-                f"nobody has led after {last.node},"
+                f"no node became leader after {last.node},"
                 f" which last acted as leader at {format_seconds(lost_ns)}"
             )
             if was_killed:
@@ -125,7 +126,7 @@ class NodeDiagnoser:
         found = stalls.diagnose_no_leader(
             self._run, anomaly.nodes, max(lost_ns, healed_ns), at_ns, self.skewed_nodes
         )
-        return found._replace(description="; ".join(filter(None, (message, found.description))))
+        return found._replace(description=join_sentences(message, found.description))
 
     def _has_stopped(self, node: str, at_ns: int) -> bool:
         """Return whether ``node`` had stopped by ``at_ns``, and not started again."""
@@ -193,7 +194,7 @@ class NodeDiagnoser:
         lost = describe_latest_fault(self._faults, Effect.LOSES_DATA, node, at_ns)
         if lost and not self._run.last_entry(node, at_ns)[0]:
             return (
-                f"a fault destroyed data of {node} ({lost}); a correct node notices that,"
+                f"a fault destroyed data of {node} ({lost}). A correct node notices that,"
                 " and neither votes nor counts toward a majority until it has caught up"
             )
         since = max(
@@ -217,8 +218,11 @@ class NodeDiagnoser:
             descriptions.append(f"a fault had crashed {node} in the middle of its work ({when})")
         elif ends:
             stop = describe_latest_fault(self._faults, Effect.ENDS_PROCESS, node, at_ns)
-            descriptions.append(f"a fault had stopped {node} ({stop})")
-        return "; ".join(descriptions)
+            descriptions += [
+                f"a fault had stopped {node} ({stop})",
+                describe_damage(ends[-1], [node]),
+            ]
+        return join_sentences(*descriptions)
 
     def _diagnose_missed_step_down(self, node: str, at_ns: int) -> Diagnosis:
         """Return a diagnosis if ``node`` stayed leader into a later term, without being elected."""
@@ -290,7 +294,7 @@ class NodeDiagnoser:
         who = node if role in {"follower", ""} else f"{node}, a {role},"
         message = f"{who} pulled entries from {source}, whose log ended at entry {their_index}"
         if lost := describe_latest_fault(self._faults, Effect.LOSES_DATA, source, at_ns):
-            message += f"; {source} had lost its disk ({lost})"
+            message += f", and {source} had lost its disk ({lost})"
         if violation == "commit-beyond-log":
             return Diagnosis(message, rule=rule_broken_by("commit point within the log"))
         is_needless = violation == "truncate-committed" and their_term <= term

@@ -45,7 +45,7 @@ def routes_from_traces(
     routes: dict[int, str] = {}
     if client_options_of(options).clients is Contact.PINNED:
         for op in history.ops:
-            routes[op.index] = f"asks n{op.process % options.concurrency % options.nodes} first"
+            routes[op.index] = f"sent to n{op.process % options.concurrency % options.nodes} first"
     for index, entry in _describe_acks(traces, writes).items():
         routes[index] = "; ".join(filter(None, (routes.get(index), entry)))
     return routes

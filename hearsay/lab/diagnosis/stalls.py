@@ -13,7 +13,7 @@ from hearsay.lab.diagnosis.traces import ClusterTraces, format_nodes, last_chang
 
 # Rules of the protocol.  A diagnosis quotes the one that was broken (``Diagnosis.rule``).
 RULE_CAMPAIGN: Final = (
-    "a node that hears of no leader for an election time-out must stand for election"
+    "a node that hears of no leader for an election time-out must start an election"
 )
 RULE_MAJORITY_WINS: Final = (
     "a candidate with a majority of the votes must win the pre-vote or election"
@@ -61,12 +61,12 @@ def diagnose_no_leader(
             candidates[node] = times[0]
     if not candidates:
         message = (
-            f"nobody stood for election from {format_seconds(since_ns)}"
+            f"no node started an election from {format_seconds(since_ns)}"
             f" to {format_seconds(until_ns)}"
         )
         return NO_DIAGNOSIS if skewed else Diagnosis(message, at=since_ns, rule=RULE_CAMPAIGN)
     began = min(candidates.values())
-    message = f"{format_nodes(candidates)} stood for election from {format_seconds(began)} on"
+    message = f"{format_nodes(candidates)} tried to get elected from {format_seconds(began)} on"
     voters = max(
         (len(e.members) for n in candidates for e in run.events(n, Booted, 0, until_ns)), default=0
     )
@@ -75,10 +75,10 @@ def diagnose_no_leader(
         term, best = max(sorted(votes)[:-1] or votes, key=lambda each: len(votes[each]))
         tally = f"{len(votes[term, best])} of {voters} votes"
         if 2 * len(votes[term, best]) > voters and term < max(votes)[0]:
-            message += f"; {best} was given {tally} in term {term}, but did not take office"
+            message += f". {best} received {tally} in term {term}, but did not become leader"
             return Diagnosis(message, (best,), began, RULE_MAJORITY_WINS)
         terms = format_count(len({term for term, _ in votes}), "term")
-        message += f", in {terms}; no candidate got more than {tally}"
+        message += f", in {terms}, but no candidate got more than {tally}"
         return Diagnosis(message, tuple(sorted(candidates)), began)
     message += ", but never got beyond asking for pre-votes"
     if 2 * len(candidates) > voters:
@@ -88,7 +88,7 @@ def diagnose_no_leader(
             began,
             RULE_MAJORITY_WINS,
         )
-    # A node that has lost its disk must not stand for election.
+    # A node that has lost its disk must not start an election.
     wiped = {
         n for n in nodes for boot in run.events(n, Booted, 0, until_ns)[-1:] if boot.recovering
     }
@@ -146,8 +146,8 @@ def diagnose_lag(
     boots = run.events(leader, Booted, 0, leadership.since_ns)[1:]
     restart = f" restarted at {format_seconds(boots[-1].at)} and" if boots else ""
     return Diagnosis(
-        f"{leader}{restart} has led term {leadership.term} since"
-        f" {format_seconds(leadership.since_ns)};"
+        f"{leader}{restart} has been the leader of term {leadership.term} since"
+        f" {format_seconds(leadership.since_ns)}, and"
         f" {format_nodes(followers)} had its whole log from {format_seconds(caught_up_ns)} on",
         at=caught_up_ns,
     )
@@ -167,14 +167,14 @@ def _diagnose_failed_pulls(
         count = sum(each.source == source for each in refusals)
         prefix = (
             f"from {format_seconds(at_ns)} on,"
-            f" {source} told {node} {format_times(count)} that their logs differ"
+            f" {source} replied {format_times(count)} to {node} that their logs differ"
         )
         if count > 1 and run.log(source, at_ns).get(index) == term:
             message = f"{prefix}, although {source} has {node}'s last entry, {entry}"
             return Diagnosis(message, (source,), at_ns, RULE_SEND_ENTRIES)
         if count > 1 and (newer := run.last_entry(source, at_ns)[1]) > term:
             message = (
-                f"{prefix}; the log of {source} ends in the later term {newer},"
+                f"{prefix}. The log of {source} ends in the later term {newer},"
                 f" but {node} never"
                 f" dropped its own conflicting {entry}"
             )
@@ -182,7 +182,7 @@ def _diagnose_failed_pulls(
         return NO_DIAGNOSIS
     sources = tuple(sorted({each.source for each in failed}))
     lag = max(run.last_entry(source, failed[0].at)[0] for source in sources) - index
-    backlog = f"; it was {format_count(lag, 'entry')} behind" if lag > 0 else ""
+    backlog = f". It was {format_count(lag, 'entry')} behind" if lag > 0 else ""
     return Diagnosis(
         f"from {format_seconds(failed[0].at)} on,"
         f" {node} gave up {len(failed)} pulls because no answer"
@@ -216,7 +216,7 @@ def _diagnose_stuck_pull(run: ClusterTraces, node: str, healed_ns: int, until_ns
     return Diagnosis(
         f"{node} has received no entry from {source} since {format_seconds(since_ns)},"
         f" although {source} has"
-        f" newer ones; {node} kept waiting instead of pulling again",
+        f" newer ones. {node} kept waiting instead of pulling again",
         (node,),
         since_ns,
         RULE_PULL_TIMEOUT,

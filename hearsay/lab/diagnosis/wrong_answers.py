@@ -30,7 +30,7 @@ from hearsay.histories.cluster.trace import (
     SnapshotInstalled,
     describe_session,
 )
-from hearsay.histories.formatting import format_times
+from hearsay.histories.formatting import format_times, join_names, join_sentences
 from hearsay.histories.history import History
 from hearsay.histories.notation import time_formatter_for
 from hearsay.histories.op import Op, precedes
@@ -202,20 +202,20 @@ class TraceDiagnoser:
         node = self._answering_node(culprit)
         if not node:
             return Diagnosis(retry_note)
-        message = f"{op_phrase(culprit, describer)} was answered by {node}"
+        message = f"{node} answered {op_phrase(culprit, describer)}"
         if attempt is not None and attempt.node == node and (state := self._state_of(attempt)):
-            message += f", {state.role}" if state.role else ""
+            message += f" as {state.role}" if state.role else ""
             # An operation with its own entry went through the log, so lag cannot explain it.
             if own is None and before is not None and state.applied < before.index:
                 missed = f"{describer.noun_phrase(before.op)} (entry {before.index})"
-                message += f", which had not applied {missed} when asked"
+                message += f". When the request was sent, {node} had not yet applied {missed}"
         faults = describe_active_faults(
             self._history.effective_faults,
             node,
             culprit.completed if attempt is None else attempt.departed,
         )
         parts = (retry_note, message, self._describe_nondeterminism(own), faults)
-        return Diagnosis("; ".join(filter(None, parts)), (node,))
+        return Diagnosis(join_sentences(*parts), (node,))
 
     def _answering_node(self, op: Op) -> str:
         """Return the node that answered ``op``; "" if that is unknown."""
@@ -237,7 +237,7 @@ class TraceDiagnoser:
             return Diagnosis(f"{nodes[0]} answered all of these operations", (nodes[0],))
         pairs = zip(answered, nodes, strict=True)
         return Diagnosis(
-            "; ".join(f"{node} answered {op_phrase(op, describer)}" for op, node in pairs)
+            join_names([f"{node} answered {op_phrase(op, describer)}" for op, node in pairs])
         )
 
     def _describe_nondeterminism(self, entry: _Entry | None) -> str:
@@ -340,15 +340,15 @@ class TraceDiagnoser:
         newest = self._node_diagnoser.leader(attempt.departed)
         if newest is None or newest.term <= term:
             return _State(applied, f"the leader of term {term}")
-        by_then = f"{newest.node} already led term {newest.term}"
+        by_then = f"{newest.node} was already the leader of term {newest.term}"
         return _State(applied, f"the deposed leader of term {term} ({by_then})")
 
 
 def _describe_failure(attempt: Attempt) -> str:
-    """Say why the client took an attempt for failed."""
+    """Say why the client treated an attempt as failed."""
     if attempt.returned is None:
         reason = f' ("{attempt.answer}")' if attempt.answer else ""
-        return f"its client took an unanswered request to {attempt.node} for a failure{reason}"
+        return f"its client treated an unanswered request to {attempt.node} as a failure{reason}"
     if attempt.answer == ANSWERED:
         return f"{attempt.node} had reported that it failed"
     return f'{attempt.node} had answered "{attempt.answer}"'

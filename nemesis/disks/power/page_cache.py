@@ -303,13 +303,19 @@ class PageCache:
             f"kept {self._format_paths(paths)} ({reason})" for reason, paths in skipped.items()
         ]
         advice = _OUTSIDE_ADVICE if _OUTSIDE in skipped else ""
+        node = self._directory.name
+        lost_paths = dict.fromkeys([*hit, *resized, *undone])
         return Evidence(
-            f"{self._directory.name} {', and '.join(parts)}{advice}", bool(reached and not missed)
+            f"{node} {', and '.join(parts)}{advice}",
+            bool(reached and not missed),
+            tuple((node, self._relative_name(path)) for path in lost_paths),
         )
 
+    def _relative_name(self, path: Path) -> str:
+        return str(path).removeprefix(f"{self._directory}/")
+
     def _format_paths(self, paths: Sequence[Path]) -> str:
-        prefix = f"{self._directory}/"
-        named = ", ".join(str(path).removeprefix(prefix) for path in paths[:_LISTED_FILES_MAX])
+        named = ", ".join(map(self._relative_name, paths[:_LISTED_FILES_MAX]))
         return named + (
             f" and {len(paths) - _LISTED_FILES_MAX:,} more"
             if len(paths) > _LISTED_FILES_MAX

@@ -94,7 +94,7 @@ def test_a_linearizable_history_meets_every_weaker_condition(condition: Conditio
         history = random_history(rng, shape, VOCABULARIES["register"], model, 0)
         verdict = WeakerChecker(model, condition).check(history, Budget())
         assert not isinstance(verdict, Invalid), print_history(history)
-        assert condition is not Condition.SEQUENTIAL or "even linearizable" in str(verdict)
+        assert condition is not Condition.SEQUENTIAL or "linearizable as well" in str(verdict)
 
 
 def test_keys_that_break_a_tie_in_opposite_ways_are_not_sequential() -> None:

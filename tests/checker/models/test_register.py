@@ -40,12 +40,12 @@ def test_a_step_that_fits(
 @pytest.mark.parametrize(
     ("state", "call", "outcome", "reason"),
     [
-        (ONE, Read("x"), Ok(2), "the register held 1, the read answered 2"),
-        (ONE, Read("x"), Ok(True), "the register held 1, the read answered true"),
-        ((float, 1.0), Read("x"), Ok(1), "the register held 1.0, the read answered 1"),
-        ((type(None), None), Read("x"), Ok(0), "the register held nil, the read answered 0"),
-        (TWO, CAS, Ok(1), "the register held 2, the cas found 1"),
-        (ONE, CAS, Ok(2), "the register held 1, the cas found 2"),
+        (ONE, Read("x"), Ok(2), "the register held 1, but the read answered 2"),
+        (ONE, Read("x"), Ok(True), "the register held 1, but the read answered true"),
+        ((float, 1.0), Read("x"), Ok(1), "the register held 1.0, but the read answered 1"),
+        ((type(None), None), Read("x"), Ok(0), "the register held nil, but the read answered 0"),
+        (TWO, CAS, Ok(1), "the register held 2, but the cas found 1"),
+        (ONE, CAS, Ok(2), "the register held 1, but the cas found 2"),
     ],
 )
 def test_a_step_that_does_not_fit_says_why(

@@ -61,7 +61,7 @@ def test_a_vote_sent_before_it_is_durable_is_found() -> None:
     verdict = run_check(n0, n1, n2)
     assert kinds(verdict) == {"durable before acknowledged"}
     assert found(verdict, "durable before acknowledged").explanation == (
-        "n1 told n2 of its vote in term 2 before that vote was durable"
+        "n1 sent its vote in term 2 to n2 before that vote was durable"
     )
 
 
@@ -120,7 +120,7 @@ def test_a_position_reported_before_it_is_durable_is_found() -> None:
     verdict = run_check(n0, n1, n2)
     assert kinds(verdict) == {"durable before acknowledged"}
     assert found(verdict, "durable before acknowledged").explanation == (
-        "n1 told others in term 1 that it held entry 4 of term 1 before that was durable"
+        "n1 reported in term 1 that it had entry 4 of term 1 before that was durable"
     )
 
 

@@ -91,7 +91,7 @@ def test_the_fewest_transactions_are_shown_and_what_speaks_against_each_order() 
         "Yet T3 read x -> 1 from T1, not the 2 from T2, so T1 wrote x last",
         "T3 read x from T1, so T3 must see T1's writes",
         "But T3 read y -> 2 from T2, not the 1 from T1",
-        "breaks read-atomic, repeatable-read and all stronger levels, such as serializable",
+        "This violates read-atomic, repeatable-read and all stronger levels, such as serializable",
     )
 
 
@@ -187,7 +187,7 @@ def test_a_read_after_an_own_append_adds_to_the_causal_past(
 def test_the_note_names_a_weaker_model_than_the_cycle_rules_out() -> None:
     verdict = broken(FORGOTTEN, "strong-session-serializable")
     assert [found.kind for found in verdict.anomalies] == ["G-single-process"]
-    assert verdict.note.startswith("the history breaks causal, strong-session-read-atomic and")
+    assert verdict.note.startswith("the history violates causal, strong-session-read-atomic and")
 
 
 def test_the_note_does_not_blame_what_only_a_guessed_writer_breaks() -> None:

@@ -215,7 +215,7 @@ def test_a_correct_history_is_valid() -> None:
 def test_anomaly_that_only_stronger_models_forbid_is_a_note() -> None:
     verdict = check(parse_history(WRITE_SKEW), models=["SI"])
     assert isinstance(verdict, Valid)
-    assert "breaks repeatable-read, update-serializable and all" in verdict.note
+    assert "violates repeatable-read, update-serializable and all" in verdict.note
     assert "(write-skew, G-update); it may still satisfy" in verdict.note
 
 
@@ -229,8 +229,8 @@ def test_every_edge_is_justified_from_the_operations() -> None:
         "x -> [1] in op 2 shows",
         "But T2 must precede T1: T2 read y -> [], without the 1 that T1 appended, as the read of "
         "y -> [1] in op 2 shows",
-        "breaks repeatable-read, update-serializable and all stronger levels, "
-        "such as serializable; also a case of G-update",
+        "This violates repeatable-read, update-serializable and all stronger levels, "
+        "such as serializable; it is also a case of G-update",
     )
     assert verdict.anomalies[0].evidence == (0, 1)
 

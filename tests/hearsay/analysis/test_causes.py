@@ -48,8 +48,8 @@ def diagnosed(verdict: Verdict, history: History) -> Anomaly:
     [
         (
             2_130,
-            "n0 answered process 0's write of 2, and was stopped 30.0 ms later (kill, 2.130 s to"
-            " 3.130 s); after its restart it answered process 1's read of 1",
+            "n0 acknowledged x = 2 and was killed 30.0 ms later (kill, 2.130 s to 3.130 s)."
+            " After the restart, x was 1 again",
         ),
         (5_200, ""),  # It may have struck before it was confirmed.
         (9_000, "no fault had begun by then"),
@@ -108,11 +108,11 @@ def message(at_s: int, body: str, *, arrives: bool = False, to: str = "n3") -> R
         ),
         (
             [message(2, "[37]"), message(3, "[36, 37]", arrives=True)],
-            "n3 received a message that names 37 (from n0 at 3.001 s), before that read",
+            "before that read, n3 had received a message with 37 (from n0 at 3.001 s)",
         ),
         (
             [message(0, "[37]"), message(2, '{"msg_id": 37, "a": [137, 37.5, -37]}', arrives=True)],
-            "no message to n3 named 37 before that read",
+            "no message with 37 was sent to n3 before that read",
         ),
         ([message(2, "[37]"), message(3, "[1, 2, 37…", arrives=True)], ""),
     ],

@@ -39,8 +39,9 @@ def stored(
     concurrency: int = 3,
     rate_hz: float = 20,
     skipped: int = 0,
+    nodes: int = 3,
 ) -> RunDirectory:
-    """Store a run of 15 s on three nodes, with 20 calls a second and a fault from 5 s to 8 s.
+    """Store a run of 15 s with 20 calls a second and a fault from 5 s to 8 s.
 
     ``fails`` gets the second of a call and the number of its node; ``is_made`` gets the second.
     """
@@ -58,7 +59,9 @@ def stored(
             Invoked(time=time, op=op, process=ProcessId(node), call=Write("x", op)),
             Completed(time=time, op=op, process=ProcessId(node), outcome=outcome, node=f"n{node}"),
         ]
-    options = RunOptions(seed=1, system="x.py", rate_hz=rate_hz, concurrency=concurrency)
+    options = RunOptions(
+        seed=1, system="x.py", nodes=nodes, rate_hz=rate_hz, concurrency=concurrency
+    )
     run = RunStore(store).create(new_record(options, "hearsay run", (), 0))
     with JournalWriter(run.journal, JournalHeader(faults=("pause n0",) * (1 + skipped))) as journal:
         for event in sorted(events, key=lambda event: event.time):  # type: ignore[union-attr]
@@ -116,10 +119,14 @@ def test_a_standstill_during_the_faults_is_reported_wherever_the_verdict_is(
 ) -> None:
     run = stored(tmp_path, fails=lambda at, _: 5 <= at < until)
     (warning,) = warnings_of(run)
-    assert warning.startswith("nothing succeeded during the faults")
+    assert warning.startswith("no call succeeded while a fault was active")
     assert f"warning: {warning}" in hearsay_here("check", run.path).stdout
     assert json.loads(run.verdict.read_text())["warnings"] == [warning]
     assert warning in run.report.read_text(encoding="utf-8")
+
+
+def test_a_single_node_is_not_expected_to_answer_during_faults(tmp_path: Path) -> None:
+    assert not warnings_of(stored(tmp_path, fails=lambda at, _: 5 <= at < 8, nodes=1))
 
 
 def test_faults_that_never_began_are_named_and_the_others_counted(tmp_path: Path) -> None:

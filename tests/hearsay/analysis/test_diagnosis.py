@@ -15,7 +15,7 @@ from hearsay.checker.anomalies import headline_of, rule_broken_by
 from hearsay.checker.linearizability.check import check
 from hearsay.checker.models.register import CasRegister
 from hearsay.checker.models.sequences import AppendList
-from hearsay.checker.verdict import Anomaly, Dependency, Invalid
+from hearsay.checker.verdict import Anomaly, AnomalySpan, Dependency, Invalid
 from hearsay.histories.cluster.trace import Answered, Appended, Applied, NodeEvent, RoleChanged
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.notation_parser import parse_history
@@ -28,7 +28,7 @@ from hearsay.lab.shrinking.regression import read_regression
 from hearsay.lab.simulated.audits import AUDITS
 from hearsay.lab.simulated.run import simulate
 from hearsay.lab.simulated.store import analyze_simulated
-from hearsay.report.data import AnomalySpan, span_of
+from hearsay.report.data import span_of
 from hearsay.runs.store import RunStore
 from tests.fake_system import cuts_in
 from tests.golden_files import GoldenFiles
@@ -37,7 +37,9 @@ from tests.tiers import deep_after
 from tests.zoo.command import SHRUNK
 
 HISTORY = parse_history("0: write x 1 [0, 10]\n0: write x 2 [20, 30]\n1: read x -> 1 [40, 50]")
-STALE = Anomaly(kind="nonlinearizable", source="s", evidence=(0, 1, 2), explanation="e")
+STALE = Anomaly(
+    kind="nonlinearizable", source="s", evidence=(0, 1, 2), explanation="e", symptom="stale-read"
+)
 WRITES = {("p0", 1): 0, ("p0", 2): 1}
 READ = {2: [Attempt(client="p1", node="n1", departed=41, returned=48, answer="answered")]}
 
@@ -64,32 +66,32 @@ def diagnosis(follower: list[NodeEvent]) -> str:
 
 def test_a_follower_that_lagged_behind_is_named_with_the_entry_that_it_missed() -> None:
     assert diagnosis([applied(15, 1), applied(60, 2)]) == (
-        "process 1's read of 1 was answered by n1, a follower, which had not applied "
-        "process 0's write of 2 (entry 2) when asked"
+        "n1 answered process 1's read of 1 as a follower. When the request was sent, n1 had not"
+        " yet applied process 0's write of 2 (entry 2)"
     )
 
 
 def test_a_deposed_leader_is_called_so() -> None:
     led = RoleChanged(at=5, role="leader", term=1)
     message = diagnosis([led, applied(15, 1)])
-    assert "n1, the leader of term 1, which had not applied process 0's write of 2" in message
+    assert "as the leader of term 1. When the request was sent, n1 had not yet applied" in message
     elected = RoleChanged(at=33, role="leader", term=2)
     traces: dict[str, list[NodeEvent]] = {"n0": [*LEADER, elected], "n1": [led]}
     assert (
-        "n1, the deposed leader of term 1"
+        "as the deposed leader of term 1"
         in TraceDiagnoser(HISTORY, traces, WRITES, READ).diagnose(STALE).description
     )
 
 
 def test_a_node_that_learned_the_write_too_late_is_blamed() -> None:
     assert diagnosis([applied(15, 1), applied(44, 2)]) == (
-        "process 1's read of 1 was answered by n1, a follower, which had not applied "
-        "process 0's write of 2 (entry 2) when asked"
+        "n1 answered process 1's read of 1 as a follower. When the request was sent, n1 had not"
+        " yet applied process 0's write of 2 (entry 2)"
     )
 
 
 def test_a_node_that_knew_the_write_is_named_but_not_blamed() -> None:
-    message = "process 1's read of 1 was answered by n1, a follower"
+    message = "n1 answered process 1's read of 1 as a follower"
     assert diagnosis([applied(15, 1), applied(35, 2)]) == message
 
 
@@ -98,7 +100,7 @@ def test_in_a_cycle_no_single_answer_is_wrong() -> None:
     around = replace(STALE, cycle=(step,))
     traces: dict[str, list[NodeEvent]] = {"n0": LEADER, "n1": [applied(15, 1), applied(35, 2)]}
     assert TraceDiagnoser(HISTORY, traces, WRITES, READ).diagnose(around) == Diagnosis(
-        "n0 answered process 0's write of 1; n0 answered process 0's write of 2; n1 answered "
+        "n0 answered process 0's write of 1, n0 answered process 0's write of 2 and n1 answered "
         "process 1's read of 1"
     )
     by_n0 = replace(around, evidence=(0, 1))
@@ -109,7 +111,7 @@ def test_in_a_cycle_no_single_answer_is_wrong() -> None:
 
 
 def test_a_node_without_a_trace_is_not_blamed() -> None:
-    message = "process 1's read of 1 was answered by n1"
+    message = "n1 answered process 1's read of 1"
     assert (
         TraceDiagnoser(HISTORY, {"n0": LEADER}, WRITES, READ).diagnose(STALE).description == message
     )
@@ -158,7 +160,7 @@ def attempt(node: str, departed: int, answer: str = "") -> Attempt:
 
 
 REDIRECTED = [attempt("n0", departed, "does not lead") for departed in range(12, 25)]
-UNANSWERED = 'its client took an unanswered request to {} for a failure ("cannot be reached")'
+UNANSWERED = 'its client treated an unanswered request to {} as a failure ("cannot be reached")'
 
 
 @pytest.mark.parametrize(
@@ -212,14 +214,14 @@ def test_an_append_that_took_effect_twice_names_the_requests_for_it() -> None:
     )
     found = TraceDiagnoser(history, {"n0": LEADER}, {}, {0: [lost, answered], **READ})
     assert found.diagnose(verdict.anomalies[0]).description == (
-        "process 0's addition of 1 took effect more than once: its client sent it twice, first to"
+        "process 0's append of 1 took effect more than once: its client sent it twice, first to"
         " n0 and last to n1"
     )
     copies = [Appended(at=index, index=index, term=1, digest=7) for index in (1, 2)]
     found = TraceDiagnoser(history, {"n0": [*copies, *LEADER[:3]]}, {("p0", 1): 0}, READ)
     message, nodes, at, *_ = found.diagnose(verdict.anomalies[0])
     assert message.startswith(
-        "n0 executed process 0's addition of 1 as entry 1, and again as entry 2"
+        "n0 executed process 0's append of 1 as entry 1, and again as entry 2"
     )
     assert (nodes, at) == (("n0",), 28)
 
@@ -233,7 +235,7 @@ def test_only_the_first_anomaly_moves_to_where_it_was_caused() -> None:
         verdict = add_diagnoses(Invalid((stuck,)), HISTORY, found.diagnose, first)
         assert isinstance(verdict, Invalid)
         (anomaly,) = verdict.anomalies
-        assert "nobody stood for election" in anomaly.diagnosis
+        assert "No node started an election" in anomaly.diagnosis
         assert (anomaly.at, bool(anomaly.rule)) == (at, first is stuck)
         assert span_of(anomaly, HISTORY) == AnomalySpan(at_ns=at, began_ns=at, ended_ns=90)
 
@@ -250,11 +252,11 @@ def test_only_the_first_anomaly_moves_to_where_it_was_caused() -> None:
         ),
         ("partition:isolate", "n2", "n0 <-x-> n2, n1 <-x-> n2", (15, 40), ""),
         ("partition:isolate", "n0", "n0 <-x-> n1, n0 <-x-> n2", (15, 25), ""),
-        ("kill", "n1", "leader", (15, 40), "while n1 was not running"),
+        ("kill", "n1", "leader", (15, 40), "while n1 was down"),
         ("kill", "n2", "leader", (15, 40), ""),
         ("slow", "n1", "leader", (15, 40), ""),
         ("kill", "n0", "leader", (55, 60), ""),
-        ("pause", "n0", "leader", (35, 38), ""),
+        ("pause", "n0", "leader", (35, 38), "and was paused 5 ns later"),
     ],
 )
 def test_without_traces_the_fault_between_the_answers_is_named(
@@ -275,8 +277,8 @@ def test_without_traces_the_fault_between_the_answers_is_named(
     message = diagnose_by_faults(History.of(ops, [fault]), STALE).description
     assert message == (
         why
-        and f"n0 answered process 0's write of 2 {why} ({kind}, event {began} to event {ended}),"
-        " and n1 answered process 1's read of 1"
+        and f"n0 acknowledged x = 2 {why} ({kind}, event {began} to event {ended})."
+        " Afterwards, n1 returned the older value x = 1"
     )
     ineffective = replace(fault, effect=False)
     assert not diagnose_by_faults(History.of(ops, [ineffective]), STALE).description
@@ -311,7 +313,7 @@ def test_writes_on_both_sides_of_a_partition_are_counted(
     history = replace(history, faults=(fault,))
     message = diagnose_by_faults(history, replace(STALE, evidence=(0, 1, 3))).description
     assert "while it was cut off from n1" in message
-    assert message.endswith("n0 accepted 1 write and n1 accepted 1") == is_split
+    assert message.endswith("n0 accepted 1 write, and n1 accepted 1") == is_split
 
 
 @pytest.mark.full
@@ -331,7 +333,7 @@ def test_each_bug_of_the_zoo_keeps_its_headline_and_diagnosis(
         assert first.at is not None, path.stem
         assert first.rule or rule_broken_by(first.kind), path.stem
         lines += [f"{path.stem}, on {', '.join(first.nodes)} at {first.at / 1e9:.3f} s\n"]
-        lines += [f"  {headline_of(first)}\n"]
+        lines += [f"  {headline_of(first).summary} ({first.kind})\n"]
         lines += [f"  Rule: {first.rule}\n"] if first.rule else []
         lines += [f"  Diagnosis: {first.diagnosis}\n"] if first.diagnosis else []
     golden.check(Path(__file__).with_name("diagnoses.txt"), "".join(lines))
@@ -343,7 +345,7 @@ def test_each_bug_of_the_zoo_keeps_its_headline_and_diagnosis(
     deep_after(
         1,
         [
-            ("stale-read", 2, 10.0, "a follower, which had not applied process"),
+            ("stale-read", 2, 10.0, "had not yet applied process"),
             ("says-executed", 27, 6.0, "applied another entry"),
         ],
     ),

@@ -169,6 +169,45 @@ def test_a_marked_final_read_shows_a_loss_at_a_level_without_real_time() -> None
     assert loss_of(verdict) == "1 of 2 acknowledged appends lost"
 
 
+def chain(verb: str, last_read: str) -> History:
+    """Return writes of x that other keys tie into a long cycle, and a final read of x."""
+    history = parse_history(
+        f"""
+        0: txn {{ {verb} x 1 }} [0, 1]
+        0: txn {{ read x; {verb} x 2; {verb} a 1 }} -> {"[1]" if verb == "append" else 1} [2, 3]
+        1: txn {{ read a; {verb} b 1 }} -> {"[1]" if verb == "append" else 1} [4, 5]
+        2: txn {{ read b; {verb} c 1 }} -> {"[1]" if verb == "append" else 1} [6, 7]
+        3: txn {{ read c; read x }} -> {last_read} [8, 9]"""
+    )
+    return History(history.ops, last_reads_from=Nanos(8))
+
+
+@pytest.mark.parametrize("level", ["strict-serializable", "serializable"])
+@pytest.mark.parametrize(
+    ("workload", "history", "evidence"),
+    [("append", chain("append", "[1] | [1]"), (1, 4)), ("wr", chain("write", "1 | 1"), (0, 1, 4))],
+    ids=["list", "register"],
+)
+def test_a_lost_write_is_proved_by_a_read_and_not_by_a_cycle(
+    workload: str, history: History, evidence: tuple[int, ...], level: str
+) -> None:
+    verdict = checked(history, workload, level=level)
+    assert isinstance(verdict, Invalid)
+    proof, *others = verdict.anomalies
+    assert (proof.kind, proof.evidence) == (LOST, evidence)
+    assert ("final read" in proof.caption) == (level == "serializable")
+    assert any(it.cycle for it in others)
+
+
+@pytest.mark.parametrize(
+    ("level", "kind"), [("strict-serializable", "missed-write"), ("serializable", "G-single")]
+)
+def test_an_ordinary_read_proves_a_missed_write_only_in_real_time(level: str, kind: str) -> None:
+    verdict = checked(History(chain("write", "1 | 1").ops), "wr", level=level)
+    assert isinstance(verdict, Invalid)
+    assert verdict.anomalies[0].kind == kind
+
+
 # --- origins -----------------------------------------------------------------------------
 
 SNAPSHOT = "txn { read x; read y } -> 1 | nil"

@@ -35,6 +35,17 @@ def test_check_leaves_a_long_explanation_to_explain(
     assert all(f"Stale read on k{key}:" in whole for key in range(10))
 
 
+def test_a_stack_trace_is_mentioned_beside_the_proof(tmp_path: Path) -> None:
+    run = store_run(tmp_path, simulate(sample_plan(0, {"bug": "stale-read", "time_s": 2.0})))
+    (run.nodes / "n0").mkdir(parents=True, exist_ok=True)
+    (run.nodes / "n0" / "server.log").write_text(
+        'Traceback (most recent call last):\n  File "log.py", line 3, in f\nKeyError: 7\n'
+    )
+    screen = hearsay_here("check", run.path).stdout
+    assert screen.startswith("Invalid")
+    assert "warning: n0 logged a stack trace: KeyError: 7" in screen
+
+
 @pytest.mark.deep
 def test_a_suggested_command_finds_its_run_in_any_store(tmp_path: Path) -> None:
     plan = sample_plan(0, {"bug": "stale-read", "time_s": 5.0})

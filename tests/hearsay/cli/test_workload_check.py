@@ -48,7 +48,7 @@ def test_an_anomaly_in_a_history_of_elle_is_named_and_drawn(
     done = hearsay_here("check", path, *options, "--draw", pictures)
     assert done.returncode == 1, done
     assert "write-skew" in done.stdout
-    assert "breaks repeatable-read" in done.stdout
+    assert "violates repeatable-read" in done.stdout
     assert (pictures / "01-write-skew.svg").read_text().startswith("<svg")
 
 

@@ -376,7 +376,7 @@ def test_faults_do_not_pile_up_behind_one_that_takes_too_long() -> None:
     steps = [effect for _, effect in run.effects if isinstance(effect, Inject | Undo)]
     assert steps == [Inject(0), Undo(0), Inject(4), Undo(4)]
     for number in (1, 2, 3, 5):
-        assert f"fault {number} skipped" in text_of(run)
+        assert f"fault {number} was skipped" in text_of(run)
 
 
 def test_faults_overlap_as_their_schedule_says() -> None:
@@ -496,7 +496,7 @@ def test_a_line_that_must_not_be_in_a_log_fails_the_run() -> None:
     verdict = check_liveness(run.events, {})
     assert isinstance(verdict, Invalid)
     (anomaly,) = (each for each in verdict.anomalies if each.kind == "log alarm")
-    assert anomaly.explanation == "n1 logged, at or before 1.000 s: panic: no"
+    assert anomaly.explanation == "n1 logged a forbidden line at or before 1.000 s: panic: no"
     assert anomaly.nodes == ("n1",)
 
 

@@ -148,11 +148,12 @@ def test_the_violation_names_the_nodes_the_time_the_fault_and_the_settings() -> 
         "liveness"
     ]
     assert isinstance(verdict, Invalid)
-    text = " ".join((verdict.anomalies[0].explanation, *verdict.anomalies[0].details))
+    anomaly = verdict.anomalies[0]
+    text = " ".join((anomaly.headline, anomaly.explanation, *anomaly.details))
     for part in (
-        "n1 and n2 served no 'read' calls from ",
+        "n1 and n2 served no 'read' calls in the 12 s",
+        "began to fail at 2.0",
         "kill of n0 at 2.001 s",
-        "12 s",
         "3 nodes must",
         "only 1 did",
         "--timeout",

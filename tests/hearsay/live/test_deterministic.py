@@ -106,7 +106,7 @@ def test_a_machine_must_test_the_same_configuration(machine: FakeMachine) -> Non
     machine.attributes = {"Tunable.batch": "1"}
     with pytest.raises(BadInput, match=r"Tunable\.batch is 8 here, but 1 inside the"):
         machine.run()
-    with pytest.raises(BadInput, match="broke off, so it cannot be replayed"):
+    with pytest.raises(BadInput, match="ended abnormally, so it cannot be replayed"):
         read_machine(machine.cluster.store.find("latest"))
 
 

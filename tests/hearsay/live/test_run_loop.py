@@ -19,7 +19,7 @@ from hearsay.driver.fault_queue import FaultTime
 from hearsay.histories.call import Ok, Read
 from hearsay.histories.cluster.event import Completed
 from hearsay.histories.notation_parser import parse_history
-from hearsay.live.run_loop import TICK_NS, RunLoop, stalled_ns
+from hearsay.live.run_loop import TICK_NS, RunLoop, paused_ns
 from hearsay.workloads.generators.base import Repeat, once
 from tests.hearsay.virtual_run import after, virtual_run
 from tests.interferences import paused
@@ -37,7 +37,7 @@ def test_the_clock_of_the_loop_leaves_out_stalls(steps: list[int], *, is_over: b
             times.append(times[-1] + step)
             await pause(0)
         assert over() == waiting.done() == is_over
-        assert stalled_ns() == (0 if is_over else STALL - TICK_NS)
+        assert paused_ns() == (0 if is_over else STALL - TICK_NS)
 
     with asyncio.Runner(loop_factory=partial(RunLoop, lambda: times[-1])) as runner:
         runner.run(main())

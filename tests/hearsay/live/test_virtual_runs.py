@@ -42,7 +42,7 @@ from hearsay.histories.journal import read_observations
 from hearsay.library.run import make_run
 from hearsay.library.run_result import RunResult
 from hearsay.live.run import EarlyEnd
-from hearsay.live.run_loop import run_in_loop, stalled_ns
+from hearsay.live.run_loop import paused_ns, run_in_loop
 from hearsay.nemesis.disks.disks import Disks
 from hearsay.nemesis.supervisor.supervisor import Supervisors
 from hearsay.nemesis.trigger import BecomesLeader, ChangesFile, LogsLine, Restarts, Trigger
@@ -232,7 +232,7 @@ def test_a_pause_of_hearsay_is_journaled_and_lets_no_call_time_out(virtual: Virt
 def test_a_loop_that_only_waits_has_not_paused(virtual: VirtualCluster) -> None:
     async def wait() -> int:
         await pause(30)
-        return stalled_ns()
+        return paused_ns()
 
     began_ns = virtual.now_ns
     assert run_in_loop(wait()) == 0

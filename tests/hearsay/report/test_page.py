@@ -261,7 +261,7 @@ def test_evidence_that_is_not_in_the_history_is_named_and_does_no_harm() -> None
 @pytest.mark.parametrize(
     ("verdict", "message"),
     [
-        (valid("note"), "Nothing wrong was found in 0 operations under 0 faults."),
+        (valid("note"), "No violation was found in 0 operations under 0 faults."),
         (
             Inconclusive(Cause.TIME_LIMIT, "60 s were over."),
             "Time limit: 60 s were over.",

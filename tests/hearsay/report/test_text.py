@@ -41,9 +41,11 @@ def test_a_screen_has_the_first_violation_and_says_how_to_see_the_others() -> No
         "    op 3: process 0: write x 3: ok  [events 6, 7]",
         "  Diagnosis: n0 had it.",
     ]
-    assert screen({"b": Invalid((early,))}) == proof
+    kind = '  This violation is reported as "found".'
+    assert screen({"b": Invalid((early,))}) == [*proof, kind]
     assert screen({"a": Invalid((late,)), "b": Invalid((early,))}) == [
         *proof,
+        f"{kind} Hearsay found 1 more violation.",
         "more    hearsay explain it",
     ]
 
@@ -59,7 +61,7 @@ def test_a_screen_has_few_lines_and_cuts_no_message() -> None:
     )
     for each in (large, replace(large, evidence=())):
         lines = screen({"b": Invalid((each,))})
-        assert len(lines) <= 15
+        assert len(lines) <= 16
         assert sum(line.lower().endswith(f"{long}.") for line in lines) == 4
         assert lines[-1] == "more    hearsay explain it"
 

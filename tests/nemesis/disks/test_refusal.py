@@ -41,9 +41,9 @@ def test_a_silent_success_is_no_refusal() -> None:
 @pytest.mark.parametrize(
     ("verdict", "expected"),
     [
-        (Invalid((Anomaly("stuck", "n1 hangs", at=9),)), "n0 refused; after that: n1 hangs"),
+        (Invalid((Anomaly("stuck", "n1 hangs", at=9),)), "n0 refused. After that: n1 hangs"),
         (Invalid((Anomaly("stuck", "n1 hangs", at=1),)), "n1 hangs"),
-        (Inconclusive(Cause.NOT_SERVING, "no reads"), "not serving: n0 refused; after that: no"),
+        (Inconclusive(Cause.NOT_SERVING, "no reads"), "not serving: n0 refused. After that: no"),
     ],
 )
 def test_a_refusal_leads_the_verdicts_that_follow(verdict: Verdict, expected: str) -> None:

@@ -238,11 +238,11 @@ async def test_plain_clients_that_block_hold_up_nobody_in_their_batch(blocked: s
         (Ok(), "Ok() is not a valid answer to Read"),
         (Ok(1j), "1j cannot be recorded"),
         (Ok((None,)), "write Ok(None)"),
-        (Ok(b"1"), "use int(b'1')"),
+        (Ok(b"1"), "convert it with int(b'1')"),
         (Ok(Decimal(12)), "Decimal('12') cannot be recorded"),
-        (Ok(12.0), "use int(12.0)"),
-        (Ok("12"), "use int('12')"),
-        (Ok((3, "12")), "use int('12')"),
+        (Ok(12.0), "convert it with int(12.0)"),
+        (Ok("12"), "convert it with int('12')"),
+        (Ok((3, "12")), "convert it with int('12')"),
     ],
 )
 async def test_an_answer_of_a_wrong_type_is_unknown_and_blames_the_client(

@@ -157,8 +157,8 @@ class Audit(Enum):
     CONFIRMED_READS = (
         "a strong read is confirmed",
         "rule 9, D7",
-        "a leader may only answer a strong read with a lease, or after a majority has confirmed"
-        " it since",
+        "a leader may answer a strong read only if it has a lease, or if a majority has confirmed"
+        " its leadership since the read arrived",
     )
     LEASE = (
         "a lease rests on promises",

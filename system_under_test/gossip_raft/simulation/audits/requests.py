@@ -184,7 +184,7 @@ class RequestAudit(NodeAudit):
 
     def _check_values(self, waiting: _Request, read: ReadKeys, values: Values) -> None:
         state, leadership, membership = self.state, self._leadership, self.view.before.membership
-        answered = f"answered a {read.consistency.value} read of {waiting.message.source}"
+        answered = f"answered a {read.consistency.value} read from {waiting.message.source}"
         own = Values(state.applied_index, read.consistency, self.view.node.machine.read(read.keys))
         if values != own:
             problem = difference(own, values, "answer")
@@ -201,7 +201,7 @@ class RequestAudit(NodeAudit):
         confirmers = leadership.confirmers(waiting.last_heartbeat)
         problem = ""
         if not state.is_leader or state.term != waiting.term:
-            problem = f"it does not lead term {waiting.term}, in which the read arrived"
+            problem = f"it is not the leader of term {waiting.term} (the read arrived in that term)"
         elif state.log.position_at(state.applied_index).term != state.term:
             problem = "it has not yet applied an entry of its own term"
         elif not is_majority(confirmers, membership):

@@ -50,7 +50,7 @@ def test_a_planted_stale_read_is_found_and_explained() -> None:
     assert anomaly.evidence == (1, 3, 5)
     assert anomaly.explanation == (
         "key k7: process 4 read 7 at 1.204 s, although process 2's write of 9 had finished at "
-        "1.150 s, before the read began, and nothing wrote 7 again: a stale value"
+        "1.150 s, before the read began, and nothing wrote 7 again, so that value is stale"
     )
 
 
@@ -261,7 +261,7 @@ def test_details_show_the_prefix_and_every_state_that_was_possible() -> None:
         "one valid order of the earlier operations is: 0: write x 1: ok | "
         "2: write x 3: assumed | "
         "3: read x -> 3",
-        "in the possible state 3: the register held 3, the read answered 7",
+        "in the possible state 3: the register held 3, but the read answered 7",
     )
 
 
@@ -508,7 +508,7 @@ def test_a_failed_append_whose_element_was_read_is_part_of_the_evidence() -> Non
     assert isinstance(verdict, Invalid)
     (anomaly,) = verdict.anomalies
     assert anomaly.headline == (
-        "Failed write took effect on x: process 1 read [1], although process 0's append x 1 had"
+        "Failed write took effect on x: process 1 read [1], although process 0's append of 1 had"
         " failed"
     )
     assert (anomaly.evidence, anomaly.culprit) == ((0, 1), 1)

@@ -183,7 +183,7 @@ def test_calls_that_are_not_of_the_default_model_ask_for_one(text: str, tmp_path
     done = hearsay_here("check", path)
     assert done.returncode == 2, done
     assert "name a model with --model" in done.stderr
-    assert "it fits --model queue, if it is first in, first out" in done.stderr
+    assert "it fits --model queue, if the queue is first in, first out" in done.stderr
 
 
 def test_a_journal_of_an_unknown_workload_is_bad_input(tmp_path: Path) -> None:

@@ -142,15 +142,15 @@ STANDS = [RoleChanged(5, "candidate", 1), Voted(5, 1, "n0"), Voted(50, 2, "n0")]
 @pytest.mark.parametrize(
     ("n0", "n1", "message", "blamed"),
     [
-        ([], [], "nobody stood for election", ((), 0, stalls.RULE_CAMPAIGN)),
-        ([REQUESTS], [], "only n0 stood", (("n1", "n2"), 0, stalls.RULE_CAMPAIGN)),
+        ([], [], "no node started an election", ((), 0, stalls.RULE_CAMPAIGN)),
+        ([REQUESTS], [], "only n0 tried", (("n1", "n2"), 0, stalls.RULE_CAMPAIGN)),
         (
             [REQUESTS],
             [REQUESTS],
             "they are a majority",
             (("n0", "n1"), 5, stalls.RULE_MAJORITY_WINS),
         ),
-        (STANDS, [], "in 2 terms; no candidate got more than 1 of 3 votes", (("n0",), 5, "")),
+        (STANDS, [], "in 2 terms, but no candidate got more than 1 of 3 votes", (("n0",), 5, "")),
         (
             STANDS,
             [VoteSent(6, 1, "n0")],

@@ -61,8 +61,8 @@ TRACES: dict[str, list[NodeEvent]] = {
             fault("partition:isolate", "n0", "n0 <-x-> n1, n0 <-x-> n2"),
             "n0 had no connection to n1 and n2",
         ),
-        (fault("partition:one-way", "n0", "n1 -x-> n0"), "n0 heard nothing from n1"),
-        (fault("partition:one-way", "n0", "n0 -x-> n1"), "n1 heard nothing from n0"),
+        (fault("partition:one-way", "n0", "n1 -x-> n0"), "n0 could not receive messages from n1"),
+        (fault("partition:one-way", "n0", "n0 -x-> n1"), "n1 could not receive messages from n0"),
         (fault("pause", "n0"), "n0 was paused"),
         (fault("pause", "n1"), ""),
     ],
@@ -83,7 +83,7 @@ def test_a_fault_is_named_if_it_held_the_node_at_that_moment(
     [
         (violation("one vote a term"), "as a result, n0 and n1 both became leader of that term"),
         (violation("a node falls behind"), "n0 pulled entries from n1"),
-        (violation("no leader"), "nobody stood for election from 0.000 s to 3.000 s"),
+        (violation("no leader"), "no node started an election from 0.000 s to 3.000 s"),
         (violation("unexpected death", "out of memory"), ""),
     ],
     ids=["two votes", "behind", "role", "other death"],
@@ -152,16 +152,16 @@ def test_of_a_cluster_without_a_leader_the_last_one_is_named() -> None:
         ],
     }
     stuck = violation("never settles")
-    message = "nobody has led after n0, which last acted as leader at 2.000 s"
+    message = "no node became leader after n0, which last acted as leader at 2.000 s"
     assert NodeDiagnoser([], traces).explain(stuck).description == message
     assert NodeDiagnoser([], traces).explain(replace(stuck, at=9 * SECOND))[:3:2] == (
-        f"{message}; nobody stood for election from 2.000 s to 9.000 s",
+        f"{message}. No node started an election from 2.000 s to 9.000 s",
         2 * SECOND,
     )
     assert NodeDiagnoser([fault("clock:rate", "n1")], traces).explain(stuck).description == message
     assert not NodeDiagnoser([], {"n0": traces["n0"][:1]}).explain(stuck).description
     never = NodeDiagnoser([], {"n0": traces["n0"][1:]}).explain(stuck)
-    assert never.description.startswith("no node has ever led")
+    assert never.description.startswith("no node ever became leader")
 
 
 def test_a_leader_that_keeps_its_role_in_a_later_term_is_named() -> None:
@@ -183,7 +183,7 @@ def test_a_node_that_lost_its_data_was_wiped_by_the_test() -> None:
     around = NodeDiagnoser([fault("damage:wipe", "n0")], {"n0": [empty]})
     messages = around.explain(violation("terms never go back")).description
     assert messages.startswith(
-        "a fault destroyed data of n0 (damage:wipe at 2.000 s); a correct node "
+        "a fault destroyed data of n0 (damage:wipe at 2.000 s). A correct node "
     )
     kept = {"n0": [msgspec.structs.replace(empty, last_index=3, last_term=1)]}
     assert NodeDiagnoser([fault("power", "n0")], kept).explain(
@@ -194,5 +194,5 @@ def test_a_node_that_lost_its_data_was_wiped_by_the_test() -> None:
     ).description == ("a fault had crashed n0 in the middle of its work (crash, after 2.000 s)")
     dying = violation("unexpected death")
     assert NodeDiagnoser([fault("kill", "n0")], {}).explain(dying).description == (
-        "n0 died while restarting after a fault (kill at 2.000 s)"
+        "n0 died after it had been stopped by a fault (kill at 2.000 s) and restarted"
     )

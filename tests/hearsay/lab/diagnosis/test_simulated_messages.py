@@ -86,7 +86,7 @@ def test_traces_show_where_a_write_was_acknowledged(
     seen = routes_from_attempts(by_operation(history, captured.attempts))
     assert len(routes) == len(history.ops)
     for op in history.ops:
-        contact = routes[op.index].split()[1]
+        contact = routes[op.index].split()[2]
         assert seen[op.index].startswith(f"{contact} ")
         if isinstance(op.call, Read):
             assert "acknowledged" not in routes[op.index]

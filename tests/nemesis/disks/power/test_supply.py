@@ -216,6 +216,7 @@ def test_the_evidence_says_what_was_lost_and_what_was_kept(machine: Machine) -> 
         "n0 lost 3 of 3 unsynced sectors of log, and lost the new size of old, and kept moved (not"
         " seen being opened), and kept shared (has a name outside the node's directory)",
         effect=False,
+        lost_files=(("n0", "log"), ("n0", "old")),
     )
     assert [machine.files()[name] for name in ("moved", "shared", "through")] == [b"A"] * 3
 

@@ -1,0 +1,259 @@
+"""Prove with a write and a read that the write was missed, instead of with a long cycle.
+
+A write that a system has lost also shows in many dependency cycles, which are hard to follow.  If
+every read must see the writes that were acknowledged before it began, two operations are enough:
+an append, and a later read of the list without its element.  A register needs a third one, the
+write of the older value that was read, unless that is the initial value.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Collection, Hashable, Iterator, Sequence
+from dataclasses import dataclass, replace
+from operator import attrgetter
+from typing import Final, NamedTuple
+
+from hearsay.checker.anomaly_times import visible_at
+from hearsay.checker.by_workload.common import elements_of, identities_of
+from hearsay.checker.verdict import Anomaly, AnomalySpan, Invalid, by_time
+from hearsay.histories.abridging import abridge
+from hearsay.histories.call import (
+    UNREPORTED,
+    Add,
+    Append,
+    CompareAndSet,
+    Failed,
+    Increment,
+    Ok,
+    Read,
+    Value,
+    Write,
+)
+from hearsay.histories.final_reads import full_key, steps_of
+from hearsay.histories.history import History
+from hearsay.histories.notation import describe_key, describe_value, time_formatter_for
+from hearsay.histories.op import Op
+from hearsay.histories.values import fast_value_key, strict_equal
+
+LASTING_LOSS: Final = "lasting-loss"
+MISSED_WRITE: Final = "missed-write"
+
+_PROOF_OPS_MAX: Final = 3
+"""The proof of a missed write has at most this many operations."""
+
+_DIRTY_READS: Final = ("G1a", "G1b", "dirty-update")
+_KNOWN_STEPS: Final = frozenset({Read, Write, CompareAndSet, Append, Add})
+
+
+class Access(NamedTuple):
+    """A value that ``op`` read from ``key``, or that it may have written there.
+
+    ``is_element`` is true if the write adds the value to a list or a set.
+    """
+
+    op: Op
+    key: str
+    value: Value
+    is_write: bool = False
+    is_element: bool = False
+
+
+def accesses_of(op: Op) -> Iterator[Access]:
+    """Yield the reads and writes of registers, lists and sets in ``op``, in their order.
+
+    A compare-and-set reads, and then writes unless it found another value.
+    """
+    steps = steps_of(op.call)
+    if isinstance(op.outcome, Failed) or not _KNOWN_STEPS.issuperset(map(type, steps)):
+        return
+    answers = list(reversed(op.outcome.values)) if isinstance(op.outcome, Ok) else []
+    for step in steps:
+        key = full_key(op, step.key)
+        match step:
+            case Read() if answers:
+                yield Access(op, key, answers.pop())
+            case Write(value=value):
+                yield Access(op, key, value, is_write=True)
+            case Add(element=element) | Append(element=element):
+                yield Access(op, key, element, is_write=True, is_element=True)
+            case CompareAndSet(expected=expected, replacement=replacement):
+                if answers and answers[0] != UNREPORTED:
+                    yield Access(op, key, answers[0])
+                if not answers or strict_equal(answers[0], expected):
+                    yield Access(op, key, replacement, is_write=True)
+            case _:
+                pass
+
+
+class Miss(NamedTuple):
+    """An acknowledged ``write``, and a later ``read`` of its key that does not reflect it.
+
+    ``sources`` are the writes of the older value that the read of a register returned.
+    """
+
+    write: Access
+    read: Access
+    sources: tuple[Op, ...] = ()
+
+    def anomaly(self, *, is_lost: bool) -> Anomaly:
+        """Describe the miss; ``is_lost`` means that the final reads lack the write, too."""
+        write, read = self.write.op, self.read.op
+        key = describe_key(self.write.key)
+        key = f"key {key}" if key.isdecimal() else key  # A number would look like a value.
+        value = describe_value(self.write.value)
+        clock = time_formatter_for((write, read))
+        reader = "the same process" if read.process == write.process else f"process {read.process}"
+        if isinstance(write.call, Increment):
+            verb, seen = "added", f"only {describe_value(self.read.value)}"
+        elif not self.write.is_element:
+            verb, seen = "wrote", f"the older value {abridge(self.read.value)}"
+        elif isinstance(write.call, Add):
+            verb, seen = "added", f"a set without {value}"
+        else:
+            verb, seen = "appended", f"a list without {value}"
+        return Anomaly(
+            LASTING_LOSS if is_lost else MISSED_WRITE,
+            f"process {write.process} {verb} {value} to {key}, which was acknowledged at"
+            f" {clock(write.completed)}, but {reader} read {seen} at"
+            f" {clock(read.completed)}, in a call that began afterwards",
+            ops=(*self.sources, write, read),
+            source="Jepsen, final reads" if is_lost else "Herlihy & Wing 1990",
+            headline=f"{'Lost' if is_lost else 'Missed'} write on {key}: process {write.process}"
+            f" {verb} {value}, but {reader} later read {seen}",
+            culprit=read.index,
+            elements=(value,) if self.write.is_element else (),
+        )
+
+    def final_anomaly(self) -> Anomaly:
+        """Describe a miss that is wrong only because its read is a final one."""
+        given = f"that op {self.read.op.index} is a final read, which must see every write"
+        return replace(self.anomaly(is_lost=True), given=given)
+
+
+def with_short_proof(
+    verdict: Invalid, history: History, lost: Sequence[Miss], *, in_real_time: bool
+) -> Invalid:
+    """Return ``verdict`` with a missed write as its first anomaly, if that is a clearer proof.
+
+    Args:
+        lost: Writes that are lost for good, each with a final read that lacks it.
+        in_real_time: True if every read must see what was acknowledged before it began.  The first
+            read that misses a write then proves it, and otherwise only a final read does.
+    """
+    first = min(verdict.anomalies, key=lambda it: by_time(replace(it, at=visible_at(it, history))))
+    is_long = not 0 < len(first.evidence) <= _PROOF_OPS_MAX
+    # Such anomalies of transactions are what a loss leads to, so they explain it badly.
+    may_follow = first.has_legend and len(first.evidence) > 1 and first.kind not in _DIRTY_READS
+    proof = None
+    if lost and (is_long or may_follow):
+        if not in_real_time:
+            proof = lost[0].final_anomaly()
+        elif miss := _first_miss(history, {(it.write.op.index, it.write.key) for it in lost}):
+            proof = miss.anomaly(is_lost=True)
+    if proof is None and in_real_time and (is_long or (may_follow and len(first.evidence) > 2)):
+        miss = _first_miss(history)
+        proof = miss and miss.anomaly(is_lost=False)
+    if proof is None:
+        return verdict
+    if first.kind == "nonlinearizable":  # A signature must not depend on which proof was found.
+        proof = replace(proof, kind=first.kind, symptom=first.symptom, source=first.source)
+    # Anomalies are sorted by time wherever they are shown.  So the proof takes a time just before
+    # that of the first one, but is still shown at its own read.
+    seen_ns, first_ns = visible_at(proof, history) or 0, visible_at(first, history)
+    if first_ns is not None and first_ns <= seen_ns:
+        span = AnomalySpan(seen_ns, history.op(proof.evidence[0]).invoked, seen_ns)
+        proof = replace(proof, at=first_ns - 1, until=seen_ns, span=span)
+    return replace(verdict, anomalies=(proof, *verdict.anomalies))
+
+
+def _first_miss(history: History, among: Collection[tuple[int, str]] | None = None) -> Miss | None:
+    """Return the earliest miss that is wrong if reads must respect real time, or ``None``.
+
+    If ``among`` is given, only those writes count; each is the index of an operation with a key.
+    """
+    if not all(_KNOWN_STEPS.issuperset(map(type, steps_of(op.call))) for op in history.ops):
+        return None  # Another kind of call may have undone a write.
+    wanted_keys = None if among is None else {key for _, key in among}
+    by_key: dict[str, list[Access]] = defaultdict(list)
+    for op in history.ops:
+        for access in accesses_of(op):
+            if wanted_keys is None or access.key in wanted_keys:
+                by_key[access.key].append(access)
+    misses = []
+    for key, accesses in by_key.items():
+        writes = [it for it in accesses if it.is_write]
+        acknowledged = [
+            it
+            for it in writes
+            if isinstance(it.op.outcome, Ok) and (among is None or (it.op.index, key) in among)
+        ]
+        acknowledged.sort(key=attrgetter("op.completed"))
+        if all(it.is_element for it in writes):
+            misses.append(_first_missing_element(acknowledged, accesses))
+        elif not any(it.is_element for it in writes):
+            initial = history.initial.contents.get(key)
+            misses.append(_Register.of(accesses, initial).first_older_value(acknowledged))
+    return min(filter(None, misses), key=attrgetter("read.op.completed"), default=None)
+
+
+def _first_missing_element(
+    acknowledged: Sequence[Access], accesses: Sequence[Access]
+) -> Miss | None:
+    """Find the first read of a list or set that lacks an element that had been acknowledged."""
+    pending = list(reversed(acknowledged))
+    due: dict[Hashable, Access] = {}
+    for read in accesses:
+        while pending and pending[-1].op.completed < read.op.invoked:
+            write = pending.pop()
+            due.setdefault(fast_value_key(write.value), write)
+        if read.is_write or not isinstance(read.value, tuple | None):
+            continue
+        if missing := due.keys() - identities_of(elements_of(read.value)):
+            return Miss(next(due[name] for name in due if name in missing), read)
+    return None
+
+
+@dataclass(frozen=True, slots=True)
+class _Register:
+    """The writes of one register by their value, and the first read of it by each operation."""
+
+    initial: Value
+    writers: dict[Hashable, list[Op]]
+    reads: dict[int, Access]
+
+    @classmethod
+    def of(cls, accesses: Sequence[Access], initial: Value) -> _Register:
+        writers: dict[Hashable, list[Op]] = {}
+        firsts: dict[int, Access] = {}
+        for access in accesses:
+            firsts.setdefault(access.op.index, access)
+            if access.is_write:
+                writers.setdefault(fast_value_key(access.value), []).append(access.op)
+        return cls(initial, writers, {op: it for op, it in firsts.items() if not it.is_write})
+
+    def first_older_value(self, acknowledged: Sequence[Access]) -> Miss | None:
+        """Find the first read of a value that one of the ``acknowledged`` writes had replaced."""
+        pending = list(reversed(acknowledged))
+        latest: Access | None = None  # Of the writes that are over, the one that began last.
+        replaced_by: dict[Hashable, Access] = {}
+        for read in self.reads.values():
+            while pending and pending[-1].op.completed < read.op.invoked:
+                write = pending.pop()
+                if latest is None or latest.op.invoked <= write.op.invoked:
+                    latest = write
+                if (older := self.reads.get(write.op.index)) is not None:
+                    replaced_by[fast_value_key(older.value)] = write
+            if latest is None:
+                continue
+            name = fast_value_key(read.value)
+            sources = self.writers.get(name, [])
+            is_initial = read.value is None or strict_equal(read.value, self.initial)
+            if is_initial and not sources:
+                return Miss(latest, read)
+            if not is_initial and len(sources) == 1:
+                if sources[0].completed < latest.op.invoked:
+                    return Miss(latest, read, (sources[0],))
+                if name in replaced_by and replaced_by[name].op is not sources[0]:
+                    return Miss(replaced_by[name], read, (sources[0],))
+        return None
