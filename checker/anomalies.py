@@ -228,7 +228,7 @@ def describe_findings(verdict: Invalid) -> str:
     elif kind in _LABELS:
         text = f"The history is {_LABELS[kind]}."
     else:
-        text = f'This violation is reported as "{kind}".'
+        text = f'The kind of this violation is "{kind}".'
     others = len(verdict.anomalies) - 1 + verdict.more
     return f"{text} Hearsay found {format_count(others, 'more violation')}." if others else text
 

@@ -54,13 +54,14 @@ def check_answers(history: History, events: Sequence[Event] = ()) -> Verdict:
     ]
     answered = {function_of(op.call) for op in history.ops if isinstance(op.outcome, Ok)}
     others = {function_of(op.call) for op in history.ops if not isinstance(op.outcome, Ok)}
-    problems: list[str] = []
-    for kind in others - answered:
+    never_served: dict[str, list[str]] = {}
+    for kind in sorted(others - answered):
         calls = History(tuple(op for op in history.ops if function_of(op.call) == kind))
-        problems.append(
-            f"none of {len(calls.ops):,} calls of {kind!r} was answered;"
-            f" most frequent reason: {reasons_of(calls)[0].text}"
-        )
+        never_served.setdefault(reasons_of(calls)[0].text, []).append(repr(kind))
+    problems = [
+        f"no call of {' or '.join(kinds)} succeeded; most frequent reason: {reason}"
+        for reason, kinds in never_served.items()
+    ]
     final_reads = History(
         tuple(
             op
@@ -72,10 +73,11 @@ def check_answers(history: History, events: Sequence[Event] = ()) -> Verdict:
     cause = Cause.NOTHING_TO_CHECK
     if final_reads.ops and not any(isinstance(op.outcome, Ok) for op in final_reads.ops):
         cause = Cause.NOT_SERVING
-        problems.append(
-            f"none of the {len(final_reads.ops):,} final reads was answered, although every fault"
-            f" was healed; most frequent reason: {reasons_of(final_reads)[0].text}"
-        )
+        if answered or not problems:  # Otherwise this would only repeat that nothing succeeded.
+            problems.append(
+                f"none of the {len(final_reads.ops):,} final reads was answered, although no fault"
+                f" was active; most frequent reason: {reasons_of(final_reads)[0].text}"
+            )
     undecided = None
     if problems:
         undecided = Inconclusive(cause, "; ".join(sorted(problems)))
@@ -135,7 +137,6 @@ def check_user_code(history: History, events: Sequence[Event]) -> Inconclusive |
         return None
     return Inconclusive(
         Cause.USER_ERROR,
-        f"your client crashed in {len(crashes):,} calls while no fault was active, most often with:"
-        f" {reasons_of(History(tuple(crashes)))[0].text}; correct the client, or let it raise"
-        " MalformedAnswer if the system's answer is wrong",
+        f"your client crashed in {len(crashes):,} calls while no fault was active. The most"
+        f" frequent reason: {reasons_of(History(tuple(crashes)))[0].text}",
     )

@@ -66,8 +66,8 @@ RULES: Final[Mapping[Cause, Rule]] = {
         "A node died, logged an error, hung or was slow, but Hearsay may have caused that."
     ),
     Cause.NOT_SERVING: Rule(
-        "Calls failed at the end of the run. That is no proven hang, because they had never worked,"
-        " or could not be tried for the whole recovery time."
+        "Calls failed at the end of the run, but this does not prove a hang. Either they had not"
+        " worked before the faults, or Hearsay could not keep trying for the whole recovery time."
     ),
     Cause.INTERRUPTED: Rule(
         "A signal or a time limit ended the run before its recovery was checked."
@@ -76,7 +76,7 @@ RULES: Final[Mapping[Cause, Rule]] = {
     Cause.MEMORY_LIMIT: Rule("A check ran out of memory."),
     Cause.INCOMPLETE_EVIDENCE: Rule("The records lack something that a check needs."),
     Cause.NOTHING_TO_CHECK: Rule(
-        "Too few calls got an answer that could have been wrong.",
+        "Too few answers contained any data, so a bug would have gone unnoticed.",
         tolerance=Tolerance.IN_RANDOM_RUNS,
     ),
     Cause.FEW_ANSWERS: Rule(
@@ -90,9 +90,9 @@ RULES: Final[Mapping[Cause, Rule]] = {
         "No fault took effect, or no node was upgraded.", tolerance=Tolerance.IN_ANY_RUN
     ),
     Cause.LITTLE_TESTED: Rule(
-        "Too many runs of a campaign were tolerated, or it checked hardly any answers. This is also"
-        " the cause if it never got to something that it was meant to test: live or simulated runs,"
-        " a failover, a version, or a fault that you named."
+        "A campaign tolerated too many runs, checked hardly any answers, or left out something"
+        " that it was meant to test: live or simulated runs, a failover, a version, or a fault"
+        " that you named."
     ),
     Cause.SELF_TEST_FAILED: Rule(
         "The checkers missed the bug that a campaign plants as a self-test."
@@ -100,6 +100,8 @@ RULES: Final[Mapping[Cause, Rule]] = {
 }
 
 
-def by_severity(cause: Cause) -> tuple[int, int]:
+def by_severity(cause: Cause) -> tuple[int, int, bool]:
     """Return a key that sorts the worst causes first, so that a tolerated one hides no other."""
-    return WORST_FIRST.index(RULES[cause].exit_code), RULES[cause].tolerance.value
+    rule = RULES[cause]
+    # A side effect comes before its equals, because it usually explains them.
+    return WORST_FIRST.index(rule.exit_code), rule.tolerance.value, cause is not Cause.SIDE_EFFECT

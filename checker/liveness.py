@@ -75,7 +75,7 @@ def check_liveness(events: Sequence[Event], traces: Mapping[str, Sequence[NodeEv
             anomalies.append(anomaly)
     if not (settled := [event for event in cluster_events if isinstance(event, Settled)]):
         inconclusive.append(
-            Inconclusive(Cause.INTERRUPTED, "the run ended before the cluster could settle")
+            Inconclusive(Cause.INTERRUPTED, "the run ended before its recovery could be checked")
         )
     observed = Observations(used=len(settled), what="times that the cluster settled")
     note = settled[-1].detail if settled else ""
@@ -228,7 +228,7 @@ def _lag_start_times(event: Settled) -> list[int]:
 
 
 def _describe_timeout(timeout_ns: int) -> str:
-    return f"in the {timeout_ns / 1e9:g} s (recovery_timeout_s) after all faults were healed"
+    return f"in the {timeout_ns / 1e9:g} s that it had to recover (recovery_timeout_s)"
 
 
 def _symptom(death: NodeDied) -> str:

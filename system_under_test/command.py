@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import os
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import KW_ONLY, dataclass, field, replace
 from pathlib import Path
 from typing import Any, Final, Self
 
 SOURCE_SUFFIXES: Final = (
-    *(".py", ".js", ".mjs", ".cjs", ".ts", ".java", ".jar", ".sh", ".bash", ".rb", ".pl", ".php"),
-    *(".lua", ".go", ".exs", ".clj", ".dll", ".so", ".sql"),
+    *(".py", ".pyc", ".js", ".mjs", ".cjs", ".ts", ".java", ".jar", ".sh", ".bash", ".rb", ".pl"),
+    *(".php", ".lua", ".go", ".exs", ".clj", ".dll", ".so", ".sql"),
     *(".conf", ".config", ".cfg", ".cnf", ".ini", ".properties", ".toml", ".xml", ".yaml", ".yml"),
     *(".pem", ".crt", ".key"),
 )
@@ -79,10 +80,17 @@ class Command:
                 return word
             # As in a shell, a bare name is never a program of ours.  Path("./a") drops its "./".
             is_path = isinstance(word, Path) or "/" in word
-            is_program = is_path and os.access(file, os.X_OK)
+            is_program = is_path and _is_executable(file)
             return str(file) if is_program or file.suffix in SOURCE_SUFFIXES else word
 
         if self.image is not None:  # Its arguments and variables are paths in the image.
             return replace(self, volumes={path: locate(it) for path, it in self.volumes.items()})
         env = {name: locate(value) for name, value in self.env.items()}
         return replace(self, argv=[locate(word) for word in self.argv], env=env)
+
+
+def _is_executable(file: Path) -> bool:
+    # On some file systems every file has the permission to be executed, even a database.
+    with suppress(OSError), file.open("rb") as opened:
+        return os.access(file, os.X_OK) and opened.read(4).startswith((b"\x7fELF", b"#!"))
+    return os.access(file, os.X_OK)

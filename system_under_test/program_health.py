@@ -7,7 +7,8 @@ system look unavailable.
 
 from __future__ import annotations
 
-from typing import Final
+import math
+from typing import Final, NamedTuple, Self
 
 from hearsay.base.units import SECOND
 from hearsay.histories.call import Indeterminate, Ok, Outcome
@@ -23,12 +24,24 @@ UNKNOWN_IN_A_ROW_MAX: Final = 5
 """After this many answers "info" in a row, a program has probably lost its only connection."""
 
 
+class Patience(NamedTuple):
+    """How long a program may go without a successful call: at first, and once it has had one."""
+
+    cold_ns: int
+    warm_ns: int
+
+    @classmethod
+    def of(cls, connect_timeout_s: float, recovery_timeout_s: float = math.inf) -> Self:
+        """Return times that let a new program try, before a system counts as not recovered."""
+        warm_s = min(connect_timeout_s, recovery_timeout_s / 3)
+        return cls(round(connect_timeout_s * SECOND), round(warm_s * SECOND))
+
+
 class ProgramHealth:
     """What one program has done lately.  All times are nanoseconds of one monotonic clock."""
 
-    def __init__(self, started_ns: int, timeout_ns: int, *, is_shared: bool) -> None:
-        """Give the program ``timeout_ns`` to get ready, and as long to get over any failure."""
-        self._timeout_ns = timeout_ns
+    def __init__(self, started_ns: int, patience: Patience, *, is_shared: bool) -> None:
+        self._patience = patience
         self._is_shared = is_shared
         self._has_served = False
         self._failing_since_ns: int = started_ns
@@ -53,7 +66,8 @@ class ProgramHealth:
 
     def replace_at_ns(self) -> int:
         """Return when to give up on the program if nothing changes; ``FOREVER`` or later: never."""
-        latest_ns = self._failing_since_ns + self._timeout_ns
+        cold_ns, warm_ns = self._patience
+        latest_ns = self._failing_since_ns + (warm_ns if self._has_served else cold_ns)
         # The quicker rules spare a program that has never served, so that an outage or a slow
         # first call cannot cause one restart after the other.
         if self._is_shared or not self._has_served:

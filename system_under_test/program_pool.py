@@ -16,7 +16,7 @@ from hearsay.system_under_test.client_lines import READY_LINE, decode_answer, en
 from hearsay.system_under_test.command import Command
 from hearsay.system_under_test.processes.child import describe_exit
 from hearsay.system_under_test.processes.piped import PipedProcess
-from hearsay.system_under_test.program_health import ProgramHealth
+from hearsay.system_under_test.program_health import Patience, ProgramHealth
 
 ANSWER_BYTES_MAX: Final = LINE_BYTES_MAX // 2
 """The journal must be able to hold the outcome, with more fields."""
@@ -64,14 +64,14 @@ class RunningProgram:
         silence: What it did instead of answering; ``None`` once it has answered a call.
     """
 
-    def __init__(self, spec: ProgramSpec, process: PipedProcess, timeout_ns: int) -> None:
+    def __init__(self, spec: ProgramSpec, process: PipedProcess, patience: Patience) -> None:
         self.spec: Final = spec
         self.clients = 0
         self.is_ready = self.has_ended = self.was_stopped = False
         self.error: ProgramError | None = None
         self.silence: str | None = f"did not print and flush {READY_LINE} in time"
         self._process = process
-        self._health = ProgramHealth(monotonic_ns(), timeout_ns, is_shared=spec.is_shared)
+        self._health = ProgramHealth(monotonic_ns(), patience, is_shared=spec.is_shared)
         self._last_id = 0
         self._unanswered: dict[int, asyncio.Future[Answer | None]] = {}
         """A call that has timed out stays here, cancelled, so that its late answer is no error."""
@@ -123,7 +123,7 @@ class RunningProgram:
         end = await asyncio.shield(self.reader)
         if self.error is not None:
             raise self.error
-        return f"the client program is gone (it {end}); see nodes/{self.spec.log.name}"
+        return f"the client program {end} (see nodes/{self.spec.log.name} in the run's directory)"
 
     async def _read_until_end(self) -> str:
         try:
@@ -194,10 +194,9 @@ class ProgramPool:
         first: The first program of the run; ``None`` if there has been none.
     """
 
-    def __init__(self, timeout_s: float) -> None:
-        """Give each program ``timeout_s`` to get ready, and as long to get over a failure."""
+    def __init__(self, patience: Patience) -> None:
         self.first: RunningProgram | None = None
-        self._timeout_ns = round(timeout_s * 1e9)
+        self._patience = patience
         self._programs: list[RunningProgram] = []
         self._had_answer = False
 
@@ -251,7 +250,7 @@ class ProgramPool:
             if unused.spec.node == spec.node and not (unused.clients or unused.has_ended):
                 unused.stop()
                 break
-        program = RunningProgram(spec, spawn(), self._timeout_ns)
+        program = RunningProgram(spec, spawn(), self._patience)
         self._programs.append(program)
         self.first = self.first or program
         return program

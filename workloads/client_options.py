@@ -41,8 +41,8 @@ class ClientOptions:
     )
     burst: int = option(
         0,
-        f"average number of calls that begin together; 0 picks 1, or {TXN_BURST} if you use"
-        " --system with the workload append, wr or mini",
+        f"average number of calls that begin together; by default {TXN_BURST} for the transactions"
+        " of your own system (append, wr, mini), and otherwise 1",
         most=1000,
     )
     reconnect_ops: int = option(
@@ -50,7 +50,7 @@ class ClientOptions:
     )
     retries: Retries = option(
         Retries.NONE,
-        "none: resend a request only if it was refused; exactly-once: also if it got no answer",
+        "whether an unanswered request is sent again: none for never, exactly-once for always",
     )
 
 

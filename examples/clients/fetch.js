@@ -33,6 +33,8 @@ async function answer(line) {
   try {
     print({ id: call.id, type: "ok", values: await execute(call) });
   } catch (error) {
+    // A bug in this program must crash it, so that Hearsay reports it. Network errors have a cause.
+    if (error instanceof ReferenceError || (error instanceof TypeError && !error.cause)) throw error;
     // Only a refused connection proves that the store never saw the request.
     const type = error.cause?.code === "ECONNREFUSED" ? "fail" : "info";
     print({ id: call.id, type, reason: String(error.cause ?? error) });

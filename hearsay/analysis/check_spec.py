@@ -461,7 +461,7 @@ def _configure_checker(
             return _configure_txn_checker(checker, requested)
         case _ if requested.transaction_flags:
             raise BadInput(
-                f"{requested.transaction_flags[0]} needs a workload of general transactions,"
+                f"{requested.transaction_flags[0]} needs a workload of read-write transactions,"
                 " such as"
                 f" --workload append, not {name}"
             )

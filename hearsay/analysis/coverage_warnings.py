@@ -12,7 +12,8 @@ from typing import Final, NamedTuple
 from hearsay.base.units import SECOND
 from hearsay.checker.fault_outcomes import fault_outcomes
 from hearsay.checker.fault_timeline import UndisturbedPeriods
-from hearsay.histories.call import Dequeue, Failed, Ok
+from hearsay.checker.reasons import reasons_of
+from hearsay.histories.call import Code, Dequeue, Failed, Ok
 from hearsay.histories.cluster.event import (
     Event,
     Interference,
@@ -81,6 +82,7 @@ def coverage_warnings(
     return [
         *skipped,
         *WarningKind.INTERFERENCE.of(interferences.values()),
+        *WarningKind.CLIENT_TROUBLE.of(_client_trouble(history, fault_free_calls)),
         *WarningKind.MISSED_RATE.of(_missed_rate(options, len(fault_free_calls), seconds)),
         *WarningKind.EARLY_FAULT.of(_early_fault(options, history.faults, calls)),
         *WarningKind.SILENT_NODE.of(_silent_nodes(options, calls, fault_free_calls)),
@@ -96,6 +98,21 @@ def _skipped_faults(events: Sequence[Event]) -> Iterator[str]:
     yield from skipped[:SKIPPED_FAULTS_MAX]
     if more := len(skipped[SKIPPED_FAULTS_MAX:]):
         yield f"{format_count(more, 'more fault')} never began"
+
+
+def _client_trouble(history: History, fault_free_calls: Sequence[Op]) -> Iterator[str]:
+    """Warn of crashes of the client, and of programs that were replaced without any fault."""
+    lost = [*_with_code(history.ops, Code.CLIENT_CRASHED)]
+    lost += _with_code(fault_free_calls, Code.CLIENT_GONE)
+    if lost:
+        yield (
+            f"your client crashed or was replaced in {format_count(len(lost), 'call')};"
+            f" the most frequent reason: {reasons_of(History(tuple(lost)))[0].text}"
+        )
+
+
+def _with_code(ops: Sequence[Op], code: Code) -> Iterator[Op]:
+    return (op for op in ops if not isinstance(op.outcome, Ok) and op.outcome.code is code)
 
 
 def _failed_dequeues(history: History) -> Iterator[str]:
@@ -122,7 +139,7 @@ def _missed_rate(options: RunOptions, call_count: int, seconds: float) -> Iterat
     expected = options.rate_hz * seconds
     if call_count < min(RATE_SHARE_MIN * expected, expected - RATE_SIGMAS * math.sqrt(expected)):
         yield (
-            "the rate was missed: while no fault was active, the clients made only"
+            "while no fault was active, the clients made only"
             f" {call_count / seconds:,.0f} calls a second instead of {options.rate_hz:,.0f}; raise"
             " --concurrency, or lower --rate"
         )

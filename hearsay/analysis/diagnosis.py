@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
+from itertools import chain, islice
 from operator import attrgetter
 from typing import Final, NamedTuple
 
@@ -20,10 +21,17 @@ from hearsay.analysis.fault_context import (
 )
 from hearsay.analysis.suspects import explain_by_faults
 from hearsay.checker.anomaly_times import visible_at
+from hearsay.checker.by_workload.missed_writes import accesses_of
 from hearsay.checker.fault_timeline import FAULT_ONSET_SLACK_NS
 from hearsay.checker.hangs import fault_at_onset
 from hearsay.checker.linearizability.explanation.phrases import OpDescriber
-from hearsay.checker.linearizability.explanation.symptoms import FROM_NOWHERE, FROM_THE_FUTURE
+from hearsay.checker.linearizability.explanation.symptoms import (
+    FAILED_WRITE,
+    FROM_NOWHERE,
+    FROM_THE_FUTURE,
+    LOST_WRITE,
+    STALE_READ,
+)
 from hearsay.checker.verdict import Anomaly, Invalid, Verdict
 from hearsay.histories.call import Add, Ok, Read, Txn, Value
 from hearsay.histories.cluster.fault_effects import Effect
@@ -67,6 +75,8 @@ _UNWRITTEN_READ_KINDS: Final = frozenset(
     | {"unexpected-element", "unexpected-entry", "unexpected-message"}
 )
 """The kinds and symptoms of anomalies in which something was read that nobody had written."""
+
+_EMPTY_READS_MIN: Final = 20
 
 _ZEROS: Final = frozenset(map(describe_value, (0, "", False, -1)))
 
@@ -254,7 +264,15 @@ def _is_unwritten(anomaly: Anomaly) -> bool:
 
 
 def _hint(anomaly: Anomaly, history: History) -> str:
-    """Name the likely mistake behind a read of something that had not been written; else ""."""
+    """Name the likely mistake in the user's client or system file; "" if there is none."""
+    if anomaly.symptom == FAILED_WRITE:
+        return (
+            "make sure that your client reports a failure only if the call certainly had no effect"
+        )
+    if anomaly.symptom in (LOST_WRITE, STALE_READ) and _has_only_empty_reads(history):
+        return (
+            "no read found any value, so make sure that your client reads the keys that it writes"
+        )
     if not _is_unwritten(anomaly) or not _is_before_faults(anomaly, history):
         return ""
     seen = set(map(describe_value, infer_initial_values(history, before_writes=True).values()))
@@ -267,6 +285,14 @@ def _hint(anomaly: Anomaly, history: History) -> str:
         "the data may be left from an earlier run. Keep it in node.directory, which is new for each"
         " run, or delete it in setup()"
     )
+
+
+def _has_only_empty_reads(history: History) -> bool:
+    """Return whether there are many reads, and all of them found their key empty."""
+    reads = (op for op in history.ops if isinstance(op.call, Read))
+    values = (it.value for op in reads for it in accesses_of(op))
+    first = list(islice(values, _EMPTY_READS_MIN))
+    return len(first) == _EMPTY_READS_MIN and all(it is None for it in chain(first, values))
 
 
 def _diagnose_nodes(history: History, anomaly: Anomaly) -> Diagnosis:

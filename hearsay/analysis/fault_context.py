@@ -66,9 +66,10 @@ def describe_damage(fault: FaultWindow, nodes: Collection[str]) -> str:
         lost = [(node, file) for node, file in fault.lost_files if node in nodes]
         if not lost:
             return ""
-        files = list_names({file for _, file in lost})
+        names = {file for _, file in lost}
+        files, noun = list_names(names), "file" if len(names) == 1 else "files"
         owners = _format_nodes({node for node, _ in lost})
-        return f"the power loss at {when} dropped unsynced data of {files} on {owners}"
+        return f"the power loss at {when} dropped unsynced data of the {noun} {files} on {owners}"
     # These faults learn only when they are undone which system calls they have hit.
     if effects & (Effect.DEGRADES_DISK | Effect.MAY_END_PROCESS):
         record = fault.evidence

@@ -66,7 +66,9 @@ class UserException(Exception):
 
     def __init__(self, error: BaseException, location: str | None) -> None:
         unloadable = loader_error(error)
-        text = ": ".join(line.strip() for line in str(unloadable or error).splitlines())
+        # The text of a SyntaxError would repeat its location.
+        cause = error.msg if isinstance(error, SyntaxError) and location else unloadable or error
+        text = ": ".join(line.strip() for line in str(cause).splitlines())
         self.message: Final = f"{type(error).__name__}: {text}" if text else type(error).__name__
         super().__init__(f"{self.message} ({location})" if location else self.message)
         self.__cause__ = error

@@ -103,10 +103,12 @@ class Spec(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     Attributes:
         name: Name of the campaign; by default the file's.
         known: The file that lists known failures.
-        canary: Bug for the self-test, or "none". By default, only the built-in cluster has one.
-        keep: Which runs are kept in the store.
+        canary: A bug to plant in one extra run, as a self-test of the checkers; or "none". By
+            default, only the built-in cluster has one.
+        keep: Which runs are kept on disk.
         fail_fast: Stop at the first violation, and shrink it even if that exceeds the budget.
-        no_effect_percent: Largest share of runs in which no fault may take effect.
+        no_effect_percent: The campaign is inconclusive if no fault took effect in more than this
+            percentage of its runs.
     """
 
     matrix: tuple[Matrix, ...]

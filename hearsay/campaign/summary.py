@@ -367,8 +367,8 @@ def _coverage_gaps(table: Sequence[SummaryRow], no_effect_percent: float) -> Ite
     for mode, counts in _counts_by_mode(row for row in table if not row.is_random).items():
         if 100 * counts[NO_EFFECT] > no_effect_percent * counts.total():
             yield (
-                f"no fault took effect in {format_count(counts[NO_EFFECT], 'run')}, but that is"
-                f" allowed in at most {no_effect_percent:g}% of the {mode} runs"
+                f"no fault took effect in {format_count(counts[NO_EFFECT], 'run')}, which is"
+                f" more than the permitted {no_effect_percent:g}% of the {mode} runs"
             )
     for mode, counts in _counts_by_mode(table).items():
         if not counts.total():

@@ -62,7 +62,8 @@ def overview_lines(summary: Summary) -> Iterator[str]:
     if summary.calls:
         yield f"{impact}; {format_count(summary.calls, 'call')} checked."
     if vacuous := summary.counts[NO_EFFECT] + summary.counts[TOLERATED]:
-        yield f"{format_count(vacuous, 'run')} tested too little to count."
+        runs = format_count(vacuous, "run")
+        yield f"{runs} tested too little, for example because no fault took effect."
     missing = [
         *(name for name, count in impact.exercised.items() if not count),
         *(name for name in sorted(impact.assertions) if not impact.assertions[name]),

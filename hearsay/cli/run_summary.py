@@ -46,6 +46,8 @@ def print_run_summary(
     if has_details:
         for line in _statistics_lines(run, verbose=verbose):
             console.print(line)
+    for line in version_lines(run.options, run.events):
+        console.print(f"  {line}.")
     # A stack trace often shows the cause, so it comes first, and is shown even beside a proof.
     others = (*ineffective_fault_lines(run.events), *run.warnings) if has_details else ()
     warnings = [f"warning: {it}" for it in dict.fromkeys((*run.stack_traces, *others))]
@@ -85,14 +87,15 @@ def _statistics_lines(run: RunResult, *, verbose: bool) -> Iterator[str]:
         f"  {format_count(counts.total, 'operation')}: {counts.ok:,} ok, {counts.failed:,} failed,"
         f" {counts.unknown:,} unknown."
     )
-    if verbose or not isinstance(run.overall, Valid) or counts.ok < OK_SHARE_MIN * counts.total:
+    is_unexplained = counts.unknown and not run.history.faults
+    is_poor = not isinstance(run.overall, Valid) or counts.ok < OK_SHARE_MIN * counts.total
+    if verbose or is_unexplained or is_poor:
         yield from (f"  {line}" for line in reason_lines(reasons_of(run.history)))
     if (impact := run.impact) is None:
         yield f"  {format_count(len(run.history.effective_faults), 'fault')}."
     else:
         service = impact.describe_service() if verbose and impact.faults else ""
         yield f"  {'; '.join(filter(None, (str(impact), service, impact.describe_stalls())))}."
-    yield from (f"  {line}." for line in version_lines(run.options, run.events))
     yield from metric_lines(run.metrics)
 
 

@@ -58,7 +58,7 @@ PAUSE_CUT: Final = FaultKind(
     fixed_templates(Simultaneous((Isolate(Leader()), Pause(Leader())))),
 )
 CLOCK_CUT: Final = FaultKind(
-    "the leader is isolated while its clock is so slow that it outlasts its successor's election",
+    "the leader is isolated, and its clock is so slow that it still leads after the next election",
     fixed_templates(Simultaneous((ClockRate(Leader(), -500_000), Isolate(Leader())))),
 )
 CLOCK_FAILOVER: Final = FaultKind(

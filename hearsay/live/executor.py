@@ -61,6 +61,8 @@ so the limit is longer than a usual start; a slower one goes on by itself.  The 
 ``stop_timeout_s`` is added.
 """
 
+EARLY_CRASHES_MAX: Final = 30
+
 _CLIENT_TROUBLES: Final = {
     Code.CLIENT_STARTING: (
         "the client program was still starting, or busy with an earlier call; see nodes/clients.log"
@@ -123,6 +125,8 @@ class LiveRun:
         self.is_signalled = False
         """Whether the first interrupt of the run came from a signal."""
         self._connect_hangs = 0
+        self._has_injected = False
+        self._early_crashes = 0
         self._has_warned = False
         self._next_shortage_check_ns = 0
         self._starting: Collection[NodeId] = []
@@ -266,6 +270,7 @@ class LiveRun:
                     if type(event := effect.event) is Completed:
                         event = self._with_client_state(event)
                         events += (*self._connect_hang_notes(event), *self._interferences(event))
+                        self._count_early_crash(event.outcome)
                     events.append(event)
                 case Dispatch():
                     calls[effect.process] = effect.call
@@ -275,6 +280,7 @@ class LiveRun:
                     calls.pop(process, None)
                     self._close_client(process)
                 case Inject() | Undo() | HealCluster() | ProbeConnectivity() | AwaitSettled():
+                    self._has_injected |= type(effect) is Inject
                     self._steps.put_nowait(effect)
                 case ExpediteUndo():
                     self._system.nodes.skip_start_wait.set()
@@ -344,6 +350,16 @@ class LiveRun:
                 outcome = Failed("not sent: connect() did not return in time", code=outcome.code)
         return replace(event, node=client.last_node, outcome=outcome)
 
+    def _count_early_crash(self, outcome: Outcome) -> None:
+        """End the run if the client keeps crashing before any fault, since it cannot be valid."""
+        if isinstance(outcome, Ok) or outcome.code is not Code.CLIENT_CRASHED or self._has_injected:
+            return
+        self._early_crashes += 1
+        if self._early_crashes == EARLY_CRASHES_MAX:
+            problem = f"{outcome.reason}; your client crashed in {EARLY_CRASHES_MAX} calls"
+            # The report writes to the journal, so it must wait for the events of this batch.
+            asyncio.get_running_loop().call_soon(self._system.guarded.report_user_error, problem)
+
     def _connect_hang_notes(self, completed: Completed) -> list[Note]:
         """Return a note, once, if the calls of all clients in a row have timed out connecting."""
         is_stuck = self._clients[completed.process].connecting
@@ -360,7 +376,7 @@ class LiveRun:
         text = (
             f"all client programs were starting or busy with calls that had timed out {when}"
             if self._system.guarded.has_client_programs
-            else f"all clients hung in connect() {when}; give it a time limit, or lower"
+            else f"all clients hung in connect() {when}; to give up sooner, lower"
             " Clients.connect_timeout_s"
         )
         return [Note(time=completed.time, text=text, topic="clients")]

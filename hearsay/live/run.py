@@ -279,13 +279,13 @@ async def _await_first_settling(options: RunOptions, run: RunDirectory, system: 
 
 def _call_for_run(system: System, options: RunOptions) -> System:
     system = copy.copy(system)
-    with wrap_user_errors("--system: for_run()", system.for_run):
+    with wrap_user_errors("error in your code: for_run()", system.for_run):
         configured: object = call_with_watchdog(
             partial(system.for_run, options), "for_run()", QUERY_TIMEOUT_S
         )
     if not isinstance(configured, System):
         raise user_error_in(
-            system.for_run, f"--system: for_run() returned {configured!r}, not a System"
+            system.for_run, f"error in your code: for_run() returned {configured!r}, not a System"
         )
     return with_network(configured, system.network)
 

@@ -127,7 +127,7 @@ def _summary(anomaly: Anomaly, history: History, shown_max: int) -> Iterator[str
     elif anomaly.details:
         yield "  The evidence:"
         yield from map(_indented, _excerpt(anomaly.details, shown_max))
-    elif anomaly.headline:
+    elif anomaly.headline and anomaly.explanation != anomaly.why:
         yield f"  {printable(as_sentence(anomaly.explanation))}"
     yield from _diagnosis_lines(anomaly)
     if anomaly.rule:
@@ -226,8 +226,9 @@ def _invalid_lines(verdicts: Mapping[str, Verdict], history: History) -> Iterato
         yield from _anomaly_lines(*first, history)
         if others:
             yield f"  And {len(others):,} more like it (--json prints their evidence):"
-        for _, other in others[:SHOWN_MAX]:
-            yield _elide_middle(f"    {headline_of(other).summary}")
+        summaries = dict.fromkeys(headline_of(other).summary for _, other in others)
+        for summary in list(summaries)[:SHOWN_MAX]:
+            yield _elide_middle(f"    {summary}")
 
 
 def _anomaly_lines(checker: str, anomaly: Anomaly, history: History) -> Iterator[str]:

@@ -207,7 +207,7 @@ class RunOptions(Struct, frozen=True, kw_only=True):
     at_events: Annotated[
         bool,
         RunOption(
-            help="Time half of the faults to hit right after an event, such as an election, a"
+            help="Inject half of the faults right after an event, such as an election, a"
             " restart, a write to a file or a line in a log.",
             group=FAULTS,
         ),
@@ -225,10 +225,9 @@ class RunOptions(Struct, frozen=True, kw_only=True):
     failover_time_s: Annotated[
         float | None,
         RunOption(
-            help="How long a fault on the leader waits for another node to take over; this may"
-            " extend the run. A value below 12s also shortens all other faults, and the gaps"
-            " between them.  [default: 12s, without extending the run; a campaign measures"
-            " it]",
+            help="How long a fault on the leader waits for another node to take over. If you set"
+            " this, the run is extended as needed. A shorter time than the default also shortens"
+            " the other faults.  [default: 12s; a campaign measures it]",
             name="failover-time",
             unit=" s",
             metavar=DURATION,
@@ -335,8 +334,8 @@ class RunOptions(Struct, frozen=True, kw_only=True):
     machine: Annotated[
         dict[str, str],
         RunOption(
-            help="Set the seed, timing or memory of a deterministic run's machine: seed, call-ns, "
-            "sync-us or memory-mb. Can be given several times.",
+            help="Set the seed, the speed or the memory of a deterministic run's machine;"
+            " 'hearsay docs deterministic' lists the names. Can be given several times.",
             metavar="NAME=VALUE",
             only_live=True,
             parser=NAMED_VALUES,

@@ -174,7 +174,7 @@ def _detect_format(source: TextFile, head: str) -> str:
             return name
     raise source.error_at(
         f"unknown format: the file begins with {start[:20]!a}, but must be a journal, EDN, JSON, "
-        f"a Jepsen log or notation{_OTHER_FORMATS_HINT}",
+        f"a Jepsen log or Hearsay's text notation{_OTHER_FORMATS_HINT}",
         FILE_START,
     )
 

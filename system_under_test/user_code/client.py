@@ -227,7 +227,7 @@ class GuardedClient(OperationClient):
         except TypeError as error:
             assert self._client is not None
             shape = describe_shape(self._system.shapes, call)
-            explained = TypeError(f"{error}; the answer must be {shape}") if shape else error
+            explained = TypeError(f"{error}. A successful answer is {shape}") if shape else error
             if isinstance(self._client, ProgramClient):
                 return UserException(self._client.reject_line(str(explained)), None)
             user_error = UserException(explained, defined_at(self._client.call))
@@ -377,8 +377,8 @@ def _to_outcome(answer: object, call: Call, shapes: Answers, sent: SentKinds) ->
         and UnusualKind.BOOL not in sent
     ):
         raise TypeError(
-            f"{answer!r} is not a valid answer to a compare-and-set: return the value that was"
-            " there, or Failed(...) if nothing was replaced and the old value is unknown"
+            f"{answer!r} is not a valid answer to a compare-and-set. If your system answers only"
+            " yes or no, return Ok(call.expected) for yes, and Failed(...) for no"
         )
     answers: tuple[Any, ...] = outcome.values
     # Unless sets are the values, a set lists the elements of a stock object, as a tuple does.
@@ -391,9 +391,7 @@ def _to_outcome(answer: object, call: Call, shapes: Answers, sent: SentKinds) ->
     for kind, part in find_unusual(values):
         # A driver's b"5", "5" or 5.0 for a 5 would look like a value that nobody wrote.
         if kind not in sent and kind is not UnusualKind.BOOL:
-            advice = (
-                "" if isinstance(part, frozenset | dict) else f"; convert it with int({part!r})"
-            )
+            advice = "" if isinstance(part, frozenset | dict) else "; convert it to an integer"
             raise TypeError(
                 f"the client returned {answer!r}, which contains {kind.value}, but Hearsay has"
                 f" written no such value{advice}"

@@ -26,6 +26,7 @@ from hearsay.system_under_test.command import Command
 from hearsay.system_under_test.hosts.host import Host, on_host
 from hearsay.system_under_test.node import Node
 from hearsay.system_under_test.processes.errors import ProcessFailed
+from hearsay.system_under_test.program_health import Patience
 from hearsay.system_under_test.program_pool import ProgramPool
 from hearsay.system_under_test.system import Client, Settling, System, overrides
 from hearsay.system_under_test.user_code.broken_client import BrokenClientDetector
@@ -80,7 +81,9 @@ class GuardedSystem:
         self.shapes: Answers = {}
         self.sent_kinds = SentKinds()
         self._broken_client = BrokenClientDetector()
-        self.programs: Final = ProgramPool(system.clients.connect_timeout_s)
+        self.programs: Final = ProgramPool(
+            Patience.of(system.clients.connect_timeout_s, system.recovery_timeout_s)
+        )
         self._loop: UserLoop | None = None
         self._watchdog: asyncio.Task[None] | None = None
 
@@ -125,7 +128,7 @@ class GuardedSystem:
         first = self.programs.first
         if first is not None and not self.has_answered and not self.programs.has_answer:
             raise UserCodeFailed(
-                f"--system: the client program answered no call: it {first.silence};"
+                f"error in your code: the client program answered no call: it {first.silence};"
                 f" its stderr is in {first.spec.log}"
             )
 
@@ -149,15 +152,20 @@ class GuardedSystem:
         argv: Any = command.argv
         env: Any = command.env
         if isinstance(argv, str) or not isinstance(argv, Sequence) or not (argv or command.image):
-            raise UserCodeFailed(f"--system: command() returned {argv!r}, not a list of strings")
+            raise UserCodeFailed(
+                f"error in your code: command() returned {argv!r}, not a list of strings"
+            )
         if any(isinstance(argument, Command) for argument in argv):
             raise UserCodeFailed(
-                "--system: command() returned several Commands; return one, with a list of programs"
+                "error in your code: command() returned several Commands; return one, with a list"
+                " of programs"
             )
         if not isinstance(env, Mapping):
-            raise UserCodeFailed(f"--system: command() returned env={env!r}, not a dict")
+            raise UserCodeFailed(f"error in your code: command() returned env={env!r}, not a dict")
         if command.image is not None and self.system.user is not None:
-            raise UserCodeFailed("--system: an image runs as its own user; remove System.user")
+            raise UserCodeFailed(
+                "error in your code: an image runs as its own user; remove System.user"
+            )
         command = command.with_sources(node.system_directory, node.directory)
         argv, env = command.argv, command.env
         if argv and all(isinstance(argument, list | tuple) and argument for argument in argv):
@@ -176,10 +184,10 @@ class GuardedSystem:
         ends_it = overrides(self.system, "kill") and overrides(self.system, "teardown")
         if not ends_it and (program := next(remote_commands(argv), None)):
             raise UserCodeFailed(
-                f"--system: command() uses {program}, so faults would miss the server, and it would"
-                " outlive the run; name its image, with Command([...], image=...) ('hearsay docs"
-                " images'), or inherit from Controlled and define address() in place of command()"
-                " ('hearsay docs elsewhere')"
+                f"error in your code: command() uses {program}, so faults would miss the server,"
+                " and it would outlive the run; name its image, with Command([...], image=...)"
+                " ('hearsay docs images'), or inherit from Controlled and define address() in"
+                " place of command() ('hearsay docs elsewhere')"
             )
 
     async def address(self, node: Node) -> tuple[str, int]:
@@ -191,12 +199,14 @@ class GuardedSystem:
         address = await self._run_or_fail(self.method("address"), node, timeout_s=QUERY_TIMEOUT_S)
         host, colon, port = str(address).rpartition(":")
         if not (colon and host and port.isdecimal()):
-            raise UserCodeFailed(f"--system: address() returned {address!r}, not 'host:port'")
+            raise UserCodeFailed(
+                f"error in your code: address() returned {address!r}, not 'host:port'"
+            )
         try:
             return await asyncio.to_thread(socket.gethostbyname, host), int(port)
         except OSError as error:
             raise UserCodeFailed(
-                f"--system: address(): cannot resolve {host!r}: {error}"
+                f"error in your code: address(): cannot resolve {host!r}: {error}"
             ) from error
 
     async def setup(self, nodes: Sequence[Node]) -> None:
@@ -236,7 +246,7 @@ class GuardedSystem:
             await self._run_with_timeout(SETUP_TIMEOUT_S, self.method("start"), node)
         except UserException as error:
             if error.is_user_error:
-                raise UserCodeFailed(f"--system: start(): {error}") from error
+                raise UserCodeFailed(f"error in your code: start(): {error}") from error
             raise ProcessFailed(f"{node.name}: start(): {error}") from error
 
     async def connect(self, node: Node, nodes: Sequence[Node], thread: UserThread) -> Client:
@@ -420,7 +430,7 @@ class GuardedSystem:
         try:
             return await self._run_with_timeout(timeout_s, method, *arguments)
         except UserException as error:
-            raise UserCodeFailed(f"--system: {method.__name__}(): {error}") from error
+            raise UserCodeFailed(f"error in your code: {method.__name__}(): {error}") from error
 
     async def _query(self, method: Callable[..., Any], *arguments: object) -> Any:
         """Return ``method(*arguments)``, a call of a user's method, within ``QUERY_TIMEOUT_S``.

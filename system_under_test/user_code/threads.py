@@ -209,7 +209,10 @@ class UserLoop:
                 self._answers.wake()
 
     def _begin(self, job: Job) -> None:
-        self._loop.create_task(self._await(job))
+        if self._is_closed:  # The loop might end before a new task has taken its first step.
+            job.close_coroutine()
+        else:
+            self._loop.create_task(self._await(job))
 
     async def _await(self, job: Job) -> None:
         job.task = task = asyncio.current_task(self._loop)

@@ -43,7 +43,7 @@ def test_a_headline_says_only_what_happened(explanation: str, brief: str, headli
     [
         ("terms never go back", 0, 'This violates the invariant "terms never go back".'),
         ("nonlinearizable", 4, "The history is not linearizable. Hearsay found 4 more violations."),
-        ("G-cursor", 0, 'This violation is reported as "G-cursor".'),
+        ("G-cursor", 0, 'The kind of this violation is "G-cursor".'),
     ],
 )
 def test_the_kind_and_the_count_are_whole_sentences(kind: str, more: int, text: str) -> None:

@@ -16,7 +16,8 @@ def project(tmp_path: Path) -> Path:
     for name in ("server.py", "a.conf", "own.conf", "n0/own.conf", "changes.log"):
         (tmp_path / name).touch()
     (tmp_path / "server").write_text("#!/bin/sh\npwd\n")
-    (tmp_path / "server").chmod(0o755)
+    for name in ("server", "changes.log"):
+        (tmp_path / name).chmod(0o755)
     return tmp_path
 
 

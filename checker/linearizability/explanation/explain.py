@@ -345,14 +345,14 @@ def _answers_before(count: int) -> str:
 
 
 def _describe_dead_end(end: DeadEnd) -> str:
-    return f"in the possible state {end.state}: {end.reason}"
+    return f"if the state was {end.state}: {end.reason}"
 
 
 def _describe_briefly(op: Op) -> str:
     is_answered = isinstance(op.outcome, Ok)
     outcome = describe_outcome(op.call, op.outcome, abridge) if is_answered else "assumed"
     separator = " " if outcome.startswith(ANSWER_ARROW) else ": "
-    return f"{op.process}: {describe_call(op.call)}{separator}{outcome}"
+    return f"process {op.process}: {describe_call(op.call)}{separator}{outcome}"
 
 
 @dataclass(frozen=True, slots=True)

@@ -77,7 +77,8 @@ def explain_run(name: str, store: Path, *, as_json: bool) -> ExitCode:
     for line in (*ineffective_fault_lines(journal.events), *warnings):
         console.print(f"warning: {line}", style="yellow")
     console.print()
-    console.print(f"started {record.started}, at git commit {record.commit or 'unknown'}")
+    commit = f", at git commit {record.commit}" if record.commit else ""
+    console.print(f"started {record.started}{commit}")
     if verdict is not None:
         console.print(f"report  {short_path(run.report)}")
     console.print(f"repeat  {record.command}")

@@ -141,7 +141,8 @@ def write_new_file(destination: Path, text: bytes) -> None:
             file.write(text)
     except FileExistsError:
         raise BadInput(
-            f"{destination} already exists, and is left as it is; choose another name"
+            f"{destination} already exists, so it was not written; move it away, or pass another"
+            " file name to this command"
         ) from None
     except OSError as error:
         raise BadInput(f"{destination}: cannot write it: {error.strerror}") from error

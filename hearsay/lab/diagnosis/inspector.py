@@ -16,7 +16,6 @@ from hearsay.checker.leadership_transfers import check_transfers
 from hearsay.checker.verdict import Anomaly, Inconclusive, Verdict
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.lab.cluster.client_log import Attempt, by_operation, check_indexes, read_attempts
-from hearsay.lab.diagnosis.exercised import count_exercised
 from hearsay.lab.diagnosis.message_capture import capture
 from hearsay.lab.diagnosis.messages import WriteId, infer_messages
 from hearsay.lab.diagnosis.routes import routes_from_attempts, routes_from_traces, writes_of
@@ -24,6 +23,7 @@ from hearsay.lab.diagnosis.trace_files import read_traces
 from hearsay.lab.diagnosis.wrong_answers import TraceDiagnoser
 from hearsay.lab.simulated.audits import AUDITS, check_stored_audits
 from hearsay.lab.simulated.checks import trace_checks
+from hearsay.lab.simulated.exercised import count_exercised
 from hearsay.lab.simulated.plan import read_plan, simulation_options_of
 from hearsay.runs.store import RunDirectory
 

@@ -14,8 +14,8 @@ from hearsay.checker.impact import impact_of
 from hearsay.checker.verdict import Valid, combine
 from hearsay.histories.cluster.event import JournalHeader, without_calls
 from hearsay.histories.journal import JournalWriter, write_trace
-from hearsay.lab.diagnosis.exercised import count_exercised, count_failovers
 from hearsay.lab.simulated.audits import write_audits
+from hearsay.lab.simulated.exercised import count_exercised, count_failovers
 from hearsay.lab.simulated.run import SimulationResult
 from hearsay.library.run_result import RunResult, analyze_run
 from hearsay.nemesis import schedule as schedules

@@ -294,7 +294,7 @@ class PageCache:
             reason = (
                 "all was synced"
                 if reached
-                else "it had not written to any file that this fault covers"
+                else "it had no unsynced data in any file that this fault covers"
             )
             parts.append(f"lost nothing, because {reason}")
         elif not reached:

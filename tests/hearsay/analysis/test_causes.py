@@ -62,6 +62,9 @@ def test_a_fault_is_blamed_or_cleared_only_if_the_times_allow_it(
     assert diagnosed(check(history, CasRegister()), history).diagnosis == message
 
 
+EMPTY_READS = "".join(f"\n{process}: read x -> nil [3 s, 4 s]" for process in range(20))
+
+
 @pytest.mark.parametrize(
     ("text", "hint"),
     [
@@ -70,6 +73,8 @@ def test_a_fault_is_blamed_or_cleared_only_if_the_times_allow_it(
         ("0: read x -> 41 [1 s, 2 s]\n0: read y -> 0 [3 s, 4 s]", "left from an earlier run"),
         ("0: read x -> 1 [1 s, 2 s]\n0: write x 1 [3 s, 4 s]", "left from an earlier run"),
         ("0: write x 1 [1 s, 2 s]\n0: read x -> nil [3 s, 4 s]", ""),
+        ("0: write x 1 [1 s, 2 s]" + EMPTY_READS, "reads the keys that it writes"),
+        ("0: write x 1: failed [1 s, 2 s]\n0: read x -> 1 [3 s, 4 s]", "certainly had no effect"),
         ("0: write x 1 [1 s, 2 s]\n0: read x -> 41 [3 s, 4 s]", ""),
     ],
 )

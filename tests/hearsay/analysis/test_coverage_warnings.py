@@ -11,7 +11,7 @@ import pytest
 
 from hearsay.analysis.coverage_warnings import coverage_warnings
 from hearsay.base.units import SECOND, Nanos
-from hearsay.histories.call import Dequeue, Failed, Ok, Outcome, Write
+from hearsay.histories.call import Code, Dequeue, Failed, Ok, Outcome, Write
 from hearsay.histories.cluster.event import (
     Completed,
     Event,
@@ -40,6 +40,7 @@ def stored(
     rate_hz: float = 20,
     skipped: int = 0,
     nodes: int = 3,
+    code: Code | None = None,
 ) -> RunDirectory:
     """Store a run of 15 s with 20 calls a second and a fault from 5 s to 8 s.
 
@@ -54,7 +55,7 @@ def stored(
     events += [Note(time=Nanos(1), text="left out: why", fault=1 + it) for it in range(skipped)]
     for op, tick in enumerate(tick for tick in range(300) if is_made(tick / 20)):
         time, node = Nanos(tick * SECOND // 20 + 1), tick % concurrency
-        outcome = Failed("not now") if fails(tick / 20, node) else Ok()
+        outcome = Failed("not now", code=code) if fails(tick / 20, node) else Ok()
         events += [
             Invoked(time=time, op=op, process=ProcessId(node), call=Write("x", op)),
             Completed(time=time, op=op, process=ProcessId(node), outcome=outcome, node=f"n{node}"),
@@ -123,6 +124,17 @@ def test_a_standstill_during_the_faults_is_reported_wherever_the_verdict_is(
     assert f"warning: {warning}" in hearsay_here("check", run.path).stdout
     assert json.loads(run.verdict.read_text())["warnings"] == [warning]
     assert warning in run.report.read_text(encoding="utf-8")
+
+
+@pytest.mark.parametrize(
+    ("code", "second", "is_reported"),
+    [(Code.CLIENT_CRASHED, 6, True), (Code.CLIENT_GONE, 2, True), (Code.CLIENT_GONE, 6, False)],
+)
+def test_even_one_crash_of_the_client_is_reported(
+    tmp_path: Path, code: Code, second: int, *, is_reported: bool
+) -> None:
+    warnings = warnings_of(stored(tmp_path, fails=lambda at, _: at == second, code=code))
+    assert any("your client crashed" in it for it in warnings) is is_reported
 
 
 def test_a_single_node_is_not_expected_to_answer_during_faults(tmp_path: Path) -> None:

@@ -99,7 +99,7 @@ def test_a_promise_that_does_not_fit_is_refused(workload: str, promise: str, mes
         ({"consistency_model": "bounded-staleness"}, "needs a bound"),
         (
             {"consistency_model": "serializable"},
-            "--consistency-model serializable needs a workload of general transactions",
+            "--consistency-model serializable needs a workload of read-write transactions",
         ),
         (
             {"workload": "append", "consistency_model": "regular"},

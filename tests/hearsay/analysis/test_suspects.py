@@ -121,7 +121,7 @@ def test_a_fault_is_cleared_if_the_write_was_read_after_it(read: str, named: lis
 def test_the_diagnosis_names_the_file_that_lost_its_unsynced_data() -> None:
     assert diagnosis(lost_write(at(2.155, "power"))) == (
         "n0 acknowledged x = 2 and lost power 55.0 ms later (power, 2.155 s to 3.155 s)."
-        " The power loss at 2.155 s dropped unsynced data of wal on n0."
+        " The power loss at 2.155 s dropped unsynced data of the file wal on n0."
         " After the restart, x was 1 again"
     )
 
@@ -138,7 +138,7 @@ def test_other_faults_of_disks_say_what_they_did(name: str, *, is_named: bool) -
 def test_a_death_is_explained_by_the_fault_that_damaged_the_files() -> None:
     death = Anomaly("unexpected death", "", at=7000 * MS, nodes=("n0",))
     history = lost_write(at(3, "power"), at(5, "kill"))
-    assert "unsynced data of wal" in diagnose_by_faults(history, death).description
+    assert "unsynced data of the file wal" in diagnose_by_faults(history, death).description
 
 
 def poll(node: str, at_ms: int, role: str, applied: int) -> StatusPoll:

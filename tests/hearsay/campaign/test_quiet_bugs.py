@@ -83,7 +83,7 @@ seeds = "1"
     ("flaw", "faults", "code", "message"),
     [
         ("absent", "membership:transfer", 0, "election safety, terms never go back; not checked"),
-        ("no-transfer", "membership:transfer", 3, "no-effect"),
+        ("no-transfer", "membership:transfer", 3, "no fault took effect"),
         ("two-leaders", "none", 1, "both leader of term 2"),
         ("write-cycle", "none", 1, "G0"),
     ],
@@ -93,6 +93,6 @@ def test_the_exit_code_shows_the_bug(
 ) -> None:
     (tmp_path / "quiet.py").write_text(SYSTEM)
     (tmp_path / "quiet.toml").write_text(CAMPAIGN.format(flaw=flaw, faults=faults))
-    done = hearsay("campaign", "quiet.toml", "--jobs", "1", cwd=tmp_path)
+    done = hearsay("campaign", "quiet.toml", "--jobs", "1", "-v", cwd=tmp_path)
     assert done.returncode == code, done
     assert message in done.stdout

@@ -101,9 +101,9 @@ def test_the_worst_run_decides_and_a_missed_canary_makes_the_best_unknown(
 @pytest.mark.parametrize(
     ("spared", "code", "message"),
     [
-        ({0, 2}, 0, "2 runs tested too little to count."),
-        ({0, 2, 3}, 3, "3 runs, but that is allowed in at most 5% of the simulated runs."),
-        ({1}, 3, "1 run, but that is allowed in at most 5% of the live runs."),
+        ({0, 2}, 0, "2 runs tested too little, for example because no fault took effect."),
+        ({0, 2, 3}, 3, "3 runs, which is more than the permitted 5% of the simulated runs."),
+        ({1}, 3, "1 run, which is more than the permitted 5% of the live runs."),
     ],
 )
 def test_runs_without_effect_are_counted_apart_up_to_a_share(

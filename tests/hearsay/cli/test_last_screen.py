@@ -50,7 +50,7 @@ def test_a_stack_trace_is_mentioned_beside_the_proof(tmp_path: Path) -> None:
 def test_a_suggested_command_finds_its_run_in_any_store(tmp_path: Path) -> None:
     plan = sample_plan(0, {"bug": "stale-read", "time_s": 5.0})
     run = store_run(store := tmp_path / "it's my store", simulate(plan))
-    for verb, suggested in (("explain", "check"), ("check", "log")):
+    for verb, suggested in (("explain", "check"), ("check", "replay")):
         done = hearsay_here(verb, "latest", "--store", store)
         _, _, args = (done.stdout + done.stderr).partition(f" hearsay {suggested} ")
         assert shlex.split(args.partition("\n")[0]) == [str(run.path)], done

@@ -104,7 +104,7 @@ def test_help_imports_nothing_heavy() -> None:
         "print(sorted(heavy & set(sys.modules)))\n"
     )
     message = python("-c", watch)
-    assert "Run a live cluster" in message
+    assert "Find consistency bugs" in message
     assert message.splitlines()[-1] == "[]"
 
 

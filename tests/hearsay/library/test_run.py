@@ -189,7 +189,7 @@ def test_a_simulated_run_takes_a_schedule_and_its_command_repeats_it(tmp_path: P
     )
     assert (run.word, run.faults) == ("invalid", ("kill",))
     assert len(run.dependency_graph()) == len(run.history.ops)
-    again = hearsay_here(*shlex.split(run.command)[1:], cwd=tmp_path)
+    again = hearsay_here(*shlex.split(run.command)[1:], "-v", cwd=tmp_path)
     assert again.returncode == 1
     assert run.signatures[0] in again.stdout
 

@@ -132,7 +132,7 @@ def test_the_best_so_far_is_stored_at_once_and_survives_an_interruption(store: R
             raise KeyboardInterrupt
 
     found = shrunk(store, on_progress=interrupt)
-    assert (found.end_reason, found.is_measured) == ("interrupted", False)
+    assert (found.end_reason, found.is_measured) == ("it was interrupted", False)
     assert found.run is not None
     assert found.run.directory == store.find("latest-failed")
 
@@ -161,7 +161,7 @@ def test_trouble_is_no_failure(
     store: RunStore, monkeypatch: pytest.MonkeyPatch, change: dict[str, Any]
 ) -> None:
     monkeypatch.setattr(shrink, "make_run", lambda *a, **k: replace(steps_of(*a, **k), **change))
-    with pytest.raises(EnvironmentFailure, match="no trial came to a verdict"):
+    with pytest.raises(EnvironmentFailure, match="no trial reached a verdict"):
         shrunk(store, 2)
     assert len(list(store.runs())) == 1
 

@@ -256,9 +256,9 @@ def test_a_campaign_shows_a_violation_on_a_full_disk_and_what_was_never_true(
         seeds = "1"
         """
     )
-    done = run_command("campaign", file, "--store", tmp_path / "runs")
+    done = run_command("campaign", file, "-v", "--store", tmp_path / "runs")
     assert done.returncode == 1, done.stderr
     printed = " ".join(done.stdout.split())
-    assert "1 valid, 1 invalid" in printed
+    assert "1 of 2 runs failed" in printed
     assert "liveness: failed assertion: a write fails" in printed
     assert "1 of 2 came true never true Sometimes 'an element is negative'" in printed

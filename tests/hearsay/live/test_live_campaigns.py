@@ -49,7 +49,7 @@ def lines_until(campaign: subprocess.Popen[str], text: str) -> Iterator[str]:
 
 def started(store: Path, *arguments: str) -> subprocess.Popen[str]:
     return subprocess.Popen(
-        command("run", "--store", store, *arguments), stdout=subprocess.PIPE, text=True
+        command("run", "-v", "--store", store, *arguments), stdout=subprocess.PIPE, text=True
     )
 
 
@@ -107,11 +107,11 @@ def test_a_wrong_node_is_caught_and_the_anomaly_named(
     tmp_path: Path, bug: str, faults: str, anomaly: str
 ) -> None:
     arguments = ("--bug", bug, "--faults", faults, "--time", "5", "--seed", "6")
-    done = caught_live(tmp_path, *arguments)
-    assert f"--bug {bug} --seed 6" in done.stdout
+    caught_live(tmp_path, *arguments)
     explained = hearsay_here("explain", "latest-failed", "--store", tmp_path)
     assert explained.returncode == 1
     assert anomaly in explained.stdout
+    assert f"--bug {bug} --seed 6" in explained.stdout
 
 
 @pytest.mark.deep
@@ -148,7 +148,7 @@ def test_killing_the_harness_leaves_no_process_and_a_history_that_can_be_checked
     for recorded in (run.journal, run.path):
         result = hearsay_here("check", recorded, "--store", tmp_path)
         assert result.returncode == 3, result
-        assert "the run ended before the cluster could settle" in result.stdout
+        assert "the run ended before its recovery could be checked" in result.stdout
 
 
 @pytest.mark.deep

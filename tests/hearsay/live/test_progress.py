@@ -40,6 +40,14 @@ def run(project: Path, typed: str, code: int) -> tuple[str, RunDirectory]:
 
 
 @pytest.mark.deep
+def test_a_client_that_keeps_crashing_ends_the_run_although_some_calls_work(project: Path) -> None:
+    read = 'Ok(await self.ask(f="get", key=key))'
+    edit(project / "system.py", read, 'Ok(await self.ask(f="get", key=key) and misspelt)')
+    message, _ = run(project, "--faults none --time 1h", 2)
+    assert message.count("NameError") == 1
+
+
+@pytest.mark.deep
 def test_a_system_without_leaders_is_paced_and_its_schedule_has_the_times(project: Path) -> None:
     message, made = run(project, "--faults kill --time 8 --seed 1", 0)
     assert "no leader is known" not in message
@@ -60,7 +68,7 @@ def test_a_stall_is_reported_or_a_violation(project: Path, limit: str, code: int
     edit(project / "server.py", "import json", "import json, time")
     edit(project / "system.py", "(System):\n", f"(System):\n    stall_max_s = {limit}\n")
     message, _ = run(project, "--faults none --time 3 --timeout 5s", code)
-    assert "longest stall" in message
+    assert ("the system stalled" if code else "longest stall") in message
     assert ("n0: compacting" in message) == bool(code)
 
 

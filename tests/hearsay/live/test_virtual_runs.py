@@ -286,7 +286,7 @@ def test_a_campaign_takes_a_crashing_client_for_bad_input(
     task = Task(number=0, live=True, seed=1, given_options={})
     result = job_runner.run_job(settings, RunJob(task=task))
     assert isinstance(result, TaskResult)
-    assert result.is_bad_input == ("your client crashed" in result.sentence) == (kind is Crashing)
+    assert result.is_bad_input == ("client crashed in" in result.sentence) == (kind is Crashing)
     assert bool(list(virtual.store.runs())) == (kind is Crashing), "only a valid run is deleted"
 
 

@@ -398,7 +398,7 @@ def test_a_node_that_cannot_start_is_reported_as_in_a_live_run(project: Path) ->
     message = say(project, "run", *FAILING, code=4)
     assert "no licence" in message
     assert "/run/hearsay" not in message
-    assert "make it again with: hearsay run" in say(project, "replay", code=2)
+    assert "run it again with: hearsay run" in say(project, "replay", code=2)
 
 
 def test_hypothesis_finds_and_shrinks_a_schedule_that_always_fails(project: Path) -> None:

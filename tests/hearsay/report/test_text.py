@@ -41,7 +41,7 @@ def test_a_screen_has_the_first_violation_and_says_how_to_see_the_others() -> No
         "    op 3: process 0: write x 3: ok  [events 6, 7]",
         "  Diagnosis: n0 had it.",
     ]
-    kind = '  This violation is reported as "found".'
+    kind = '  The kind of this violation is "found".'
     assert screen({"b": Invalid((early,))}) == [*proof, kind]
     assert screen({"a": Invalid((late,)), "b": Invalid((early,))}) == [
         *proof,
@@ -124,7 +124,7 @@ def test_of_many_anomalies_the_first_of_each_kind_is_shown_in_full() -> None:
     assert sum(line.startswith("lost (") for line in lines) == 1
     assert sum(line.startswith("found (") for line in lines) == 1
     assert "  And 4 more like it (--json prints their evidence):" in lines
-    assert lines.count("    Why") == 4
+    assert lines.count("    Why") == 1, "equal headlines are shown once"
 
 
 def test_long_lines_are_shortened_in_the_middle() -> None:

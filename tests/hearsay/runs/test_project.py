@@ -146,7 +146,7 @@ def test_looking_runs_no_code_that_an_edited_run_names(
     (run.nodes / "n0/trace.jsonl").touch()  # Only then does ``log`` need the inspector.
     for command in ("check", "report", "explain --initial 0", "log", "export --to shiviz"):
         done = hearsay_here(*command.split(), cwd=home)
-        assert (done.returncode, "is not loaded" in done.stderr) == (2, True), done
+        assert (done.returncode, "does not load" in done.stderr) == (2, True), done
     for command in ("explain", "runs", "check --model register", "export --to perfetto"):
         hearsay_here(*command.split(), cwd=home)
     assert not (home / "ran").exists()

@@ -174,7 +174,7 @@ def test_run_is_checked_again_by_the_file_that_it_names(
     journal = latest / "journal.jsonl"
     assert command("check", journal, "--workload", f"{file}:Tickets")[0] == 1
     code, message = command("check", journal)
-    assert (code, "never makes Hearsay run code" in message) == (2, True)
+    assert (code, "never runs code" in message) == (2, True)
     file.unlink()
     code, message = command("check", latest)
     assert (code, "it is missing" in message) == (2, True)
@@ -206,14 +206,14 @@ def test_log_read_without_its_count_ends_the_run() -> None:
     code, message = run("--workload", "log", "--set", "answer=Ok([])")
     assert code == 2
     assert "Ok(()) is not a valid answer to Read(key='log')" in message
-    assert "must be Ok([dropped, entry, entry, ...])" in message
+    assert "answer is Ok([dropped, entry, entry, ...])" in message
 
 
 @pytest.mark.usefixtures("file")
 def test_answer_in_a_tuple_ends_the_run_with_its_spelling() -> None:
     code, message = run("--set", "answer=Ok((1,))")
     assert code == 2
-    assert "one argument for each answered step: write Ok(1);" in message
+    assert "one argument for each answered step: write Ok(1)." in message
 
 
 @pytest.mark.usefixtures("file")

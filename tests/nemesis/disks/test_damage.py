@@ -285,6 +285,6 @@ def test_a_run_catches_a_store_without_checksums(
     done = hearsay_here(
         *("run", "--system", SYSTEM, "--nodes", "1", "--workload", "set-full"),
         *("--set", f"checksums={checksums}", "--faults", "damage"),
-        *("--time", "6", "--seed", "1", "--store", tmp_path),
+        *("--time", "6", "--seed", "1", "-v", "--store", tmp_path),
     )
     assert (done.returncode, message in done.stdout) == (code, True), done

@@ -98,6 +98,6 @@ async def test_only_a_fault_on_a_bypassed_link_does_not_count(tmp_path: Path) ->
             await system.controls.links.impose([Link("n0", peer)], Refusing())
             did[peer] = await system.controls.links.lift([Link("n0", peer)], Refusing())
     assert did["n1"].effect is False
-    assert "n0 and n1 were connected past the proxies" in did["n1"].description
+    assert "n0 and n1 were connected directly" in did["n1"].description
     assert "--network hosts" in did["n1"].description
     assert did["n2"].effect is True

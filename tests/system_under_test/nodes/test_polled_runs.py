@@ -50,4 +50,4 @@ def test_run_warns_of_methods_that_say_nothing_or_too_little(tmp_path: Path) -> 
     done = hearsay.run(Silent, workload="set", nodes=1, time=1, faults="none", store=tmp_path)
     assert "raft" not in done.verdicts
     assert any("log() never answered" in line for line in done.warnings)
-    assert any("no invariant was exercised" in line for line in done.warnings)
+    assert any("no invariant could be checked" in line for line in done.warnings)

@@ -238,11 +238,11 @@ async def test_plain_clients_that_block_hold_up_nobody_in_their_batch(blocked: s
         (Ok(), "Ok() is not a valid answer to Read"),
         (Ok(1j), "1j cannot be recorded"),
         (Ok((None,)), "write Ok(None)"),
-        (Ok(b"1"), "convert it with int(b'1')"),
+        (Ok(b"1"), "convert it to an integer"),
         (Ok(Decimal(12)), "Decimal('12') cannot be recorded"),
-        (Ok(12.0), "convert it with int(12.0)"),
-        (Ok("12"), "convert it with int('12')"),
-        (Ok((3, "12")), "convert it with int('12')"),
+        (Ok(12.0), "convert it to an integer"),
+        (Ok("12"), "convert it to an integer"),
+        (Ok((3, "12")), "convert it to an integer"),
     ],
 )
 async def test_an_answer_of_a_wrong_type_is_unknown_and_blames_the_client(
@@ -303,7 +303,7 @@ async def test_a_short_list_is_an_answer(elements: list[int], *, is_declared: bo
 async def test_a_compare_and_set_answers_with_a_value_and_not_with_its_success() -> None:
     async with guarded(StandIn(call=lambda: Ok(True))) as system:
         await GuardedClient(system, NODE, ()).call(CompareAndSet("x", 1, 2))
-        assert "return the value that was there" in str(system.user_error)
+        assert "return Ok(call.expected) for yes" in str(system.user_error)
 
 
 @pytest.mark.parametrize("value", [b"1", "12", 12.0, {"a": [1]}, {1}])

@@ -258,10 +258,10 @@ def test_details_show_the_prefix_and_every_state_that_was_possible() -> None:
     assert details == (
         "first impossible answer: process 1: read x -> 7  [events 5, 6]; "
         "the 2 answers before it can be explained",
-        "one valid order of the earlier operations is: 0: write x 1: ok | "
-        "2: write x 3: assumed | "
-        "3: read x -> 3",
-        "in the possible state 3: the register held 3, but the read answered 7",
+        "one valid order of the earlier operations is: process 0: write x 1: ok | "
+        "process 2: write x 3: assumed | "
+        "process 3: read x -> 3",
+        "if the state was 3: the register held 3, but the read answered 7",
     )
 
 

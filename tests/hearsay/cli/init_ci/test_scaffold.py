@@ -113,7 +113,7 @@ def test_an_empty_folder_gets_a_starter_and_a_second_call_keeps_everything(
     assert system_of() == "system.py"
     assert read_spec(Path("nightly.toml"))[0].matrix[0].randomize
     assert Path(argv_of(WORKFLOW, "python -m pip")[-1]).read_bytes() == b"wheel"
-    assert capsys.readouterr().out.count("wrote ") == 6
+    assert capsys.readouterr().out.count("wrote ") == 7
 
     put("nightly.toml", Path("nightly.toml").read_text() + "nodes = 1\n")
     before = contents()

@@ -32,7 +32,7 @@ def check(*arguments: str) -> object:
         (("--option", "accounts=3"), "--option accounts only affects"),
         (("--rename", "raed=read"), "--rename: "),
         (("--rename", "read"), "does not have the form NAME=NAME"),
-        (("--sequential-keys",), "needs a workload of general transactions"),
+        (("--sequential-keys",), "needs a workload of read-write transactions"),
         (("--draw", "pictures"), "--draw works only for transactions"),
     ],
 )

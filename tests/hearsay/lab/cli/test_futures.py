@@ -45,7 +45,7 @@ def test_futures_that_fail_are_counted_and_can_be_repeated(tmp_path: Path) -> No
 
     again = hearsay_here(*shlex.split(command), *here)
     repeated = RunStore(tmp_path).find("latest-failed")
-    assert again.stdout.splitlines()[0] == done.stdout.splitlines()[0]
+    assert f"seed {BAD_SEED}: {again.stdout.splitlines()[0]}" == done.stdout.splitlines()[0]
     assert repeated.path != failed.path
     assert repeated.journal.read_bytes() == failed.journal.read_bytes()
 

@@ -69,7 +69,7 @@ def test_no_run_is_left_half_checked_when_enough_have_failed(tmp_path: Path) -> 
     assert all(run.verdict.exists() for run in runs)
     assert f" {len(runs)} simulated in " in done.stdout
     assert "Diagnosis" in done.stdout, "the proof of the first failure is shown"
-    assert "Enough runs have failed; 99,99" in done.stdout
+    assert "Enough runs had failed, so 99,99" in done.stdout
 
 
 @pytest.mark.full
