@@ -90,7 +90,10 @@ def fault_outcomes(events: Iterable[Event]) -> tuple[FaultOutcome, ...]:
         elif fault not in began:
             continue
         elif fault in ended and ended[fault].effect is False:
-            description = f"{name} had no effect: {ended[fault].evidence or began[fault].detail}"
+            beyond = " beyond that of a kill" if began[fault].kind == "power" else ""
+            description = (
+                f"{name} had no effect{beyond}: {ended[fault].evidence or began[fault].detail}"
+            )
             found.append(FaultOutcome(took_effect=False, description=description))
         else:
             took_effect = ended[fault].effect if fault in ended else None

@@ -228,7 +228,7 @@ def _lag_start_times(event: Settled) -> list[int]:
 
 
 def _describe_timeout(timeout_ns: int) -> str:
-    return f"in the {timeout_ns / 1e9:g} s that it had to recover (recovery_timeout_s)"
+    return f"in the {timeout_ns / 1e9:g} s allowed for recovery (recovery_timeout_s)"
 
 
 def _symptom(death: NodeDied) -> str:

@@ -270,7 +270,7 @@ def conclude(
         details = _join_notes(observed.left_out_text, note)
         return Inconclusive(
             Cause.NOTHING_TO_CHECK,
-            f"nothing was observed: no {observed.what}{f' ({details})' if details else ''}",
+            f"there were no {observed.what}{f' ({details})' if details else ''}",
         )
     counted = format_count_phrase(observed.used, observed.what)
     return Valid(observed, _join_notes(counted, note, observed.left_out_text))

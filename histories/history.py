@@ -305,7 +305,7 @@ def _check_invariants(ops: Sequence[Op]) -> None:
         latest = op.invoked
         if not op.invoked <= op.completed <= FOREVER:
             raise _op_error(
-                op, "completed", f"is {op.completed}, but the op was invoked at {op.invoked}"
+                op, "completed", f"is {op.completed} ns, but the call began at {op.invoked} ns"
             )
         if not 0 <= op.process <= _PROCESS_MAX:
             raise _op_error(op, "process", f"is {op.process}, which is not a valid process number")
@@ -318,7 +318,7 @@ def _check_invariants(ops: Sequence[Op]) -> None:
             raise _op_error(op, "process", f"{op.process} calls again after an indeterminate op")
         if op.invoked < busy_until:
             raise _op_error(
-                op, "process", f"{op.process} already has an op in flight until time {busy_until}"
+                op, "process", f"{op.process} is busy with another call until {busy_until} ns"
             )
         last_completed[op.process] = op.completed
         if isinstance(op.outcome, Ok) and not is_valid_answer_count(

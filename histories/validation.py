@@ -15,6 +15,15 @@ from hearsay.base.spelling import not_one_of, suggest_choices
 _UNKNOWN: Final = re.compile(r"Object contains unknown field `(.*?)`")
 _INVALID_ENUM: Final = re.compile(r"Invalid enum value '(.*)'")
 _MISSING: Final = re.compile(r"Object missing required field `(.*?)`")
+_WRONG_TYPE: Final = re.compile(r"Expected `([^`]*)`(?:, got `(\w+)`|( .*))")
+_TYPE_NAMES: Final = {
+    "int": "an integer",
+    "float": "a number",
+    "str": "a string",
+    "bool": "a boolean",
+    "array": "a list",
+    "object": "a table",
+}
 
 
 def parse_validation_error(
@@ -28,7 +37,14 @@ def parse_validation_error(
     found = re.findall(r"\.([\w-]+)|\[(\d+)\]", path)
     field: FieldPath = tuple(name or int(index) for name, index in found)
     if missing := _MISSING.match(problem):
-        return (*field, missing[1]), "is missing"
+        field = (*field, missing[1])
+        values = ", ".join(_enum_values(_types_at(kind, field)))
+        return field, f"is missing; choose one of {values}" if values else "is missing"
+    if wrong := _WRONG_TYPE.fullmatch(problem):
+        # Null stands for a field that is left out, and TOML cannot even write it.
+        expected = (_TYPE_NAMES.get(it, it) for it in wrong[1].split(" | ") if it != "null")
+        ending = wrong[3] or f", but is {_TYPE_NAMES.get(wrong[2], wrong[2])}"
+        return field, f"must be {' or '.join(expected) or 'null'}{ending}"
     if unknown := _UNKNOWN.match(problem):
         names = [each.encode_name for each in _fields(_types_at(kind, field))]
         advice = f"; {suggest_choices(unknown[1], names)}" if names else ""

@@ -27,7 +27,7 @@ from hearsay.nemesis.schedule import Schedule, TimedFault
 from hearsay.nemesis.target import TARGETS_BY_NAME, Role
 from hearsay.nemesis.trigger import ChangesFile, LogsLine, Trigger
 
-_ON_REQUEST: Final = "only on request"
+_ON_REQUEST: Final = "it must be named in --faults"
 _NOT_SIMULATED: Final[Mapping[type[Trigger], str]] = dict.fromkeys(
     (LogsLine, ChangesFile),
     "simulated nodes have neither logs nor files; use 'hearsay run' for this",
@@ -105,7 +105,7 @@ class Catalogue:
         return next(filter(None, map(self.unsupported_reason, faults)))
 
     def describe_missing(self, kind: str, nodes: Sequence[NodeId]) -> list[str]:
-        """Say which faults a possible ``kind`` lacks, and why: "power: only on request".
+        """Say which faults a possible ``kind`` lacks, and why: "power: it must be named ...".
 
         Raises:
             ImpossiblePlan: The kind is not possible; see ``templates``.
@@ -146,7 +146,7 @@ class Catalogue:
                 by_reason[self.explain_unsupported(kind, nodes)].append(kind)
             elif not self._are_default(supported[kind]):
                 damages = isinstance(supported[kind][0], DamageFault)
-                by_reason[_ON_REQUEST + ", or with Files(tolerates_damage=...)" * damages].append(
+                by_reason[_ON_REQUEST + ", or needs Files(tolerates_damage=...)" * damages].append(
                     kind
                 )
         return dict(by_reason)
@@ -176,6 +176,7 @@ class Catalogue:
             return "name", f"the system has no fault {fault.name!r} of its own"
         for name in fault.__struct_fields__:
             if isinstance(target := getattr(fault, name), Role) and target.name not in self.roles:
-                return name, not_one_of(target.name, (*TARGETS_BY_NAME, *self.roles))
+                problem = not_one_of(target.name, (*TARGETS_BY_NAME, *self.roles))
+                return name, f'{problem}. To name nodes, write a list, such as ["n0"]'
         reason = self.unsupported_reason(fault)
         return None if reason is None else ("kind", f"{kind_of(fault)}: {reason}")

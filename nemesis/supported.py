@@ -140,7 +140,9 @@ def _mechanisms(system: System) -> Mapping[object, Mechanism]:
     return {
         **({Cut: _METHODS} if overrides(system, "cut") else {}),
         Capability.MEMBERSHIP: _METHODS,
-        Capability.CLOCK: Mechanism("a patch in the vDSO", vdso_unsupported_reason),
+        Capability.CLOCK: Mechanism(
+            "patching the process's clock functions", vdso_unsupported_reason
+        ),
         **dict.fromkeys((Capability.POWER, Capability.DISK, Capability.CRASH), SUPERVISOR),
         Capability.DAMAGE: Mechanism("changing files"),
         LinkFault: switch if system.network == "hosts" else transport,
@@ -181,8 +183,8 @@ def _missing_requirements(system: System) -> Mapping[object, str]:
         )
     if system.network != "hosts" and system.messages is None:
         missing[Lossy] = (
-            "must declare System.messages, so that the proxies can recognize single messages, or"
-            " run with --network hosts"
+            'must declare messages = "lines" or "grpc", so that the proxies can recognize single'
+            " messages, or run with --network hosts"
         )
     return missing
 

@@ -136,7 +136,7 @@ class Finding:
             if model not in weakest and not implied_by(model).isdisjoint(weakest)
         ]
         such_as = f", such as {join_names(violated)}" if violated else ""
-        names = f"; it is also a case of {join_names(kinds[1:])}" if len(kinds) > 1 else ""
+        names = f"; the cycle also counts as {join_names(kinds[1:])}" if len(kinds) > 1 else ""
         reasons = self.details[len(self.details) - len(self.steps) :]
         return Anomaly(
             kind=self.kind,

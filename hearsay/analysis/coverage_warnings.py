@@ -13,7 +13,7 @@ from hearsay.base.units import SECOND
 from hearsay.checker.fault_outcomes import fault_outcomes
 from hearsay.checker.fault_timeline import UndisturbedPeriods
 from hearsay.checker.reasons import reasons_of
-from hearsay.histories.call import Code, Dequeue, Failed, Ok
+from hearsay.histories.call import Code, Dequeue, Failed, Ok, lacks_answer
 from hearsay.histories.cluster.event import (
     Event,
     Interference,
@@ -37,6 +37,9 @@ _WARNED: Final = (InterferenceKind.PAUSE, InterferenceKind.FULL_DISK, Interferen
 RATE_SHARE_MIN: Final = 0.8
 RATE_SIGMAS: Final = 6
 """Chance explains a lack of this many times the square root of the expected number of calls."""
+
+UNKNOWN_SHARE_MAX: Final = 0.05
+"""A few calls are late on any busy machine."""
 
 SKIPPED_FAULTS_MAX: Final = 5
 """Name at most this many faults that never began, so that the verdict stays on the screen."""
@@ -83,6 +86,7 @@ def coverage_warnings(
         *skipped,
         *WarningKind.INTERFERENCE.of(interferences.values()),
         *WarningKind.CLIENT_TROUBLE.of(_client_trouble(history, fault_free_calls)),
+        *WarningKind.UNKNOWN_OUTCOMES.of(_unknown_outcomes(fault_free_calls)),
         *WarningKind.MISSED_RATE.of(_missed_rate(options, len(fault_free_calls), seconds)),
         *WarningKind.EARLY_FAULT.of(_early_fault(options, history.faults, calls)),
         *WarningKind.SILENT_NODE.of(_silent_nodes(options, calls, fault_free_calls)),
@@ -106,8 +110,18 @@ def _client_trouble(history: History, fault_free_calls: Sequence[Op]) -> Iterato
     lost += _with_code(fault_free_calls, Code.CLIENT_GONE)
     if lost:
         yield (
-            f"your client crashed or was replaced in {format_count(len(lost), 'call')};"
+            f"your client crashed or was stuck in {format_count(len(lost), 'call')};"
             f" the most frequent reason: {reasons_of(History(tuple(lost)))[0].text}"
+        )
+
+
+def _unknown_outcomes(fault_free_calls: Sequence[Op]) -> Iterator[str]:
+    unknown = tuple(op for op in fault_free_calls if lacks_answer(op.outcome))
+    if len(unknown) >= UNKNOWN_SHARE_MAX * max(len(fault_free_calls), 100):
+        yield (
+            f"{len(unknown):,} of {len(fault_free_calls):,} calls got no definite answer although"
+            " no fault was active, so check your client and the nodes' logs; the most frequent"
+            f" reason: {reasons_of(History(unknown))[0].text}"
         )
 
 

@@ -13,15 +13,22 @@ from hearsay.histories.formatting import (
     natural_key,
 )
 from hearsay.histories.history import FaultWindow
+from hearsay.histories.op import FOREVER
 
 
 def describe_active_faults(faults: Sequence[FaultWindow], node: str, at_ns: int) -> str:
     """Describe the cuts, pauses and clock faults of ``node`` at that time; "" if none."""
     return " and ".join(
-        f"{what} ({fault.kind} since {format_seconds(fault.began)})"
+        f"{what} ({_describe_period(fault)})"
         for fault in faults
         if fault.began <= at_ns <= fault.ended and (what := _describe_effect(fault, node))
     )
+
+
+def _describe_period(fault: FaultWindow) -> str:
+    if fault.ended == FOREVER:
+        return f"{fault.kind} since {format_seconds(fault.began)}"
+    return f"{fault.kind}, {format_seconds(fault.began)} to {format_seconds(fault.ended)}"
 
 
 def clock_shifted_nodes(faults: Sequence[FaultWindow]) -> set[str]:

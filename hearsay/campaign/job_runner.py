@@ -57,13 +57,12 @@ from hearsay.runs.store import CAMPAIGNS, RunDirectory, RunStore
 from hearsay.runs.system_table import BUILT_IN
 from hearsay.runs.verdict_file import anomaly_labels, describe_verdict, verdict_message
 from hearsay.shrinking.reproduction import describe_size
-from hearsay.system_under_test.definition import recovery_timeout_s
 
 CANARY_RUNS_MAX: Final = 50
-OVERTIME_MAX_S: Final = 120.0
-"""A run may outlast the budget by its system's recovery time-out, but by no more than this.
+OVERTIME_S: Final = 120.0
+"""A run may outlast the budget by this long.
 
-Any sooner, nobody could tell a slow system from one that is stuck.
+A system that hangs needs its whole recovery time-out, and then slow final reads, to be found out.
 """
 _KILL_GRACE_S: Final = 30.0
 """A run is interrupted this long before its worker is killed, so that it can still be checked."""
@@ -194,8 +193,7 @@ def _run_task(
         )
         if seconds_left is not None:
             planned_s = task.expected_seconds + (spec.options.failover_time_s or 0)
-            overtime_s = min(recovery_timeout_s(spec.system), OVERTIME_MAX_S)
-            limit_s = min(limit_s, max(seconds_left, planned_s) + overtime_s)
+            limit_s = min(limit_s, max(seconds_left, planned_s) + OVERTIME_S)
         with _interrupting_after(limit_s):
             run = make_run(store, spec, watcher, check_seconds=seconds, campaign=settings.campaign)
         if run and not keep_valid and run.directory is not None:
@@ -258,6 +256,8 @@ def _task_result(
 ) -> TaskResult:
     decided = {name: it for name, it in run.verdicts.items() if not isinstance(it, Inconclusive)}
     early_end = f" ({run.incomplete.reason})" if run.incomplete else ""
+    if isinstance(run.overall, Inconclusive) and run.overall.cause is Cause.INTERRUPTED:
+        early_end = " (the campaign was out of time or was stopped; replay the run to finish it)"
     result = TaskResult(
         task=task.number,
         verdict=verdict_in_campaign(run, task),

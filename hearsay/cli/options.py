@@ -119,7 +119,8 @@ NilReadsOption = Annotated[
     str | None,
     typer.Option(
         help="What a read of null or 'key does not exist' means in this file: the key was absent,"
-        " or the read should be ignored. By default, the history must be valid either way.",
+        " or the read should be ignored. By default, the verdict is inconclusive if that"
+        " makes a difference.",
         autocompletion=completer_for("analysis.check_spec:NIL_READS"),
         metavar="MEANING",
         rich_help_panel=READING,
@@ -149,7 +150,8 @@ ConsistencyOption = Annotated[
     typer.Option(
         help="Guarantee to check. For single objects: linearizable (the default), sequential, "
         "regular, safe, monotonic-reads or bounded-staleness. For transactions: "
-        "strict-serializable (the default) or another level; these can be given several times.",
+        "strict-serializable (the default) or another isolation level. Repeat the option to check"
+        " several levels.",
         autocompletion=OPTION_COMPLETERS["consistency-model"],
         metavar="MODEL",
         rich_help_panel=CHECKING,
@@ -208,7 +210,7 @@ AroundOption = Annotated[
     typer.Option(
         metavar="OP|failure",
         help="Show only what happened around one operation (give its number) or around the run's "
-        "failure (give 'failure'). 'failure' is assumed if you give no filter at all.",
+        "failure (give 'failure'). Without any filter, only the key of the failure is shown.",
         rich_help_panel=SELECTING,
     ),
 ]
@@ -241,7 +243,7 @@ UnderOption = Annotated[
     float | None,
     typer.Option(
         metavar="GIB",
-        help="Stop pruning when all runs together take less than this many GiB of disk.",
+        help="Let --prune delete only as many runs as it takes to get below this many GiB.",
         rich_help_panel=DELETING,
     ),
 ]

@@ -53,7 +53,9 @@ def print_run_summary(
     warnings = [f"warning: {it}" for it in dict.fromkeys((*run.stack_traces, *others))]
     for line in warnings if verbose else first_warnings(warnings):
         console.print(line, style="yellow")
-    if run.incomplete is not None and not run.has_user_error:
+    if run.has_user_error:
+        console.print("If the system's answer caused this, see: hearsay docs your-own-system")
+    elif run.incomplete is not None:
         console.print(f"The run is incomplete: {run.incomplete.reason}.", style="yellow")
     if run.unsaved:
         console.print(f"The verdict was not saved: {run.unsaved}", style="yellow")
@@ -87,9 +89,7 @@ def _statistics_lines(run: RunResult, *, verbose: bool) -> Iterator[str]:
         f"  {format_count(counts.total, 'operation')}: {counts.ok:,} ok, {counts.failed:,} failed,"
         f" {counts.unknown:,} unknown."
     )
-    is_unexplained = counts.unknown and not run.history.faults
-    is_poor = not isinstance(run.overall, Valid) or counts.ok < OK_SHARE_MIN * counts.total
-    if verbose or is_unexplained or is_poor:
+    if verbose or not isinstance(run.overall, Valid) or counts.ok < OK_SHARE_MIN * counts.total:
         yield from (f"  {line}" for line in reason_lines(reasons_of(run.history)))
     if (impact := run.impact) is None:
         yield f"  {format_count(len(run.history.effective_faults), 'fault')}."

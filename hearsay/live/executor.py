@@ -68,7 +68,7 @@ _CLIENT_TROUBLES: Final = {
         "the client program was still starting, or busy with an earlier call; see nodes/clients.log"
     ),
     Code.CLIENT_GONE: "the client program had ended, or was replaced; see nodes/clients.log",
-    Code.CLIENT_CRASHED: "the client crashed instead of answering that the outcome is unknown",
+    Code.CLIENT_CRASHED: "your client crashed during the call",
 }
 
 

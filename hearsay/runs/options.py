@@ -294,8 +294,8 @@ class RunOptions(Struct, frozen=True, kw_only=True):
     reads: Annotated[
         str,
         RunOption(
-            help="Kind of reads: linearizable, lease, local (which may be stale), or mixed (an "
-            "unchecked lease read before each linearizable one).",
+            help="Kind of reads: linearizable, lease, local (which may be stale), or mixed"
+            " (linearizable, with extra lease reads that are not checked).",
             group=ONLY_BUILT_IN,
             metavar="KIND",
         ),

@@ -10,6 +10,7 @@ from typing import NamedTuple
 class WarningKind(Enum):
     INTERFERENCE = "interference"
     CLIENT_TROUBLE = "client trouble"
+    UNKNOWN_OUTCOMES = "unknown outcomes"
     MISSED_RATE = "missed rate"
     EARLY_FAULT = "early fault"
     SILENT_NODE = "silent node"

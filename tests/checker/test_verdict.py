@@ -30,7 +30,7 @@ def test_observations_decide_between_valid_and_unknown() -> None:
     assert conclude((), READS, "1 key") == Valid(READS, "3 reads; 1 key; left out: 2 reads of nil")
     assert conclude((), NOTHING, "1 key") == Inconclusive(
         Cause.NOTHING_TO_CHECK,
-        "nothing was observed: no reads (left out: 2 reads of nil; 1 key)",
+        "there were no reads (left out: 2 reads of nil; 1 key)",
     )
 
 

@@ -122,7 +122,7 @@ def test_a_broken_law_names_step_and_field(steps: tuple[TimedFault, ...], proble
 @pytest.mark.parametrize(
     ("old", "new", "problem"),
     [
-        ("{", "", "Expected `object`, got `str`"),
+        ("{", "", "must be a table, but is a string"),
         ("}", "", "not JSON: "),
         ('"schema_version": 1,', "", "schema_version: is missing"),
         (
@@ -130,14 +130,14 @@ def test_a_broken_law_names_step_and_field(steps: tuple[TimedFault, ...], proble
             '"schema_version": 9',
             "schema_version: 9, but this program reads only version",
         ),
-        ('"at_ns": 10', '"at_ns": "x"', "step 1: at_ns: Expected `int`, got `str`"),
+        ('"at_ns": 10', '"at_ns": "x"', "step 1: at_ns: must be an integer, but is a string"),
         ('"at_ns": 20', '"at_ns": 19', "step 2: at_ns: 19 is before 20"),
         ('"at_ns": 10,', "", "step 1: at_ns: is missing"),
         ('"partition:isolate"', '"explode"', "step 0: fault.kind: Invalid value 'explode'"),
         ('"leader"', '"boss"', "step 0: fault.target.role: Invalid value 'boss'"),
         ('"latency_ns": 5', '"latency_ns": 0', "step 1: fault: latency_ns: 0 is not positive"),
         ('"jitter_ns": 0', '"jitter_ns": 6', "step 1: fault: jitter_ns: 6 is not in 0..5"),
-        ('"steps": [', '"steps": 3, "x": [', "steps: Expected `array`, got `int`"),
+        ('"steps": [', '"steps": 3, "x": [', "steps: must be a list, but is an integer"),
     ],
 )
 def test_a_bad_file_names_step_and_field(old: str, new: str, problem: str) -> None:

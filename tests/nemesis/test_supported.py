@@ -175,7 +175,7 @@ def test_the_built_in_cluster_earns_every_stock_fault_but_upgrades() -> None:
     stock = SIMULATED_FAULTS.kinds.keys() - with_variants("upgrade")
     assert catalogue.supported().keys() == {*stock, "clock-failover"}
     excluded = catalogue.excluded_kinds(node_names(5))
-    assert excluded.pop("only on request")
+    assert excluded.pop("it must be named in --faults")
     assert list(excluded.values()) == [["upgrade", "upgrade:rolling", "upgrade:back"]]
     assert "gossip-cut" not in catalogue_of(system(command=method, messages="grpc")).kinds
 
@@ -221,7 +221,7 @@ def test_a_run_says_what_its_kinds_leave_out() -> None:
     options = RunOptions(seed=1, system="etcd", faults=("all", "power"))
     lines = describe_omitted_faults(options, load_catalogue(options))
     assert all(line.startswith("--faults all leaves out ") for line in lines)
-    assert any("damage: only on request" in line for line in lines)
+    assert any("damage: it must be named in --faults" in line for line in lines)
     assert not any("power" in line for line in lines)
     assert (
         describe_omitted_faults(
@@ -248,7 +248,9 @@ def test_all_damages_only_a_system_that_tolerates_it() -> None:
     assert five.isdisjoint(faults(intolerant, "disk"))
     assert "damage" not in catalogue_of(intolerant).default_kinds()
     left_out = catalogue_of(intolerant).excluded_kinds(THREE)
-    assert left_out["only on request, or with Files(tolerates_damage=...)"] == ["damage"]
+    assert left_out["it must be named in --faults, or needs Files(tolerates_damage=...)"] == [
+        "damage"
+    ]
     assert "damage" in catalogue_of(tolerant).default_kinds()
 
 

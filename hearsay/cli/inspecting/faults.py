@@ -102,7 +102,7 @@ def _fault_infos(catalogue: Catalogue, nodes: Sequence[NodeId]) -> dict[str, _Fa
             means=tuple(dict.fromkeys(map(catalogue.mechanism, faults_of(supported[kind])))),
             faults=tuple(template.describe() for template in supported[kind]),
             why_not="; ".join(
-                f"without {some}" for some in catalogue.describe_missing(kind, nodes)
+                f"leaves out {some}" for some in catalogue.describe_missing(kind, nodes)
             ),
         )
     return kinds
@@ -127,7 +127,7 @@ def _print_list(kinds: Sequence[_FaultInfo]) -> None:
         parts.append("\n".join((f"{mechanism}:", *rows)))
     if unsupported:
         rows = (f"  {', '.join(names)}:\n      {reason}" for reason, names in unsupported.items())
-        parts.append("\n".join(("Not here:", *rows)))
+        parts.append("\n".join(("Faults that are not available:", *rows)))
     print_text("\n\n".join(parts))
 
 
@@ -154,4 +154,5 @@ def _print_details(kind: _FaultInfo, variants: Sequence[_FaultInfo]) -> None:
 
 
 def _describe_mechanism(kind: _FaultInfo) -> str:
-    return f"By {' and '.join(kind.means)}{'' if kind.in_all else ' (not in --faults all)'}"
+    remark = "" if kind.in_all else " (not in --faults all)"
+    return f"Faults injected by {' and '.join(kind.means)}{remark}"

@@ -139,7 +139,7 @@ def show_log(target: str, selection: LogSelection, store: Path, *, as_json: bool
     run = RunStore(store).find(target)
     is_unfiltered = selection == LogSelection(within_ms=selection.within_ms) and not as_json
     if is_unfiltered and (narrative := _failure_narrative(run, selection.within_ms)):
-        Terminal().print(f"{narrative.title} (* marks the proof):", style="bold")
+        Terminal().print(f"{narrative.title} (* marks the calls of a proof):", style="bold")
         _print(narrative.lines)
         Terminal().print(AROUND_FAILURE_HINT, style="dim")
     else:

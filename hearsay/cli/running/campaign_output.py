@@ -87,7 +87,7 @@ class CampaignProgress:
         if record.verdict == "invalid" and signature_of(record) not in self._signatures:
             self._signatures.add(signature_of(record))
             explain = RunDirectory(self._store / record.run).command("explain")
-            self._console.print(f"A run failed: {explain}", style="red")
+            self._console.print(f"A run failed. See: {explain}", style="red")
 
 
 def print_summary(

@@ -98,8 +98,8 @@ def shrink(
     anomaly: Annotated[
         str | None,
         typer.Option(
-            help="The failure to keep while shrinking, named by the signature that 'hearsay"
-            " explain' prints. [default: the run's first]"
+            help="If the run has several violations, the one to keep. Give its signature, as"
+            " 'hearsay explain' prints it. [default: the run's first]"
         ),
     ] = None,
     budget: Annotated[
@@ -146,8 +146,8 @@ def campaign(
     jobs: Annotated[
         int,
         typer.Option(
-            help="Number of runs at a time; 0 means one for each core, or more while cores are"
-            " idle.",
+            help="Number of runs at a time; 0 means one for each core, plus extra runs if those"
+            " mostly wait.",
             metavar="N",
             rich_help_panel=WORKERS,
         ),
@@ -299,8 +299,9 @@ def replay(
         str | None,
         typer.Option(
             "--exec",
-            help="Run this shell command in the machine at --until. $N0 is the address of n0, "
-            "$N0_DIRECTORY its directory, and $ADDRESSES lists all addresses.",
+            help="Run this shell command beside the nodes of a deterministic run, at the time of"
+            " --until. $N0 is the address of n0, $N0_DIRECTORY its directory, and $ADDRESSES lists"
+            " all addresses.",
             metavar="COMMAND",
         ),
     ] = None,
@@ -329,9 +330,9 @@ def replay(
     --until stops a deterministic run at the given time, and keeps the nodes' files as they are at
     that instant.
 
-    --then continues a deterministic or simulated run from there, once for each seed. Each of these
-    futures has the same planned faults, but different calls, timing and fault targets. That shows
-    how close a valid run came to failing.
+    --then continues a deterministic or simulated run from there, once for each seed. Each
+    continuation has the same planned faults, but different calls, timing and fault targets. That
+    shows how close a valid run came to failing.
     """
     from hearsay.cli.running.deterministic import replay_and_compare, replay_and_inspect
     from hearsay.cli.running.futures import run_futures
@@ -379,7 +380,7 @@ def bisect(
     system: SystemOption = None,
     store: StoreOption = DEFAULT_STORE,
 ) -> None:
-    """Find the moment at which a failure became nearly certain.
+    """Find the moment in a failed run at which the damage was done.
 
     Hearsay replays a deterministic or simulated run up to various times, and continues it from each
     with other seeds and without new faults. The run's report then shows how many of these

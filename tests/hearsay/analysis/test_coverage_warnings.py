@@ -137,6 +137,14 @@ def test_even_one_crash_of_the_client_is_reported(
     assert any("your client crashed" in it for it in warnings) is is_reported
 
 
+@pytest.mark.parametrize(("since", "is_reported"), [(1, True), (5, False)])
+def test_time_outs_are_reported_unless_a_fault_explains_them(
+    tmp_path: Path, since: int, *, is_reported: bool
+) -> None:
+    run = stored(tmp_path, fails=lambda at, _: since <= at < since + 2, code=Code.TIMED_OUT)
+    assert any("got no definite answer" in it for it in warnings_of(run)) is is_reported
+
+
 def test_a_single_node_is_not_expected_to_answer_during_faults(tmp_path: Path) -> None:
     assert not warnings_of(stored(tmp_path, fails=lambda at, _: 5 <= at < 8, nodes=1))
 

@@ -164,7 +164,7 @@ def test_an_unknown_initial_state_is_checked_like_trying_them_all(
         if any(is_linearizable(history.ops, begun_as(model, each)) for each in begun):
             assert not isinstance(verdict, Invalid), print_history(history)
         if isinstance(verdict, Inconclusive) and name not in NEVER_REFUTED:
-            assert "nothing was observed" in verdict.detail, print_history(history)
+            assert "there were no answers" in verdict.detail, print_history(history)
         if isinstance(verdict, Invalid):
             refuted += 1
             if isinstance(

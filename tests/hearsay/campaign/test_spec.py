@@ -129,7 +129,10 @@ MATRIX = '[[matrix]]\nworld = "simulated"\nseeds = "0..3"\n'
         ("a = ", "1: not TOML: Invalid value"),
         (MATRIX + "x = [", "4: not TOML"),
         (MATRIX + "\nnodes = [0]", "5: matrix[1].nodes: 0 is not between 1 and 50"),
-        (MATRIX + 'nodes = ["three"]', "4: matrix[1].nodes[1]: Expected `int`, got `str`"),
+        (
+            MATRIX + 'nodes = ["three"]',
+            "4: matrix[1].nodes[1]: must be an integer, but is a string",
+        ),
         (MATRIX + MATRIX + "node = [3]", "7: matrix[2].node: unknown field"),
         (
             MATRIX + 'workloads = ["poetry"]',

@@ -194,7 +194,7 @@ def test_measured_concurrency_is_the_true_one() -> None:
     ops = [op for op in pair_events(run.events).ops if op.completed <= 10 * SECOND]
     busy = sum(op.completed - op.invoked for op in ops)
     assert busy == 7 * 10 * SECOND
-    assert "all clients were busy 100% of the time" in text_of(run)
+    assert "for 100% of the time, no client" in text_of(run)
 
 
 OUTCOMES = st.one_of(st.just(Ok(None)), st.just(Failed("refused")), st.just(Indeterminate("broke")))
@@ -344,7 +344,7 @@ def test_the_rate_is_that_of_all_clients_together() -> None:
     run = virtual_run(TEN_HZ, after(300 * MS), options=options).run()
     made = sum(event.time < 100 * SECOND for event in run.invoked)
     assert 900 <= made <= 1100
-    assert "all clients were busy 0% of the time" in text_of(run)
+    assert "for 0% of the time, no client" in text_of(run)
 
 
 def test_phases_are_a_barrier() -> None:

@@ -79,13 +79,13 @@ def test_a_line_torn_anywhere_is_named_and_the_rest_is_read(
     ("line", "problem"),
     [
         ("elected!", "not JSON"),
-        ("[1]", "Expected `object`"),
+        ("[1]", "must be a table"),
         ('{"type": "appended", "ind', "not JSON: the line is cut short"),
         ('{"index": 1}', "field 'type': is missing"),
         ('{"type": "aplied"}', "field 'type': 'aplied' is no kind of event"),
         ('{"type": "applied"}', "field 'index': is missing"),
-        ('{"type": "applied", "index": "1"}', "field 'index': Expected `int"),
-        ('{"type": "applied", "index": 1, "term": -1}', "field 'term': Expected `int` >= 0"),
+        ('{"type": "applied", "index": "1"}', "field 'index': must be an integer"),
+        ('{"type": "applied", "index": 1, "term": -1}', "field 'term': must be an integer >= 0"),
     ],
 )
 def test_a_bad_line_is_refused_with_its_location(tmp_path: Path, line: str, problem: str) -> None:
