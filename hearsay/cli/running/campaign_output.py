@@ -111,7 +111,7 @@ def print_summary(
         for line in (*wording.overview_lines(summary), *_known_lines(summary)):
             console.print(f"  {line}")
     # Stopping at a failure is what the user asked for.
-    if summary.ending in (EndReason.BUDGET_SPENT, EndReason.INTERRUPTED):
+    if verbose or summary.ending in (EndReason.BUDGET_SPENT, EndReason.INTERRUPTED):
         console.print(f"  {wording.describe_end_reason(summary)}", style="yellow")
     if verbose or not leading:
         warnings = wording.warnings(summary, with_routine=verbose)

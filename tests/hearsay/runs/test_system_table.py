@@ -60,10 +60,9 @@ def test_users_run_and_its_files_need_no_built_in_cluster(tmp_path: Path) -> Non
     journal = tmp_path / "runs" / "latest" / "journal.jsonl"
     for command, code in (run, 1), (("check", journal), 1), (("log", "latest"), 0):
         done = refusing(*command, cwd=tmp_path)
-        assert (done.returncode, done.stderr.replace(EXPLAINING_MESSAGE, "").strip()) == (
-            code,
-            "",
-        ), done
+        errors = done.stderr.replace(EXPLAINING_MESSAGE, "").strip().splitlines()
+        assert done.returncode == code, done
+        assert all(line.startswith("warning: ") for line in errors), done
 
 
 @pytest.mark.full

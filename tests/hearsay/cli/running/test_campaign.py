@@ -122,7 +122,7 @@ def test_a_campaign_that_was_killed_goes_on_and_repeats_nothing(
         assert process.returncode == -signal.SIGKILL
     else:
         assert process.returncode in {1, 3}, message
-        assert "Interrupted" in message
+        assert "was interrupted" in message
         assert result(tmp_path)["ending"] == "interrupted"
     done = hearsay(*arguments, "--resume")
     assert done.returncode == 1, done
@@ -249,7 +249,7 @@ def test_options_add_to_a_file_and_a_failure_is_reported_once(tmp_path: Path) ->
     assert failed.returncode == 1, failed
     signature = "audits: a strong read is confirmed"
     _, notice, _, headline, *_ = failed.stdout.splitlines()
-    assert notice.startswith("A run failed: hearsay explain ")
+    assert notice.startswith("A run failed. See: hearsay explain ")
     assert headline.startswith("Invalid: At ")
     for fact in ("Invalid: At ", "report.html", "The rule", "Diagnosis", "hearsay replay "):
         assert failed.stdout.count(fact) == 1, fact

@@ -42,9 +42,9 @@ def test_second_interrupt_still_reports_what_was_checked(tmp_path: Path) -> None
     )
     assert process.stdout is not None
     try:
-        assert ": 100,000 runs" in process.stdout.readline()
+        assert "100,000 runs" in process.stdout.readline()
         first = process.stdout.readline()
-        assert " invalid: simulated " in first, "a seed that fails is told of at once"
+        assert "A run failed" in first, "a seed that fails is reported at once"
         process.send_signal(signal.SIGINT)
         process.send_signal(signal.SIGINT)
         message = process.stdout.read()
@@ -52,8 +52,8 @@ def test_second_interrupt_still_reports_what_was_checked(tmp_path: Path) -> None
     finally:
         process.kill()
         process.communicate()
-    assert re.search(r"\d simulated in .* invalid", message)
-    assert "Interrupted with " in message
+    assert re.search(r"Invalid: .*runs? failed", message)
+    assert "was interrupted with " in message
 
 
 @pytest.mark.full
@@ -61,13 +61,13 @@ def test_no_run_is_left_half_checked_when_enough_have_failed(tmp_path: Path) -> 
     # Several runs may be under way when the last failure comes.
     done = hearsay(
         *("simulate", "--seeds", "0..99999", "--jobs", "2", "--failures", "1"),
-        *(*FAILING, "--keep", "--store", tmp_path),
+        *(*FAILING, "-v", "--keep", "--store", tmp_path),
     )
     assert done.returncode == ExitCode.INVALID, done
     runs = list(RunStore(tmp_path).runs())
     assert 1 <= len(runs) < 99999
     assert all(run.verdict.exists() for run in runs)
-    assert f" {len(runs)} simulated in " in done.stdout
+    assert (f" of {len(runs)} runs" if len(runs) > 1 else "the only run") in done.stdout
     assert "Diagnosis" in done.stdout, "the proof of the first failure is shown"
     assert "Enough runs had failed, so 99,99" in done.stdout
 
@@ -79,7 +79,7 @@ def test_seeds_form_a_campaign_whose_failures_can_be_repeated(tmp_path: Path) ->
     assert done.returncode == ExitCode.INVALID, done
     assert done.stdout.startswith("This runs only the seed 5; --seeds 0..4 runs 5 seeds.")
     (page,) = tmp_path.glob("campaigns/simulate/*/summary.html")
-    assert f"page    {page}" in done.stdout
+    assert f"summary {page}" in done.stdout
     run = RunStore(tmp_path).find("latest-failed")
     assert run.read_record().command.endswith(" --explore pct")
     assert read_plan(run).simulation.network.priorities is not None
