@@ -82,7 +82,7 @@ def at_start(project: Path, code: str) -> None:
 @contextmanager
 def under_way(project: Path) -> Iterator[subprocess.Popen[bytes]]:
     """Yield a long run, as soon as its console has shown the first fault."""
-    typed = command("run", *STORE, "--faults", "pause", "--time", "10m")
+    typed = command("run", *STORE, "-v", "--faults", "pause", "--time", "10m")
     with subprocess.Popen(typed, cwd=project, stdout=subprocess.PIPE) as process:
         assert process.stdout is not None
         shown = b""
@@ -195,7 +195,7 @@ def test_a_replay_is_not_called_identical_if_only_a_log_differs(project: Path) -
 @pytest.mark.parametrize(
     ("change", "given", "message"),
     [
-        ("mine.table = (1,)", "mine", "Mine.table is [1] here, but [] in the machine"),
+        ("mine.table = (1,)", "mine", "Mine.table is [1] here, but [] inside the deterministic"),
         ("Mine.table = (1,)", "Mine", "Mine.table is [1] here"),
         ("pass", "Mine(table=(1,))", "Mine.table is [1] here"),
         ("mine.command = print", "mine", "Mine.command is"),
