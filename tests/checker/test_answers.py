@@ -33,7 +33,7 @@ def test_a_kind_of_call_that_was_answered_once_is_enough() -> None:
 def test_a_kind_of_call_that_never_was_leaves_the_run_unknown(ended: str) -> None:
     verdict = check_answers(parse_history(f"{ANSWERED}2: cas x 1 -> 2: {ended}"))
     assert isinstance(verdict, Inconclusive)
-    assert verdict.detail == ("none of 1 calls of 'cas' was answered; most frequent reason: broke")
+    assert verdict.detail == "no call of 'cas' succeeded; most frequent reason: broke"
 
 
 def test_a_history_without_calls_is_not_valid() -> None:
@@ -50,7 +50,7 @@ def test_last_reads_that_are_all_unanswered_leave_the_run_unknown(ended: str) ->
     verdict = check_answers(replace(history, last_reads_from=Nanos(8)))
     assert isinstance(verdict, Inconclusive)
     assert verdict.detail == (
-        "none of the 1 final reads was answered, although every fault was healed;"
+        "none of the 1 final reads was answered, although no fault was active;"
         " most frequent reason: no such table"
     )
     assert isinstance(check_answers(replace(history, last_reads_from=Nanos(3))), Valid)

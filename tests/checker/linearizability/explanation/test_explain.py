@@ -273,7 +273,7 @@ def test_the_prefix_is_found_among_crashed_operations() -> None:
     found, order, *ends = verdict.anomalies[0].details
     assert found.endswith("the 933 answers before it can be explained")
     assert order.startswith("one valid order of the earlier operations ends with: ")
-    assert all(end.startswith("in the possible state ") for end in ends)
+    assert all(end.startswith("if the state was ") for end in ends)
 
 
 @pytest.mark.parametrize("length", [30, 300])
