@@ -35,6 +35,7 @@ def test_check_leaves_a_long_explanation_to_explain(
     assert all(f"Stale read on k{key}:" in whole for key in range(10))
 
 
+@pytest.mark.deep
 def test_a_stack_trace_is_mentioned_beside_the_proof(tmp_path: Path) -> None:
     run = store_run(tmp_path, simulate(sample_plan(0, {"bug": "stale-read", "time_s": 2.0})))
     (run.nodes / "n0").mkdir(parents=True, exist_ok=True)
