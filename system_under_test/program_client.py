@@ -15,7 +15,7 @@ from hearsay.system_under_test.command import Command
 from hearsay.system_under_test.images.sandbox import host_command
 from hearsay.system_under_test.node import Node
 from hearsay.system_under_test.processes.piped import PipedProcess
-from hearsay.system_under_test.program_health import Patience
+from hearsay.system_under_test.program_health import ProgramTimeouts
 from hearsay.system_under_test.program_pool import (
     ANSWER_BYTES_MAX,
     ProgramError,
@@ -62,7 +62,7 @@ class ProgramClient:
         self._spec = ProgramSpec(
             node=node.name, command=command, is_shared=shared, log=node.directory.parent / LOG_FILE
         )
-        self._pool = node.programs or ProgramPool(Patience.of(Clients().connect_timeout_s))
+        self._pool = node.programs or ProgramPool(ProgramTimeouts.of(Clients().connect_timeout_s))
         self._program: RunningProgram | None = None
         self._has_started_program = False
         self._line = b""

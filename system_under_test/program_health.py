@@ -24,7 +24,7 @@ UNKNOWN_IN_A_ROW_MAX: Final = 5
 """After this many answers "info" in a row, a program has probably lost its only connection."""
 
 
-class Patience(NamedTuple):
+class ProgramTimeouts(NamedTuple):
     """How long a program may go without a successful call: at first, and once it has had one."""
 
     cold_ns: int
@@ -40,8 +40,8 @@ class Patience(NamedTuple):
 class ProgramHealth:
     """What one program has done lately.  All times are nanoseconds of one monotonic clock."""
 
-    def __init__(self, started_ns: int, patience: Patience, *, is_shared: bool) -> None:
-        self._patience = patience
+    def __init__(self, started_ns: int, timeouts: ProgramTimeouts, *, is_shared: bool) -> None:
+        self._timeouts = timeouts
         self._is_shared = is_shared
         self._has_served = False
         self._failing_since_ns: int = started_ns
@@ -66,7 +66,7 @@ class ProgramHealth:
 
     def replace_at_ns(self) -> int:
         """Return when to give up on the program if nothing changes; ``FOREVER`` or later: never."""
-        cold_ns, warm_ns = self._patience
+        cold_ns, warm_ns = self._timeouts
         latest_ns = self._failing_since_ns + (warm_ns if self._has_served else cold_ns)
         # The quicker rules spare a program that has never served, so that an outage or a slow
         # first call cannot cause one restart after the other.

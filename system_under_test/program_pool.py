@@ -16,7 +16,7 @@ from hearsay.system_under_test.client_lines import READY_LINE, decode_answer, en
 from hearsay.system_under_test.command import Command
 from hearsay.system_under_test.processes.child import describe_exit
 from hearsay.system_under_test.processes.piped import PipedProcess
-from hearsay.system_under_test.program_health import Patience, ProgramHealth
+from hearsay.system_under_test.program_health import ProgramHealth, ProgramTimeouts
 
 ANSWER_BYTES_MAX: Final = LINE_BYTES_MAX // 2
 """The journal must be able to hold the outcome, with more fields."""
@@ -64,14 +64,14 @@ class RunningProgram:
         silence: What it did instead of answering; ``None`` once it has answered a call.
     """
 
-    def __init__(self, spec: ProgramSpec, process: PipedProcess, patience: Patience) -> None:
+    def __init__(self, spec: ProgramSpec, process: PipedProcess, timeouts: ProgramTimeouts) -> None:
         self.spec: Final = spec
         self.clients = 0
         self.is_ready = self.has_ended = self.was_stopped = False
         self.error: ProgramError | None = None
         self.silence: str | None = f"did not print and flush {READY_LINE} in time"
         self._process = process
-        self._health = ProgramHealth(monotonic_ns(), patience, is_shared=spec.is_shared)
+        self._health = ProgramHealth(monotonic_ns(), timeouts, is_shared=spec.is_shared)
         self._last_id = 0
         self._unanswered: dict[int, asyncio.Future[Answer | None]] = {}
         """A call that has timed out stays here, cancelled, so that its late answer is no error."""
@@ -194,9 +194,9 @@ class ProgramPool:
         first: The first program of the run; ``None`` if there has been none.
     """
 
-    def __init__(self, patience: Patience) -> None:
+    def __init__(self, timeouts: ProgramTimeouts) -> None:
         self.first: RunningProgram | None = None
-        self._patience = patience
+        self._timeouts = timeouts
         self._programs: list[RunningProgram] = []
         self._had_answer = False
 
@@ -250,7 +250,7 @@ class ProgramPool:
             if unused.spec.node == spec.node and not (unused.clients or unused.has_ended):
                 unused.stop()
                 break
-        program = RunningProgram(spec, spawn(), self._patience)
+        program = RunningProgram(spec, spawn(), self._timeouts)
         self._programs.append(program)
         self.first = self.first or program
         return program

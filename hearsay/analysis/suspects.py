@@ -110,12 +110,12 @@ class _Pair:
         ]
         if not (found := self._suspects_among(between)):
             return []
-        sightings = self._sightings()
+        intact_periods = self._intact_periods()
         uncleared = [
             fault
             for fault in between
             if not any(
-                written <= fault.began and fault.ended <= read for written, read in sightings
+                written <= fault.began and fault.ended <= read for written, read in intact_periods
             )
         ]
         return self._suspects_among(uncleared) or found
@@ -206,7 +206,7 @@ class _Pair:
                 is_in_memory &= fault.effect is False
                 is_unsynced &= not fault.is_power_loss or fault.effect is False
 
-    def _sightings(self) -> list[tuple[int, int]]:
+    def _intact_periods(self) -> list[tuple[int, int]]:
         """Return (written, read) times for each answer that still showed the earlier write.
 
         Only answers of the later operation's node count.  They may also show a value that replaced

@@ -26,7 +26,7 @@ from hearsay.system_under_test.command import Command
 from hearsay.system_under_test.hosts.host import Host, on_host
 from hearsay.system_under_test.node import Node
 from hearsay.system_under_test.processes.errors import ProcessFailed
-from hearsay.system_under_test.program_health import Patience
+from hearsay.system_under_test.program_health import ProgramTimeouts
 from hearsay.system_under_test.program_pool import ProgramPool
 from hearsay.system_under_test.system import Client, Settling, System, overrides
 from hearsay.system_under_test.user_code.broken_client import BrokenClientDetector
@@ -82,7 +82,7 @@ class GuardedSystem:
         self.sent_kinds = SentKinds()
         self._broken_client = BrokenClientDetector()
         self.programs: Final = ProgramPool(
-            Patience.of(system.clients.connect_timeout_s, system.recovery_timeout_s)
+            ProgramTimeouts.of(system.clients.connect_timeout_s, system.recovery_timeout_s)
         )
         self._loop: UserLoop | None = None
         self._watchdog: asyncio.Task[None] | None = None

@@ -10,8 +10,8 @@ from hearsay.histories.op import FOREVER
 from hearsay.system_under_test.program_health import (
     LATE_ANSWER_WAIT_NS,
     UNKNOWN_IN_A_ROW_MAX,
-    Patience,
     ProgramHealth,
+    ProgramTimeouts,
 )
 
 TIMEOUT_NS = 15 * SECOND
@@ -19,7 +19,7 @@ NOW_NS = 100 * SECOND
 
 
 def ready(*, has_served: bool = True, is_shared: bool = False) -> ProgramHealth:
-    health = ProgramHealth(0, Patience(TIMEOUT_NS, TIMEOUT_NS), is_shared=is_shared)
+    health = ProgramHealth(0, ProgramTimeouts(TIMEOUT_NS, TIMEOUT_NS), is_shared=is_shared)
     assert health.replace_at_ns() == TIMEOUT_NS
     health.record_ready()
     if has_served:
@@ -55,7 +55,7 @@ def test_unknown_outcomes_in_a_row_suggest_a_dead_connection(
 
 
 def test_a_stuck_program_is_replaced_before_the_system_counts_as_not_recovered() -> None:
-    health = ProgramHealth(0, Patience.of(15, recovery_timeout_s=6), is_shared=True)
+    health = ProgramHealth(0, ProgramTimeouts.of(15, recovery_timeout_s=6), is_shared=True)
     assert health.replace_at_ns() == 15 * SECOND, "a cold start keeps its time"
     health.record_ready()
     health.record_answer(Ok(), 1)

@@ -12,7 +12,7 @@ from hearsay import Failed, Indeterminate, Node, Ok, ProgramClient, Read
 from hearsay.histories.call import Code
 from hearsay.system_under_test import program_health
 from hearsay.system_under_test.client_lines import READY_LINE
-from hearsay.system_under_test.program_health import Patience
+from hearsay.system_under_test.program_health import ProgramTimeouts
 from hearsay.system_under_test.program_pool import ProgramPool
 from tests.processes import TIMEOUT_S, wait_until_dead
 
@@ -28,7 +28,7 @@ SERVE = 'while read a; do ok "$a" $$; done'
 class Programs:
     def __init__(self, folder: Path) -> None:
         self.folder = folder
-        self.pool = ProgramPool(Patience.of(TIMEOUT_S))
+        self.pool = ProgramPool(ProgramTimeouts.of(TIMEOUT_S))
 
     def client(self, script: str, process: int = 0, *, shared: bool = False) -> ProgramClient:
         node = Node(
