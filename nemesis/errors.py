@@ -7,6 +7,12 @@ from typing import Final
 USE_HOSTS: Final = 'give each node a host of its own, with network = "hosts" or --network hosts'
 """The remedy for traffic that proxies cannot carry, or never see."""
 
+DECLARE_PORTS: Final = (
+    "if the nodes have fixed ports on 127.0.0.1, declare them in your system class, as in"
+    ' loopback_ports = {"n0": 8001, "n1": 8002}'
+)
+"""The remedy for nodes that cannot be told other addresses."""
+
 
 class NemesisError(Exception):
     """The base class of all errors that the nemesis package raises."""

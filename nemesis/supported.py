@@ -38,6 +38,7 @@ from hearsay.nemesis.links.switch.hosts import hosts_unsupported_reason
 from hearsay.nemesis.supervisor import probe
 from hearsay.nemesis.target import parse_target
 from hearsay.nemesis.trigger import BecomesLeader, ChangesFile, LogsLine, Restarts, Trigger
+from hearsay.system_under_test.addresses import uses_hosts
 from hearsay.system_under_test.custom_faults import FaultMethod, fault_methods
 from hearsay.system_under_test.definition import MEMBERS
 from hearsay.system_under_test.maelstrom_network import MaelstromNetwork
@@ -145,7 +146,7 @@ def _mechanisms(system: System) -> Mapping[object, Mechanism]:
         ),
         **dict.fromkeys((Capability.POWER, Capability.DISK, Capability.CRASH), SUPERVISOR),
         Capability.DAMAGE: Mechanism("changing files"),
-        LinkFault: switch if system.network == "hosts" else transport,
+        LinkFault: switch if uses_hosts(system) else transport,
         Capability.TERMINATE: signals,
         Capability.PAUSE: _METHODS if overrides(system, "pause") else signals,
         Capability.KILL: _METHODS if overrides(system, "kill") else signals,
@@ -172,7 +173,7 @@ def _missing_requirements(system: System) -> Mapping[object, str]:
             missing[capability] = f"needs {' and '.join(f'{name}()' for name in names)} for that"
     if isinstance(system.messages, MaelstromNetwork):
         missing |= dict.fromkeys((ResetConnections, *NEED_CONNECTIONS), NO_CONNECTIONS)
-    elif system.network == "hosts":
+    elif uses_hosts(system):
         missing[RpcFault] = (
             "uses --network hosts, where Hearsay sees only packets and not calls; use --network"
             " proxies"
@@ -181,7 +182,7 @@ def _missing_requirements(system: System) -> Mapping[object, str]:
         missing[RpcFault] = (
             'must declare messages = "grpc", so that the proxies can recognize single calls'
         )
-    if system.network != "hosts" and system.messages is None:
+    if not uses_hosts(system) and system.messages is None:
         missing[Lossy] = (
             'must declare messages = "lines" or "grpc", so that the proxies can recognize single'
             " messages, or run with --network hosts"

@@ -17,6 +17,7 @@ from typing import Any, Final
 from hearsay.base.errors import BadInput, BadOption
 from hearsay.base.names import NodeId
 from hearsay.base.spelling import not_one_of
+from hearsay.system_under_test.addresses import fixed_addresses
 from hearsay.system_under_test.custom_faults import fault_methods
 from hearsay.system_under_test.maelstrom_network import MaelstromNetwork
 from hearsay.system_under_test.settings import (
@@ -58,7 +59,7 @@ def validate_system(system: System) -> None:
         _check_programs(system)
     except ValueError as error:
         raise BadOption("--system", str(error)) from error
-    nodes_by_role(system)
+    fixed_addresses(system, nodes_by_role(system))
 
 
 def _check_names(system: System) -> None:
@@ -245,6 +246,11 @@ def variants_of(system: System) -> dict[str, tuple[str, ...]]:
         where = f"{type(system).__name__}.campaign.variants"
         raise BadOption("--system", f"{where} stands for {error}") from error
     return texts
+
+
+def has_fixed_size(system: System) -> bool:
+    """Return whether campaigns and shrinking must leave the number of nodes as it is."""
+    return bool(system.roles or system.loopback_ports) or overrides(system, "address")
 
 
 def recovery_timeout_s(system: System) -> float:

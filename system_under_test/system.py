@@ -130,6 +130,15 @@ class System(abc.ABC):
         ports: The names of the ports that each node needs, such as ("client", "peer"); clients use
             the first.  ``node.port("peer")`` returns a port's number.  For hosts, a mapping can
             fix the numbers: ``{"client": 27017}``.
+        host_names: Further names by which nodes and clients find a node, as in a Compose file:
+            ``{"n0": "db-1", "n1": ("db-2", "db.internal")}``.  The first is the name that the node
+            gets from ``hostname``.  This gives each node a host.  On hosts, a role that has only
+            one node is a name of that node, too.
+        loopback_ports: The TCP and UDP ports of 127.0.0.1 that each node listens on, if they are
+            fixed: ``{"n0": (8001, 9001), "n1": (8002, 9002)}``.  This gives each node a host, on
+            which the ports of the others lead to them through Hearsay, and it fixes ``--nodes``.
+            ``node.host`` is then 127.0.0.1, and the first ports get the names in ``ports``, unless
+            ``network`` is "hosts".
         user: The user that runs the nodes if Hearsay runs as root; some databases refuse root.
         messages: How proxies can tell single messages apart.  With "lines", each message between
             nodes is one line of text, and ``--faults lossy`` can lose, repeat and delay it.  With
@@ -168,6 +177,8 @@ class System(abc.ABC):
 
     network: str = "proxies"
     ports: Sequence[str] | Mapping[str, int] = ("client",)
+    host_names: Mapping[str, str | Sequence[str]] = MappingProxyType({})
+    loopback_ports: Mapping[str, int | Sequence[int]] = MappingProxyType({})
     user: str | None = None
     messages: Literal["lines", "grpc"] | MaelstromNetwork | None = None
     inspector: str = ""

@@ -46,7 +46,8 @@ from hearsay.runs.options import RunOptions
 from hearsay.runs.parsing import parse_options, parse_system_settings
 from hearsay.runs.system_table import BUILT_IN, SYSTEMS
 from hearsay.runs.workload_file import stock_name, workload_of, workloads_of
-from hearsay.system_under_test.definition import variants_of, with_settings
+from hearsay.system_under_test.addresses import uses_hosts
+from hearsay.system_under_test.definition import has_fixed_size, variants_of, with_settings
 from hearsay.system_under_test.steps import STEP_WORKLOADS
 from hearsay.system_under_test.system import System, knows_leader, overrides
 from hearsay.workloads.catalogue import WORKLOADS
@@ -207,8 +208,7 @@ class _ChoicesBuilder:
 
     def _cluster_sizes(self) -> list[str]:
         sizes = (self._options.nodes, *self._system.campaign.nodes)
-        is_fixed = self._system.roles or overrides(self._system, "address")
-        return [] if is_fixed else [str(size) for size in sizes]
+        return [] if has_fixed_size(self._system) else [str(size) for size in sizes]
 
     def _variants(self) -> dict[str, tuple[str, ...]]:
         """Return the values of each setting that may vary, the default among them."""
@@ -338,7 +338,7 @@ def _fault_traits(system: System) -> tuple[object, ...]:
     """Return the traits that decide which faults ``system`` supports or tolerates."""
     kinds = catalogue_of(system).kinds
     allowed = tuple(map(system.campaign.allows, kinds))
-    return allowed, system.files, system.messages, system.network, system.roles
+    return allowed, system.files, system.messages, uses_hosts(system), system.roles
 
 
 def _tolerated_faults(

@@ -43,6 +43,7 @@ from hearsay.shrinking.candidate import Candidate, ViolationTiming
 from hearsay.shrinking.reproduction import command_of, options_of, pytest_file, schedule_file
 from hearsay.shrinking.search import LiveSearch, LiveTrial, TrialCounts
 from hearsay.shrinking.target_failure import stored_verdicts, target_signatures, violation_timing
+from hearsay.system_under_test.definition import has_fixed_size
 from hearsay.system_under_test.system import overrides
 
 DEFAULT_BUDGET_S: Final = 1500.0
@@ -369,9 +370,8 @@ def _is_supported(spec: RunSpec, original: Candidate, candidate: Candidate) -> b
     """
     system = spec.system
     sizes = (system.defaults.nodes or OPTIONS["nodes"].default, *system.campaign.nodes)
-    is_fixed = system.roles or overrides(system, "address")
     if candidate.node_count != original.node_count and (
-        is_fixed or candidate.node_count not in sizes
+        has_fixed_size(system) or candidate.node_count not in sizes
     ):
         return False
     new, old = (set(names_in(step.fault for step in it.steps)) for it in (candidate, original))

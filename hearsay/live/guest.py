@@ -29,6 +29,7 @@ from hearsay.nemesis import schedule as schedules
 from hearsay.planning.resolve import RunSpec, require_environment, resolve
 from hearsay.runs.options import RunOptions
 from hearsay.runs.store import RunDirectory
+from hearsay.system_under_test.addresses import uses_hosts
 from hearsay.system_under_test.hosts.host import on_host
 from hearsay.system_under_test.images.image import Image
 from hearsay.system_under_test.node import Node
@@ -114,7 +115,7 @@ def guest_main(argument: str) -> Incomplete | tuple[str, int | None] | None:
     watcher = ForwardingWatcher(partial(send_to_host, "news"))
     await_start()
     try:
-        if spec.system.network == "hosts":
+        if uses_hosts(spec.system):
             return run_isolated(live, watcher, run.path)
         return run_in_loop(live(watcher))
     except _ExecFinished as finished:

@@ -37,6 +37,7 @@ from hearsay.nemesis.links.network import Network, NodeViews, ProxyNetwork
 from hearsay.nemesis.links.switch.hosts import HostNetwork
 from hearsay.nemesis.operator import Operator
 from hearsay.nemesis.supervisor.supervisor import Supervisors
+from hearsay.system_under_test.addresses import fixed_addresses, uses_hosts
 from hearsay.system_under_test.definition import nodes_by_role
 from hearsay.system_under_test.hosts.host import HARNESS
 from hearsay.system_under_test.images.image import Image
@@ -128,8 +129,9 @@ class LiveSystem:
             network = StdioNetwork(
                 routed, self.names, workload, rng, clock=clock, messages_path=messages
             )
-        elif system.network == "hosts":
-            network = HostNetwork(self.names, system.ports, rng)
+        elif uses_hosts(system):
+            fixed = fixed_addresses(system, nodes_by_role(system))
+            network = HostNetwork(self.names, system.ports, rng, fixed)
         else:
             network = ProxyNetwork(system, self.names, rng, self._processes)
         self._network = network

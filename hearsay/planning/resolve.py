@@ -13,6 +13,7 @@ from hearsay.analysis.requested_checkers import apply_guarantee, checkers_of
 from hearsay.base.errors import BadInput, BadOption, EnvironmentFailure
 from hearsay.base.operating_system import require_linux
 from hearsay.checker.base import Checker
+from hearsay.histories.formatting import format_count
 from hearsay.machine.machine import require_machine
 from hearsay.machine.settings import machine_settings
 from hearsay.nemesis.catalogue import Catalogue
@@ -21,6 +22,7 @@ from hearsay.nemesis.links.switch.hosts import hosts_unsupported_reason
 from hearsay.nemesis.schedule import Schedule
 from hearsay.nemesis.supported import catalogue_of
 from hearsay.planning.faults import (
+    node_names,
     options_for_schedule,
     plan_faults,
 )
@@ -34,6 +36,7 @@ from hearsay.runs.options import GivenOptions, RunOptions
 from hearsay.runs.parsing import validate_options
 from hearsay.runs.user_objects import NO_OBJECTS, UserObjects
 from hearsay.runs.workload_file import workload_of
+from hearsay.system_under_test.addresses import uses_hosts
 from hearsay.system_under_test.images.cache import load_image
 from hearsay.system_under_test.images.image import Image
 from hearsay.system_under_test.images.sandbox import require_sandbox
@@ -118,7 +121,7 @@ def require_environment(spec: RunSpec) -> None:
     require_linux()
     if spec.options.deterministic:
         require_machine(machine_settings(spec.options.machine, spec.options.seed))
-    elif spec.system.network == "hosts" and (reason := hosts_unsupported_reason()) is not None:
+    elif uses_hosts(spec.system) and (reason := hosts_unsupported_reason()) is not None:
         raise EnvironmentFailure(f"--network hosts: {reason}")
 
 
@@ -146,6 +149,13 @@ def with_images(spec: RunSpec) -> RunSpec:
 
 def _check_system_fits(system: System, options: RunOptions) -> None:
     count_nodes(system, options.nodes)  # It raises if the roles add up to another number.
+    if absent := sorted(system.host_names.keys() - set(node_names(options))):
+        raise BadOption(
+            "--nodes",
+            f"{type(system).__name__}.host_names has {absent[0]}, but this run has only"
+            f" {format_count(options.nodes, 'node')}; ask for more, or set defaults ="
+            " Defaults(nodes=...) in the class",
+        )
     if options.deterministic and overrides(system, "address"):
         raise BadOption(
             "--deterministic",

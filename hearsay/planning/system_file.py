@@ -28,6 +28,7 @@ from hearsay.runs.store import RunDirectory
 from hearsay.runs.system_table import SYSTEMS
 from hearsay.runs.user_objects import NO_OBJECTS, UserObjects
 from hearsay.runs.workload_file import absolute_import_path
+from hearsay.system_under_test.addresses import uses_hosts
 from hearsay.system_under_test.definition import (
     NETWORKS,
     nodes_by_role,
@@ -117,18 +118,35 @@ def system_for(options: RunOptions, objects: UserObjects = NO_OBJECTS) -> System
             )
         system = system if value is None else with_settings(system, {name: str(value)}, flag)
     system = with_network(system, options.network)
-    if system.network == "hosts" and overrides(system, "address"):
+    if uses_hosts(system):
+        _check_hosts_are_possible(system, options)
+    if not isinstance(system.messages, MaelstromNetwork):
+        refuse_message_limit(options)
+    return system
+
+
+def _check_hosts_are_possible(system: System, options: RunOptions) -> None:
+    name = type(system).__name__
+    declaration = "loopback_ports" if system.loopback_ports else "host_names"
+    is_declared = bool(getattr(system, declaration))
+    cause = f"{name}.{declaration}" if is_declared else "--network hosts"
+    remedy = "remove it" if is_declared else "use --network proxies"
+    if options.network == "proxies":
+        raise BadOption("--network", f"{cause} needs hosts, so leave out this option")
+    if overrides(system, "address"):
         raise BadInput(
-            f"--network hosts: the nodes of {type(system).__name__} run outside Hearsay, so it"
-            " cannot give them hosts; use --network proxies"
+            f"{cause}: the nodes of {name} run outside Hearsay, so it cannot give them hosts;"
+            f" {remedy}"
         )
     entry = SYSTEMS.get(options.system)
-    is_routed = isinstance(system.messages, MaelstromNetwork)
-    if not is_routed:
-        refuse_message_limit(options)
-    if system.network == "hosts" and (is_routed or (entry is not None and entry.needs_proxies)):
-        raise BadInput(f"--network hosts: {options.system} runs only with --network proxies")
-    return system
+    if isinstance(system.messages, MaelstromNetwork) or (entry is not None and entry.needs_proxies):
+        raise BadInput(f"{cause}: {options.system} runs only with --network proxies")
+    if system.loopback_ports and options.deterministic:
+        raise BadOption(
+            "--deterministic",
+            f"{cause} needs routing by port, which the kernel of deterministic runs lacks; leave"
+            " out this option",
+        )
 
 
 def with_network(system: System, network: str | None) -> System:
@@ -165,14 +183,15 @@ def count_nodes(system: System, requested: int | None) -> int | None:
     """Return the number of nodes for a run that asks for ``requested``; ``None`` is the default.
 
     Raises:
-        BadInput: The roles of ``system`` are wrong, or add up to another number.
+        BadInput: The roles of ``system`` are wrong, or it has another number of nodes.
     """
-    total = sum(map(len, nodes_by_role(system).values()))
+    total = sum(map(len, nodes_by_role(system).values())) or len(system.loopback_ports)
     if total and requested not in (None, total):
+        attribute = "roles" if system.roles else "loopback_ports"
         raise BadOption(
             "--nodes",
-            f"{type(system).__name__}.roles is {dict(system.roles)!r}, which makes"
-            f" {total} nodes and not {requested}; leave --nodes out",
+            f"{type(system).__name__}.{attribute} is {dict(getattr(system, attribute))!r}, which"
+            f" makes {total} nodes and not {requested}; leave --nodes out",
         )
     return total or (system.defaults.nodes if requested is None else requested)
 

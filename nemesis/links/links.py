@@ -12,7 +12,7 @@ from hearsay.base.user_errors import UserCodeFailed
 from hearsay.base.wall_clock import pause
 from hearsay.histories.formatting import list_names
 from hearsay.nemesis.conditions import CLIENTS, Link
-from hearsay.nemesis.errors import USE_HOSTS, IneffectiveFault
+from hearsay.nemesis.errors import DECLARE_PORTS, USE_HOSTS, IneffectiveFault
 from hearsay.nemesis.evidence import Evidence
 from hearsay.nemesis.links.conditions import Condition, Cut, Flapping
 from hearsay.nemesis.links.layer import LinkLayer
@@ -49,7 +49,7 @@ class Links:
             raise IneffectiveFault(
                 "the nodes never contacted each other through Hearsay's proxies, so it cannot cut"
                 " their links; configure them with the addresses from Node.address_of() or"
-                f" Node.peers{otherwise}"
+                f" Node.peers{otherwise}; {DECLARE_PORTS}"
             )
         await self._layer.impose(links, condition)
         self._bypasses.begin(links, condition)
@@ -188,6 +188,6 @@ class _BypassDetector:
         return Evidence(
             f"{list_names(pairs)} were connected directly, bypassing the proxies; let the nodes"
             " advertise the addresses from Node.address_of() instead of their own ports, or"
-            f" {USE_HOSTS}",
+            f" {USE_HOSTS}; {DECLARE_PORTS}",
             effect=False,
         )

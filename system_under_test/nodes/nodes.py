@@ -579,7 +579,10 @@ class Nodes:
             if isinstance(failure, NotReady) and self._members[node].process is not None:
                 problem = f"{problem}: nothing listens on {info.host}:{info.port()}"
                 if others := failure.ports - set(info.ports.values()):
-                    problem += f"; it listens on port {min(others)}, but must use node.port()"
+                    problem += (
+                        f"; it listens on port {min(others)}, but must use node.port(), unless your"
+                        " system class declares its fixed ports in loopback_ports"
+                    )
             if self.on_death is not None:
                 self._members[node].has_died = True
                 cause = f"did not start again: {problem}"

@@ -7,6 +7,7 @@ from collections.abc import Mapping, Sequence
 from hearsay.nemesis.conditions import Link
 from hearsay.nemesis.links.conditions import Condition, HalfOpen
 from hearsay.nemesis.links.link_state import LinkState
+from hearsay.nemesis.links.switch.loopback import LoopbackPorts
 from hearsay.nemesis.links.switch.packet import IGMP, parse
 from hearsay.nemesis.links.switch.wire import Outbox, Wire
 
@@ -18,9 +19,18 @@ class Fabric:
     own link. Times are in seconds, from any origin.
     """
 
-    def __init__(self, addresses: Mapping[str, str], states: Mapping[Link, LinkState]) -> None:
-        """Join the ends that ``addresses`` maps to IPv4 addresses; each link must have a state."""
+    def __init__(
+        self,
+        addresses: Mapping[str, str],
+        states: Mapping[Link, LinkState],
+        loopback: LoopbackPorts | None = None,
+    ) -> None:
+        """Join the ends that ``addresses`` maps to IPv4 addresses, by the links in ``states``.
+
+        If there is a ``loopback``, it says which end gets a packet for 127.0.0.1.
+        """
         self.outbox: Outbox = []
+        self._loopback = loopback
         self._wires = {link: Wire(state, self.outbox) for link, state in states.items()}
         self._routes: dict[str, dict[bytes, Wire]] = {end: {} for end in addresses}
         self._holding: dict[Wire, None] = {}
@@ -41,6 +51,13 @@ class Fabric:
             for wire in routes.values():
                 wire.on_packet(packet, now_s)
                 self._track_held(wire)
+        elif packet.is_loopback and self._loopback is not None:
+            target = self._loopback.owner_of(packet.receiving_port) or source
+            if (wire := self._wires.get(Link(source, target))) is not None:
+                wire.on_packet(packet, now_s)
+                self._track_held(wire)
+            else:  # No fault hits what a host sends to itself, or exchanges with the harness.
+                self.outbox.append((target, frame))
 
     @property
     def next_due_s(self) -> float | None:

@@ -4,6 +4,9 @@ Every node's host, and that of the clients, has one veth pair.  All veth pairs e
 the harness.  There the switch takes the packets for other hosts off them, while the kernel serves
 those for the harness itself.  So Hearsay's own requests reach each node at its real address,
 whatever the switch drops.
+
+If the hosts share the ports of 127.0.0.1 (see ``loopback.py``), only the switch knows where such a
+packet belongs.  The harness then has a veth pair for these packets, too, but no fault hits it.
 """
 
 from __future__ import annotations
@@ -25,7 +28,9 @@ from typing import Final
 from hearsay.base.errors import ProbeCrashed
 from hearsay.nemesis.conditions import CLIENTS
 from hearsay.nemesis.links.proxy.connection import Address
+from hearsay.nemesis.links.switch.loopback import LoopbackPorts
 from hearsay.nemesis.links.switch.switch import Port, Switch, open_packet_socket
+from hearsay.system_under_test.addresses import FixedAddresses
 from hearsay.system_under_test.hosts import netlink
 from hearsay.system_under_test.hosts.host import (
     HARNESS,
@@ -38,6 +43,7 @@ from hearsay.system_under_test.hosts.host import (
 from hearsay.system_under_test.hosts.isolation import call_in_namespaces, is_isolated
 from hearsay.system_under_test.node import Node
 from hearsay.system_under_test.processes import linux
+from hearsay.system_under_test.processes.ports import LOOPBACK
 
 SUBNET: Final = IPv4Network("10.77.0.0/24")
 FIRST_PORT: Final = 7000
@@ -46,11 +52,23 @@ FIRST_PORT: Final = 7000
 _INTERFACE: Final = "eth0"
 _SYSCTLS: Final = {
     "ipv4/ip_forward": 0,  # A new namespace has the machine's value; packets would pass the switch.
+    "ipv4/conf/all/route_localnet": 0,  # Or the harness would answer for the ports of others.
     "ipv4/ip_unprivileged_port_start": 0,  # A default port may be a low one.
     "ipv4/tcp_rto_max_ms": 1000,  # Or TCP would back off during a cut.
     "ipv6/conf/default/disable_ipv6": 1,  # The switch carries only IPv4.
 }
 """What is set under /proc/sys/net on each host, if the kernel has it."""
+_LOOPBACK_SYSCTLS: Final = {
+    f"ipv4/conf/{_INTERFACE}/route_localnet": 1,
+    # Packets arrive with the host's own address as their source, which looks like a forgery.
+    f"ipv4/conf/{_INTERFACE}/accept_local": 1,
+    f"ipv4/conf/{_INTERFACE}/rp_filter": 0,
+    "ipv4/conf/all/rp_filter": 0,
+    "ipv4/icmp_ratemask": 0,  # On a real loopback, every datagram for a closed port is refused.
+}
+"""What is also set if the hosts share the ports of 127.0.0.1."""
+_LOOPBACK_MTU_BYTES: Final = 65535
+"""No datagram may be fragmented, because only the first fragment would name its port."""
 _NAMESPACE_KINDS: Final = ("ipc", "mnt", "net", "pid", "user", "uts")
 _REFUSALS: Final = (
     *(errno.EPERM, errno.EACCES, errno.EROFS),  # A sandbox forbids something.
@@ -63,7 +81,11 @@ class HostNetwork:
     """A ``Network`` of hosts.  It can be made only inside ``call_in_namespaces``, and only once."""
 
     def __init__(
-        self, nodes: Sequence[str], ports: Sequence[str] | Mapping[str, int], rng: random.Random
+        self,
+        nodes: Sequence[str],
+        ports: Sequence[str] | Mapping[str, int],
+        rng: random.Random,
+        fixed: FixedAddresses | None = None,
     ) -> None:
         """Make and join the hosts, and leave the calling task on that of the clients.
 
@@ -73,42 +95,72 @@ class HostNetwork:
         assert is_isolated(), "the machine's own network must never be changed"
         assert isinstance(asyncio.get_running_loop(), HostLoop), "tasks would end up on any host"
         self._ports = _port_numbers(ports)
+        self._fixed = fixed = fixed or FixedAddresses()
         self._addresses = {node: str(SUBNET[number]) for number, node in enumerate(nodes, 10)}
         self._addresses |= {HARNESS: str(SUBNET[1]), CLIENTS: str(SUBNET[2])}
         clients = Host(CLIENTS)
-        self._hosts = {name: clients.create_sibling(name) for name in (HARNESS, *nodes)}
+        self._hosts = {
+            name: clients.create_sibling(fixed.names_of(name)[0]) for name in (HARNESS, *nodes)
+        }
         self._hosts[CLIENTS] = clients
         set_host(clients)
         for host in self._hosts.values():
             with on_host(host):
-                _configure_host()
-        _mount_etc_hosts(self._addresses)
-        self.links = Switch(
-            {endpoint: self._connect(endpoint) for endpoint in (*nodes, CLIENTS)}, rng
-        )
+                _set_sysctls(_SYSCTLS)
+                netlink.bring_up("lo")
+        _mount_etc_hosts({address: fixed.names_of(it) for it, address in self._addresses.items()})
+        switch_ports = {endpoint: self._connect(endpoint) for endpoint in (*nodes, CLIENTS)}
+        loopback = None
+        if fixed.loopback_ports:
+            switch_ports[HARNESS] = self._plug_in(HARNESS)
+            loopback = LoopbackPorts(fixed.loopback_ports, tuple(switch_ports))
+            for endpoint in switch_ports:
+                self._share_loopback(endpoint, loopback)
+        self.links = Switch(switch_ports, rng, loopback)
 
     def _connect(self, endpoint: str) -> Port:
-        host = self._hosts[endpoint]
-        address = self._addresses[endpoint]
-        veth = f"to-{endpoint}"
+        """Join a host to the switch and to the harness, and give it its address."""
+        port = self._plug_in(endpoint)
+        with on_host(self._hosts[HARNESS]):
+            netlink.add_address(_veth_to(endpoint), self._addresses[HARNESS], SUBNET.max_prefixlen)
+            netlink.add_route(_veth_to(endpoint), port.address, SUBNET.max_prefixlen)
+        with on_host(self._hosts[endpoint]):
+            netlink.add_address(_INTERFACE, port.address, SUBNET.prefixlen)
+            netlink.add_route(_INTERFACE, "224.0.0.0", 3)  # Multicasts, and 255.255.255.255.
+        return port
+
+    def _plug_in(self, endpoint: str) -> Port:
+        """Make the veth pair of a host, and return the switch's end of it."""
+        host, veth = self._hosts[endpoint], _veth_to(endpoint)
         with on_host(self._hosts[HARNESS]):
             netlink.add_veth(veth, _INTERFACE, host.netns_fd)
             netlink.bring_up(veth)
-            netlink.add_address(veth, self._addresses[HARNESS], SUBNET.max_prefixlen)
-            netlink.add_route(veth, address, SUBNET.max_prefixlen)
-            port = Port(address, open_packet_socket(veth))
-        with on_host(host):
-            netlink.bring_up(_INTERFACE)
-            with on_host(self._hosts[HARNESS]):
-                netlink.await_carrier(veth)
-            netlink.add_address(_INTERFACE, address, SUBNET.prefixlen)
-            netlink.add_route(_INTERFACE, "224.0.0.0", 3)  # Multicasts, and 255.255.255.255.
+            port = Port(self._addresses[endpoint], open_packet_socket(veth))
+            with on_host(host):
+                netlink.bring_up(_INTERFACE)
+            netlink.await_carrier(veth)
         return port
+
+    def _share_loopback(self, endpoint: str, loopback: LoopbackPorts) -> None:
+        """Let a host take only its own ports, and send what is meant for others to the switch."""
+        with on_host(self._hosts[HARNESS]):
+            netlink.set_mtu(_veth_to(endpoint), _LOOPBACK_MTU_BYTES)
+        ephemeral = loopback.ephemeral[endpoint]
+        own_ports = {
+            "ipv4/ip_local_port_range": f"{ephemeral[0]} {ephemeral[-1]}",
+            "ipv4/ip_local_reserved_ports": ",".join(map(str, loopback.declared)),
+        }
+        with on_host(self._hosts[endpoint]):
+            _set_sysctls({**_LOOPBACK_SYSCTLS, **own_ports})
+            netlink.set_mtu(_INTERFACE, _LOOPBACK_MTU_BYTES)
+            netlink.divert_loopback(_INTERFACE, loopback.foreign_to(endpoint))
 
     def host(self, name: str) -> Host:
         return self._hosts[name]
 
     def listen_address(self, node: str, service: str) -> Address:
+        if self._fixed.prefers_loopback:
+            return LOOPBACK, self._fixed.loopback_ports[node][list(self._ports).index(service)]
         return self._addresses[node], self._ports[service]
 
     def address(self, source: str | None, target: str, service: str) -> Address:
@@ -157,17 +209,22 @@ def _port_numbers(ports: Sequence[str] | Mapping[str, int]) -> Mapping[str, int]
     return dict(zip(ports, itertools.count(FIRST_PORT)))
 
 
-def _configure_host() -> None:
-    """Prepare the host on which this thread is."""
-    for name, value in _SYSCTLS.items():
+def _veth_to(endpoint: str) -> str:
+    """Return the name that the veth pair of ``endpoint`` has on the host of the harness."""
+    return f"to-{endpoint}"
+
+
+def _set_sysctls(settings: Mapping[str, object]) -> None:
+    """Change settings of the host on which this thread is."""
+    for name, value in settings.items():
         with suppress(FileNotFoundError), Path("/proc/sys/net", name).open("r+") as setting:
             setting.write(str(value))
-    netlink.bring_up("lo")
 
 
-def _mount_etc_hosts(addresses: Mapping[str, str]) -> None:
+def _mount_etc_hosts(names_by_address: Mapping[str, Sequence[str]]) -> None:
     """Let the names of the hosts resolve, and keep programs from asking the machine's helpers."""
-    lines = ["127.0.0.1 localhost", *(f"{address} {name}" for name, address in addresses.items())]
+    lines = ["127.0.0.1 localhost"]
+    lines += (" ".join((address, *names)) for address, names in names_by_address.items())
     with tempfile.TemporaryDirectory(prefix="hearsay-hosts-") as folder:
         # The file is in a file system of its own: a deleted one could not be mounted into images.
         linux.mount("tmpfs", folder, "tmpfs")

@@ -32,6 +32,7 @@ _IP_HEADER: Final = struct.Struct("!B5xHxB6x4s")
 _TCP_HEADER: Final = struct.Struct("!HHIIBB")
 _FRAGMENT_OFFSET_MASK: Final = 0x1FFF
 _MORE_FRAGMENTS: Final = 0x2000
+_DESTINATION_UNREACHABLE: Final = b"\3"
 _SEQUENCE_MODULUS: Final = 2**32
 
 Ports: TypeAlias = tuple[int, int]
@@ -64,6 +65,25 @@ class Packet(NamedTuple):
     def is_multicast(self) -> bool:
         """Return whether this is a multicast or a broadcast."""
         return self.destination[0] >= 224 or self.destination[3] == 255
+
+    @property
+    def is_loopback(self) -> bool:
+        return self.destination[0] == 127
+
+    @property
+    def receiving_port(self) -> int:
+        """Return the port of the socket that this packet is meant for; 0 if there is none.
+
+        An ICMP error is meant for the socket that has sent the packet which it quotes.
+        """
+        offset = _transport_offset(self)
+        if self.protocol in (TCP, UDP):
+            return int.from_bytes(self.frame[offset + 2 : offset + 4])
+        if self.protocol == ICMP and self.frame[offset : offset + 1] == _DESTINATION_UNREACHABLE:
+            quoted = self.frame[offset + 8 :]
+            header_bytes = (int.from_bytes(quoted[:1]) & 15) * 4
+            return int.from_bytes(quoted[header_bytes : header_bytes + 2])
+        return 0
 
     @property
     def is_later_fragment(self) -> bool:

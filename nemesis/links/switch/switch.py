@@ -14,6 +14,8 @@ from hearsay.nemesis.links.conditions import Condition
 from hearsay.nemesis.links.layer import IN_FLIGHT_MAX_S, LinkLayer
 from hearsay.nemesis.links.link_state import LinkState
 from hearsay.nemesis.links.switch.fabric import Fabric
+from hearsay.nemesis.links.switch.loopback import LoopbackPorts
+from hearsay.system_under_test.hosts.host import HARNESS
 
 _SOL_PACKET: Final = 263
 _PACKET_VNET_HDR: Final = 15
@@ -66,15 +68,18 @@ class Switch(LinkLayer):
     TCP needs no time to recover from a cut, however long that was.
     """
 
-    def __init__(self, ports: Mapping[str, Port], rng: random.Random) -> None:
+    def __init__(
+        self, ports: Mapping[str, Port], rng: random.Random, loopback: LoopbackPorts | None = None
+    ) -> None:
         """Begin to forward between ``ports``, which has each node and ``CLIENTS``.
 
-        The switch owns the sockets from now on. ``rng`` samples latencies and losses.
+        The switch owns the sockets from now on. ``rng`` samples latencies and losses.  If the
+        hosts share a ``loopback``, then ``ports`` also has ``HARNESS``, which gets no links.
         """
-        super().__init__(ports, rng)
+        super().__init__([endpoint for endpoint in ports if endpoint != HARNESS], rng)
         self._loop = asyncio.get_running_loop()
         self._fabric = Fabric(
-            {endpoint: port.address for endpoint, port in ports.items()}, self._states
+            {endpoint: port.address for endpoint, port in ports.items()}, self._states, loopback
         )
         self._sockets = {endpoint: port.socket for endpoint, port in ports.items()}
         self._timer: asyncio.TimerHandle | None = None
