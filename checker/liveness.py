@@ -150,7 +150,7 @@ def _assertion_anomaly(failure: AssertionFailed) -> Anomaly:
         symptom=failure.message,
         source="the system's own assertions",
         explanation=f"{failure.node} {failure.description}, {when}",
-        details=tuple(f"{name}: {text}" for name, text in details.items() if text),
+        details=(*(f"{name}: {text}" for name, text in details.items() if text), *failure.context),
         at=failure.time,
         nodes=(failure.node,),
     )

@@ -30,6 +30,7 @@ from hearsay.histories.op_classes import (
     OpClass,
     ops_by_class,
 )
+from hearsay.histories.program_runs import RunFinalProgram, is_call_of
 
 STALLS: Final = "stalls"
 """The name of the verdict on stalls."""
@@ -60,6 +61,8 @@ class Stall:
 
 def stalls_of(events: Sequence[Event], history: History, nodes: Sequence[str]) -> Iterator[Stall]:
     """Yield the stalls of the live run with this journal, as far as its calls prove them."""
+    if history.ops and is_call_of(RunFinalProgram, history.ops[-1].call):
+        history = replace(history, ops=history.ops[:-1])  # It runs alone, and may take long.
     yield from _stalls(events, history, nodes, history.ops)
     for service, ops in ops_by_class(history).items():
         for stall in _stalls(events, history, nodes, ops):

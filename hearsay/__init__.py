@@ -71,6 +71,7 @@ if TYPE_CHECKING:
     from hearsay.system_under_test.maelstrom_network import MaelstromNetwork
     from hearsay.system_under_test.node import Node
     from hearsay.system_under_test.program_client import ProgramClient
+    from hearsay.system_under_test.program_workload import Programs
     from hearsay.system_under_test.programs import find_program
     from hearsay.system_under_test.settings import Campaign, Clients, Defaults, Files, Logs
     from hearsay.system_under_test.steps import STEP_WORKLOADS, Step, in_steps
@@ -138,6 +139,7 @@ __all__ = [
     "Outcome",
     "Poll",
     "ProgramClient",
+    "Programs",
     "Put",
     "Read",
     "Reconfigurable",
@@ -196,6 +198,7 @@ _MODULES: Final = {
     "system_under_test.command": "Command",
     "system_under_test.node": "Node",
     "system_under_test.program_client": "ProgramClient",
+    "system_under_test.program_workload": "Programs",
     "system_under_test.programs": "find_program",
     "system_under_test.settings": "Campaign Clients Defaults Files Logs",
     "system_under_test.steps": "STEP_WORKLOADS Step in_steps",

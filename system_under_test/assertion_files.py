@@ -30,6 +30,9 @@ class AssertionFiles:
         self._numbers: dict[str, Iterator[int]] = {}
         self._files: dict[Path, tuple[NodeId, Program, AssertionFollower]] = {}
         self._released: set[Path] = set()
+        self._running_tests: set[Path] = set()
+        """These are read only when their program has ended, so that its output can be shown."""
+        self._contexts: dict[Path, tuple[str, ...]] = {}
         self._idle: set[Path] = set()
         """The released files that have been read since; a run may have thousands of them."""
 
@@ -44,28 +47,44 @@ class AssertionFiles:
             with wrap_os_errors(path):
                 path.touch()
                 os.chown(path, account.pw_uid, account.pw_gid)
+        if program == "test":
+            self._running_tests.add(path)
         self._files[path] = node, program, AssertionFollower(path)
         return path
 
-    def release(self, path: Path) -> None:
-        """Note that the program of ``path`` has ended, so that the file need not be watched."""
+    def release(self, path: Path, context: tuple[str, ...] = ()) -> None:
+        """Note that the program of ``path`` has ended, so that the file need not be watched.
+
+        The lines of ``context`` are shown with its violations.
+        """
+        self._contexts[path] = context
+        self._running_tests.discard(path)
         self._released.add(path)
 
     def new_violations(self) -> list[tuple[NodeId, Assertion]]:
         """Return the violations since the last call; raise ``EnvironmentFailure`` if that fails."""
         idle, self._idle = self._idle, self._released.copy()
         return [
-            (node, structs.replace(assertion, program=program))
+            (
+                node,
+                structs.replace(assertion, program=program, context=self._contexts.get(path, ())),
+            )
             for path, (node, program, follower) in self._files.copy().items()
-            if path not in idle
+            if path not in idle and path not in self._running_tests
             for assertion in follower.new_violations()
         ]
 
     def close(self) -> None:
         """Delete the files that stayed empty; the others can still be read."""
         self._idle.clear()  # A program may have left a daemon behind, which wrote on.
+        self._running_tests.clear()
         for *_, follower in self._files.copy().values():
             follower.delete_if_empty()
+
+
+def count_true_assertions(path: Path) -> int:
+    """Return how many true assertions a file reports; it need not exist."""
+    return sum(assertion.is_true for assertion in AssertionFollower(path).new_assertions())
 
 
 class AssertionFollower:
@@ -79,13 +98,19 @@ class AssertionFollower:
 
     def new_violations(self) -> Iterator[Assertion]:
         """Yield the first violation of each assertion, once its line is complete."""
+        for assertion in self.new_assertions():
+            if assertion.is_violated and assertion.message not in self._reported:
+                self._reported.add(assertion.message)
+                yield assertion
+
+    def new_assertions(self) -> Iterator[Assertion]:
+        """Yield the assertions in the lines that have been completed since the last call."""
         for line in self._new_lines():
             try:
                 assertion = parse_assertion(line)
             except ValueError:  # The check of the run warns of it.
                 continue
-            if assertion and assertion.is_violated and assertion.message not in self._reported:
-                self._reported.add(assertion.message)
+            if assertion is not None:
                 yield assertion
 
     def delete_if_empty(self) -> None:

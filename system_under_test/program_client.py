@@ -6,6 +6,7 @@ import os
 from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
+from pathlib import Path
 from typing import Final
 
 from hearsay.base.errors import HearsayError
@@ -122,13 +123,9 @@ class ProgramClient:
 
     def _spawn(self) -> PipedProcess:
         node, cwd = self._node, self._node.system_directory
-        # In an image, all clients share this folder, and see no node's.
-        directory = node.directory.with_name("clients")
         try:
             assertions = node.assertions.add(node.directory, "client", None)
-            command = self._spec.command.with_sources(cwd, directory)
-            command = replace(command, env={OUTPUT_ENV_VAR: assertions, **command.env})
-            command = host_command(command, node.images, directory, [assertions])
+            command = prepare_command(node, self._spec.command, assertions)
             return PipedProcess(
                 [str(argument) for argument in command.argv],
                 env=os.environ | {name: str(value) for name, value in command.env.items()},
@@ -139,3 +136,16 @@ class ProgramClient:
             )
         except (OSError, HearsayError) as error:
             raise ProgramError(f"cannot start the client program in {cwd}: {error}") from error
+
+
+def clients_directory(node: Node) -> Path:
+    """Return the folder that all programs of clients share.  In an image, they see no node's."""
+    return node.directory.with_name("clients")
+
+
+def prepare_command(node: Node, command: Command, assertions: Path) -> Command:
+    """Return the command that runs a program of a client of ``node``; see ``host_command``."""
+    directory = clients_directory(node)
+    command = command.with_sources(node.system_directory, directory)
+    command = replace(command, env={OUTPUT_ENV_VAR: assertions, **command.env})
+    return host_command(command, node.images, directory, [assertions])

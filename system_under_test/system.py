@@ -5,7 +5,6 @@
 
 from __future__ import annotations
 
-import abc
 from collections.abc import (
     AsyncIterator,
     Awaitable,
@@ -88,7 +87,7 @@ class Client(Protocol):
     def close(self) -> object: ...
 
 
-class System(abc.ABC):
+class System:
     """Your system under test.  Inherit from this class to say how nodes start and clients connect.
 
     For example, in ``store.py``::
@@ -109,10 +108,10 @@ class System(abc.ABC):
     the nodes, puts a proxy on every link, makes calls through your clients, injects faults, and
     checks the answers, as it does with the built-in cluster.
 
-    You must write ``command`` and ``connect``.  Each method may be an ``async def`` or a plain
-    ``def``; a plain one runs in a thread, and may block.  For more, inherit from ``Replicated``
-    (leaders and logs), ``Reconfigurable`` (changes of membership) or ``Controlled`` (nodes that run
-    elsewhere), or from several of them.
+    You must write ``command``, and also ``connect`` unless the workload is ``Programs``.  Each
+    method may be an ``async def`` or a plain ``def``; a plain one runs in a thread, and may block.
+    For more, inherit from ``Replicated`` (leaders and logs), ``Reconfigurable`` (changes of
+    membership) or ``Controlled`` (nodes that run elsewhere), or from several of them.
 
     An attribute that your class declares with a type and a value is an option of your system::
 
@@ -264,7 +263,6 @@ class System(abc.ABC):
         """
         raise NotImplementedError
 
-    @abc.abstractmethod
     def connect(self, node: Node) -> Client | Awaitable[Client]:
         """Return a new client of ``node``, connected to ``node.host`` and ``node.port()``.
 
@@ -276,6 +274,7 @@ class System(abc.ABC):
 
         With a second parameter it also gets all nodes, at the addresses where clients reach them.
         """
+        raise NotImplementedError
 
     def ready(self, node: Node) -> object:
         """Check that ``node`` serves; if not, raise any error of your driver or return ``False``.

@@ -13,7 +13,7 @@ from tests.tidy.source_tree import imports, nodes, parsed
 
 pytestmark = pytest.mark.deep
 
-SHARED = {"server", "client"}
+SHARED = {"server", "client", "tester"}
 EXAMPLES = sorted(path for path in (ROOT / "examples").glob("*.py") if path.stem not in SHARED)
 
 

@@ -25,6 +25,7 @@ from hearsay.histories.formatting import format_count, list_names
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.op import Op
 from hearsay.histories.pairing import UNFINISHED
+from hearsay.histories.program_runs import RunProgram, is_call_of
 from hearsay.runs.options import RunOptions
 from hearsay.runs.record import RunRecord
 from hearsay.runs.run_warnings import RunWarning, WarningKind
@@ -82,12 +83,17 @@ def coverage_warnings(
     seconds = sum(ended - began for began, ended in fault_free) / SECOND
     # A single node is expected to answer nothing while it is killed or paused.
     survivable = history.effective_faults if options.nodes > 1 else ()
+    pace_warnings = [
+        *WarningKind.UNKNOWN_OUTCOMES.of(_unknown_outcomes(fault_free_calls)),
+        *WarningKind.MISSED_RATE.of(_missed_rate(options, len(fault_free_calls), seconds)),
+    ]
+    # A test program runs for long, so it rarely keeps up with the rate, and may meet a later fault.
+    runs_programs = bool(calls) and is_call_of(RunProgram, calls[0].call)
     return [
         *skipped,
         *WarningKind.INTERFERENCE.of(interferences.values()),
         *WarningKind.CLIENT_TROUBLE.of(_client_trouble(history, fault_free_calls)),
-        *WarningKind.UNKNOWN_OUTCOMES.of(_unknown_outcomes(fault_free_calls)),
-        *WarningKind.MISSED_RATE.of(_missed_rate(options, len(fault_free_calls), seconds)),
+        *(() if runs_programs else pace_warnings),
         *WarningKind.EARLY_FAULT.of(_early_fault(options, history.faults, calls)),
         *WarningKind.SILENT_NODE.of(_silent_nodes(options, calls, fault_free_calls)),
         *WarningKind.UNAVAILABLE.of(_unavailable_during_faults(survivable, calls)),

@@ -34,6 +34,7 @@ GUARANTEES: Final = {
     "total-queue": "no element was {lost} or invented",
     "unique-ids": "no identifier was given out twice",
     "watch": "watches saw events in order, without gaps",
+    "programs": "",  # It counts runs as well as assertions, so it writes this text itself.
     # These only support the checker of a workload, which speaks for them.
     "final-reads": "",
     "own-writes": "",

@@ -48,6 +48,7 @@ from hearsay.runs.system_table import BUILT_IN, SYSTEMS
 from hearsay.runs.workload_file import stock_name, workload_of, workloads_of
 from hearsay.system_under_test.addresses import uses_hosts
 from hearsay.system_under_test.definition import has_fixed_size, variants_of, with_settings
+from hearsay.system_under_test.program_workload import Programs
 from hearsay.system_under_test.steps import STEP_WORKLOADS
 from hearsay.system_under_test.system import System, knows_leader, overrides
 from hearsay.workloads.catalogue import WORKLOADS
@@ -248,18 +249,19 @@ class _ChoicesBuilder:
             routings = []
         return {
             TIMEOUT: tuple(f"{ms}ms" for ms in dict.fromkeys(timeouts_ms)),
-            RATE: _RATES_HZ[:1] if self._is_exercise() else _RATES_HZ,
+            RATE: _RATES_HZ[:1] if self._is_starved_by_floods() else _RATES_HZ,
             CLIENTS: tuple(routings),
         }
 
-    def _is_exercise(self) -> bool:
-        """Return whether the nodes are exercises, not databases; a flood would only starve them."""
+    def _is_starved_by_floods(self) -> bool:
+        """Return whether the nodes are mere exercises, or each call may start a test program."""
         entry = SYSTEMS.get(self._options.system)
-        return entry is not None and entry.has_one_workload
+        has_programs = any(isinstance(it, Programs) for it in workloads_of(self._system).values())
+        return has_programs or (entry is not None and entry.has_one_workload)
 
     def _burst_clients(self) -> int:
         clients = self._system.campaign.clients_max
-        may_vary = self._may_vary(CONCURRENCY) and not self._is_exercise()
+        may_vary = self._may_vary(CONCURRENCY) and not self._is_starved_by_floods()
         return clients if may_vary and clients > self._options.concurrency else 0
 
     def _machine_choices(self) -> dict[str, tuple[str, ...]]:

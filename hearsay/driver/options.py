@@ -34,6 +34,8 @@ class DriverOptions:
             planned.
         serving_nodes_min: If not 0, no more nodes than this must serve after healing.
         must_end_with_reads: Returns, at healing, whether no call may follow the final reads.
+        has_final_check: True if the final calls are a check that fails unless the system has
+            recovered.  They then come last, do not serve as probes, and may take ``recovery_max``.
         is_burst: True if ``concurrency`` is a campaign's choice, to overwhelm the nodes.
     """
 
@@ -51,6 +53,7 @@ class DriverOptions:
     late_faults_keep_duration: bool = False
     serving_nodes_min: int = 0
     must_end_with_reads: Callable[[], bool] = lambda: False
+    has_final_check: bool = False
     is_burst: bool = False
 
     def __post_init__(self) -> None:

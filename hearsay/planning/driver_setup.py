@@ -19,6 +19,7 @@ from hearsay.nemesis.schedule import Schedule, heal_at
 from hearsay.runs.options import RunOptions
 from hearsay.runs.record import Script
 from hearsay.runs.workload_file import client_options_of
+from hearsay.system_under_test.program_workload import Programs
 from hearsay.system_under_test.user_code.generator import generator_of
 from hearsay.workloads.base import Workload
 from hearsay.workloads.client_options import TXN_BURST
@@ -80,6 +81,7 @@ def make_driver(
             serving_nodes_min=serving_nodes_min,
             # A checker would compare the final reads with notes about calls that came after them.
             must_end_with_reads=lambda: state_of(workload) != state_before,
+            has_final_check=isinstance(workload, Programs),
             is_burst=is_burst,
         ),
         TimeLimit(time_limit, Scripted(script.calls))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
+import math
 from dataclasses import dataclass
 from typing import Final
 
@@ -40,6 +41,7 @@ from hearsay.system_under_test.addresses import uses_hosts
 from hearsay.system_under_test.images.cache import load_image
 from hearsay.system_under_test.images.image import Image
 from hearsay.system_under_test.images.sandbox import require_sandbox
+from hearsay.system_under_test.program_workload import Programs
 from hearsay.system_under_test.system import System, overrides
 from hearsay.workloads.base import Workload
 
@@ -99,7 +101,7 @@ def resolve(
     workload = workload_of(options, objects)
     if schedule is None:
         schedule = plan_faults(options, catalogue)
-    _check_system_fits(system, options)
+    _check_system_fits(system, options, workload)
     try:
         catalogue.check(schedule)
     except MalformedSchedule as error:
@@ -147,7 +149,14 @@ def with_images(spec: RunSpec) -> RunSpec:
     return dataclasses.replace(spec, options=replace(spec.options, images=digests), images=images)
 
 
-def _check_system_fits(system: System, options: RunOptions) -> None:
+def _check_system_fits(system: System, options: RunOptions, workload: Workload) -> None:
+    if not (overrides(system, "connect") or isinstance(workload, Programs)):
+        raise BadOption(
+            "--system",
+            f"{type(system).__name__} needs a method connect() that returns a client for the"
+            f" workload {workload.name}; to run test programs of your own instead, write workloads"
+            " = (Programs(...),)",
+        )
     count_nodes(system, options.nodes)  # It raises if the roles add up to another number.
     if absent := sorted(system.host_names.keys() - set(node_names(options))):
         raise BadOption(
@@ -174,5 +183,8 @@ def _with_declarations(options: RunOptions, system: System, workload: Workload) 
         automatic_failover=system.automatic_failover,
         versions=tuple(system.versions),
     )
+    if isinstance(workload, Programs):
+        timeout_ms = max(options.operation_timeout_ms, math.ceil(1000 * workload.timeout_s))
+        options = replace(options, operation_timeout_ms=timeout_ms)
     inspector_class(options)  # An error in its name must not show only when the run is over.
     return apply_guarantee(options, workload, system.promises)

@@ -62,7 +62,7 @@ def load_system(import_path: str, objects: UserObjects = NO_OBJECTS) -> System:
     _refuse_other_files(import_path)
     if import_path.isidentifier() and importlib.util.find_spec(import_path) is None:
         raise BadOption("--system", not_one_of(import_path, SYSTEMS))
-    return load(import_path, System, "--system")  # type: ignore[type-abstract]  # Only for isinstance.
+    return load(import_path, System, "--system")
 
 
 def system_directory(import_path: str) -> Path:

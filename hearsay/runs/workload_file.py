@@ -33,8 +33,6 @@ from hearsay.workloads.errors import BadSetting, UnknownWorkload
 from hearsay.workloads.options import Setting, with_settings
 from hearsay.workloads.shapes import shapes_of
 
-_SYSTEM: Final[Any] = System  # mypy refuses an abstract class as a ``type``.
-
 _LISTED: Final = re.compile(r"(?P<system>.+)\.workloads\[(?P<name>[^]]+)]")
 
 
@@ -90,7 +88,7 @@ def load_workload(
         return validate_workload(load(import_path, Workload, "--workload"))
     system = objects.system
     if system is None or objects.has_workload_path:
-        system = load(listed["system"], _SYSTEM, "--workload")
+        system = load(listed["system"], System, "--workload")
     system = with_settings(system, settings or {}, System)
     found = workloads_of(system).get(listed["name"])
     if not isinstance(found, Workload):

@@ -15,7 +15,8 @@ from hearsay.histories.cluster.event import AssertionFailed, Program
 ASSERTIONS_SUFFIX: Final = ".assertions"
 """The second start of n0 writes to ``n0.2.assertions``, beside the node's directory.
 
-Its second client writes to ``n0.client.2.assertions``, and ``Node.run`` to ``n0.run.2.assertions``.
+Its second client writes to ``n0.client.2.assertions``, ``Node.run`` to ``n0.run.2.assertions``, and
+a test program to ``n0.test.2.assertions``.
 """
 
 DETAILS_MAX_CHARS: Final = 2_000
@@ -44,6 +45,7 @@ class Assertion(Struct, frozen=True, kw_only=True):
         message: Identifies the assertion.
         must_hit: True if some run should reach it.  This tells Reachable from Unreachable.
         program: The program whose file has it; Hearsay sets this.
+        context: Lines that say more about that program; Hearsay sets this, too.
     """
 
     assert_type: Literal["always", "sometimes", "reachability"]
@@ -55,6 +57,7 @@ class Assertion(Struct, frozen=True, kw_only=True):
     location: Location | None = None
     details: Any = None
     program: Program = "node"
+    context: tuple[str, ...] = ()
 
     @property
     def is_true(self) -> bool:
@@ -78,6 +81,7 @@ class Assertion(Struct, frozen=True, kw_only=True):
             program=self.program,
             location=str(self.location or ""),
             details=details,
+            context=self.context,
         )
 
 

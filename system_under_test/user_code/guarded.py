@@ -65,6 +65,7 @@ class GuardedSystem:
         has_answered: True if any call of any client has ended with ``Ok``.
         sent_kinds: The unusual kinds of values in calls so far, which answers may hold too.
         programs: The client programs of the run.
+        connect_client: Makes a client; it is ``System.connect`` unless the workload has its own.
     """
 
     def __init__(
@@ -79,6 +80,7 @@ class GuardedSystem:
         self.has_answered = False
         self._is_error_fatal = False
         self.shapes: Answers = {}
+        self.connect_client: Callable[..., Any] = system.connect
         self.sent_kinds = SentKinds()
         self._broken_client = BrokenClientDetector()
         self.programs: Final = ProgramPool(
@@ -255,7 +257,7 @@ class GuardedSystem:
         Raises:
             UserException: ``System.connect`` raised, or returned something that is not a client.
         """
-        method: Callable[..., Any] = self.system.connect
+        method = self.connect_client
         client = await self.run_client(method, *node_arguments(method, node, nodes), thread=thread)
         if not (
             callable(getattr(client, "call", None)) and callable(getattr(client, "close", None))

@@ -18,7 +18,7 @@ Indeterminate Read Write CompareAndSet Put Append Add Remove Contains Enqueue De
 Acquire Release GenerateId Transfer Txn Send Poll Commit ListCommitted
 HearsayError BadInput UserCodeFailed
 EnvironmentFailure ReportError HistoryError MalformedHistory UnreadableHistory MaelstromNetwork
-ProgramClient MaelstromClient MaelstromError MalformedAnswer
+ProgramClient Programs MaelstromClient MaelstromError MalformedAnswer
 Inspector Invalid Diagnosis Messages Arrow Evidence Wait
 Command Controlled Reconfigurable Replicated Settling Campaign Clients Defaults Files Logs
 Status LogEntry
