@@ -98,6 +98,8 @@ _OBJECTS: Final = {
     "no-final-answer": "once every fault is healed, every node must answer a read",
     "own-write-missed": "a transaction must see its own writes",
     "never-replicated": "a write that one node has acknowledged must reach the others",
+    "stale-version": "a call must not get an older version of the store than one that ended before "
+    "it began",
     "no-echo": "without a fault, every echo must be answered",
     "wrong-echo": "an echo must return what was sent",
     "lost-entry": "an entry whose append was acknowledged must stay in the log",
@@ -148,6 +150,10 @@ _TRANSACTIONS: Final = {
     "G-update": "transactions that write must fit in one order",
     "G2-item": "transactions must appear to run one at a time, so they must not miss each other's "
     "writes in a cycle",
+    "G2": "transactions must appear to run one at a time, so their scans must not miss each other's"
+    " rows in a cycle",
+    "PMP": "the scans of a transaction must agree with its own earlier steps on which rows exist",
+    "wrong-row": "a scan may return only rows that match it, and each only once",
     "write-skew": "two transactions must not each miss what the other wrote",
     "lost-update": "a transaction that updates a key must have seen the key's latest value",
     "dirty-update": "a transaction must not build on what an aborted one wrote",
@@ -192,6 +198,7 @@ _RULES: Final[Mapping[str, str]] = MappingProxyType(
 )
 
 _VARIANTS: Final = {
+    "-predicate": "; also, a scan reads the keys that it does not find",
     "-process": "; also, the transactions of each process must keep their order",
     "-realtime": "; also, a transaction must precede those that began after it ended",
 }

@@ -124,9 +124,10 @@ _WEAKEST_MODELS: Final = (
     "read-your-writes",
 )
 
-RULES_OUT: Final[Mapping[str, tuple[str, ...]]] = MappingProxyType(
+_ITEM_RULES_OUT: Final[Mapping[str, tuple[str, ...]]] = MappingProxyType(
     {
         "garbage-read": _WEAKEST_MODELS,
+        "wrong-row": _WEAKEST_MODELS,
         "duplicate-elements": _WEAKEST_MODELS,
         "cyclic-versions": ("read-uncommitted",),
         "G0": ("read-uncommitted",),
@@ -177,6 +178,46 @@ RULES_OUT: Final[Mapping[str, tuple[str, ...]]] = MappingProxyType(
         "writes-follow-reads-violation": ("writes-follow-reads",),
     }
 )
+
+ALLOW_PHANTOMS: Final = frozenset({"repeatable-read", "cursor-stability", "monotonic-atomic-view"})
+"""The models above read committed that protect the rows that a scan finds, but not absent ones."""
+
+PHANTOM_NAMES: Final[Mapping[str, str]] = MappingProxyType(
+    {
+        **{
+            kind: f"{kind}-predicate"
+            for kind, models in _ITEM_RULES_OUT.items()
+            if not ALLOW_PHANTOMS.isdisjoint(models)
+        },
+        "G2-item": "G2",
+        "write-skew": "G2",
+        "G2-item-process": "G2-process",
+        "G2-item-realtime": "G2-realtime",
+        "internal": "PMP",
+    }
+)
+"""The name of an anomaly if it is a *phantom*: if it rests on a row that a scan did not find.
+
+Anomalies that are not listed keep their names, since the same models forbid them either way.
+"""
+
+
+@cache
+def implied_by(model: str) -> frozenset[str]:
+    """Return ``model`` and every model that it implies."""
+    return frozenset({model}).union(*(implied_by(weaker) for weaker in IMPLIES[model]))
+
+
+def _forbid_as_phantom(kind: str) -> tuple[str, ...]:
+    """Return the weakest models that forbid the anomaly ``kind`` and also forbid phantoms."""
+    forbid = {m for m in IMPLIES if not implied_by(m).isdisjoint(_ITEM_RULES_OUT[kind])}
+    forbid -= ALLOW_PHANTOMS
+    return tuple(model for model in IMPLIES if implied_by(model) & forbid == {model})
+
+
+RULES_OUT: Final[Mapping[str, tuple[str, ...]]] = MappingProxyType(
+    {**_ITEM_RULES_OUT, **{name: _forbid_as_phantom(kind) for kind, name in PHANTOM_NAMES.items()}}
+)
 """The weakest models that forbid each anomaly."""
 
 
@@ -187,12 +228,6 @@ def canonical_model_name(name: str) -> str:
         if known.lower() == wanted:
             return ALIASES.get(known, known)
     raise KeyError(name)
-
-
-@cache
-def implied_by(model: str) -> frozenset[str]:
-    """Return ``model`` and every model that it implies."""
-    return frozenset({model}).union(*(implied_by(weaker) for weaker in IMPLIES[model]))
 
 
 def ruled_out_by(anomalies: Iterable[str]) -> tuple[str, ...]:

@@ -10,11 +10,11 @@ import dataclasses
 import re
 from collections.abc import Iterator, Mapping
 from enum import Enum
-from functools import cache
+from functools import cache, partial
 from inspect import Parameter, Signature
 from typing import TYPE_CHECKING, Any, Final, TypeAlias, get_args
 
-from msgspec import Struct, StructMeta
+from msgspec import UNSET, Struct, StructMeta, UnsetType
 
 Scalar: TypeAlias = bool | int | float | str | None
 Value: TypeAlias = Scalar | tuple[Scalar, ...]
@@ -95,7 +95,10 @@ class Read(Struct, Call, frozen=True, gc=False, tag_field="f", tag="read"):
 
 
 class Write(Struct, Call, frozen=True, gc=False, tag_field="f", tag="write"):
-    """A call that sets ``key`` to ``value``, whatever it held.  It returns no value."""
+    """A call that sets ``key`` to ``value``, whatever it held.  It returns no value.
+
+    A write of ``None`` deletes the key.
+    """
 
     key: str
     value: Scalar
@@ -258,7 +261,46 @@ class ListCommitted(Struct, Call, frozen=True, gc=False, tag_field="f", tag="lis
     key: str
 
 
-MicroOp: TypeAlias = Read | Write | Append | Send | Poll | Commit | ListCommitted
+class Scan(Struct, Call, frozen=True, gc=False, omit_defaults=True, tag_field="f", tag="scan"):
+    """A step that returns the rows (keys with values) from ``key`` up to, but without, ``end``.
+
+    Keys are compared as texts, and an ``end`` of ``None`` sets no limit.  The step returns one flat
+    tuple: a key, its value, the next key, its value ...  The order of the rows does not matter.
+
+    ``where`` is a predicate on values, which only other tools' files have.  ``("=", 3)`` selects
+    the rows that hold 3, and ``("mod", 2, 1)`` those whose value leaves 1 when divided by 2.
+    """
+
+    key: str
+    end: str | None
+    where: tuple[Scalar, ...] = ()
+
+    def covers(self, key: str) -> bool:
+        """Return whether ``key`` lies in the range."""
+        return self.key <= key and (self.end is None or key < self.end)
+
+    def selects(self, value: Value) -> bool | None:
+        """Return whether ``where`` selects a row with ``value``; ``None`` if that is not known."""
+        match self.where:
+            case _ if value is None:
+                return False
+            case ():
+                return True
+            case ("=", wanted):
+                return value == wanted
+            case ("mod", int(modulus), remainder) if modulus and isinstance(value, int):
+                return value % modulus == remainder
+            case _:
+                return None
+
+
+def rows_of(answer: Value) -> list[tuple[str, Value]]:
+    """Return the answer to a ``Scan`` as (key, value) pairs."""
+    flat = answer if isinstance(answer, tuple) else ()
+    return [(str(key), value) for key, value in zip(flat[::2], flat[1::2], strict=False)]
+
+
+MicroOp: TypeAlias = Read | Write | Append | Scan | Send | Poll | Commit | ListCommitted
 """One step of a transaction.  Each step names its own key."""
 
 
@@ -266,8 +308,8 @@ class Txn(Struct, Call, frozen=True, gc=False, tag_field="f", tag="txn"):
     """A call that executes several steps atomically and in order.
 
     ``micro`` lists the steps, such as "read x, write y". The call returns one value for each
-    ``Read``, ``Send``, ``Poll`` and ``ListCommitted``, in order. ``Txn.key`` is just a label for
-    the whole store.
+    ``Read``, ``Scan``, ``Send``, ``Poll`` and ``ListCommitted``, in order. ``Txn.key`` is just a
+    label for the whole store.
     """
 
     key: str
@@ -305,6 +347,11 @@ def is_valid_answer_count(call: Call, count: int) -> bool:
     return counts is None or count in counts
 
 
+def as_txn(call: Call) -> Call:
+    """Return a call that can be a step as a transaction of that one step; any other as it is."""
+    return Txn("", (call,)) if isinstance(call, MicroOp) else call
+
+
 def answered_steps(call: Call, outcome: Outcome) -> Iterator[tuple[MicroOp, Value]]:
     """Yield each step of a transaction with its answer or ``None``; nothing for other calls."""
     if type(call) is Txn:
@@ -313,8 +360,22 @@ def answered_steps(call: Call, outcome: Outcome) -> Iterator[tuple[MicroOp, Valu
             yield step, next(answers, None) if type(step) in _STEPS_WITH_ANSWER else None
 
 
+def item_steps(call: Call, outcome: Outcome) -> Iterator[tuple[Call | MicroOp, Value]]:
+    """Yield the steps of any call with their answers; a scan becomes a read of each row it found.
+
+    A call that is no transaction is its own only step.  The answer is ``None`` if there is none.
+    """
+    if type(call) is not Txn:
+        yield call, next(iter(outcome.values if type(outcome) is Ok else ()), None)
+    for step, answer in answered_steps(call, outcome):
+        if type(step) is Scan:
+            yield from ((Read(key), value) for key, value in rows_of(answer))
+        else:
+            yield step, answer
+
+
 # What runs for every operation looks types up, since ``match`` is slow on structs.
-_STEPS_WITH_ANSWER: Final = frozenset({Read, Send, Poll, ListCommitted})
+_STEPS_WITH_ANSWER: Final = frozenset({Read, Scan, Send, Poll, ListCommitted})
 _ANSWER_COUNTS: Final[Mapping[type[Call], tuple[int, ...]]] = {
     **dict.fromkeys((Read, CompareAndSet, Remove, Contains, GenerateId), (1,)),
     **dict.fromkeys((Write, Append, Add, Enqueue, Release, Transfer), (0,)),
@@ -414,36 +475,56 @@ class _VariadicMeta(StructMeta):
         __match_args__ = property(lambda _: ())
 
     def __call__(self, *values: object, **fields: object) -> Any:
-        return _construct(self, *values, **fields) if fields else _construct(self, values)
+        if not fields:
+            return _construct(self, values)
+        return _construct(self, values, **fields) if values else _construct(self, **fields)
 
     @property
     def __signature__(self) -> Signature:
-        return Signature([Parameter("values", Parameter.VAR_POSITIONAL)])
+        version = Parameter("version", Parameter.KEYWORD_ONLY, default=UNSET)
+        return Signature([Parameter("values", Parameter.VAR_POSITIONAL), version])
 
 
 _construct: Final = StructMeta.__call__
 
 
-class Ok(Struct, metaclass=_VariadicMeta, frozen=True, gc=False, tag_field="type", tag="ok"):
+class Ok(
+    Struct, metaclass=_VariadicMeta, frozen=True, eq=False, gc=False, tag_field="type", tag="ok"
+):
     """The outcome of an operation that took effect exactly once.
 
     It takes one argument for each answered step: ``Ok(5)`` for a read of a register, ``Ok([1, 2])``
     for one of a list, ``Ok()`` for a write, ``Ok(5, 7)`` for a transaction with two reads.
     ``values`` is the tuple of these; a pattern must name it: ``case Ok(values=(value,))``.
+
+    ``Ok(5, version=1234)`` also reports the version of the *whole store* at which the call took
+    effect, such as etcd's revision.  If the system is checked for linearizability, no call may get
+    a lower version than one that ended before it began, whatever their keys are.  The version is no
+    part of the answer, so two outcomes that differ only in it are equal.
     """
 
     values: tuple[Value, ...] = ()
+    version: int | UnsetType = UNSET
 
     if TYPE_CHECKING:
         __match_args__ = ()
 
-        def __init__(self, *values: object) -> None: ...
+        def __init__(self, *values: object, version: int | UnsetType = UNSET) -> None: ...
+
+    def __eq__(self, other: object) -> bool:
+        return type(other) is Ok and self.values == other.values
+
+    def __hash__(self) -> int:
+        return hash(self.values)
 
     def __repr__(self) -> str:
-        return f"Ok({', '.join(map(repr, self.values))})"
+        version = [] if self.version is UNSET else [f"version={self.version!r}"]
+        return f"Ok({', '.join([*map(repr, self.values), *version])})"
 
     def __reduce__(self) -> tuple[Any, ...]:
-        return Ok, self.values
+        if self.version is UNSET:
+            return Ok, self.values
+        return partial(Ok, version=self.version), self.values
 
 
 class Code(Enum):

@@ -30,12 +30,13 @@ from hearsay.histories.call import (
     Read,
     Release,
     Scalar,
+    Scan,
     Send,
     Transfer,
     Txn,
     Value,
     Write,
-    answered_steps,
+    item_steps,
     observes,
 )
 from hearsay.histories.history import History, InitialState
@@ -66,7 +67,8 @@ def with_initial_state(
     for op in history.ops:
         # Counters and logs are objects of their own, even if a transaction reads them.
         is_store = isinstance(op.call, Txn | Transfer) and known.isdisjoint({"increment", "send"})
-        for key in keys_of(op.call):
+        scanned = (step.key for step, _ in item_steps(op.call, op.outcome) if type(step) is Read)
+        for key in (*keys_of(op.call), *scanned):
             value = contents.get(key) if isinstance(contents, Mapping) else contents
             if value is not None:
                 stores.setdefault(op.call.key if is_store else "", {})[key] = value
@@ -156,7 +158,7 @@ def keys_of(call: Call) -> Sequence[str]:
     """Return the keys of the objects that a call involves: its own, or those of its steps."""
     match call:
         case Txn(micro=micro):
-            return [step.key for step in micro]
+            return [step.key for step in micro if type(step) is not Scan]
         case Transfer(source=source, target=target):
             return source, target
         case _:
@@ -216,11 +218,8 @@ def external_steps(op: Op) -> Iterator[tuple[Call | MicroOp, Value]]:
 
     Reads of keys that the same transaction has overwritten are left out.
     """
-    if not isinstance(op.call, Txn):
-        yield op.call, next(iter(op.outcome.values if isinstance(op.outcome, Ok) else ()), None)
-        return
     overwritten: set[str] = set()
-    for step, answer in answered_steps(op.call, op.outcome):
+    for step, answer in item_steps(op.call, op.outcome):
         if not isinstance(step, Read) or step.key not in overwritten:
             yield step, answer
         if isinstance(step, Write):

@@ -16,7 +16,7 @@ from operator import is_
 from typing import Any, Final, get_args
 
 import msgspec
-from msgspec import Struct, structs
+from msgspec import UNSET, Struct, structs
 
 from hearsay.histories.call import (
     VALUE_FIELDS,
@@ -42,7 +42,7 @@ def to_json(value: Any) -> Any:
     Raises:
         UnsupportedValue: Some part of it cannot be recorded.
     """
-    if (kind := type(value)) in _PLAIN or kind is Code:
+    if (kind := type(value)) in _PLAIN or kind is Code or value is UNSET:
         return value
     if kind is Ok and _PLAIN.issuperset(map(type, value.values)):
         return value
@@ -130,7 +130,7 @@ def _with_placeholders(data: Any) -> Any:
         case {"f": str(), "fields": dict()} if "key" not in data:
             return {"f": "read", "key": ""}
         case {"type": "ok", "values": list()}:
-            return {"type": "ok"}
+            return {**data, "values": []}
         case dict():
             return {
                 k: None if k in VALUE_FIELDS else _with_placeholders(v) for k, v in data.items()
@@ -148,7 +148,7 @@ def _restore_values(checked: Any, data: Any) -> Any:
                 data["f"], freeze({k: _decode_tagged(v) for k, v in data["fields"].items()})
             )
         case Ok():
-            return Ok(*map(from_json, data.get("values", ())))
+            return Ok(*map(from_json, data.get("values", ())), version=checked.version)
         case Txn(key=key, micro=micro):
             if any("key" not in step for step in data["micro"]):
                 raise ValueError("a step of a transaction must be a stock call")

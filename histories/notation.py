@@ -12,9 +12,10 @@
 A dequeue that got ``nothing`` found the queue empty.  The other calls are ``append``, ``add``,
 ``remove``, ``contains``, ``enqueue`` KEY ELEMENT, ``increment`` KEY BY, ``acquire``, ``release``
 KEY OWNER [PERMITS], ``generate-id`` KEY, ``transfer`` KEY SOURCE TARGET AMOUNT and ``put`` KEY
-VALUE VERSION.  Transactions may also have the steps ``send`` KEY ELEMENT and ``poll`` KEY [START].
-Values are JSON, and ``nil`` means absent; several answers are separated by ``|``.  The parser
-accepts lines without ``process`` or ``: ok``, and reads times without a unit as nanoseconds.
+VALUE VERSION.  Transactions may also have the steps ``scan`` KEY END, ``send`` KEY ELEMENT and
+``poll`` KEY [START].  Values are JSON, and ``nil`` means absent; several answers are separated by
+``|``.  The parser accepts lines without ``process`` or ``: ok``, and reads times without a unit as
+nanoseconds.
 """
 
 from __future__ import annotations
@@ -49,6 +50,7 @@ from hearsay.histories.call import (
     Read,
     Release,
     Remove,
+    Scan,
     Send,
     Transfer,
     Txn,
@@ -120,6 +122,8 @@ def describe_call(call: Call | MicroOp) -> str:
             return f"{f} {key} {describe_value(expected)} -> {describe_value(replacement)}"
         case Put(value=value, version=version):
             return f"{f} {key} {describe_value(value)} {version}"
+        case Scan(end=end, where=where):
+            return " ".join([f, key, *map(describe_value, (end, *where))])
         case Poll(start=start):
             return f"{f} {key}" + ("" if start is None else f" {start}")
         case Append() | Add() | Remove() | Contains() | Enqueue() | Send():

@@ -34,6 +34,7 @@ from hearsay.histories.call import (
     Release,
     Remove,
     Scalar,
+    Scan,
     Send,
     Transfer,
     Txn,
@@ -113,7 +114,7 @@ class _Parser:
         if f == "txn":
             return self._txn()
         call = self._simple_call(f)
-        if isinstance(call, Send | Poll | Commit | ListCommitted):
+        if isinstance(call, Scan | Send | Poll | Commit | ListCommitted):
             raise MalformedHistory(
                 f"{f!r} is only possible within a txn", line=self._line, field="call"
             )
@@ -174,6 +175,8 @@ class _Parser:
                 return GenerateId(key)
             case "put", [value, int(version)]:
                 return Put(key, value, version)
+            case "scan", [str() | None as end, *where]:
+                return Scan(key, end, tuple(where))
             case "poll", []:
                 return Poll(key)
             case "poll", [int(start)]:
@@ -308,6 +311,7 @@ _CALLS: Final = (
     "cas",
     "put",
     *_ELEMENT_CALLS,
+    "scan",
     "poll",
     "dequeue",
     "increment",

@@ -17,6 +17,7 @@ from hearsay.histories.call import (
     Put,
     Read,
     Remove,
+    Scan,
     StockCall,
     Transfer,
     Txn,
@@ -28,7 +29,7 @@ from hearsay.histories.op import Op
 OpClass: TypeAlias = Literal["reads", "changes"]
 
 _STOCK: Final = frozenset(get_args(StockCall))
-_READS: Final = frozenset({Read, Contains, Poll, ListCommitted})
+_READS: Final = frozenset({Read, Scan, Contains, Poll, ListCommitted})
 
 
 class OpClassifier:

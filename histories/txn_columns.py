@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from array import array
-from collections.abc import Hashable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, fields
-from typing import Final, assert_never, cast
+from typing import Final, TypeAlias, assert_never, cast
 
 import msgspec
 import numpy as np
@@ -18,6 +18,7 @@ from hearsay.histories.call import (
     Ok,
     Outcome,
     Read,
+    Scan,
     Txn,
     Value,
     Write,
@@ -38,6 +39,9 @@ INFO: Final = 2
 """The code in ``TxnColumns.outcome`` for an indeterminate transaction."""
 
 NO_VERSION: Final = -1
+
+ScanReads: TypeAlias = Callable[[Scan, Value, Sequence[MicroOp]], Sequence[tuple[str, Value]]]
+"""Takes a scan, its answer and the steps before it; returns the (key, value) pairs that it read."""
 
 _encode: Final = msgspec.json.Encoder().encode
 _encode_sorted: Final = msgspec.json.Encoder(order="sorted").encode
@@ -74,6 +78,8 @@ class TxnColumns:
         initial: The value of each key before all transactions; None if it was empty.
         reset: Shape (K,), the version that sets a register back to its initial value, or
             ``NO_VERSION`` if no transaction wrote that value.
+        ops: The operation of each row, from which transactions on registers are described: their
+            micro-operations may differ from the steps that the client sent.
     """
 
     index: Int64s
@@ -93,6 +99,7 @@ class TxnColumns:
     values: tuple[Value, ...]
     initial: tuple[Value, ...]
     reset: Int32s
+    ops: tuple[Op, ...] = ()
 
     def __post_init__(self) -> None:
         # Numba would compile every JIT function a second time for arrays that can be written.
@@ -102,7 +109,11 @@ class TxnColumns:
 
 
 def to_txn_columns(
-    ops: Iterable[Op], *, is_list_append: bool, initial: Mapping[str, Value] | None = None
+    ops: Iterable[Op],
+    *,
+    is_list_append: bool,
+    initial: Mapping[str, Value] | None = None,
+    reads_of_scan: ScanReads | None = None,
 ) -> TxnColumns:
     """Convert transactions to arrays.  A single read, write or append counts as a transaction.
 
@@ -110,6 +121,7 @@ def to_txn_columns(
         ops: Ascending by index.
         is_list_append: True if reads return lists of elements rather than single values.
         initial: The value of each key that did not begin empty, as in ``InitialState.contents``.
+        reads_of_scan: Needed if registers are scanned, since each scan becomes several reads.
 
     Raises:
         MalformedHistory: An operation is not a transaction, a step writes to a list or appends to a
@@ -117,7 +129,8 @@ def to_txn_columns(
 
     Cost: O(size of the history).
     """
-    builder = _Builder(is_list_append, initial or {})
+    ops = tuple(ops)
+    builder = _Builder(is_list_append, initial or {}, reads_of_scan)
     builder.add_ops(ops)
     argument = _as_int32(builder.argument)
     seen_offset, seen = builder.seen()
@@ -139,13 +152,17 @@ def to_txn_columns(
         values=tuple(builder.values),
         initial=tuple(builder.initial),
         reset=builder.reset_versions(),
+        ops=ops,
     )
 
 
 class _Builder:
     """A builder of ``TxnColumns``: the growing arrays, and the answers to the reads so far."""
 
-    def __init__(self, is_list_append: bool, contents: Mapping[str, Value]) -> None:
+    def __init__(
+        self, is_list_append: bool, contents: Mapping[str, Value], reads_of_scan: ScanReads | None
+    ) -> None:
+        self._reads_of_scan = reads_of_scan
         self._is_list_append = is_list_append
         self._contents = contents
         self.initial: list[Value] = []
@@ -193,7 +210,13 @@ class _Builder:
     ) -> None:
         # This runs for every step of a long history, so it avoids every call that it can.
         keys, key_column, argument = self.keys, self.key, self.argument
-        for step in steps:
+        for position, step in enumerate(steps):
+            if type(step) is Scan and self._reads_of_scan is not None:
+                if answers is not None:
+                    reads = self._reads_of_scan(step, next(answers), steps[:position])
+                    values = (value for _, value in reads)
+                    self._add_steps(tuple(Read(key) for key, _ in reads), prefix, values, op)
+                continue
             name = prefix + step.key if prefix else step.key
             key = keys.get(name)
             if key is None:

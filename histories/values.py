@@ -12,7 +12,7 @@ import math
 from collections.abc import Hashable, Iterable, Mapping, Set
 from typing import Any, Final, NoReturn
 
-from msgspec import Struct, structs
+from msgspec import UNSET, Struct, structs
 
 from hearsay.histories.call import (
     VALUE_FIELDS,
@@ -112,10 +112,12 @@ def freeze_call(call: object) -> Call:
 
 def freeze_outcome(outcome: Ok) -> Ok:
     """Return ``outcome`` with its answers frozen.  Raises UnsupportedValue."""
+    if outcome.version is not UNSET and type(outcome.version) is not int:
+        raise UnsupportedValue(f"the version must be an integer, not {outcome.version!r:.60}")
     if _ATOMS.issuperset(map(type, outcome.values)):
         return outcome
     values = freeze(outcome.values)
-    return outcome if values is outcome.values else Ok(*values)
+    return outcome if values is outcome.values else structs.replace(outcome, values=values)
 
 
 def unpack_answers(call: Call, outcome: Ok) -> Ok | None:

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 import msgspec
-from msgspec import Struct
+from msgspec import UNSET, Struct, UnsetType
 
 from hearsay.histories.call import Call, Failed, Indeterminate, Ok, Outcome, Txn
 from hearsay.histories.json_values import from_json, to_json
@@ -23,6 +23,7 @@ class _Line(Struct, tag_field="type", forbid_unknown_fields=True):
 
 class _Ok(_Line, tag="ok"):
     values: list[Any] | None  # Go writes null for an empty slice.
+    version: int | UnsetType = UNSET
 
 
 class _Failed(_Line, tag="fail"):
@@ -52,7 +53,7 @@ def decode_answer(line: bytes) -> tuple[int, Outcome]:
     try:
         answer = _DECODER.decode(line)
         if isinstance(answer, _Ok):
-            return answer.id, Ok(*map(from_json, answer.values or ()))
+            return answer.id, Ok(*map(from_json, answer.values or ()), version=answer.version)
     except (msgspec.DecodeError, TypeError, OverflowError, RecursionError) as error:
         raise ValueError(str(error)) from error
     kind = Failed if isinstance(answer, _Failed) else Indeterminate

@@ -17,6 +17,7 @@ from hearsay.histories.call import (
     Increment,
     Ok,
     Read,
+    Scan,
     Transfer,
     Txn,
     Value,
@@ -51,8 +52,11 @@ STEP_WORKLOADS: Final = (
 Those that find most come first.
 """
 
-Step: TypeAlias = Read | Write | Append | Add
-"""One of the basic operations into which a call is split; only a ``Read`` has an answer."""
+Step: TypeAlias = Read | Write | Append | Add | Scan
+"""One of the basic operations into which a call is split.
+
+Only a ``Read`` and a ``Scan`` have an answer, and only the workload phantom has scans.
+"""
 
 _Steps: TypeAlias = Generator[Step, Any, tuple[Value, ...]]
 
@@ -79,8 +83,9 @@ def in_steps(call: Call, take: Callable[[Step], Any]) -> Ok | Awaitable[Ok]:
 
     Args:
         call: A ``Txn``, or a read, write, append, addition, compare-and-set, increment or transfer.
-        take: Your callback that executes one step. For a ``Read`` it must return the value; for
-            other steps its result is ignored. If it is an ``async def``, await ``in_steps``.
+        take: Your callback that executes one step. For a ``Read`` it must return the value, and for
+            a ``Scan`` the rows as (key, value) pairs; for other steps its result is ignored. If it
+            is an ``async def``, await ``in_steps``.
 
     Raises:
         NotImplementedError: The call cannot be made of such steps.
@@ -126,7 +131,10 @@ def _steps_of(call: Call) -> _Steps:
                 if not isinstance(step, Step):
                     raise NotImplementedError(step)
                 answer = yield step
-                values += [answer] if isinstance(step, Read) else []
+                if isinstance(step, Read):
+                    values.append(answer)
+                elif isinstance(step, Scan):
+                    values.append(tuple(part for key, value in answer for part in (key, value)))
             return tuple(values)
         case Read():
             return ((yield call),)

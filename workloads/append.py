@@ -6,8 +6,8 @@ infers which transaction must come before which.
 
 Finds: all of Adya's anomalies in their list variants, from dirty reads to write skew, and violated
 session guarantees.  This is the strongest test of isolation here.
-Misses: phantoms, which only predicate reads can show, and anomalies of reads outside of
-transactions, since every read here is part of one.
+Misses: phantoms (see the workload phantom), and anomalies of reads outside of transactions,
+since every read here is part of one.
 """
 
 from __future__ import annotations

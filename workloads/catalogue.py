@@ -57,6 +57,7 @@ _MODULES: Final[Mapping[str, str]] = MappingProxyType(
         "wr": "wr",
         "mini": "mini",
         "insert": "insert",
+        "phantom": "phantom",
         "long-fork": "long_fork",
         "bank": "bank",
         "echo": "echo",

@@ -9,8 +9,8 @@ element.
 Finds: two transactions that each missed what the other inserted, into the other cell (write skew)
 or into the same one (lost update), and whatever else is not serializable, such as reads of refused
 inserts.
-Misses: anomalies of range or predicate queries, which a key-value store does not have; and stale
-reads, which serializability allows. To find those, check the same history with --workload append.
+Misses: anomalies of real range queries (see the workload phantom); and stale reads, which
+serializability allows. To find those, check the same history with --workload append.
 """
 
 from __future__ import annotations

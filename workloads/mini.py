@@ -2,7 +2,8 @@
 
 A transaction reads every register before it writes it, so the order of all writes is known.  Such
 short transactions suffice to show the classic isolation anomalies.  They are aborted less often
-than long ones, so more of them can be checked (Huang et al. 2025, "MTC").
+than long ones, so more of them can be checked (Huang et al. 2025, "MTC").  With
+--option deletes-percent, some writes delete their key.
 
 Finds: lost updates, write skew, fractured and stale reads, and long forks.
 Misses: anomalies that need a transaction that writes without reading.
@@ -23,7 +24,7 @@ from hearsay.workloads.generators.base import PENDING, Completion, Context, Gene
 from hearsay.workloads.generators.rng import RngState, next_random, rng_state_from
 from hearsay.workloads.options import option
 from hearsay.workloads.shapes import VALUE
-from hearsay.workloads.transactional import STORE, read_written
+from hearsay.workloads.transactional import DELETES_HELP, STORE, read_written
 
 
 class Mini(Workload):
@@ -40,6 +41,7 @@ class Mini(Workload):
     writes_percent: int = option(
         50, "chance in percent that a key is written after it is read", most=100
     )
+    deletes_percent: int = option(0, DELETES_HELP, most=100)
 
     def generator(self, rng: random.Random) -> Generator:
         keys = tuple((number, 0) for number in range(self.keys_active))
@@ -74,7 +76,8 @@ class MiniCalls:
             reads.append(Read(f"k{key}"))
             chance, rng_state = next_random(rng_state)
             if chance % 100 < self.workload.writes_percent:
-                writes.append(Write(f"k{key}", written + 1))
+                deletes = chance // 100 % 100 < self.workload.deletes_percent
+                writes.append(Write(f"k{key}", None if deletes else written + 1))
                 full = written + 1 >= self.workload.writes_per_key and not context.keeps_keys
                 keys[at] = (key + len(keys), 0) if full else (key, written + 1)
         after = MiniCalls(self.workload, tuple(keys), rng_state)

@@ -29,6 +29,8 @@ STORE = ""
 ABORT_KEY: Final = "spoilt"
 """A special key: appending to it makes the store refuse the whole transaction."""
 
+DELETES_HELP: Final = "percentage of writes that delete the key, as Write(key, None)"
+
 _LOW_32_BITS: Final = 2**32 - 1
 
 
@@ -84,6 +86,11 @@ class TxnWorkload(Workload):
         """Return the percentage of transactions that end with an append to ``ABORT_KEY``."""
         return 0
 
+    @property
+    def delete_percent(self) -> int:
+        """Return the percentage of writes that delete their key."""
+        return 0
+
     def generator(self, rng: random.Random) -> Generator:
         keys = tuple(map(_new_key, range(self.keys_active)))
         return TxnCalls(self, keys, self.keys_active, rng_state_from(rng))
@@ -115,7 +122,14 @@ class TxnCalls:
             if (number >> 32) % 100 < self.workload.reads_percent:
                 steps.append(Read(key))
                 continue
-            steps.append(self.workload.write(key, writes + 1))
+            if (number >> 32) // 100 % 100 < self.workload.delete_percent:
+                # What the transaction finds there shows whether the delete has anything to do.
+                first = next((i for i, step in enumerate(steps) if step.key == key), len(steps))
+                if Read(key) not in steps[first : first + 1]:
+                    steps.insert(first, Read(key))
+                steps.append(Write(key, None))
+            else:
+                steps.append(self.workload.write(key, writes + 1))
             keys[at] = key, writes + 1
             if writes + 1 >= self.workload.writes_per_key and not context.keeps_keys:
                 keys[at] = _new_key(next_number)

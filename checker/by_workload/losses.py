@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Hashable, Iterator, Sequence
 from dataclasses import dataclass, field
-from itertools import islice
 from typing import Final, Literal, TypeAlias
 
 from hearsay.checker.by_workload.common import anomaly, elements_of
@@ -27,6 +26,7 @@ from hearsay.histories.call import (
     Send,
     Value,
     Write,
+    item_steps,
 )
 from hearsay.histories.final_reads import (
     final_reads,
@@ -299,10 +299,10 @@ def _key_histories(history: History, *, in_sessions: bool) -> dict[str, _KeyHist
                 at(key).reads[op.index] = op, value
         if _had_no_effect(op):
             continue
-        answers = iter(op.outcome.values if isinstance(op.outcome, Ok) else ())
-        for step in steps_of(op.call):
+        for step, answer in item_steps(op.call, op.outcome):
             if type(step) is Read:
-                known.setdefault((op.process, step.key), []).extend(islice(answers, 1))
+                if type(op.outcome) is Ok:
+                    known.setdefault((op.process, step.key), []).append(answer)
                 continue
             at(step.key).changes.append((op, step))
             if type(step) is Write or type(step) is CompareAndSet:

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from hearsay.checker.base import Budget, count_observations
 from hearsay.checker.by_workload.common import anomaly, elements_of
 from hearsay.checker.verdict import Anomaly, Verdict, conclude
-from hearsay.histories.call import Append, Ok, Read, Txn, Value, Write
+from hearsay.histories.call import Append, Ok, Read, Txn, Value, Write, item_steps
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key, describe_op, describe_value
 from hearsay.histories.op import Op
@@ -35,11 +35,10 @@ class OwnWritesChecker:
 def _missed_own_writes(op: Op) -> Iterator[Anomaly]:
     if not isinstance(op.call, Txn) or not isinstance(op.outcome, Ok):
         return
-    answers = iter(op.outcome.values)
     appended = defaultdict[str, list[Value]](list)
     known = defaultdict[str, list[Value]](lambda: [None])
     written: dict[str, tuple[Value, list[Value]]] = {}  # The last write, and what it replaced.
-    for step in op.call.micro:
+    for step, seen in item_steps(op.call, op.outcome):
         match step:
             case Append(key=key, element=element):
                 appended[key].append(element)
@@ -47,7 +46,6 @@ def _missed_own_writes(op: Op) -> Iterator[Anomaly]:
                 written[key] = value, [old for old in known[key] if old != value]
                 known[key].append(value)
             case Read(key=key):
-                seen = next(answers)
                 known[key].append(seen)
                 own, replaced = written.get(key, (None, []))
                 if seen in replaced:

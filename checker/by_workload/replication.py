@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from hearsay.checker.base import Budget, count_observations
 from hearsay.checker.by_workload.common import elements_of
 from hearsay.checker.verdict import Anomaly, Verdict, conclude
-from hearsay.histories.call import Append, Ok, Read, Value, Write
+from hearsay.histories.call import Append, Ok, Value, Write, item_steps
 from hearsay.histories.final_reads import steps_of, values_read
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key
@@ -54,9 +54,8 @@ class ReplicationChecker:
 def _sees_foreign_write(op: Op, writers: dict[str, dict[Value, Op]]) -> bool:
     if not isinstance(op.outcome, Ok):
         return False
-    keys = (step.key for step in steps_of(op.call) if isinstance(step, Read))
     return any(
-        writers.get(key, {}).get(element, op).node != op.node
-        for key, value in zip(keys, op.outcome.values, strict=False)
+        writers.get(step.key, {}).get(element, op).node != op.node
+        for step, value in item_steps(op.call, op.outcome)
         for element in elements_of(value)
     )

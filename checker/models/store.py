@@ -16,6 +16,7 @@ from hearsay.histories.call import (
     Ok,
     Poll,
     Read,
+    Scan,
     Send,
     Txn,
     Write,
@@ -62,7 +63,7 @@ class KeyValueStore(Model[StoreState]):
                     held[micro.key] = value_key(value)
                 case Append(element=element):
                     held[micro.key] = (*_elements(current), value_key(element))
-                case Send() | Poll() | Commit() | ListCommitted():
+                case Scan() | Send() | Poll() | Commit() | ListCommitted():
                     raise UnknownCall(self.name, call)
                 case _:
                     assert_never(micro)
@@ -80,7 +81,7 @@ class KeyValueStore(Model[StoreState]):
                     yield key, value_key(value)
                 case Append(key=key, element=element):
                     yield key, value_key(element)
-                case Read() | Send() | Poll() | Commit() | ListCommitted():
+                case Read() | Scan() | Send() | Poll() | Commit() | ListCommitted():
                     pass
                 case _:
                     assert_never(micro)

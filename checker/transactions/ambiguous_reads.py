@@ -7,21 +7,27 @@ with all undecided reads left out; if it fails, no extension of it needs to be t
 Example: T1, T2 and T3 each write x = 1 and y = 1, and T4 reads x -> 1 and y -> nil. Whichever of
 the three T4 read x from, it missed that writer's y. So the history is invalid, whatever any further
 reads saw.
+
+A delete writes nil, so each read of nil is such a read. A delete may also leave a choice of its
+own: in most databases it does nothing if it finds no row, and then it conflicts with nobody. Such
+an *idle* delete is just a read of nil. A delete is certainly not idle if its transaction read a
+value there, and it may be left out if its transaction read nil. Otherwise it is *blind*.
 """
 
 from __future__ import annotations
 
 from bisect import bisect, bisect_left
 from collections import Counter
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from typing import Final, TypeAlias
 
 import numpy as np
 
-from hearsay.checker.transactions.inference.base import WriteIndex
+from hearsay.checker.transactions.common_jit import INTERNAL
+from hearsay.checker.transactions.inference.base import Inferred
 from hearsay.histories.columns import Int32s, Int64s
-from hearsay.histories.txn_columns import FAILED, NO_VERSION, WRITE, TxnColumns
+from hearsay.histories.txn_columns import FAILED, NO_VERSION, OK, READ, WRITE, TxnColumns
 
 _CANDIDATES_PER_SIDE_MAX: Final = 64
 """A limit on the candidate writes of a read, when many writes wrote the same value.
@@ -30,9 +36,11 @@ For a register, the search tries this many writes that completed before the read
 that completed after it. For a list, it tries the same total: twice this many appends.
 """
 
-_INITIAL_WRITER: Final = -1
+INITIAL_WRITER: Final = -1
 """The pseudo-writer of the initial state, which a read of the initial value may have seen."""
 _UNDECIDED: Final = -2
+EFFECTIVE: Final = -3
+"""The decision that a blind delete was a write; any other names the write whose nil it found."""
 
 Decisions: TypeAlias = Mapping[int, int]
 """Decisions about which write a read saw, where several wrote the same value.
@@ -60,6 +68,10 @@ class Ambiguity:
         choices: The candidate writes (micro-operations) for each choice, the likeliest first.
         is_complete: True if no possible writer was left out of ``choices``.
         is_list_append: True if the writes are appends.
+        txn_of: The transaction of each micro-operation.
+        doubtful: For each step that would not count if a delete were idle, that delete; else -1.
+            These are the transaction's steps on that key, from its first write on.
+        blind: Maps the choice of each blind delete to that delete.
     """
 
     columns: TxnColumns
@@ -70,6 +82,9 @@ class Ambiguity:
     choices: tuple[tuple[int, ...], ...]
     is_complete: bool
     is_list_append: bool
+    txn_of: Int32s
+    doubtful: Int64s
+    blind: Mapping[int, int]
 
     def search(self, is_valid: Callable[[Decisions], bool], decided: Decisions) -> Decisions | None:
         """Decide which write each ambiguous read saw, so that ``is_valid`` accepts the result.
@@ -118,7 +133,7 @@ class Ambiguity:
         """Return a copy of the history in which each ambiguous read saw the write chosen for it.
 
         Writes of equal values get distinct version numbers. Reads without a decision in ``decided``
-        are left out.
+        are left out, and so are deletes that may be idle.
         """
         columns = self.columns
         write_ops = np.flatnonzero(columns.f == WRITE)
@@ -137,27 +152,64 @@ class Ambiguity:
         kept = np.ones(len(columns.f), dtype=np.bool_)
         kept[self.read[chosen == _UNDECIDED]] = False
         counts = np.diff(columns.seen_offset)
-        seen = seen[np.repeat(kept, counts) & (seen >= 0)]
-        counts[self.read[chosen == _INITIAL_WRITER]] = 0
+        reads = np.repeat(np.arange(len(counts)), counts)
+        f, outcome = columns.f.copy(), columns.outcome.copy()
+        is_seen = kept[reads] & (seen >= 0) & (seen < len(write_ops))
+        effective = self._effective_deletes(decided, reads[is_seen], write_ops[seen[is_seen]])
+        kept &= (self.doubtful < 0) | np.isin(self.doubtful, effective)
+        for choice, delete in self.blind.items():
+            if choice not in decided or kept[delete]:
+                continue
+            # The delete was idle, so it becomes a read, and that needs an answered transaction.
+            txn, source = self.txn_of[delete], decided[choice]
+            if outcome[txn] != OK:
+                steps = slice(columns.offset[txn], columns.offset[txn + 1])
+                kept[steps] &= columns.f[steps] == WRITE
+            kept[delete], f[delete], outcome[txn] = True, READ, OK
+            at = np.searchsorted(reads, delete)
+            reads = np.insert(reads, at, delete)
+            seen = np.insert(seen, at, -1 if source == INITIAL_WRITER else argument[source])
+        is_seen = kept[reads] & (seen >= 0)
+        counts = np.bincount(reads[is_seen], minlength=len(kept))
         return replace(
             columns,
+            outcome=outcome,
             offset=np.concatenate([[0], np.cumsum(kept)])[columns.offset],
-            f=columns.f[kept],
+            f=f[kept],
             key=columns.key[kept],
-            argument=argument[kept],
-            seen=seen,
+            argument=np.where(f == WRITE, argument, np.int32(NO_VERSION))[kept],
+            seen=seen[is_seen],
             seen_offset=np.concatenate([[0], np.cumsum(counts[kept])]),
             version_key=np.concatenate([columns.key[write_ops], columns.version_key]),
             values=tuple(values),
             reset=np.full_like(columns.reset, NO_VERSION),
         )
 
+    def _effective_deletes(self, decided: Decisions, reads: Int64s, writes: Int64s) -> Int64s:
+        """Return the deletes that cannot be idle, given that ``reads[i]`` saw ``writes[i]``."""
+        witnessed = writes[self.txn_of[reads] != self.txn_of[writes]]
+        named = [
+            delete if decided[choice] == EFFECTIVE else decided[choice]
+            for choice, delete in self.blind.items()
+            if decided.get(choice, INITIAL_WRITER) != INITIAL_WRITER
+        ]
+        effective: Int64s = self.doubtful[np.append(witnessed, np.array(named, dtype=np.int64))]
+        return effective
 
-def ambiguity_of(columns: TxnColumns, writes: WriteIndex, *, is_list_append: bool) -> Ambiguity:
+
+def ambiguity_of(
+    inferred: Inferred, *, is_list_append: bool, final_reads: Int64s, is_serial: bool
+) -> Ambiguity:
     """Find the reads of values that were written more than once, and their possible sources.
+
+    Args:
+        final_reads: The reads that cannot have seen the initial state.
+        is_serial: True if transactions must run one at a time.  It then makes no difference
+            whether a blind delete was idle.
 
     Cost: O(n log n).
     """
+    columns, writes = inferred.columns, inferred.writes
     write_ops = np.flatnonzero((columns.f == WRITE) & (writes.repeated[columns.argument] == 1))
     write_ops = write_ops[np.argsort(columns.completed[writes.txn_of[write_ops]], kind="stable")]
     writers: dict[int, list[int]] = {}
@@ -174,11 +226,56 @@ def ambiguity_of(columns: TxnColumns, writes: WriteIndex, *, is_list_append: boo
         choice[i] = numbers.setdefault(choice_key, len(numbers))
         occurrences[seen] += 1
     candidates = _appenders if is_list_append else _writers
-    choices = tuple(candidates(columns, writes.txn_of, i, writers[v]) for v, i in numbers)
-    is_complete = all(len(each) <= 2 * _CANDIDATES_PER_SIDE_MAX for each in writers.values())
+    choices = [candidates(columns, writes.txn_of, i, writers[v]) for v, i in numbers]
+    for i in choice[np.isin(reads, final_reads)].tolist():
+        choices[i] = tuple(write for write in choices[i] if write != INITIAL_WRITER) or choices[i]
+    doubtful = np.full(len(columns.f), -1, dtype=np.int64)
+    blind: dict[int, int] = {}
+    for delete, steps, is_blind in () if is_list_append else _doubtful_deletes(inferred, write_ops):
+        doubtful[steps] = delete
+        if is_blind:
+            nil = columns.argument[delete]
+            blind[len(choices)] = delete
+            sources = (
+                () if is_serial else _sources(columns, writes.txn_of, delete, writers[nil], nil)
+            )
+            choices.append((EFFECTIVE, *sources))
     return Ambiguity(
-        columns, writes.writer, seen_index, reads, choice, choices, is_complete, is_list_append
+        columns=columns,
+        writer=writes.writer,
+        seen_index=seen_index,
+        read=reads,
+        choice=choice,
+        choices=tuple(choices),
+        is_complete=all(len(each) <= 2 * _CANDIDATES_PER_SIDE_MAX for each in writers.values()),
+        is_list_append=is_list_append,
+        txn_of=writes.txn_of,
+        doubtful=doubtful,
+        blind=blind,
     )
+
+
+def _doubtful_deletes(
+    inferred: Inferred, write_ops: Int64s
+) -> Iterator[tuple[int, list[int], bool]]:
+    """Yield each delete that may be idle, with its ``doubtful`` steps and whether it is blind."""
+    columns, writes = inferred.columns, inferred.writes
+    for delete in write_ops[writes.final[write_ops] == 1].tolist():
+        txn, key = writes.txn_of[delete], columns.key[delete]
+        if columns.values[columns.argument[delete]] is not None or columns.outcome[txn] == FAILED:
+            continue
+        on_key = [m for m in range(*columns.offset[txn : txn + 2]) if columns.key[m] == key]
+        first = next(at for at, m in enumerate(on_key) if columns.f[m] == WRITE)
+        steps = on_key[first:]
+        if (inferred.problem_flags[steps] & INTERNAL).any():
+            continue  # Leaving out these steps would hide a read that missed an own write.
+        if not first or columns.outcome[txn] != OK:
+            yield delete, steps, True
+            continue
+        read = on_key[first - 1]
+        seen = columns.seen[columns.seen_offset[read] : columns.seen_offset[read + 1]]
+        if (columns.values[seen[0]] if len(seen) else columns.initial[key]) is None:
+            yield delete, steps, False
 
 
 def _appenders(
@@ -204,10 +301,19 @@ def _writers(
     Otherwise the likeliest write is the one that completed closest in time to the read, before or
     after.
     """
-    own = txn_of[read]
-    for m in reversed(range(int(columns.offset[own]), read)):
+    for m in reversed(range(int(columns.offset[txn_of[read]]), read)):
         if columns.argument[m] == columns.argument[write_ops[0]]:
             return (m,)
+    sources = _sources(columns, txn_of, read, write_ops, columns.argument[write_ops[0]])
+    # If only impossible writes are left, the check must see one of them to report the read.
+    return sources or tuple(write_ops[:1])
+
+
+def _sources(
+    columns: TxnColumns, txn_of: Int32s, step: int, write_ops: list[int], version: int
+) -> tuple[int, ...]:
+    """Return where ``step`` may have found ``version``, which ``write_ops`` wrote; see above."""
+    own = txn_of[step]
     ended_ns = int(columns.completed[own])
     if len(write_ops) > 2 * _CANDIDATES_PER_SIDE_MAX:
         near = bisect(write_ops, ended_ns, key=lambda m: int(columns.completed[txn_of[m]]))
@@ -215,7 +321,7 @@ def _writers(
             max(near - _CANDIDATES_PER_SIDE_MAX, 0) : near + _CANDIDATES_PER_SIDE_MAX
         ]
     others = [m for m in write_ops if txn_of[m] != own]
-    candidates = [m for m in others if columns.outcome[txn_of[m]] != FAILED] or others or write_ops
+    candidates = [m for m in others if columns.outcome[txn_of[m]] != FAILED] or others
     candidates.sort(key=lambda m: abs(int(columns.completed[txn_of[m]]) - ended_ns))
-    is_initial = columns.reset[columns.key[read]] == columns.argument[write_ops[0]]
-    return (*candidates, _INITIAL_WRITER) if is_initial else tuple(candidates)
+    is_initial = columns.reset[columns.key[step]] == version
+    return (*candidates, INITIAL_WRITER) if is_initial else tuple(candidates)

@@ -51,6 +51,7 @@ CITATIONS: Final[Mapping[str, str]] = MappingProxyType(
         "incompatible-order": _ELLE,
         "future-read": _ELLE,
         "internal": _CERONE,
+        "PMP": "Bailis et al. 2013, predicate-many-preceders",
         "fractured-read": "Bailis et al. 2014",
         "observed-transaction-vanishes": "Bailis et al. 2013",
         "write-conflict": _CERONE,
@@ -140,7 +141,7 @@ class Finding:
         reasons = self.details[len(self.details) - len(self.steps) :]
         return Anomaly(
             kind=self.kind,
-            source=CITATIONS.get(self.kind, _ADYA),
+            source=CITATIONS.get(self.kind.removesuffix("-predicate"), _ADYA),
             evidence=tuple(sorted({int(inferred.columns.index[row]) for row in self.txns})),
             explanation=self.description,
             details=(

@@ -15,7 +15,9 @@ import numpy as np
 from hearsay.checker.base import Budget
 from hearsay.checker.causes import Cause
 from hearsay.checker.consistency_models import (
+    ALLOW_PHANTOMS,
     IMPLIES,
+    PHANTOM_NAMES,
     RULES_OUT,
     canonical_model_name,
     implied_by,
@@ -23,7 +25,12 @@ from hearsay.checker.consistency_models import (
     strongest_without,
     weakest_of,
 )
-from hearsay.checker.transactions.ambiguous_reads import Decisions, ambiguity_of
+from hearsay.checker.transactions.ambiguous_reads import (
+    EFFECTIVE,
+    INITIAL_WRITER,
+    Decisions,
+    ambiguity_of,
+)
 from hearsay.checker.transactions.anomalies import (
     Finding,
     cycle_finding,
@@ -39,27 +46,44 @@ from hearsay.checker.transactions.describer import TxnDescriber
 from hearsay.checker.transactions.inference.base import Inferred, distinct, writer_mask
 from hearsay.checker.transactions.inference.client_orders import with_client_orders
 from hearsay.checker.transactions.inference.lists import infer_from_lists
-from hearsay.checker.transactions.inference.registers import infer_from_registers
+from hearsay.checker.transactions.inference.registers import (
+    infer_from_registers,
+    writes_before_final_reads,
+)
 from hearsay.checker.transactions.options import (
     DEFAULT_MODELS,
     WORKLOADS,
     HistoryKind,
     KeyAssumptions,
 )
-from hearsay.checker.transactions.polygraph.counterexample import explain_no_order
+from hearsay.checker.transactions.polygraph.counterexample import (
+    describe_no_order,
+    explain_no_order,
+)
 from hearsay.checker.transactions.polygraph.decide import (
     ANOMALIES,
     EQUIVALENT_MODEL,
     ORDER_SPECS,
     OrderSolver,
 )
+from hearsay.checker.transactions.polygraph.open_reads import OpenReadSolver
 from hearsay.checker.transactions.polygraph.solve import Solution
+from hearsay.checker.transactions.scans import ScannedKeys, has_scans, returned_rows, wrong_rows
 from hearsay.checker.transactions.sessions import session_violations
 from hearsay.checker.verdict import Inconclusive, Invalid, Observations, Verdict, conclude
 from hearsay.histories.call import EMPTY_VALUES
 from hearsay.histories.formatting import format_count
 from hearsay.histories.history import History
-from hearsay.histories.txn_columns import FAILED, OK, READ, WRITE, TxnColumns, to_txn_columns
+from hearsay.histories.notation import describe_call, describe_key
+from hearsay.histories.txn_columns import (
+    FAILED,
+    OK,
+    READ,
+    WRITE,
+    ScanReads,
+    TxnColumns,
+    to_txn_columns,
+)
 
 _ALL_MODELS_TXNS_MAX: Final = 5_000
 """An invalid history of up to this many transactions is checked against every consistency model.
@@ -102,7 +126,7 @@ class TransactionResult:
     strongest: tuple[str, ...]
     undecided: tuple[str, ...]
     answers: Mapping[str, Solution]
-    ambiguity: str
+    ambiguity: str = ""
 
     def satisfies(self, models: Iterable[str]) -> bool:
         """Return whether no anomaly rules out any of these models."""
@@ -139,19 +163,26 @@ def check(
         MalformedHistory: An operation is not a transaction of that workload.
     """
     requested = tuple(map(canonical_model_name, models))
-    columns = columns_of(history, workload)
-    return verdict_of(analyze(columns, workload, requested, budget or Budget(), assumed), requested)
+    result = analyze_history(history, workload, requested, budget or Budget(), assumed)
+    return verdict_of(result, requested)
 
 
-def columns_of(history: History, workload: str) -> TxnColumns:
+def columns_of(history: History, workload: str, scans: ScanReads | None = None) -> TxnColumns:
     """Return the transactions of a history as arrays, with its initial state.
+
+    ``scans`` says which keys a scan reads; by default it reads all in its range.
 
     Raises:
         KeyError, MalformedHistory: As for ``check``.
     """
     is_list_append = WORKLOADS[workload].is_list_append
+    if scans is None and not is_list_append and has_scans(history):
+        scans = ScannedKeys(history).reads
     return to_txn_columns(
-        history.ops, is_list_append=is_list_append, initial=history.initial.contents
+        history.ops,
+        is_list_append=is_list_append,
+        initial=history.initial.contents,
+        reads_of_scan=scans,
     )
 
 
@@ -162,6 +193,83 @@ def infer_dependencies(history: History, workload: str, assumed: KeyAssumptions 
         KeyError, MalformedHistory: As for ``check``.
     """
     return _infer(columns_of(history, workload), WORKLOADS[workload], assumed)
+
+
+def analyze_history(
+    history: History,
+    workload: str,
+    models: Collection[str],
+    budget: Budget,
+    assumed: KeyAssumptions | None = None,
+) -> TransactionResult:
+    """Do as ``analyze``, but tell phantoms from other anomalies if the transactions scan.
+
+    An anomaly is a phantom if it is gone once a scan counts as a read of only the rows it found.
+
+    Raises:
+        KeyError, MalformedHistory: As for ``check``.
+    """
+    if WORKLOADS[workload].is_list_append or not has_scans(history):
+        return analyze(columns_of(history, workload), workload, models, budget, assumed)
+    keys = ScannedKeys(history)
+    strict = dict.fromkeys("read-committed" if it in ALLOW_PHANTOMS else it for it in models)
+    result = analyze(columns_of(history, workload, keys.reads), workload, strict, budget, assumed)
+    describer = TxnDescriber(result.inferred, is_list_append=False)
+    wrong = tuple(islice(wrong_rows(history, describer), EXAMPLES_MAX))
+    if wrong:
+        return _with_findings(result, wrong, (wrong[0].kind,))
+    if result.ruled_out or not ALLOW_PHANTOMS.isdisjoint(models):
+        if not result.satisfies(strict):
+            budget = budget.for_evidence()
+        columns = columns_of(history, workload, returned_rows)
+        items = analyze(columns, workload, models, budget, assumed)
+        if not items.satisfies(models):
+            return items
+        result = _with_phantoms(items, result)
+    if keys.undecided is None:
+        return result
+    scan, key = keys.undecided
+    reason = (
+        f"the predicate of {describe_call(scan)!r} cannot be decided: the scan did not return"
+        f" {describe_key(key)}, which does not show what that key held"
+    )
+    return replace(result, ambiguity=result.ambiguity or reason)
+
+
+def _with_phantoms(items: TransactionResult, whole: TransactionResult) -> TransactionResult:
+    """Combine the results without and with the absent rows; only the latter has phantoms."""
+    names = {kind: PHANTOM_NAMES.get(kind, kind) for kind in whole.kinds if kind not in items.kinds}
+    findings = (replace(it, kind=names[it.kind]) for it in whole.findings if it.kind in names)
+    whole = replace(
+        whole,
+        answers={**items.answers, **whole.answers}
+        | {model: it for model, it in items.answers.items() if model in ALLOW_PHANTOMS},
+        undecided=(*whole.undecided, *items.undecided),
+        ambiguity=whole.ambiguity or items.ambiguity,
+    )
+    both = _with_findings(whole, tuple(findings), (*items.kinds, *names.values()))
+    proven = {*items.ruled_out, *whole.ruled_out}  # Less, if anomalies are only examples.
+    return replace(both, ruled_out=tuple(model for model in both.ruled_out if model in proven))
+
+
+def _with_findings(
+    result: TransactionResult, findings: tuple[Finding, ...], kinds: Iterable[str]
+) -> TransactionResult:
+    """Return ``result`` with other anomalies, and with the models that those rule out."""
+    kinds = tuple(dict.fromkeys(kinds))
+    ruled_out = ruled_out_by(kinds)
+    return replace(
+        result,
+        findings=findings,
+        kinds=kinds,
+        ruled_out=ruled_out,
+        strongest=_strongest(ruled_out, result.answers),
+    )
+
+
+def _strongest(ruled_out: Iterable[str], answers: Mapping[str, Solution]) -> tuple[str, ...]:
+    unproven = [model for model, answer in answers.items() if answer is not Solution.ORDER]
+    return strongest_without((*ruled_out, *unproven))
 
 
 def analyze(
@@ -179,20 +287,124 @@ def analyze(
     Cost: O(n log n), plus searches if there are cycles, or if no order is obvious.
     """
     kind = WORKLOADS[workload]
-    result = _analyze_once(columns, kind, models, budget, assumed)
-    if not result.ambiguity or not result.satisfies(models):
-        return result
-    ambiguity = ambiguity_of(columns, result.inferred.writes, is_list_append=kind.is_list_append)
-    tries_left: float = min(max(_STEPS_MAX // len(columns.f), _TRIES_MIN), _TRIES_MAX)
-    broken: list[tuple[tuple[str, ...], Decisions]] = []
-    cache: dict[bytes, bool] = {}
+    inferred = _infer(columns, kind, assumed)
+    if not inferred.writes.repeated.any():
+        return _analyze_once(inferred, kind, models, budget, assumed)
+    return _AmbiguousAnalysis(inferred, kind, models, budget, assumed).result()
 
-    def holds(decided: Decisions) -> bool:
-        nonlocal tries_left
-        if tries_left <= 0 or budget.deadline():
+
+class _AmbiguousAnalysis:
+    """Analyzes a history in which some reads may have seen any of several writes."""
+
+    def __init__(
+        self,
+        inferred: Inferred,
+        kind: HistoryKind,
+        models: Collection[str],
+        budget: Budget,
+        assumed: KeyAssumptions | None,
+    ) -> None:
+        self._inferred = inferred
+        self._kind = kind
+        self._models = models
+        self._budget = budget
+        self._assumed = assumed
+        self._infer = partial(_infer, kind=kind, assumed=assumed)
+        needed = frozenset().union(*map(implied_by, models))
+        self._before_final = writes_before_final_reads(inferred, assumed or KeyAssumptions())
+        self._ambiguity = ambiguity_of(
+            inferred,
+            is_list_append=kind.is_list_append,
+            final_reads=self._before_final[:, 1],
+            is_serial="repeatable-read" in needed,
+        )
+        steps = len(inferred.columns.f)
+        self._tries_left: float = min(max(_STEPS_MAX // steps, _TRIES_MIN), _TRIES_MAX)
+        self._broken: list[tuple[tuple[str, ...], Decisions]] = []
+        self._cache: dict[bytes, bool] = {}
+
+    def result(self) -> TransactionResult:
+        certain = self._without_choices()
+        if not certain.satisfies(self._models):
+            return certain
+        guess = self._guess()
+        if isinstance(guess, TransactionResult):
+            return guess
+        with suppress(TimeoutError):
+            decided = None if guess is None else self._analyze(guess)
+            if decided is None or not decided.satisfies(self._models):
+                found = self._ambiguity.search(self._holds, {})
+                decided = None if found is None else self._analyze(found)
+            if decided is not None:
+                # Another choice of writers may satisfy the stronger models that this one breaks.
+                return replace(decided, kinds=certain.kinds, ruled_out=certain.ruled_out)
+            if (refuted := self._after_failed_search()) is not None:
+                return refuted
+        reads = format_count(len(distinct(self._ambiguity.read)), "read")
+        reason = _describe_ambiguity(self._inferred, self._describer())
+        return replace(
+            certain, ambiguity=f"{reason}: the check left out {reads} with no clear writer"
+        )
+
+    def _describer(self) -> TxnDescriber:
+        return TxnDescriber(self._inferred, is_list_append=self._kind.is_list_append)
+
+    def _analyze(self, decided: Decisions, *, explain: bool = True) -> TransactionResult:
+        inferred = self._infer(self._ambiguity.resolve(decided))
+        return _analyze_once(
+            inferred, self._kind, self._models, self._budget, self._assumed, explain=explain
+        )
+
+    def _without_choices(self) -> TransactionResult:
+        """Return what is wrong whichever writes the reads saw."""
+        inferred = self._inferred
+        known: tuple[Finding, ...] = ()
+        if not self._kind.is_list_append:
+            # Resolving tells the writes apart, so that more dependencies are found.  But a read
+            # that it leaves out may contradict its own transaction.
+            known = tuple(non_cycle_findings(inferred, self._describer()))
+            inferred = self._infer(self._ambiguity.resolve({}))
+        return _analyze_once(
+            inferred, self._kind, self._models, self._budget, self._assumed, known=known
+        )
+
+    def _guess(self) -> Decisions | TransactionResult | None:
+        """Return decisions that probably explain the registers, or the proof that none can."""
+        if self._kind.is_list_append:
+            return None
+        if implied_by("strong-read-committed").issuperset(self._models):
+            # These models let a read be as stale as it likes.
+            choices = enumerate(self._ambiguity.choices)
+            return {i: INITIAL_WRITER if INITIAL_WRITER in each else each[0] for i, each in choices}
+        model = next(
+            model
+            for model, spec in ORDER_SPECS.items()
+            if spec.kind in ("snapshot", "serial") and implied_by(model).issuperset(self._models)
+        )
+        spec = ORDER_SPECS[model]
+        solver = OpenReadSolver(
+            self._ambiguity, self._inferred, self._infer, spec, self._before_final
+        )
+        found = solver.solve(self._budget)
+        if not isinstance(found, Solution):
+            return found
+        is_requested = model in (EQUIVALENT_MODEL.get(each, each) for each in self._models)
+        may_be_idle = spec.kind == "snapshot" and self._ambiguity.blind
+        if found is not Solution.NO_ORDER or not is_requested or may_be_idle:
+            return None
+        self._budget = self._budget.for_evidence()
+        shown = self._analyze(solver.counterexample(self._budget))
+        if shown.satisfies(self._models) or self._budget.deadline():
+            finding = Finding(kind=spec.anomaly, txns=(), description=describe_no_order(spec))
+            return _with_findings(shown, (finding,), (finding.kind,))
+        return _whichever_write(shown, frozenset(ruled_out_by([spec.anomaly])))
+
+    def _holds(self, decided: Decisions) -> bool:
+        """Return whether the models hold; raise ``TimeoutError`` if the search must give up."""
+        if self._tries_left <= 0 or self._budget.deadline():
             raise TimeoutError
         # Different decisions often give the same history: cache results, and charge less for hits.
-        resolved = ambiguity.resolve(decided)
+        resolved = self._ambiguity.resolve(decided)
         parts = (
             resolved.offset,
             resolved.key,
@@ -201,62 +413,62 @@ def analyze(
             resolved.seen,
         )
         digest = blake2b(b"".join(part.tobytes() for part in parts)).digest()
-        tries_left -= 0.1 if digest in cache else 1
-        if digest not in cache:
-            tried = _analyze_once(resolved, kind, models, budget, assumed, explain=False)
-            cache[digest] = tried.satisfies(models)
-            if not cache[digest]:
-                broken.append((tried.ruled_out, decided))
-        return cache[digest]
+        self._tries_left -= 0.1 if digest in self._cache else 1
+        if digest not in self._cache:
+            tried = self._analyze(decided, explain=False)
+            self._cache[digest] = tried.satisfies(self._models)
+            if not self._cache[digest]:
+                self._broken.append((tried.ruled_out, decided))
+        return self._cache[digest]
 
-    with suppress(TimeoutError):
-        if (found := ambiguity.search(holds, {})) is not None:
-            # Another choice of writers may satisfy the stronger models that this one breaks.
-            decided = _analyze_once(ambiguity.resolve(found), kind, models, budget, assumed)
-            return replace(decided, kinds=result.kinds, ruled_out=result.ruled_out)
-        always_ruled_out = frozenset.intersection(
-            *(frozenset(ruled_out) for ruled_out, _ in broken)
-        )
-        if kind.is_list_append:  # The search assumed that all reads of a list agree on its order.
+    def _after_failed_search(self) -> TransactionResult | None:
+        """Return the violation that every choice of writes has, if the search tried them all."""
+        always_ruled_out = frozenset.intersection(*(frozenset(it) for it, _ in self._broken))
+        if self._kind.is_list_append:  # The search assumed that all reads of a list agree.
             always_ruled_out &= frozenset(ruled_out_by(["incompatible-order"]))
-        if ambiguity.is_complete and not always_ruled_out.isdisjoint(models):
-            _, mildest = min(broken, key=lambda each: (-len(each[1]), len(each[0])))
-            shown = _analyze_once(ambiguity.resolve(mildest), kind, models, budget, assumed)
-            caveat = " (values were written repeatedly; invalid no matter which write was read)"
-            return replace(
-                shown,
-                ruled_out=tuple(model for model in shown.ruled_out if model in always_ruled_out),
-                findings=tuple(
-                    replace(f, description=f.description + caveat) for f in shown.findings
-                ),
-            )
-    reads = (
-        f"the check left out {format_count(len(distinct(ambiguity.read)), 'read')}"
-        " with no clear writer"
+        if not self._ambiguity.is_complete or always_ruled_out.isdisjoint(self._models):
+            return None
+
+        def badness(case: tuple[tuple[str, ...], Decisions]) -> tuple[int, int, int]:
+            ruled_out, decided = case
+            # An idle delete would be described as a read, which its transaction does not have.
+            idle = sum(decided.get(i, EFFECTIVE) != EFFECTIVE for i in self._ambiguity.blind)
+            return idle, -len(decided), len(ruled_out)
+
+        _, mildest = min(self._broken, key=badness)
+        return _whichever_write(self._analyze(mildest), always_ruled_out)
+
+
+def _whichever_write(shown: TransactionResult, ruled_out: frozenset[str]) -> TransactionResult:
+    """Present the anomalies of one choice of writes as an example of what all choices have."""
+    caveat = " (values were written repeatedly; invalid no matter which write was read)"
+    return replace(
+        shown,
+        ruled_out=tuple(model for model in shown.ruled_out if model in ruled_out),
+        findings=tuple(replace(f, description=f.description + caveat) for f in shown.findings),
     )
-    return replace(result, ambiguity=f"{result.ambiguity}: {reads}")
 
 
 def _analyze_once(
-    columns: TxnColumns,
+    inferred: Inferred,
     kind: HistoryKind,
     models: Collection[str],
     budget: Budget,
     assumed: KeyAssumptions | None,
     *,
     explain: bool = True,
+    known: Iterable[Finding] = (),
 ) -> TransactionResult:
     """Check a history without guessing which of several equal writes a read saw (see ``analyze``).
 
     If ``explain`` is false, only decide which of ``models`` are ruled out, without explaining why.
+    ``known`` has anomalies that were found before.
     """
-
-    infer = partial(_infer, kind=kind, assumed=assumed)
-    inferred = infer(columns)
+    infer, columns = partial(_infer, kind=kind, assumed=assumed), inferred.columns
     graph = with_client_orders(inferred)
     describer = TxnDescriber(inferred, is_list_append=kind.is_list_append)
     cyclic = cyclic_edge_mask(graph)
-    simple = list(non_cycle_findings(inferred, describer))
+    simple = list(dict.fromkeys((*known, *non_cycle_findings(inferred, describer))))
     rows = [end for end in distinct(graph.src[cyclic]).tolist() if end < graph.txn_count]
     # For registers, the stronger models have better evidence of their own.
     if kind.is_list_append or not implied_by("pram").isdisjoint(models):
@@ -306,16 +518,14 @@ def _analyze_once(
             findings.append(Finding(kind=ANOMALIES[model], txns=(), description=""))
     kinds = _anomaly_kinds(findings, answers)
     ruled_out = ruled_out_by(kinds)
-    unproven = [model for model, answer in answers.items() if answer is not Solution.ORDER]
     return TransactionResult(
         inferred=inferred,
         findings=tuple(findings),
         kinds=kinds,
         ruled_out=ruled_out,
-        strongest=strongest_without((*ruled_out, *unproven)),
+        strongest=_strongest(ruled_out, answers),
         undecided=cycles.undecided,
         answers=answers,
-        ambiguity=_describe_ambiguity(inferred, describer),
     )
 
 
@@ -462,10 +672,7 @@ def _summary(result: TransactionResult) -> str:
 
 
 def _describe_ambiguity(inferred: Inferred, describer: TxnDescriber) -> str:
-    repeated = np.flatnonzero(inferred.writes.repeated)
-    if not len(repeated):
-        return ""
-    version = int(repeated[0])
+    version = int(inferred.writes.repeated.argmax())
     key = describer.key(int(inferred.columns.version_key[version]))
     if version in inferred.columns.reset:
         return (

@@ -65,11 +65,10 @@ class TransactionChecker:
         Raises:
             MalformedHistory: An operation is not a transaction of the workload.
         """
-        from hearsay.checker.transactions.check import analyze, columns_of  # noqa: PLC0415  Slow.
+        from hearsay.checker.transactions.check import analyze_history  # noqa: PLC0415  Slow.
 
-        columns = columns_of(history, self.workload)
-        return analyze(
-            columns,
+        return analyze_history(
+            history,
             self.workload,
             tuple(map(canonical_model_name, self.models)),
             budget,

@@ -3,15 +3,25 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Container, Iterable, Iterator, Sequence
+from collections.abc import Collection, Container, Iterable, Iterator, Sequence
 from typing import Final
+
+from msgspec.structs import replace
 
 from hearsay.base.units import Nanos
 from hearsay.checker.transactions.common_jit import PROCESS, RW, WR, WW, WW_INFERRED
 from hearsay.checker.transactions.cycles.classes import Step
 from hearsay.checker.transactions.inference.base import Inferred
+from hearsay.histories.abridging import excerpt
+from hearsay.histories.call import Ok, Read, Scan, answered_steps, as_txn, rows_of
+from hearsay.histories.final_reads import full_key, steps_of
 from hearsay.histories.formatting import join_names
-from hearsay.histories.notation import describe_key, describe_value, formatter_for_times
+from hearsay.histories.notation import (
+    describe_call,
+    describe_key,
+    describe_value,
+    formatter_for_times,
+)
 from hearsay.histories.txn_columns import FAILED, OK, READ, TxnColumns
 
 _ELEMENTS_SHOWN: Final = 12
@@ -36,7 +46,7 @@ class TxnDescriber:
         self._is_list_append = is_list_append
 
     def describe_txn(
-        self, row: int, keys: Container[int] | None = None, focus: Container[int] = ()
+        self, row: int, keys: Collection[int] | None = None, focus: Container[int] = ()
     ) -> str:
         """Describe a transaction, and add its outcome if that is failed or unknown.
 
@@ -46,21 +56,22 @@ class TxnDescriber:
         Example: ``append x 3; read y -> [1 2]``.
         """
         columns = self._columns
-        micro_ops = self.micro_ops(row)
-        shown: Sequence[int] = micro_ops
-        if keys is not None and len(micro_ops) > _STEPS_SHOWN:
-            shown = [micro_op for micro_op in micro_ops if int(columns.key[micro_op]) in keys]
-        steps = "; ".join(self._describe_micro_op(micro_op, row, focus) for micro_op in shown)
-        if len(shown) < len(micro_ops):
-            steps += (
-                f"{'; ' if shown else ''}... ({len(micro_ops) - len(shown)} steps on other keys)"
-            )
+        texts = list(
+            self._list_steps(row, focus) if self._is_list_append else self._register_steps(row)
+        )
+        shown = [text for _, text in texts]
+        if keys is not None and len(texts) > _STEPS_SHOWN:
+            names = {None, *(columns.keys[key] for key in keys if key >= 0)}
+            shown = [text for name, text in texts if name in names]
+        steps = "; ".join(shown)
+        if len(shown) < len(texts):
+            steps += f"{'; ' if shown else ''}... ({len(texts) - len(shown)} steps on other keys)"
         if columns.outcome[row] == OK:
             return steps
         return f"{steps} ({'failed' if columns.outcome[row] == FAILED else 'unknown'})"
 
     def label(
-        self, row: int, keys: Container[int] | None = None, focus: Container[int] = ()
+        self, row: int, keys: Collection[int] | None = None, focus: Container[int] = ()
     ) -> str:
         """Describe a transaction and its process: ``op 17, process 3: append x 3``."""
         op, process = self._columns.index[row], self._columns.process[row]
@@ -74,18 +85,45 @@ class TxnDescriber:
     def micro_ops(self, row: int) -> range:
         return range(int(self._columns.offset[row]), int(self._columns.offset[row + 1]))
 
-    def _describe_micro_op(self, micro_op: int, row: int, focus: Container[int]) -> str:
+    def _list_steps(self, row: int, focus: Container[int]) -> Iterator[tuple[str | None, str]]:
+        """Yield the key and the description of each step of a transaction on lists."""
         columns = self._columns
-        key = describe_key(columns.keys[columns.key[micro_op]])
-        if columns.f[micro_op] != READ:
-            verb = "append" if self._is_list_append else "write"
-            return f"{verb} {key} {self.value(int(columns.argument[micro_op]))}"
-        if columns.outcome[row] != OK:
-            return f"read {key}"
-        up_to = next(
-            (v for v in self.versions_read(micro_op)[:-_ELEMENTS_SHOWN] if v in focus), None
-        )
-        return f"read {key} -> {self.describe_read(micro_op, up_to)}"
+        for micro_op in self.micro_ops(row):
+            name = columns.keys[columns.key[micro_op]]
+            key = describe_key(name)
+            if columns.f[micro_op] != READ:
+                yield name, f"append {key} {self.value(int(columns.argument[micro_op]))}"
+            elif columns.outcome[row] != OK:
+                yield name, f"read {key}"
+            else:
+                hidden = self.versions_read(micro_op)[:-_ELEMENTS_SHOWN]
+                up_to = next((version for version in hidden if version in focus), None)
+                yield name, f"read {key} -> {self.describe_read(micro_op, up_to)}"
+
+    def _register_steps(self, row: int) -> Iterator[tuple[str | None, str]]:
+        """Yield the key (``None`` for a scan) and the description of each step that was sent."""
+        op = self._columns.ops[row]
+        is_answered = type(op.outcome) is Ok
+        for step, answer in answered_steps(as_txn(op.call), op.outcome):
+            name = full_key(op, step.key)
+            if type(step) is Scan:
+                rows = [f"{describe_key(k)}: {describe_value(v)}" for k, v in rows_of(answer)]
+                found = f" -> {{{excerpt(rows, (), _ELEMENTS_SHOWN)}}}" if is_answered else ""
+                yield None, describe_call(step) + found
+            elif type(step) is Read and is_answered:
+                yield name, f"read {describe_key(name)} -> {describe_value(answer)}"
+            else:
+                yield name, describe_call(replace(step, key=name))
+
+    def _where_read(self, row: int, key: int) -> str:
+        """Return " in a scan" if a transaction on registers read ``key`` in no other way."""
+        if self._is_list_append or not self._columns.ops:
+            return ""
+        op, name = self._columns.ops[row], self._columns.keys[key]
+        steps = steps_of(op.call)
+        if any(type(step) is Read and full_key(op, step.key) == name for step in steps):
+            return ""
+        return " in a scan" if any(type(step) is Scan for step in steps) else ""
 
     def key(self, key: int) -> str:
         """Return a key's name for use in a sentence: "x", but "key 3", lest 3 look like a value."""
@@ -314,7 +352,8 @@ class TxnDescriber:
         assumed = None
         for micro_op in self.external_reads(step.src, step.key):
             version = self.last_seen(micro_op)
-            read = f"{one} read {key} -> {self.describe_read(micro_op)}"
+            where = self._where_read(step.src, step.key)
+            read = f"{one} read {key} -> {self.describe_read(micro_op)}{where}"
             if self._is_list_append:
                 at = int(self._inferred.position[version]) if version >= 0 else -1
                 missed = [v for v in later if self._inferred.position[v] > at]
@@ -355,7 +394,7 @@ class TxnDescriber:
         return written
 
     def legend(
-        self, rows: Iterable[int], keys: Container[int] | None = None, focus: Container[int] = ()
+        self, rows: Iterable[int], keys: Collection[int] | None = None, focus: Container[int] = ()
     ) -> Iterator[str]:
         """Yield a line for each transaction: ``T1 = op 17, process 3: append x 3``.
 

@@ -5,7 +5,7 @@ As it is, this file tests PostgreSQL.  Change the lines marked TODO to test your
 
 import psycopg
 
-from hearsay import Clients, Defaults, Read, System, Write, find_program, in_steps
+from hearsay import Clients, Defaults, Read, Scan, System, Write, find_program, in_steps
 
 
 def open_connection(node):
@@ -35,6 +35,13 @@ class Client:
             case Read(key):
                 row = self.connection.execute("select v from kv where k = %s", [key]).fetchone()
                 return row[0] if row else None
+            case Scan(key, end):
+                return self.connection.execute(
+                    "select k, v from kv where k >= %s and k < %s", [key, end]
+                ).fetchall()
+            case Write(key, None):
+                self.connection.execute("delete from kv where k = %s", [key])
+                return None
             case Write(key, value):
                 self.connection.execute(
                     "insert into kv values (%s, %s) on conflict (k) do update set v = excluded.v",
@@ -50,7 +57,7 @@ class Client:
 
 class MySystem(System):
     promises = "serializable"  # TODO: name the isolation level that "begin" asks for above.
-    workloads = ("wr", "bank", "register")  # Their transactions only read and write.
+    workloads = ("wr", "phantom", "bank", "register")  # They only read, scan and write.
     user = "postgres"  # If you are root, the server runs as this user, since it refuses root.
 
     # TODO: if your database replicates, use three nodes once one works.  Longer runs find more.

@@ -23,6 +23,7 @@ from hearsay.checker.base import Budget, Checker
 from hearsay.checker.blame import Blame
 from hearsay.checker.by_workload.echo import EchoChecker
 from hearsay.checker.causes import Cause
+from hearsay.checker.consistency_models import canonical_model_name, implied_by
 from hearsay.checker.errors import UnknownCall
 from hearsay.checker.failover import (
     check_failover,
@@ -40,6 +41,7 @@ from hearsay.checker.linearizability.weaker.conditions import WeakerChecker
 from hearsay.checker.liveness import check_liveness
 from hearsay.checker.metrics import Metric, MetricLimit, check_limits
 from hearsay.checker.stalls import STALLS, check_stalls, stalls_of
+from hearsay.checker.store_versions import check_store_versions
 from hearsay.checker.transactions.checker import TransactionChecker
 from hearsay.checker.verdict import Inconclusive, Invalid, Verdict, combine
 from hearsay.histories.cluster.event import Event, JournalHeader, without_calls
@@ -116,6 +118,24 @@ def _answers(evidence: Evidence, history: History) -> Verdict:
     return with_anomaly_times(check_answers(history, evidence.events), history)
 
 
+def _versions(evidence: Evidence, history: History) -> Verdict | None:
+    if not any(map(_forbids_stale_reads, evidence.checkers)):
+        return None
+    verdict = check_store_versions(history)
+    return None if verdict is None else with_anomaly_times(verdict, history)
+
+
+def _forbids_stale_reads(checker: Checker) -> bool:
+    match checker:
+        case LinearizabilityChecker():
+            return True
+        case TransactionChecker(models=models):
+            implied = (implied_by(canonical_model_name(model)) for model in models)
+            return any("strong-snapshot-isolation" in each for each in implied)
+        case _:  # ``SetFullChecker`` is known by its field, because importing it would load numpy.
+            return getattr(checker, "linearizable", False) is True
+
+
 def _liveness(evidence: Evidence, _: History) -> Verdict:
     return check_liveness(evidence.events, evidence.traces)
 
@@ -151,6 +171,7 @@ CHECKS: Final[Mapping[str, _Check]] = {
     "election": _Check(_election),
     "clients": _Check(_clients),
     "answers": _Check(_answers),
+    "versions": _Check(_versions, needs_run=False),
     "liveness": _Check(_liveness),
     "faults": _Check(_faults),
     "limits": _Check(_limits, is_progress=True, needs_run=False),

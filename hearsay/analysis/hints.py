@@ -50,13 +50,13 @@ class _FileFeatures:
         )
 
     def repeats_writes(self) -> bool:
-        """Return whether transactions write some value twice to the same key."""
+        """Return whether transactions write some value twice to a key; deletes do not count."""
         written = [
             (op.call.key, step.key, value_key(step.value))
             for op in self.history.ops
             if isinstance(op.call, Txn) and not isinstance(op.outcome, Failed)
             for step in op.call.micro
-            if isinstance(step, Write)
+            if isinstance(step, Write) and step.value is not None
         ]
         return len(set(written)) < len(written)
 

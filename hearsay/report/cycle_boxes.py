@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 from itertools import groupby, product
 from typing import Final, NamedTuple
 
 from hearsay.checker.verdict import Dependency
 from hearsay.histories.abridging import excerpt
-from hearsay.histories.call import Append, Ok, Poll, Read, Send, Write
+from hearsay.histories.call import Append, Ok, Poll, Read, Scan, Send, Write, rows_of
 from hearsay.histories.final_reads import steps_of
 from hearsay.histories.formatting import format_count
 from hearsay.histories.history import History
@@ -45,7 +45,8 @@ def boxes_of(cycle: Sequence[Dependency], history: History, names: dict[int, str
         KeyError: The cycle names an operation that is not in ``history``.
     """
     ops = [history.op(edge.earlier) for edge in cycle]
-    steps = [list(_micro_ops(op)) for op in ops]
+    keys = {step.key for op in ops for step in steps_of(op.call)}
+    steps = [list(_micro_ops(op, keys)) for op in ops]
     ends = [
         _edge_endpoints(edge, steps[index], steps[(index + 1) % len(ops)])
         for index, edge in enumerate(cycle)
@@ -92,9 +93,11 @@ class _MicroOp(NamedTuple):
     seen: tuple[str, ...] | None = None
     is_list: bool = False
     offset: int | None = None
+    scanned: frozenset[str] = frozenset()
+    """The keys of the cycle that the step covers, if it is a scan."""
 
 
-def _micro_ops(op: Op) -> Iterator[_MicroOp]:
+def _micro_ops(op: Op, keys: Collection[str]) -> Iterator[_MicroOp]:
     answers = iter(op.outcome.values if isinstance(op.outcome, Ok) else ())
     for number, call in enumerate(steps_of(op.call)):
         step = _MicroOp(number, describe_key(call.key), describe_call(call))
@@ -106,6 +109,14 @@ def _micro_ops(op: Op) -> Iterator[_MicroOp]:
                 step = step._replace(written=describe_value(value), is_list=True)
                 if isinstance(offset, int):
                     step = step._replace(offset=offset, text=f"{step.text} -> offset {offset}")
+            case Scan() if isinstance(op.outcome, Ok):
+                rows = (
+                    f"{describe_key(k)}: {describe_value(v)}" for k, v in rows_of(next(answers))
+                )
+                step = step._replace(
+                    text=f"{step.text} -> {{{excerpt(tuple(rows), (), _ELEMENTS_SHOWN_MAX)}}}",
+                    scanned=frozenset(map(describe_key, filter(call.covers, keys))),
+                )
             case Read() | Poll() if isinstance(op.outcome, Ok):
                 answer = next(answers, None)
                 values = answer if isinstance(answer, tuple) else (answer,)
@@ -126,6 +137,7 @@ def _edge_endpoints(
     )
     reads, later_reads = (
         [step for step in steps if step.key == edge.key and step.seen is not None]
+        or [step for step in steps if edge.key in step.scanned]
         for steps in (earlier, later)
     )
     # In a list, the first append follows the others' elements; a register shows its last write.
@@ -134,7 +146,7 @@ def _edge_endpoints(
     read_from = [(w, r) for r, w in product(later_reads, writes[::-1]) if _observes(r, w)]
     match edge.kind:
         case "wr":
-            pairs = read_from
+            pairs = read_from or [(w, r) for r, w in product(later_reads, writes) if r.scanned]
         case "rw":
             pairs = [(r, w) for r, w in product(reads, overwrites) if not _observes(r, w)]
         case "ww":

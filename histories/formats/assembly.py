@@ -7,11 +7,12 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import Final, NamedTuple, TypeAlias
 
 from hearsay.base.units import Nanos
-from hearsay.histories.call import Indeterminate
+from hearsay.histories.call import Indeterminate, Value
 from hearsay.histories.formats.codec import (
     AmbiguousCodec,
     Codec,
     CodecError,
+    InitialValues,
     LeftOut,
     unknown_field,
 )
@@ -19,7 +20,7 @@ from hearsay.histories.formats.codecs.base import NIL_READ, NO_KEY_READ
 from hearsay.histories.formats.entry import HistoryEntry
 from hearsay.histories.formats.nemesis_entries import faults_of
 from hearsay.histories.formats.times import Times, times_of
-from hearsay.histories.history import History
+from hearsay.histories.history import History, InitialState
 from hearsay.histories.op import FOREVER, Op, ProcessId
 
 ORPHAN_COMPLETIONS: Final = "completions without an invocation"
@@ -96,8 +97,10 @@ def assemble(
     def variants(first: Codec) -> Iterator[Alternative]:
         for each in (first, *(first.alternatives() if isinstance(first, AmbiguousCodec) else ())):
             unused = left_out.copy()
-            ops = tuple(_operations(spans, each, next_process, unused))
-            yield Alternative(History(ops, faults), tuple(unused.items()))
+            contents: dict[str, Value] = {}
+            ops = tuple(_operations(spans, each, next_process, unused, contents))
+            history = History(ops, faults, initial=InitialState(contents))
+            yield Alternative(history, tuple(unused.items()))
 
     best, *others = variants(adapted)
     with_nil_reads: tuple[Alternative, ...] = ()
@@ -171,11 +174,16 @@ def _lone_completions(entries: Sequence[HistoryEntry], times: Times) -> list[_Sp
 
 
 def _operations(
-    spans: Sequence[_Span], codec: Codec, next_process: int, left_out: Counter[str]
+    spans: Sequence[_Span],
+    codec: Codec,
+    next_process: int,
+    left_out: Counter[str],
+    initial: dict[str, Value],
 ) -> Iterator[Op]:
     """Yield the operations for the calls in ``spans``.
 
-    ``next_process`` is the first unused process.
+    ``next_process`` is the first unused process.  ``left_out`` and ``initial`` receive whatever
+    else the codec yields.
     """
     last_calls = {invocation.process: position for _, position, _, invocation, _ in spans}
     index = 0
@@ -183,6 +191,9 @@ def _operations(
         for part, decoded in enumerate(codec.read(invocation, completion)):
             if isinstance(decoded, LeftOut):
                 left_out[decoded.reason] += 1
+                continue
+            if isinstance(decoded, InitialValues):
+                initial.update(decoded.contents)
                 continue
             call, outcome = decoded
             process, left_by = invocation.process, None

@@ -7,11 +7,11 @@ a key with its value or a single value.  The codec decides which.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple, Protocol, TypeAlias, runtime_checkable
 
-from hearsay.histories.call import Call, Outcome, StockCall, functions_of
+from hearsay.histories.call import Call, Outcome, StockCall, Value, functions_of
 from hearsay.histories.formats.entry import HistoryEntry
 
 
@@ -32,6 +32,12 @@ class LeftOut(NamedTuple):
     reason: str
 
 
+class InitialValues(NamedTuple):
+    """The values of keys before all operations, if the file itself gives them."""
+
+    contents: Mapping[str, Value]
+
+
 class CodecError(Exception):
     """An entry does not fit the codec.  ``field`` names the offending field ("value", "f")."""
 
@@ -42,7 +48,7 @@ class CodecError(Exception):
         self.field = field
 
 
-Decoded: TypeAlias = DecodedOp | LeftOut
+Decoded: TypeAlias = DecodedOp | LeftOut | InitialValues
 
 
 def unknown_field(name: str) -> LeftOut:

@@ -23,7 +23,14 @@ import msgspec
 from hearsay.base.units import Nanos
 from hearsay.histories.call import Outcome, StockCall, Transfer, Txn
 from hearsay.histories.cluster.event import Completed, Event, Invoked, JournalHeader
-from hearsay.histories.formats.codec import Codec, CodecError, DecodedOp, LeftOut, unknown_field
+from hearsay.histories.formats.codec import (
+    Codec,
+    CodecError,
+    Decoded,
+    DecodedOp,
+    LeftOut,
+    unknown_field,
+)
 from hearsay.histories.formats.codecs.base import to_edn, to_text
 from hearsay.histories.formats.edn import parse_values
 from hearsay.histories.formats.entry import Data, HistoryEntry
@@ -187,7 +194,7 @@ def _round_trips(op: Op, codec: Codec, invocation: HistoryEntry, completion: His
 
 def _decode_entries(
     codec: Codec, invocation: HistoryEntry, completion: HistoryEntry | None, exact: Data
-) -> Iterable[DecodedOp | LeftOut]:
+) -> Iterable[Decoded]:
     if completion is None or exact is None:
         return codec.read(invocation, completion)
     checksum, call, outcome = _decode_payload(exact, _ExactOp, completion.number, _HEARSAY_FIELD)

@@ -31,14 +31,17 @@ from hearsay.histories.call import (
     Read,
     Release,
     Remove,
+    Scan,
     Send,
     Transfer,
     Txn,
     Value,
     Write,
     answered_steps,
+    as_txn,
     fields_of,
     function_of,
+    rows_of,
 )
 from hearsay.histories.final_reads import final_indices
 from hearsay.histories.formats.codecs.base import to_edn
@@ -102,7 +105,7 @@ def lines_of(history: History) -> list[Line]:
     lines = [
         line
         for op in history.ops
-        for line in _op_lines(op, _as_txn(op.call) if in_txns else op.call, end, is_bank=is_bank)
+        for line in _op_lines(op, as_txn(op.call) if in_txns else op.call, end, is_bank=is_bank)
     ]
     finals = final_indices(history)
     lines = [
@@ -122,10 +125,6 @@ def _end_time(history: History) -> Nanos:
     times += [op.completed for op in history.ops if op.completed != FOREVER]
     times += [fault.ended for fault in history.faults]
     return Nanos(max(times, default=0) + 1)
-
-
-def _as_txn(call: Call) -> Call:
-    return Txn("", (call,)) if isinstance(call, MicroOp) else call
 
 
 def _op_lines(op: Op, call: Call, end: Nanos, *, is_bank: bool) -> Iterator[Line]:
@@ -242,6 +241,8 @@ def _steps(micro: Sequence[MicroOp], answers: tuple[Value, ...] | None) -> str:
         match step:
             case Read(key=key):
                 steps.append(_step(":r", key, next(reads, None)))
+            case Scan():
+                steps.append(_scan(step, next(reads, None)))
             case Write(key=key, value=value):
                 steps.append(_step(":w", key, value))
             case Append(key=key, element=element):
@@ -263,6 +264,17 @@ def _steps(micro: Sequence[MicroOp], answers: tuple[Value, ...] | None) -> str:
 
 def _step(keyword: str, key: str, value: Value) -> str:
     return f"[{keyword} {_edn_of(key)} {_edn_of(value)}]"
+
+
+def _scan(scan: Scan, found: Value) -> str:
+    """Return ``[:rp predicate {key value ...}]``; the predicate ``:range`` is Hearsay's own."""
+    if scan.where:
+        predicate = f"[:{scan.where[0]} {' '.join(map(_edn_of, scan.where[1:]))}]"
+    elif scan.key or scan.end is not None:
+        predicate = f"[:range {_edn_of(scan.key)} {_edn_of(scan.end)}]"
+    else:
+        predicate = ":true"
+    return f"[:rp {predicate} {_edn_of(None if found is None else dict(rows_of(found)))}]"
 
 
 def _poll(key: str, polled: Value) -> str:

@@ -19,6 +19,8 @@ from typing import Any, Literal
 from hearsay import (
     STEP_WORKLOADS,
     Acquire,
+    Add,
+    Append,
     Call,
     Campaign,
     Defaults,
@@ -108,9 +110,21 @@ class Client(Gateway):
         self.read_set: dict[str, tuple[Any, int]] = {}  # Each key's value, and its revision.
         self.write_set: dict[str, Any] = {}
         self.watches: dict[str, Watch] = {}
+        self.revision = 0  # The store's revision at this call's latest read or commit.
 
     def call(self, call: Call) -> Outcome:
-        self.read_set, self.write_set = {}, {}
+        self.read_set, self.write_set, self.revision = {}, {}, 0
+        outcome = self.execute(call)
+        if isinstance(outcome, Ok) and self.revision:
+            return Ok(*outcome.values, version=self.revision)
+        return outcome
+
+    def kv(self, method: str, request: object) -> Any:
+        answer = self.rpc(f"kv/{method}", request)
+        self.revision = int(answer["header"]["revision"])
+        return answer
+
+    def execute(self, call: Call) -> Outcome:
         match call:
             case Read(key=key):
                 return Ok(self.read(key))
@@ -154,7 +168,7 @@ class Client(Gateway):
 
     def step(self, step: Step) -> object:
         value = self.write_set[step.key] if step.key in self.write_set else self.read(step.key)
-        if not isinstance(step, Read):
+        if isinstance(step, Write | Append | Add):
             new = step.value if isinstance(step, Write) else [*(value or ()), step.element]
             self.write_set[step.key] = new
         return value
@@ -162,7 +176,7 @@ class Client(Gateway):
     def read(self, key: str) -> Any:
         if key not in self.read_set:
             request = {"key": encode(key), "serializable": self.reads_locally}
-            pairs = self.rpc("kv/range", request).get("kvs")  # Empty fields are left out.
+            pairs = self.kv("range", request).get("kvs")  # Empty fields are left out.
             revision, value = decode(pairs[0]) if pairs else (0, None)
             self.read_set[key] = value, revision
         return self.read_set[key][0]
@@ -179,8 +193,8 @@ class Client(Gateway):
             else {"request_delete_range": {"key": encode(key)}}
             for key, value in self.write_set.items()
         ]
-        answer = self.rpc("kv/txn", {"compare": unchanged, "success": writes})
-        return int(answer["header"]["revision"]) if answer.get("succeeded") else 0
+        answer = self.kv("txn", {"compare": unchanged, "success": writes})
+        return self.revision if answer.get("succeeded") else 0
 
     def watch(self, log: str, start: int) -> tuple[Any, ...]:
         """Return the log from revision `start` on, as (revision, value, revision, value, ...)."""

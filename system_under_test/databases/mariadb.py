@@ -25,6 +25,7 @@ from hearsay import (
     Node,
     Outcome,
     Read,
+    Scan,
     Step,
     System,
     Write,
@@ -85,6 +86,11 @@ class Client:
                     cursor.execute("select number, list from kv where k = %s", (key,))
                     number, elements = cursor.fetchone() or (None, None)
                     return number if elements is None else list(map(int, elements.split(",")))
+                case Scan(key=key, end=end):
+                    cursor.execute("select k, number from kv where k >= %s and k < %s", (key, end))
+                    return cursor.fetchall()
+                case Write(key=key, value=None):
+                    cursor.execute("delete from kv where k = %s", (key,))
                 case Write(key=key, value=value):
                     cursor.execute(
                         "insert into kv (k, number) values (%s, %s)"
@@ -97,7 +103,7 @@ class Client:
                         " on duplicate key update list = concat(list, ',', values(list))",
                         (step.key, str(step.element)),
                     )
-        return None  # Only a read has an answer.
+        return None  # A write has no answer.
 
     def close(self) -> None:
         self.connection.close()
@@ -122,7 +128,7 @@ class MariaDB(System):
 
     @property
     def workloads(self) -> list[str]:  # type: ignore[override]
-        names = dict.fromkeys(("mini", "set-full", "append", "wr", *STEP_WORKLOADS))
+        names = dict.fromkeys(("mini", "set-full", "append", "wr", "phantom", *STEP_WORKLOADS))
         # This one demands serializability, whatever is promised.
         return [name for name in names if name != "insert" or self.promises == "serializable"]
 

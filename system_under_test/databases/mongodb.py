@@ -20,6 +20,8 @@ from pymongo.errors import DuplicateKeyError, PyMongoError, ServerSelectionTimeo
 from pymongo.read_concern import ReadConcern
 
 from hearsay import (
+    Add,
+    Append,
     Call,
     Campaign,
     Clients,
@@ -107,8 +109,10 @@ class Client:
             return (self.documents.find_one(document, session=session) or {}).get("value")
         if isinstance(step, Write):
             change: dict[str, Any] = {"$set": {"value": step.value}, **BUMP_VERSION}
-        else:
+        elif isinstance(step, Append | Add):
             change = {"$push": {"value": step.element}}
+        else:
+            raise NotImplementedError(step)
         return self.documents.update_one(document, change, upsert=True, session=session)
 
     def close(self) -> None:

@@ -30,6 +30,7 @@ from hearsay import (
     Outcome,
     Read,
     Replicated,
+    Scan,
     Step,
     Txn,
     Write,
@@ -77,7 +78,7 @@ class Client:
 
     def call(self, call: Call) -> Outcome:
         steps = call.micro if isinstance(call, Txn) else (call,)
-        only_reads = all(isinstance(step, Read) for step in steps)
+        only_reads = all(isinstance(step, Read | Scan) for step in steps)
         self.connection = self.reader if only_reads else self.writer
         self.asked = self.primary if self.connection is self.writer else self.node_name
         with self.connection.transaction():
@@ -90,6 +91,10 @@ class Client:
                 row = run("select number, list from kv where k = %s", [key]).fetchone()
                 number, elements = row or (None, None)
                 return number if elements is None else elements
+            case Scan(key=key, end=end):
+                return run("select k, number from kv where k >= %s and k < %s", [key, end])
+            case Write(key=key, value=None):
+                run("delete from kv where k = %s", [key])
             case Write(key=key, value=value):
                 run(
                     "insert into kv (k, number) values (%s, %s)"
@@ -102,7 +107,7 @@ class Client:
                     " on conflict (k) do update set list = kv.list || excluded.list",
                     [step.key, step.element],
                 )
-        return None  # Only a read has an answer.
+        return None  # A write has no answer.
 
     def close(self) -> None:
         self.writer.close()
@@ -132,7 +137,7 @@ class Postgres(Replicated):
 
     @property
     def workloads(self) -> list[str]:  # type: ignore[override]
-        names = dict.fromkeys(("append", "set-full", "wr", *STEP_WORKLOADS))
+        names = dict.fromkeys(("append", "set-full", "wr", "phantom", *STEP_WORKLOADS))
         # This one demands serializability, whatever is promised.
         return [name for name in names if name != "insert" or self.promises == "serializable"]
 

@@ -34,6 +34,8 @@ from pysyncobj.utility import UtilityException
 from pysyncobj.version import VERSION
 
 from hearsay import (
+    Add,
+    Append,
     Call,
     Campaign,
     Clients,
@@ -75,7 +77,7 @@ class Store(SyncObjConsumer):  # type: ignore[misc]  # The library declares no t
         value = self.values.get(step.key)
         if isinstance(step, Write):
             self.values[step.key] = step.value
-        elif not isinstance(step, Read):
+        elif isinstance(step, Append | Add):
             self.values[step.key] = [*(value or ()), step.element]
         return value
 

@@ -52,13 +52,17 @@ class Client:
     def call(self, call: Call) -> Outcome:
         if not self.zk.connected:  # Kazoo would hold the request back until it is connected again.
             return Failed("not connected")
+        answers = self.execute(call)
+        return Ok(*answers, version=self.zk.last_zxid)  # Each reply names the server's last write.
+
+    def execute(self, call: Call) -> tuple[object, ...]:
         match call:
             case Read(key=key) if self.has_sets:
                 self.read_barrier()
                 children = self.zk.get_children(key) if self.zk.exists(key) else ()
-                return Ok(tuple(sorted(map(int, children))))
+                return (sorted(map(int, children)),)
             case Read(key=key):
-                return Ok(self.read(key)[0])
+                return (self.read(key)[0],)
             case Add(key=key, element=element):
                 self.zk.create(f"{key}/{element}", makepath=True)
             case Write(key=key, value=value):
@@ -67,10 +71,10 @@ class Client:
                 old_value, version = self.read(key)
                 if old_value == expected:
                     self.write(key, replacement, version)
-                return Ok(old_value)
+                return (old_value,)
             case _:
                 raise NotImplementedError(call)
-        return Ok()
+        return ()
 
     def read_barrier(self) -> None:
         if self.reads == "after-write":

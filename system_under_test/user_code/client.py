@@ -25,12 +25,17 @@ from hearsay.histories.call import (
     Indeterminate,
     Ok,
     Outcome,
+    Read,
+    Scan,
     StockCall,
     Transfer,
     Txn,
+    answered_steps,
     fields_of,
     function_of,
+    functions_of,
     is_valid_answer_count,
+    rows_of,
 )
 from hearsay.histories.values import freeze_outcome, set_fields, unpacking_hint
 from hearsay.system_under_test.node import Node
@@ -233,7 +238,7 @@ class GuardedClient(OperationClient):
             user_error = UserException(explained, defined_at(self._client.call))
             self._system.report_user_error(f"call(): {user_error}")
             return user_error
-        return outcome
+        return _without_prefix(call, outcome, self._node.prefix)
 
     async def _connect(self) -> Failed | UserException | None:
         """Connect the user's client, or return what went wrong: nobody may be awaiting this."""
@@ -396,7 +401,7 @@ def _to_outcome(answer: object, call: Call, shapes: Answers, sent: SentKinds) ->
                 f"the client returned {answer!r}, which contains {kind.value}, but Hearsay has"
                 f" written no such value{advice}"
             )
-    return Ok(*values)
+    return replace(outcome, values=values)
 
 
 def _require_shape(shapes: Answers, call: Call, outcome: Outcome) -> None:
@@ -404,12 +409,29 @@ def _require_shape(shapes: Answers, call: Call, outcome: Outcome) -> None:
         raise TypeError(f"{outcome!r:.200} is not a valid answer to {call}")
 
 
+def _without_prefix(call: Call, outcome: Outcome, prefix: str) -> Outcome:
+    """Return ``outcome`` without ``prefix`` before the keys that its scans found."""
+    if not prefix or type(outcome) is not Ok or "scan" not in functions_of(call):
+        return outcome
+    values = [
+        tuple(part for key, value in rows_of(answer) for part in (key.removeprefix(prefix), value))
+        if type(step) is Scan
+        else answer
+        for step, answer in answered_steps(call, outcome)
+        if isinstance(step, Read | Scan)
+    ]
+    return replace(outcome, values=tuple(values))
+
+
 def with_prefix(call: Call, prefix: str) -> Call:
     """Return ``call`` with ``prefix`` before every key in it that is a text."""
     match call:
         case Txn(key=key, micro=micro):
-            steps = tuple(replace(step, key=prefix + step.key) for step in micro)
+            steps: Any = tuple(with_prefix(step, prefix) for step in micro)
             return Txn(prefix + key, steps)
+        case Scan(key=key, end=end):
+            # Other runs have other prefixes, so a range without an end must get one.
+            return replace(call, key=prefix + key, end=prefix + ("~" if end is None else end))
         case Transfer(key=key, source=source, target=target, amount=amount):
             return Transfer(prefix + key, prefix + source, prefix + target, amount)
         case Struct():

@@ -15,6 +15,7 @@ from hearsay import (
     Increment,
     Ok,
     Read,
+    Scan,
     Step,
     Transfer,
     Txn,
@@ -37,6 +38,8 @@ class Table:
                 self.rows[key] = value
             case Append(key=key, element=element) | Add(key=key, element=element):
                 self.rows[key] = (*self.rows.get(key, ()), element)
+            case Scan():
+                return [(key, value) for key, value in self.rows.items() if step.covers(key)]
         return "ignored"
 
     async def take_later(self, step: Step) -> object:

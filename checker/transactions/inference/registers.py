@@ -31,7 +31,7 @@ from hearsay.checker.transactions.inference.base import (
 )
 from hearsay.checker.transactions.jit_dispatch import jit_functions
 from hearsay.checker.transactions.options import KeyAssumptions
-from hearsay.histories.columns import Int32s, UInt8s
+from hearsay.histories.columns import Int32s, Int64s, UInt8s
 from hearsay.histories.op import FOREVER
 from hearsay.histories.txn_columns import OK, READ, WRITE, TxnColumns
 
@@ -261,6 +261,26 @@ def _final_readers(inferred: Inferred, options: KeyAssumptions) -> dict[int, int
         if (key, columns.index[txn]) in options.final_reads:
             last[key] = version, txn
     return dict(last.values())
+
+
+def writes_before_final_reads(inferred: Inferred, options: KeyAssumptions) -> Int64s:
+    """Return a row (write, read) for each write acknowledged before an ambiguous final read.
+
+    A read is ambiguous if several writes have its value.  Only each key's last final read counts.
+    """
+    columns, writes = inferred.columns, inferred.writes
+    is_final = np.isin(columns.index, [index for _, index in options.final_reads])
+    last = np.full(len(columns.keys), -1)
+    for read in np.flatnonzero(is_final[writes.txn_of] & (columns.f == READ)).tolist():
+        key = columns.key[read]
+        if (columns.keys[key], columns.index[writes.txn_of[read]]) in options.final_reads:
+            seen = columns.seen[columns.seen_offset[read] : columns.seen_offset[read + 1]]
+            last[key] = read if writes.repeated[seen].any() else -1
+    write = np.flatnonzero((writes.final == 1) & (last[columns.key] >= 0))
+    pairs: Int64s = np.stack([write, last[columns.key[write]]], axis=1)
+    writer, reader = writes.txn_of[pairs].T
+    is_before = columns.completed[writer] < columns.invoked[reader]
+    return pairs.compress(is_before & (columns.outcome[writer] == OK), axis=0)
 
 
 def _by_final_reads(inferred: Inferred) -> Iterator[tuple[int, int]]:

@@ -71,19 +71,26 @@ class CdclSolver:
         Return False if the conflict rests on no decision, so that there is no solution.
         """
         self.conflicts += 1
-        if not self._level_starts:
+        level = max((self._level[each ^ 1] for each in conflict), default=0)
+        if not level:
             return False
+        # A theory may notice only now that earlier decisions have violated a clause.
+        if level < len(self._level_starts):
+            self._backjump(level)
         clause = self._analyze_conflict(conflict)
-        level = self._level[clause[1] ^ 1] if len(clause) > 1 else 0
-        self._propagated = self._level_starts[level]
-        for literal in self._trail[self._propagated :]:
-            self.is_true[literal] = False
-        del self._trail[self._propagated :], self._level_starts[level:]
+        self._backjump(self._level[clause[1] ^ 1] if len(clause) > 1 else 0)
         for literal in clause[:2]:
             self._watched[literal].append(clause)
         self.size += len(clause)
         self._assign(clause[0], clause)
         return True
+
+    def _backjump(self, level: int) -> None:
+        """Take back all but the first ``level`` decisions, with their consequences."""
+        self._propagated = self._level_starts[level]
+        for literal in self._trail[self._propagated :]:
+            self.is_true[literal] = False
+        del self._trail[self._propagated :], self._level_starts[level:]
 
     def _assign(self, literal: int, reason: Clause) -> None:
         self.is_true[literal] = True

@@ -18,7 +18,7 @@ from hearsay.checker.transactions.inference.base import Inferred, estimate_steps
 from hearsay.checker.transactions.inference.client_orders import with_client_orders
 from hearsay.checker.transactions.jit_dispatch import jit_functions
 from hearsay.checker.transactions.polygraph.cases import FORBIDDEN_ANOMALY, Case
-from hearsay.checker.transactions.polygraph.decide import ORDER_SPECS, OrderSolver
+from hearsay.checker.transactions.polygraph.decide import ORDER_SPECS, OrderSolver, OrderSpec
 from hearsay.checker.transactions.polygraph.explain import ProofBuilder
 from hearsay.checker.transactions.polygraph.refuter import REFUTER_TXNS_MAX, TransactionRefuter
 from hearsay.checker.transactions.polygraph.shrink import minimal_subset, shrink_txns
@@ -50,6 +50,11 @@ _ORDER_SUFFIXES: Final = {
     "process": ", given the order within each process",
     "realtime": ", given the real-time order",
 }
+
+
+def describe_no_order(spec: OrderSpec) -> str:
+    """Say in a sentence which kind of order does not exist."""
+    return _DESCRIPTIONS[spec.kind] + _ORDER_SUFFIXES.get(spec.anomaly.rpartition("-")[2], "")
 
 
 def explain_no_order(
@@ -110,9 +115,7 @@ def explain_no_order(
         search.answer()
         return _explain_by_cases(FORBIDDEN_ANOMALY[model], search.cases, rows, describer)
     spec = ORDER_SPECS[model]
-    description = (
-        f"{_DESCRIPTIONS[spec.kind]}{_ORDER_SUFFIXES.get(spec.anomaly.rpartition('-')[2], '')}"
-    )
+    description = describe_no_order(spec)
     if len(rows) > _PROOF_TXNS_MAX:
         return Finding(kind=spec.anomaly, txns=rows, description=description)
     shrunk = part(rows)

@@ -52,6 +52,21 @@ class Accesses:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class OpenReads:
+    """Reads that may have seen any of several writes, such as a read of nil after deletes.
+
+    Attributes:
+        reader, key, value: The transaction and the key of each read, and a number for its answer.
+        written: The number for the value of each write in ``Accesses``.
+    """
+
+    reader: Int32s
+    key: Int32s
+    value: Int32s
+    written: Int32s
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Polygraph:
     """The reads and writes of a history, with a graph of the known order of its moments.
 
@@ -66,6 +81,7 @@ class Polygraph:
         priority: The position of each node's transaction when sorted by end time, from 1. Auxiliary
             nodes and the initial state have 0.
         process: The process of each transaction, without the extra one.
+        open_reads: Further reads that the order must explain; only ``solve`` looks at them.
     """
 
     accesses: Accesses
@@ -77,6 +93,18 @@ class Polygraph:
     dst: Int32s
     priority: Int64s
     process: Int64s
+    open_reads: OpenReads | None = None
+
+
+def last_writes(polygraph: Polygraph, reads: OpenReads, position: Int64s) -> Int64s:
+    """Return the write that each open read sees if each node u is at ``position[u]``."""
+    accesses, nodes = polygraph.accesses, polygraph.node_count
+    written_at = accesses.key.astype(np.int64) * nodes + position[polygraph.commit[accesses.writer]]
+    read_at = reads.key.astype(np.int64) * nodes + position[polygraph.begin[reads.reader]]
+    by_time = np.argsort(written_at)
+    # Every key has a write before all reads: its initial state.
+    last: Int64s = by_time[np.searchsorted(written_at[by_time], read_at) - 1]
+    return last
 
 
 def accesses_of(inferred: Inferred, *, is_list_append: bool) -> Accesses:

@@ -4,6 +4,9 @@ The search keeps a tentative order (``IncrementalOrder``), and replays it until 
 clash. It decides which of them came first, and moves transactions to suit. If a decision closes a
 cycle, it learns that the decisions on this cycle exclude each other (``CdclSolver``). So only those
 pairs of writes are ever decided that the tentative order gets wrong.
+
+Open reads are treated alike. If T read nil, but the order puts the write W of a value right before
+T, then either T comes before W, or one of the key's deletes comes between the two.
 """
 
 from __future__ import annotations
@@ -18,14 +21,14 @@ import numpy as np
 from hearsay.checker.base import Budget
 from hearsay.checker.transactions.cycles.graph import adjacency
 from hearsay.checker.transactions.jit_dispatch import jit_functions
-from hearsay.checker.transactions.polygraph.cdcl import CdclSolver
+from hearsay.checker.transactions.polygraph.cdcl import CdclSolver, Clause
 from hearsay.checker.transactions.polygraph.deduction import (
     bytes_to_deduce,
     deduce,
     topological_order,
 )
 from hearsay.checker.transactions.polygraph.order import IncrementalOrder
-from hearsay.checker.transactions.polygraph.problem import Polygraph
+from hearsay.checker.transactions.polygraph.problem import Polygraph, last_writes
 from hearsay.histories.columns import Int64s
 
 _CONFLICTS_PER_TXN: Final = 0.25
@@ -45,7 +48,13 @@ class Solution(Enum):
 
 
 def solve(polygraph: Polygraph, budget: Budget) -> Solution:
-    """Decide whether the transactions can be ordered.
+    """Decide whether the transactions can be ordered; see ``find_order``."""
+    found = find_order(polygraph, budget)
+    return found if isinstance(found, Solution) else Solution.ORDER
+
+
+def find_order(polygraph: Polygraph, budget: Budget) -> Int64s | Solution:
+    """Return the position of each moment in an order that explains all reads, or why there is none.
 
     The search starts from the order in which they ended. If it meets many conflicts, it restarts
     from what ``deduce`` finds, provided that there is enough memory for that.
@@ -56,8 +65,8 @@ def solve(polygraph: Polygraph, budget: Budget) -> Solution:
     polygraph = _preprocess(polygraph)
     may_deduce = bytes_to_deduce(polygraph) <= budget.bytes_max
     conflicts_max = _CONFLICTS_PER_TXN * polygraph.accesses.txn_count if may_deduce else inf
-    if (solution := _search(polygraph, budget, conflicts_max)) is not Solution.UNKNOWN:
-        return solution
+    if (found := _search(polygraph, budget, conflicts_max)) is not Solution.UNKNOWN:
+        return found
     deduced = deduce(polygraph, budget.deadline)
     return Solution.NO_ORDER if deduced is None else _search(deduced, budget, inf)
 
@@ -101,7 +110,7 @@ def _preprocess(polygraph: Polygraph) -> Polygraph:
     )
 
 
-def _search(polygraph: Polygraph, budget: Budget, conflicts_max: float) -> Solution:
+def _search(polygraph: Polygraph, budget: Budget, conflicts_max: float) -> Int64s | Solution:
     """Search for an order; the answer is ``UNKNOWN`` after ``conflicts_max`` conflicts."""
     nodes = polygraph.node_count
     jit = jit_functions(16 * (nodes + len(polygraph.src)))
@@ -110,45 +119,59 @@ def _search(polygraph: Polygraph, budget: Budget, conflicts_max: float) -> Solut
         return Solution.NO_ORDER
     order = IncrementalOrder(polygraph, topo_order, jit)
     solver = CdclSolver()
-    theory = _WriteOrderTheory(polygraph, order, solver)
+    theory = _OrderTheory(polygraph, order, solver)
     while not budget.deadline():
         if solver.conflicts >= conflicts_max:
             return Solution.UNKNOWN
         if solver.size * _LITERAL_BYTES > budget.bytes_max:
             return Solution.MEMORY_LIMIT
-        if conflict := solver.propagate(theory.assert_literal):
-            if not solver.learn(conflict):
-                return Solution.NO_ORDER
-            order.backtrack(solver.is_true)
-        elif writes := order.first_conflict():
-            solver.decide(theory.preferred_literal(*writes))
-        else:
+        clause = solver.propagate(theory.assert_literal) or theory.violated_clause()
+        if clause is None:
             assert is_valid_order(polygraph, order.position), "the order that was found is wrong"
-            return Solution.ORDER
+            return order.position
+        if possible := [literal for literal in clause if not solver.is_true[literal ^ 1]]:
+            solver.decide(min(possible, key=theory.distance))
+        elif solver.learn(clause):
+            order.backtrack(solver.is_true)
+        else:
+            return Solution.NO_ORDER
     return Solution.TIME_LIMIT
 
 
-class _WriteOrderTheory:
-    """The literals that say "write a came before write b", and the edges that each stands for."""
+class _OrderTheory:
+    """The literals that say "write a came before write b" and the like, and their edges."""
 
     def __init__(self, polygraph: Polygraph, order: IncrementalOrder, solver: CdclSolver) -> None:
         self._polygraph = polygraph
         self._order = order
         self._solver = solver
         self._literals: dict[tuple[int, int], int] = {}
+        self._read_clauses: dict[tuple[int, int], Clause] = {}
         self._edges: list[list[tuple[int, int]]] = []
+        self._suspects: list[int] = []
+        """The open reads that some earlier order did not explain, the latest first."""
 
-    def preferred_literal(self, one: int, other: int) -> int:
-        """Return the literal for the order of two writes that is closer to the tentative one."""
-        if (one, other) not in self._literals:
-            literal = self._solver.new_literal()
-            self._literals[one, other], self._literals[other, one] = literal, literal ^ 1
-            self._edges += [self._edges_for(one, other), self._edges_for(other, one)]
-        literal, position = self._literals[one, other], self._order.position.item
-        return min(
-            (literal, literal ^ 1),
-            key=lambda each: max(position(src) - position(dst) for src, dst in self._edges[each]),
-        )
+    def violated_clause(self) -> Clause | None:
+        """Return literals of which one must hold, although the tentative order has none of them."""
+        while self._suspects:
+            if (clause := self._read_clause(self._suspects.pop())) is not None:
+                return clause
+        if writes := self._order.first_conflict():
+            literal = self._write_literal(*writes)
+            return [literal, literal ^ 1]
+        if (reads := self._polygraph.open_reads) is None:
+            return None
+        position = self._order.position
+        seen = reads.written[last_writes(self._polygraph, reads, position)]
+        wrong = np.flatnonzero(seen != reads.value)
+        began = position[self._polygraph.begin[reads.reader[wrong]]]
+        self._suspects = wrong[np.argsort(-began)].tolist()
+        return self.violated_clause() if self._suspects else None
+
+    def distance(self, literal: int) -> int:
+        """Return how many positions a node must move so that the order agrees with ``literal``."""
+        position = self._order.position.item
+        return max(position(src) - position(dst) for src, dst in self._edges[literal])
 
     def assert_literal(self, literal: int) -> list[int]:
         """Add a literal's edges to the order; return the literals on a cycle, or else ``[]``."""
@@ -156,6 +179,38 @@ class _WriteOrderTheory:
             if cycle := self._order.add_edge(src, dst, literal):
                 return cycle
         return []
+
+    def _new_literal(self, edges: list[tuple[int, int]], otherwise: list[tuple[int, int]]) -> int:
+        self._edges += [edges, otherwise]
+        return self._solver.new_literal()
+
+    def _write_literal(self, one: int, other: int) -> int:
+        """Return the literal for "the write ``one`` came before the write ``other``"."""
+        if (one, other) not in self._literals:
+            literal = self._new_literal(self._edges_for(one, other), self._edges_for(other, one))
+            self._literals[one, other], self._literals[other, one] = literal, literal ^ 1
+        return self._literals[one, other]
+
+    def _read_clause(self, read: int) -> Clause | None:
+        """Return the ways to hide the wrong write that an open read sees, if it sees one."""
+        graph, reads, position = self._polygraph, self._polygraph.open_reads, self._order.position
+        assert reads is not None
+        reader, key = reads.reader.item(read), reads.key[read]
+        writes = slice(*np.searchsorted(graph.accesses.key, (key, key + 1)))
+        writers = graph.accesses.writer[writes]
+        commits, begin = graph.commit[writers], graph.begin.item(reader)
+        fits = reads.written[writes] == reads.value[read]
+        last = int(np.where(position[commits] < position[begin], position[commits], -1).argmax())
+        if fits[last]:
+            return None
+        wrong = commits.item(last)
+        if (read, wrong) not in self._read_clauses:
+            initial = graph.accesses.txn_count - 1
+            between = commits[fits & (writers != reader) & (writers != initial)].tolist()
+            ways = [[(wrong, commit), (commit, begin)] for commit in between]
+            ways += [] if writers[last] == initial else [[(begin, wrong)]]
+            self._read_clauses[read, wrong] = [self._new_literal(edges, []) for edges in ways]
+        return self._read_clauses[read, wrong]
 
     def _edges_for(self, older: int, newer: int) -> list[tuple[int, int]]:
         """Return the edges that put the writer and the readers of one write before another."""

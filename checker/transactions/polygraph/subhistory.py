@@ -47,6 +47,7 @@ def subhistory(
     renumbered[versions] = np.arange(len(versions))
     return replace(
         columns,
+        ops=(),
         index=columns.index[rows],
         invoked=columns.invoked[rows],
         completed=columns.completed[rows],

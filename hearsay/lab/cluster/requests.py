@@ -34,6 +34,7 @@ from hearsay.histories.call import (
     Read,
     Release,
     Scalar,
+    Scan,
     Send,
     Transfer,
     Txn,
@@ -176,6 +177,8 @@ def _micro_commands(step: MicroOp) -> tuple[core.Get | core.Put | core.Append, .
             return (core.Put(f"{key}{_COMMITTED_SUFFIX}", offset),)
         case ListCommitted(key=key):
             return (core.Get(f"{key}{_COMMITTED_SUFFIX}"),)
+        case Scan():
+            raise UnsupportedCall(step)
         case _:
             assert_never(step)
 

@@ -45,6 +45,7 @@ _NOT_FOUND: Final = "not-found"
 _READS: Final = (*READS, "read-init")
 _WRITES: Final = ("write", "put", "set")
 _SWAPS: Final = ("swap", "get-and-set", "getset")
+_INSERTS: Final = ("insert", "create", "insert-if-absent", "put-if-absent", "setnx")
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,15 +53,18 @@ class RegisterCodec(ObjectCodec):
     """A register codec: ``:read``, ``:write 3``, ``:cas [old new]``, ``:swap 3``, ``:delete``.
 
     A delete writes nil, so in a file with deletes a read of nil means that the key was absent. A
-    call that returns the old value, such as a swap, is a compare-and-set of exactly that value.
+    call that returns the old value, such as a swap, is a compare-and-set of exactly that value. An
+    ``:insert 3`` succeeds only if the key is absent, so it is a compare-and-set from nil.
 
     Attributes:
         written: The key and value of every invocation of a write.
         interpretations: What the writes may have stored; this codec goes by the first.
+        has_inserts: False if ``:insert`` adds an element to a collection in this file.
     """
 
     written: frozenset[tuple[str, Scalar]] = frozenset()
     interpretations: Sequence[Interpretation] = (Interpretation(),)
+    has_inserts: bool = True
 
     vocabulary: ClassVar = Vocabulary(frozenset({"read", "write", "cas"}))
     default_key: ClassVar = "register"
@@ -68,8 +72,9 @@ class RegisterCodec(ObjectCodec):
     """The value that the object holds after a delete."""
 
     def adapt_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:
-        deletes = any(entry.f in DELETES for entry in entries)
-        codec = super(RegisterCodec, self).adapt_to(entries, nil_is_absent=nil_is_absent or deletes)
+        nil_is_absent = nil_is_absent or any(it.f in DELETES or it.f in _INSERTS for it in entries)
+        codec = super(RegisterCodec, self).adapt_to(entries, nil_is_absent=nil_is_absent)
+        codec = replace(codec, has_inserts=codec.inserts_create_keys(entries))
         writes = [entry for entry in entries if entry.f in _WRITES and entry.type == "invoke"]
         written = frozenset((key, to_scalar(value)) for key, value in map(codec.split_key, writes))
         codec = replace(codec, written=written)
@@ -91,6 +96,15 @@ class RegisterCodec(ObjectCodec):
             if entry.f == "cas" and type(each.value) is list and each.value
         ]
         return replace(codec, interpretations=rank_interpretations(sent, reads, swapped))
+
+    def inserts_create_keys(self, entries: Sequence[HistoryEntry]) -> bool:
+        """Return whether inserts may create registers; if reads return more, they fill a set."""
+        inserted = [self.split_key(entry)[1] for entry in entries if entry.f in _INSERTS]
+        if not inserted or any(isinstance(value, list) for value in inserted):
+            return True
+        return not any(
+            isinstance(self.split_key(entry)[1], list) for entry in entries if entry.f in _READS
+        )
 
     def write_attempts(self, entries: Sequence[HistoryEntry]) -> Iterator[WriteAttempt]:
         """Yield the writes that did not fail, in the order of their invocations."""
@@ -153,6 +167,8 @@ class RegisterCodec(ObjectCodec):
                 return Write(key, to_scalar(value))
             case _ if invocation.f in DELETES:
                 return Write(key, self.absent)
+            case _ if invocation.f in _INSERTS and self.has_inserts:
+                return CompareAndSet(key, self.absent, to_scalar(value))
             case [expected, replacement] if invocation.f == "cas":
                 return CompareAndSet(key, to_scalar(expected), to_scalar(replacement))
             case _ if invocation.f == "cas":

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
+from functools import partial
 from typing import Final, Self
 
 from hearsay.histories.call import (
@@ -13,11 +14,19 @@ from hearsay.histories.call import (
     MicroOp,
     Ok,
     Read,
+    Scan,
     Txn,
     Value,
     Write,
 )
-from hearsay.histories.formats.codec import CodecError, Decoded, DecodedOp, LeftOut, Vocabulary
+from hearsay.histories.formats.codec import (
+    CodecError,
+    Decoded,
+    DecodedOp,
+    InitialValues,
+    LeftOut,
+    Vocabulary,
+)
 from hearsay.histories.formats.codecs.base import (
     ANSWERED_FALSE,
     KeyNames,
@@ -50,7 +59,12 @@ class TxnCodec:
     ``:insert [k [nil 7]]`` is the transaction "if both cells of k are empty, set the second to 7".
 
     The steps ``[:insert k v]`` and ``[:update k v]`` of Jepsen's SQL library are writes that may
-    find nothing to do. Their completion then leaves them out.
+    find nothing to do. Their completion then leaves them out. An insert that is done has also
+    read that its key was absent.
+
+    Elle's test of predicates adds ``[:delete k]``, and ``[:rp predicate {k v ...}]`` for a scan.
+    The predicate is ``:true``, ``[:= v]``, ``[:mod m r]``, or Hearsay's own ``[:range first end]``.
+    Its call ``:init {k v ...}`` gives the initial state.
 
     With Jepsen's independent keys the value is ``[store steps]``, and each store has keys of its
     own. Key x of store 3 is named "3 x".
@@ -65,7 +79,8 @@ class TxnCodec:
     @property
     def vocabulary(self) -> Vocabulary:
         """Return the allowed calls: transactions whose steps are reads or in ``self.writes``."""
-        return Vocabulary(frozenset({"txn"}), steps=frozenset({"read", *self.writes}))
+        scans = ("scan",) if self == REGISTER_TXNS else ()
+        return Vocabulary(frozenset({"txn"}), steps=frozenset({"read", *scans, *self.writes}))
 
     def adapt_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:
         del entries, nil_is_absent  # In this codec, nil always means that the key is absent.
@@ -73,15 +88,20 @@ class TxnCodec:
 
     def read(self, invocation: HistoryEntry, completion: HistoryEntry | None) -> Iterator[Decoded]:
         store, argument = _split(invocation)
+        if invocation.f == "init" and isinstance(argument, dict) and self == REGISTER_TXNS:
+            if completion is not None and completion.type == "ok":
+                yield InitialValues(
+                    {self._name(store, k): to_scalar(v) for k, v in argument.items()}
+                )
+                return
+            argument = [["w", key, value] for key, value in argument.items()]
         if completion is None or completion.type != "ok":
             steps = self._steps(argument, invocation)
             outcome = outcome_without_answer(completion)
             txn = self._txn(store, steps, invocation)
             if isinstance(outcome, Indeterminate) and any(map(_is_sql, steps)):
                 # Each write may have had no effect, even if the others were committed.
-                single_writes = (
-                    Txn(txn.key, (step,)) for step in txn.micro if type(step) is not Read
-                )
+                single_writes = (Txn(txn.key, (step,)) for step in _writes_of(txn))
                 yield from (DecodedOp(each, outcome) for each in single_writes)
             else:
                 yield DecodedOp(txn, outcome)
@@ -90,7 +110,7 @@ class TxnCodec:
         if output is None or is_status(output):
             txn = self._txn(store, self._steps(argument, invocation), invocation)
             # The results of its reads are unknown, but its writes took effect.
-            writes = tuple(step for step in txn.micro if type(step) is not Read)
+            writes = _writes_of(txn)
             if output is False:
                 yield from (DecodedOp(txn, Failed("answered false")), ANSWERED_FALSE)
             elif writes or not txn.micro:
@@ -112,10 +132,19 @@ class TxnCodec:
             and not (txn.key == invoked.key and fills_in(output, argument))
         ):
             raise CodecError("the completion and the invocation have different steps", completion)
-        seen = (self._read_value(step, completion) for step in steps if step[0] in _READS)
+        done = [each for step in steps for each in _with_implied_read(step)]
+        if len(done) > len(steps):
+            txn = self._txn(store if other is None else other, done, completion)
+        seen = (
+            self._rows(store, step, completion)
+            if step[0] == "rp"
+            else self._read_value(step, completion)
+            for step in done
+            if step[0] in _READS
+        )
         yield DecodedOp(txn, Ok(*seen))
         for step, completed in zip(invoked_steps, steps, strict=False):
-            if step[0] in _READS and step[2:] not in ([], [None], [[]], completed[2:]):
+            if step[0] in _READS and step[2:] not in ([], [None], [[]], [{}], completed[2:]):
                 yield from unused_argument(step[2], invocation)
 
     def _txn(self, store: Data, steps: list[list[Data]], entry: HistoryEntry) -> Txn:
@@ -128,6 +157,16 @@ class TxnCodec:
             return to_ordered_elements(value, entry)
         is_whole = "append" not in self.writes or isinstance(value, EdnSet | dict)
         return to_scalar(value) if is_whole else to_elements(value)
+
+    def _rows(self, store: Data, step: list[Data], entry: HistoryEntry) -> Value:
+        """Return the answer to a predicate read, in the form that ``Scan`` has."""
+        if len(step) < 3 or not isinstance(rows := step[2], dict):
+            raise CodecError("a predicate read must return a map from keys to values", entry)
+        pairs = ((self._name(store, key), to_scalar(value)) for key, value in rows.items())
+        return tuple(part for pair in pairs for part in pair)
+
+    def _name(self, store: Data, key: Data) -> str:
+        return self.keys.of(key if store is None else [store, key])
 
     def _steps(self, value: Data, entry: HistoryEntry) -> list[list[Data]]:
         match value:
@@ -150,9 +189,7 @@ class TxnCodec:
         return [*cells, [self.writes[0], f"{to_text(key)}.{cell}", element]]
 
     def _step(self, store: Data, step: list[Data], entry: HistoryEntry) -> MicroOp:
-        def name(key: Data) -> str:
-            return self.keys.of(key if store is None else [store, key])
-
+        name = partial(self._name, store)
         match step:
             case ["r" | "read", key] | ["r" | "read", key, _]:
                 return Read(name(key))
@@ -160,12 +197,36 @@ class TxnCodec:
                 return Append(name(key), to_scalar(element))
             case ["w" | "write" | "insert" | "update", key, value] if "write" in self.writes:
                 return Write(name(key), to_scalar(value))
-            case ["delete", key] | ["delete", key, None] if self == MIXED_TXNS:
-                # Only a model can take this: to the transaction checker, nil is the initial state.
+            case ["delete", key] | ["delete", key, None] if "write" in self.writes:
                 return Write(name(key), None)
+            case ["rp", predicate] | ["rp", predicate, _] if self == REGISTER_TXNS:
+                return _scan(store, predicate)
             case _:
                 known = " or ".join(_STEP_SYNTAX[write] for write in ("read", *self.writes))
                 raise CodecError(f"{to_edn(step)[:60]} is not a possible step; use {known}", entry)
+
+
+def _scan(store: Data, predicate: Data) -> Scan:
+    """Return the scan for a predicate; ``Scan.selects`` says which of them can be evaluated."""
+    # The names of all keys of store 3 begin with "3 ", and "!" follows the space.
+    first, end = ("", None) if store is None else (f"{to_text(store)} ", f"{to_text(store)}!")
+    match predicate:
+        case True | "true":
+            return Scan(first, end)
+        case ["range", str() as key, str() | None as limit]:
+            return Scan(first + key, end if limit is None else first + limit)
+        case [str(), *arguments] if not any(isinstance(it, list | dict) for it in arguments):
+            return Scan(first, end, tuple(map(to_scalar, predicate)))
+        case _:
+            return Scan(first, end, (to_text(predicate),))
+
+
+def _with_implied_read(step: list[Data]) -> tuple[list[Data], ...]:
+    return (["r", step[1], None], step) if step[0] == "insert" else (step,)
+
+
+def _writes_of(txn: Txn) -> tuple[MicroOp, ...]:
+    return tuple(step for step in txn.micro if not isinstance(step, Read | Scan))
 
 
 def _is_sql(step: list[Data]) -> bool:
@@ -184,7 +245,7 @@ def _effective_steps(invoked: list[list[Data]], completed: list[list[Data]]) -> 
 def _split(entry: HistoryEntry) -> tuple[Data, Data]:
     """Return the store of a transaction (``None`` if it names none), and its steps."""
     match entry.value:
-        case [store, [] | [list(), *_] as steps]:
+        case [store, [] | [list(), *_] | dict() as steps]:
             return store, steps
         case [int() | str() as store, None | bool() as answer]:
             return store, answer
@@ -196,7 +257,7 @@ LIST_TXNS: Final = TxnCodec(("append",))
 REGISTER_TXNS: Final = TxnCodec(("write",))
 MIXED_TXNS: Final = TxnCodec(("append", "write"))
 
-_READS: Final = ("r", "read")
+_READS: Final = ("r", "read", "rp")
 _STEP_SYNTAX: Final = {
     "read": "[:r key value]",
     "append": "[:append key element]",

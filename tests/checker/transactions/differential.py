@@ -13,7 +13,14 @@ from collections.abc import Callable, Collection
 from functools import partial
 
 from hearsay.checker.base import Budget
-from hearsay.checker.consistency_models import IMPLIES, implied_by, ruled_out_by
+from hearsay.checker.consistency_models import (
+    ALLOW_PHANTOMS,
+    IMPLIES,
+    implied_by,
+    ruled_out_by,
+    strongest_without,
+    weakest_of,
+)
 from hearsay.checker.transactions.check import TransactionResult, analyze, check, columns_of
 from hearsay.checker.verdict import Invalid, Valid
 from hearsay.histories.history import History
@@ -33,12 +40,15 @@ from tests.checker.transactions.oracle import (
     prefix,
     update_atomic,
     update_serializable,
+    with_idle_deletes,
 )
 from tests.checker.transactions.random_histories import (
     any_history,
     small_history,
+    with_deletes,
     with_fewer_values,
     with_initial_state,
+    with_scans,
 )
 
 _PRINTED_EVERY = 1_000
@@ -171,14 +181,52 @@ def with_repeated_values(seeds: range, *, lists: bool) -> Counter[str]:
     return counts
 
 
+def with_deletes_and_scans(seeds: range) -> Counter[str]:
+    """Compare the checker with a brute-force search, on transactions that delete and scan.
+
+    Raise AssertionError if it gives a wrong answer. Return how often each verdict and each kind of
+    anomaly came.
+    """
+    counts: Counter[str] = Counter()
+    for seed in seeds:
+        rng = random.Random(seed)
+        reads = with_deletes(_sampled(rng, lists=False), rng, rng.choice([0, 0.4]))
+        history, items = with_scans(reads, rng)
+        truth, without_phantoms = _truth(reads, lists=False), _truth(items, lists=False)
+        for model in ALLOW_PHANTOMS:
+            truth.pop(model, None)
+            if model in without_phantoms:
+                truth[model] = without_phantoms[model] and truth["read-committed"]
+        broken = [model for model, holds in truth.items() if not holds]
+        kept = [model for model, holds in truth.items() if holds]
+        # Most errors would be at the border between the models that hold and those that do not.
+        border = [*weakest_of(broken), *(it for it in strongest_without(broken) if it in kept)]
+        for model in dict.fromkeys([*border, *rng.sample(sorted(truth), 2)]):
+            verdict = check(history, workload="wr", models=[model])
+            counts[type(verdict).__name__] += 1
+            if isinstance(verdict, Invalid):
+                assert not truth[model], describe_case(seed, model, "false alarm", history)
+                counts.update({anomaly.kind for anomaly in verdict.anomalies})
+            elif isinstance(verdict, Valid):
+                assert truth[model], describe_case(seed, model, "missed", history)
+            else:
+                counts[verdict.cause.name] += 1
+    return counts
+
+
 def _truth(history: History, *, lists: bool) -> dict[str, bool]:
     """Decide by brute force which consistency models the history satisfies, strongest first."""
     truth: dict[str, bool] = {}
+    variants = list(with_idle_deletes(history))
     for model, decide in _DEFINITIONS.items():
         if any(holds and model in implied_by(stronger) for stronger, holds in truth.items()):
             truth[model] = True
-        elif not (lists and model == "causal") and (holds := decide(history)) is not None:
-            truth[model] = holds
+        elif not (lists and model == "causal"):
+            # In a serial order, an idle delete is the same as any other.
+            tried = variants[:1] if "repeatable-read" in implied_by(model) else variants
+            answers = set(map(decide, tried))
+            if True in answers or None not in answers:
+                truth[model] = True in answers
     return truth
 
 
@@ -221,6 +269,7 @@ def main() -> None:
             ("registers, values twice", with_repeated_values(seeds, lists=False)),
             ("lists, level by level", at_every_level(seeds[::10], lists=True)),
             ("registers, level by level", at_every_level(seeds[::10], lists=False)),
+            ("deletes and scans", with_deletes_and_scans(seeds)),
             ("levels", against_definitions(seeds)),
         ):
             totals.setdefault(kind, Counter()).update(counts)

@@ -2,21 +2,26 @@
 
 from __future__ import annotations
 
+import dataclasses
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import combinations, permutations, product
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
 from hearsay.histories.call import (
     Append,
     Failed,
     Indeterminate,
+    MicroOp,
     Ok,
     Read,
     Scalar,
     Txn,
     Value,
     Write,
+    answered_steps,
 )
 from hearsay.histories.history import History
 from hearsay.histories.op import Op
@@ -27,6 +32,40 @@ Versions = Mapping[str, tuple[tuple[int, Value], ...]]
 
 _NOBODY = -1
 """The writer of the nil that a key holds at first."""
+
+
+def with_idle_deletes(history: History) -> Iterator[History]:
+    """Yield the history, and each variant in which some deletes found no row and did nothing."""
+    for ops in product(*map(_idle_variants, history.ops)):
+        yield dataclasses.replace(history, ops=ops)
+
+
+def _idle_variants(op: Op) -> list[Op]:
+    assert isinstance(op.call, Txn)
+    steps = list(answered_steps(op.call, op.outcome))
+    last = {step.key: step for step, _ in steps if not isinstance(step, Read)}
+    found = dict(_seen_outside(op))
+    keys = [key for key, step in last.items() if step == Write(key, None) and not found.get(key)]
+    missed_own = {key for key, answer, own in _reads(op) if own and answer != own[-1]}
+    keys = [key for key in keys if key not in missed_own]
+    variants = [op]
+    for count in range(1, len(keys) + 1) if not isinstance(op.outcome, Failed) else ():
+        for idle in combinations(keys, count):
+            kept: list[tuple[MicroOp, Value]] = []
+            written: set[str] = set()
+            for step, answer in steps:
+                if isinstance(step, Write) and step.key in idle:
+                    written.add(step.key)
+                    if step is last[step.key] and step.key not in found:
+                        kept.append((Read(step.key), None))
+                elif not isinstance(step, Read) or (
+                    isinstance(op.outcome, Ok) and step.key not in written
+                ):
+                    kept.append((step, answer))
+            answers = (answer for step, answer in kept if isinstance(step, Read))
+            call = Txn(op.call.key, tuple(step for step, _ in kept))
+            variants.append(replace(op, call=call, outcome=Ok(*answers)))
+    return variants
 
 
 def is_serializable(history: History, *, sessions: bool = False, strict: bool = False) -> bool:

@@ -4,13 +4,25 @@ from __future__ import annotations
 
 import math
 import random
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from itertools import count
-from typing import cast
+from typing import Any, cast
 
 from msgspec.structs import replace
 
-from hearsay.histories.call import Append, MicroOp, Ok, Read, Scalar, Txn, Value, Write
+from hearsay.histories.call import (
+    Append,
+    MicroOp,
+    Ok,
+    Read,
+    Scalar,
+    Scan,
+    Txn,
+    Value,
+    Write,
+    answered_steps,
+)
+from hearsay.histories.final_reads import steps_of
 from hearsay.histories.history import History, InitialState
 from hearsay.histories.notation_parser import parse_history
 from hearsay.histories.op import Op
@@ -123,6 +135,49 @@ def with_fewer_values(history: History, rng: random.Random) -> History:
         return chosen.setdefault(value, rng.choice([None, 1, 2, 3, value]))
 
     return History.of(_renamed(op, renamed) for op in history.ops)
+
+
+def with_deletes(history: History, rng: random.Random, share: float = 0.4) -> History:
+    """Turn this share of the writes into deletes; whoever read them now reads nil."""
+    chosen: dict[Value, Value] = {}
+
+    def renamed(value: Value) -> Value:
+        return chosen.setdefault(value, None if rng.random() < share else value)
+
+    return History.of(_renamed(op, renamed) for op in history.ops)
+
+
+def with_scans(history: History, rng: random.Random) -> tuple[History, History]:
+    """Turn most reads into scans, and consecutive reads of ascending keys into a single one.
+
+    Return that history, and the original one without the reads that became absent rows.
+    """
+    keys = sorted({step.key for op in history.ops for step in steps_of(op.call)})
+    end_of = dict(zip(keys, [*keys[1:], None], strict=True))
+    scanning, items = [], []
+    for op in history.ops:
+        steps: list[tuple[MicroOp, Any]] = []
+        kept: list[tuple[MicroOp, Any]] = []
+        for step, answer in answered_steps(op.call, op.outcome):
+            is_scanned = isinstance(step, Read) and rng.random() < 0.8
+            kept += [] if is_scanned and answer is None else [(step, answer)]
+            if not is_scanned:
+                steps.append((step, answer))
+                continue
+            first, rows = step.key, ()
+            if steps and isinstance(before := steps[-1][0], Scan) and before.end == step.key:
+                first, rows = before.key, steps.pop()[1]
+            row = () if answer is None else (step.key, answer)
+            steps.append((Scan(first, end_of[step.key]), (*rows, *row)))
+        scanning.append(_with_steps(op, steps))
+        items.append(_with_steps(op, kept))
+    return History.of(scanning), History.of(items)
+
+
+def _with_steps(op: Op, steps: Sequence[tuple[MicroOp, Any]]) -> Op:
+    answers = (answer for step, answer in steps if isinstance(step, Read | Scan))
+    outcome = Ok(*answers) if isinstance(op.outcome, Ok) else op.outcome
+    return replace(op, call=Txn("", tuple(step for step, _ in steps)), outcome=outcome)
 
 
 def _renamed(op: Op, renamed: Callable[[Value], Value]) -> Op:

@@ -1,0 +1,99 @@
+"""Transactions that scan a range of keys, and then insert a row into it.
+
+A range begins empty and gets only a few rows, so many transactions find nothing and insert. If two
+of them miss each other's row, no serial order explains both: that is a phantom. Each insert has a
+key of its own, so the two have no conflict that a lock on rows could see. Some transactions scan
+the range a second time. With --option deletes-percent or updates-percent, some writes change an
+earlier row instead.
+
+Finds: Adya's G2 (snapshot isolation and repeatable read allow it), rows that appear or vanish
+between two scans (PMP), and scans that lose, repeat or invent rows.
+Misses: predicates on values, which would use another index than that of the keys.
+"""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from hearsay.checker.transactions.checker import TransactionChecker
+from hearsay.histories.call import Call, MicroOp, Read, Scan, Txn, Write
+from hearsay.histories.final_reads import steps_of
+from hearsay.histories.formats.codecs.transactions import REGISTER_TXNS
+from hearsay.workloads.base import Workload
+from hearsay.workloads.generators.base import Generator
+from hearsay.workloads.generators.final_reads import read_all
+from hearsay.workloads.options import option
+from hearsay.workloads.shapes import VALUE, Shape, is_scalar
+from hearsay.workloads.transactional import DELETES_HELP, STORE
+
+ROWS: Final = Shape(
+    "[key, value, ...]",
+    "the key and the value of each row from key up to, but without, end",
+    lambda it: (
+        isinstance(it, tuple)
+        and len(it) % 2 == 0
+        and all(isinstance(key, str) for key in it[::2])
+        and all(map(is_scalar, it[1::2]))
+    ),
+)
+
+_ROW_DIGITS: Final = 2
+
+
+class Phantom(Workload):
+    """The workload of scans and inserts."""
+
+    name = "phantom"
+    checkers = (TransactionChecker("wr"),)
+    answers = {Txn: {Scan: ROWS, Read: VALUE, Write: None}}
+    codec = REGISTER_TXNS
+    acknowledged_min, concurrency_min = 50, 2
+
+    ranges_active: int = option(3, "number of ranges in use at one time", least=1, most=1000)
+    writes_per_range: int = option(
+        6, "number of writes to a range before a new range is used", least=1, most=99
+    )
+    reads_percent: int = option(25, "percentage of transactions that only scan", most=100)
+    deletes_percent: int = option(0, DELETES_HELP, most=100)
+    updates_percent: int = option(
+        0, "percentage of the other writes that go to the key of an earlier one", most=100
+    )
+
+    def calls(self, rng: random.Random) -> Iterator[Call]:
+        ranges = [(number, 0) for number in range(self.ranges_active)]
+        while True:
+            at = rng.randrange(len(ranges))
+            number, writes = ranges[at]
+            scan = Scan(_key(number, 0), _key(number + 1, 0))
+            steps: list[MicroOp] = [scan]
+            if rng.randrange(100) >= self.reads_percent:
+                steps.append(self._write(rng, number, writes))
+                is_full = writes + 1 == self.writes_per_range
+                ranges[at] = (number + len(ranges), 0) if is_full else (number, writes + 1)
+            if rng.random() < 0.5:
+                steps.append(scan)
+            yield Txn(STORE, tuple(steps))
+
+    def _write(self, rng: random.Random, number: int, writes: int) -> Write:
+        """Return the next write to the range ``number``, which has had ``writes`` so far."""
+        if writes and rng.randrange(100) < self.deletes_percent:
+            return Write(_key(number, rng.randrange(writes)), None)
+        is_update = writes and rng.randrange(100) < self.updates_percent
+        return Write(_key(number, rng.randrange(writes) if is_update else writes), writes + 1)
+
+    def final_generator(self, calls: Sequence[Call]) -> Generator:
+        ranges: dict[str, set[str]] = {}
+        for step in (step for call in reversed(calls) for step in steps_of(call)):
+            if isinstance(step, Write):
+                ranges.setdefault(step.key[:-_ROW_DIGITS], set()).add(step.key)
+        return read_all(Txn(STORE, tuple(map(Read, sorted(keys)))) for keys in ranges.values())
+
+
+def _key(number: int, row: int) -> str:
+    """Return "k00001203" for row 3 of range 12; every collation sorts such keys alike."""
+    return f"k{number:06}{row:0{_ROW_DIGITS}}"
+
+
+WORKLOAD: Final = Phantom()
