@@ -123,7 +123,8 @@ def describe_call(call: Call | MicroOp) -> str:
         case Put(value=value, version=version):
             return f"{f} {key} {describe_value(value)} {version}"
         case Scan(end=end, where=where):
-            return " ".join([f, key, *map(describe_value, (end, *where))])
+            limit = describe_value(end) if end in (None, "nil") else describe_key(end or "")
+            return " ".join([f, key, limit, *map(describe_value, where)])
         case Poll(start=start):
             return f"{f} {key}" + ("" if start is None else f" {start}")
         case Append() | Add() | Remove() | Contains() | Enqueue() | Send():

@@ -156,6 +156,8 @@ class _Parser:
             raise MalformedHistory(problem, line=self._line, field="call")
         key = self._key(f)
         arguments: list[Scalar] = []
+        if f == "scan" and self._peek() != "nil":
+            arguments.append(self._key(f))
         while self._peek() not in {"", ":", ";", "}", "["} and not self._begins_answer(
             f, arguments
         ):

@@ -239,7 +239,7 @@ def analyze_history(
 def _with_phantoms(items: TransactionResult, whole: TransactionResult) -> TransactionResult:
     """Combine the results without and with the absent rows; only the latter has phantoms."""
     names = {kind: PHANTOM_NAMES.get(kind, kind) for kind in whole.kinds if kind not in items.kinds}
-    findings = (replace(it, kind=names[it.kind]) for it in whole.findings if it.kind in names)
+    findings = (_renamed(it, names[it.kind]) for it in whole.findings if it.kind in names)
     whole = replace(
         whole,
         answers={**items.answers, **whole.answers}
@@ -250,6 +250,14 @@ def _with_phantoms(items: TransactionResult, whole: TransactionResult) -> Transa
     both = _with_findings(whole, tuple(findings), (*items.kinds, *names.values()))
     proven = {*items.ruled_out, *whole.ruled_out}  # Less, if anomalies are only examples.
     return replace(both, ruled_out=tuple(model for model in both.ruled_out if model in proven))
+
+
+def _renamed(finding: Finding, kind: str) -> Finding:
+    if kind == finding.kind:
+        return finding
+    remark = "; this is a phantom, because it rests on a row that a scan did not find"
+    headline = finding.headline and finding.headline + remark
+    return replace(finding, kind=kind, description=finding.description + remark, headline=headline)
 
 
 def _with_findings(

@@ -28,6 +28,7 @@ from hearsay.histories.formats.codec import (
     CodecError,
     Decoded,
     DecodedOp,
+    InitialValues,
     LeftOut,
     unknown_field,
 )
@@ -123,7 +124,7 @@ def parse_events(
             if isinstance(decoded, LeftOut):
                 left_out[decoded.reason] += 1
                 continue
-            if at:
+            if at or isinstance(decoded, InitialValues):
                 raise CodecError(
                     "stands for several operations, unlike any exported call", invocation
                 )

@@ -96,11 +96,13 @@ class Client:
             case Write(key=key, value=None):
                 run("delete from kv where k = %s", [key])
             case Write(key=key, value=value):
-                run(
-                    "insert into kv (k, number) values (%s, %s)"
-                    " on conflict (k) do update set number = excluded.number",
-                    [key, value],
-                )
+                # An upsert alone ignores the snapshot, so it would not notice a concurrent delete.
+                if not run("update kv set number = %s where k = %s", [value, key]).rowcount:
+                    run(
+                        "insert into kv (k, number) values (%s, %s)"
+                        " on conflict (k) do update set number = excluded.number",
+                        [key, value],
+                    )
             case _:  # Append or Add
                 run(
                     "insert into kv (k, list) values (%s, array[%s::bigint])"

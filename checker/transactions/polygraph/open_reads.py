@@ -19,13 +19,15 @@ from hearsay.checker.transactions.ambiguous_reads import (
     Ambiguity,
     Decisions,
 )
-from hearsay.checker.transactions.inference.base import Inferred
+from hearsay.checker.transactions.common_jit import PROCESS, REALTIME
+from hearsay.checker.transactions.cycles.graph import Graph
+from hearsay.checker.transactions.inference.base import Inferred, writer_mask
 from hearsay.checker.transactions.inference.client_orders import with_client_orders
 from hearsay.checker.transactions.polygraph.decide import OrderSpec
 from hearsay.checker.transactions.polygraph.problem import (
     OpenReads,
+    Polygraph,
     accesses_of,
-    last_writes,
     polygraph_of,
 )
 from hearsay.checker.transactions.polygraph.shrink import minimal_subset
@@ -64,13 +66,6 @@ class OpenReadSolver:
         committed[txn_of[write_ops[original.writes.repeated[columns.argument[write_ops]] == 1]]] = 1
         inferred = replace(inferred, committed=committed)
         accesses = accesses_of(inferred, is_list_append=False)
-        graph = polygraph_of(
-            inferred,
-            with_client_orders(inferred),
-            accesses,
-            ignored_edges=spec.ignored_edges,
-            is_snapshot=spec.kind == "snapshot",
-        )
         # Find the step behind each write of ``accesses``, by its transaction and its key.
         final = write_ops[original.writes.final[write_ops] == 1]
         places = txn_of[final].astype(np.int64) * len(columns.keys) + columns.key[final]
@@ -92,21 +87,49 @@ class OpenReadSolver:
                 columns.argument[self._steps],
             ),
         )
-        write, read = before_final[np.isin(before_final[:, 0], self._steps)].T
-        self._graph = replace(
-            graph,
-            src=np.append(graph.src, graph.commit[txn_of[write]]),
-            dst=np.append(graph.dst, graph.begin[txn_of[read]]),
-        )
+        writer, reader = txn_of[before_final[np.isin(before_final[:, 0], self._steps)]].T
+
+        def polygraph(graph: Graph, ignored_edges: tuple[int, ...]) -> Polygraph:
+            is_snapshot = spec.kind == "snapshot"
+            known = polygraph_of(
+                inferred, graph, accesses, ignored_edges=ignored_edges, is_snapshot=is_snapshot
+            )
+            src = np.append(known.src, known.commit[writer])
+            dst = np.append(known.dst, known.begin[reader])
+            return replace(known, src=src, dst=dst, open_reads=self._reads)
+
+        graph = with_client_orders(inferred)
+        self._graph = polygraph(graph, spec.ignored_edges)
+        self._attempts = [self._graph]
+        if REALTIME in spec.ignored_edges:
+            # Without real time, a read may have seen a delete from long before or after, and the
+            # search gets lost among those.  But most databases keep at least their writers in
+            # real-time order, so an order of that kind is looked for first.
+            others = tuple(kind for kind in spec.ignored_edges if kind != REALTIME)
+            self._attempts.insert(0, polygraph(_with_stale_readers(graph, inferred), others))
 
     def solve(self, budget: Budget) -> Decisions | Solution:
         """Return a decision for every choice, or why there is no order."""
-        found = find_order(replace(self._graph, open_reads=self._reads), budget)
-        if isinstance(found, Solution):
+        for graph in self._attempts:
+            if not isinstance(found := find_order(graph, budget), Solution):
+                break
+        else:
             return found
-        writes = self._steps[last_writes(self._graph, self._reads, found)]
+        writes = self._steps[self._last_writes(found)]
         seen = dict(zip(self._choices.tolist(), writes.tolist(), strict=True))
         return {i: seen.get(i, each[0]) for i, each in enumerate(self._ambiguity.choices)}
+
+    def _last_writes(self, position: Int64s) -> Int64s:
+        """Return the write that each open read sees if each moment u is at ``position[u]``."""
+        graph, reads, size = self._graph, self._reads, len(position)
+        written_at = (
+            graph.accesses.key * np.int64(size) + position[graph.commit[graph.accesses.writer]]
+        )
+        read_at = reads.key * np.int64(size) + position[graph.begin[reads.reader]]
+        by_time = np.argsort(written_at)
+        # Every key has a write before all reads: its initial state.
+        last: Int64s = by_time[np.searchsorted(written_at[by_time], read_at) - 1]
+        return last
 
     def counterexample(self, budget: Budget) -> Decisions:
         """If there is no order, return the likeliest writes for a few reads that cause that."""
@@ -119,3 +142,13 @@ class OpenReadSolver:
         needed = minimal_subset(range(len(self._choices)), fails, budget.deadline)
         choices = self._choices[list(needed)].tolist()
         return self._blind | {i: self._ambiguity.choices[i][0] for i in choices}
+
+
+def _with_stale_readers(graph: Graph, inferred: Inferred) -> Graph:
+    """Return ``graph`` without the real-time edges into transactions that only read."""
+    only_reads = np.zeros(graph.node_count, dtype=np.bool_)
+    only_reads[: graph.txn_count] = writer_mask(inferred.columns) == 0
+    kept = ~(only_reads[graph.dst] & (graph.key < 0) & (graph.kind != PROCESS))
+    return replace(
+        graph, src=graph.src[kept], dst=graph.dst[kept], kind=graph.kind[kept], key=graph.key[kept]
+    )

@@ -59,11 +59,14 @@ class IncrementalOrder:
         self._current = _unset(int(accesses.key.max(initial=-1)) + 1)
         self._log = _unset(len(accesses.key), 3)
         self._replayed = self._log_size = 0
+        txns = np.arange(accesses.txn_count + 1)
+        self._open_offset = np.searchsorted(polygraph.open_reads.reader, txns)
 
     def first_conflict(self) -> tuple[int, int] | None:
         """Return the earliest two writes of a key that the order does not keep apart, or None.
 
-        Writes are apart if one is committed, and read by all its readers, before the other.
+        Writes are apart if one is committed, and read by all its readers, before the other. If an
+        open read r finds the wrong write before that, return that write and ``~r`` instead.
         """
         graph, accesses = self._polygraph, self._polygraph.accesses
         self._replayed, self._log_size, one, other = self._jit.replay(
@@ -81,6 +84,10 @@ class IncrementalOrder:
             accesses.read,
             accesses.write_offset,
             accesses.write,
+            self._open_offset,
+            graph.open_reads.key,
+            graph.open_reads.value,
+            graph.open_reads.written,
             self._current,
             self._log,
         )

@@ -132,6 +132,10 @@ def replay(
     read: Array,
     write_offset: Array,
     write: Array,
+    open_offset: Array,
+    open_key: Array,
+    open_value: Array,
+    written: Array,
     current: Array,
     log: Array,
 ) -> tuple[int, int, int, int]:
@@ -141,9 +145,13 @@ def replay(
     a's committed. Return the position and the length of the log at that point, and a and b, or -1
     for both if all nodes were executed. Writes that are ``has_position`` are ignored.
 
+    It also stops at an open read r (see ``problem.OpenReads``) that finds a write a with another
+    value. It then returns a and ``~r``, which is negative.
+
     Args:
         log_size: The length of the log; what it has from ``first`` on is undone.
         txn_of: The transaction of each node, or -1.
+        open_offset: Transaction t has the open reads from ``open_offset[t]`` to the next one's.
         current: The write whose value each key holds, or -1.
         log: A row for each executed write: its position, its key, and the write that it replaced.
     """
@@ -158,6 +166,9 @@ def replay(
                 a = read[at]
                 if not has_position[a] and current[key[a]] != a:
                     return cursor, log_size, a, current[key[a]]
+            for r in range(open_offset[t], open_offset[t + 1]):
+                if written[current[open_key[r]]] != open_value[r]:
+                    return cursor, log_size, current[open_key[r]], ~r
         if t >= 0 and u == commit[t]:
             for at in range(write_offset[t], write_offset[t + 1]):
                 b = write[at]

@@ -8,6 +8,7 @@ transaction that read the earlier version did so before the later one was writte
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
+from typing import Final
 
 import numpy as np
 
@@ -57,6 +58,7 @@ class OpenReads:
 
     Attributes:
         reader, key, value: The transaction and the key of each read, and a number for its answer.
+            The reads are sorted by their transaction.
         written: The number for the value of each write in ``Accesses``.
     """
 
@@ -64,6 +66,10 @@ class OpenReads:
     key: Int32s
     value: Int32s
     written: Int32s
+
+
+_NONE: Final = np.empty(0, dtype=np.int32)
+_NO_OPEN_READS: Final = OpenReads(reader=_NONE, key=_NONE, value=_NONE, written=_NONE)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -93,18 +99,7 @@ class Polygraph:
     dst: Int32s
     priority: Int64s
     process: Int64s
-    open_reads: OpenReads | None = None
-
-
-def last_writes(polygraph: Polygraph, reads: OpenReads, position: Int64s) -> Int64s:
-    """Return the write that each open read sees if each node u is at ``position[u]``."""
-    accesses, nodes = polygraph.accesses, polygraph.node_count
-    written_at = accesses.key.astype(np.int64) * nodes + position[polygraph.commit[accesses.writer]]
-    read_at = reads.key.astype(np.int64) * nodes + position[polygraph.begin[reads.reader]]
-    by_time = np.argsort(written_at)
-    # Every key has a write before all reads: its initial state.
-    last: Int64s = by_time[np.searchsorted(written_at[by_time], read_at) - 1]
-    return last
+    open_reads: OpenReads = _NO_OPEN_READS
 
 
 def accesses_of(inferred: Inferred, *, is_list_append: bool) -> Accesses:

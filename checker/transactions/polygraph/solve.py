@@ -28,7 +28,7 @@ from hearsay.checker.transactions.polygraph.deduction import (
     topological_order,
 )
 from hearsay.checker.transactions.polygraph.order import IncrementalOrder
-from hearsay.checker.transactions.polygraph.problem import Polygraph, last_writes
+from hearsay.checker.transactions.polygraph.problem import Polygraph
 from hearsay.histories.columns import Int64s
 
 _CONFLICTS_PER_TXN: Final = 0.25
@@ -148,25 +148,18 @@ class _OrderTheory:
         self._literals: dict[tuple[int, int], int] = {}
         self._read_clauses: dict[tuple[int, int], Clause] = {}
         self._edges: list[list[tuple[int, int]]] = []
-        self._suspects: list[int] = []
-        """The open reads that some earlier order did not explain, the latest first."""
 
     def violated_clause(self) -> Clause | None:
         """Return literals of which one must hold, although the tentative order has none of them."""
-        while self._suspects:
-            if (clause := self._read_clause(self._suspects.pop())) is not None:
-                return clause
-        if writes := self._order.first_conflict():
-            literal = self._write_literal(*writes)
-            return [literal, literal ^ 1]
-        if (reads := self._polygraph.open_reads) is None:
+        if (conflict := self._order.first_conflict()) is None:
             return None
-        position = self._order.position
-        seen = reads.written[last_writes(self._polygraph, reads, position)]
-        wrong = np.flatnonzero(seen != reads.value)
-        began = position[self._polygraph.begin[reads.reader[wrong]]]
-        self._suspects = wrong[np.argsort(-began)].tolist()
-        return self.violated_clause() if self._suspects else None
+        write, other = conflict
+        if other < 0:
+            if conflict not in self._read_clauses:
+                self._read_clauses[conflict] = self._read_clause(write, ~other)
+            return self._read_clauses[conflict]
+        literal = self._write_literal(write, other)
+        return [literal, literal ^ 1]
 
     def distance(self, literal: int) -> int:
         """Return how many positions a node must move so that the order agrees with ``literal``."""
@@ -191,26 +184,18 @@ class _OrderTheory:
             self._literals[one, other], self._literals[other, one] = literal, literal ^ 1
         return self._literals[one, other]
 
-    def _read_clause(self, read: int) -> Clause | None:
-        """Return the ways to hide the wrong write that an open read sees, if it sees one."""
-        graph, reads, position = self._polygraph, self._polygraph.open_reads, self._order.position
-        assert reads is not None
+    def _read_clause(self, write: int, read: int) -> Clause:
+        """Return a literal for each way to hide a write from an open read of another value."""
+        graph, reads = self._polygraph, self._polygraph.open_reads
+        writer, initial = graph.accesses.writer, graph.accesses.txn_count - 1
         reader, key = reads.reader.item(read), reads.key[read]
-        writes = slice(*np.searchsorted(graph.accesses.key, (key, key + 1)))
-        writers = graph.accesses.writer[writes]
-        commits, begin = graph.commit[writers], graph.begin.item(reader)
-        fits = reads.written[writes] == reads.value[read]
-        last = int(np.where(position[commits] < position[begin], position[commits], -1).argmax())
-        if fits[last]:
-            return None
-        wrong = commits.item(last)
-        if (read, wrong) not in self._read_clauses:
-            initial = graph.accesses.txn_count - 1
-            between = commits[fits & (writers != reader) & (writers != initial)].tolist()
-            ways = [[(wrong, commit), (commit, begin)] for commit in between]
-            ways += [] if writers[last] == initial else [[(begin, wrong)]]
-            self._read_clauses[read, wrong] = [self._new_literal(edges, []) for edges in ways]
-        return self._read_clauses[read, wrong]
+        of_key = slice(*np.searchsorted(graph.accesses.key, (key, key + 1)))
+        sources = writer[of_key][reads.written[of_key] == reads.value[read]]
+        hidden, begin = graph.commit.item(writer.item(write)), graph.begin.item(reader)
+        ways = [] if writer[write] == initial else [[(begin, hidden)]]
+        for source in sources[(sources != reader) & (sources != initial)]:
+            ways.append([(hidden, graph.commit.item(source)), (graph.commit.item(source), begin)])
+        return [self._new_literal(edges, []) for edges in ways]
 
     def _edges_for(self, older: int, newer: int) -> list[tuple[int, int]]:
         """Return the edges that put the writer and the readers of one write before another."""
