@@ -93,7 +93,6 @@ _OBJECTS: Final = {
     "causal-reverse": "a read that sees a write W must also see all writes that ended before W "
     "began",
     "duplicate-id": "an identifier must not be given out twice",
-    "G2": "if several clients each insert into a key only if it is empty, only one may succeed",
     "malformed-answer": "an answer must have the form that the system's protocol prescribes",
     "no-final-answer": "once every fault is healed, every node must answer a read",
     "own-write-missed": "a transaction must see its own writes",
@@ -150,8 +149,8 @@ _TRANSACTIONS: Final = {
     "G-update": "transactions that write must fit in one order",
     "G2-item": "transactions must appear to run one at a time, so they must not miss each other's "
     "writes in a cycle",
-    "G2": "transactions must appear to run one at a time, so their scans must not miss each other's"
-    " rows in a cycle",
+    "G2": "transactions must appear to run one at a time, so those that search and then insert"
+    " must not miss each other's rows",
     "PMP": "the scans of a transaction must agree with its own earlier steps on which rows exist",
     "wrong-row": "a scan may return only rows that match it, and each only once",
     "write-skew": "two transactions must not each miss what the other wrote",

@@ -57,10 +57,10 @@ _MODULES: Final[Mapping[str, str]] = MappingProxyType(
         "wr": "wr",
         "mini": "mini",
         "insert": "insert",
-        "phantom": "phantom",
         "long-fork": "long_fork",
         "bank": "bank",
         "echo": "echo",
+        "phantom": "phantom",
     }
 )
 """The module of each workload, by the workload's name."""

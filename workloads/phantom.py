@@ -14,7 +14,9 @@ Misses: predicates on values, which would use another index than that of the key
 from __future__ import annotations
 
 import random
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
+from dataclasses import dataclass
+from itertools import takewhile
 from typing import Final
 
 from hearsay.checker.transactions.checker import TransactionChecker
@@ -22,8 +24,9 @@ from hearsay.histories.call import Call, MicroOp, Read, Scan, Txn, Write
 from hearsay.histories.final_reads import steps_of
 from hearsay.histories.formats.codecs.transactions import REGISTER_TXNS
 from hearsay.workloads.base import Workload
-from hearsay.workloads.generators.base import Generator
+from hearsay.workloads.generators.base import PENDING, Completion, Context, Generator, Invoke, Step
 from hearsay.workloads.generators.final_reads import read_all
+from hearsay.workloads.generators.rng import RngState, next_random, rng_state_from
 from hearsay.workloads.options import option
 from hearsay.workloads.shapes import VALUE, Shape, is_scalar
 from hearsay.workloads.transactional import DELETES_HELP, STORE
@@ -61,27 +64,9 @@ class Phantom(Workload):
         0, "percentage of the other writes that go to the key of an earlier one", most=100
     )
 
-    def calls(self, rng: random.Random) -> Iterator[Call]:
-        ranges = [(number, 0) for number in range(self.ranges_active)]
-        while True:
-            at = rng.randrange(len(ranges))
-            number, writes = ranges[at]
-            scan = Scan(_key(number, 0), _key(number + 1, 0))
-            steps: list[MicroOp] = [scan]
-            if rng.randrange(100) >= self.reads_percent:
-                steps.append(self._write(rng, number, writes))
-                is_full = writes + 1 == self.writes_per_range
-                ranges[at] = (number + len(ranges), 0) if is_full else (number, writes + 1)
-            if rng.random() < 0.5:
-                steps.append(scan)
-            yield Txn(STORE, tuple(steps))
-
-    def _write(self, rng: random.Random, number: int, writes: int) -> Write:
-        """Return the next write to the range ``number``, which has had ``writes`` so far."""
-        if writes and rng.randrange(100) < self.deletes_percent:
-            return Write(_key(number, rng.randrange(writes)), None)
-        is_update = writes and rng.randrange(100) < self.updates_percent
-        return Write(_key(number, rng.randrange(writes) if is_update else writes), writes + 1)
+    def generator(self, rng: random.Random) -> Generator:
+        ranges = tuple((number, 0) for number in range(self.ranges_active))
+        return PhantomCalls(self, ranges, rng_state_from(rng))
 
     def final_generator(self, calls: Sequence[Call]) -> Generator:
         ranges: dict[str, set[str]] = {}
@@ -89,6 +74,49 @@ class Phantom(Workload):
             if isinstance(step, Write):
                 ranges.setdefault(step.key[:-_ROW_DIGITS], set()).add(step.key)
         return read_all(Txn(STORE, tuple(map(Read, sorted(keys)))) for keys in ranges.values())
+
+
+@dataclass(frozen=True, slots=True)
+class PhantomCalls:
+    """Generates endless transactions; ``ranges`` holds (number, writes so far) for each in use."""
+
+    workload: Phantom
+    ranges: tuple[tuple[int, int], ...]
+    rng_state: RngState
+
+    def next(self, context: Context) -> tuple[Step, Generator]:
+        if not context.free:
+            return PENDING, self
+        seed, rng_state = next_random(self.rng_state)
+        rng, ranges, size = random.Random(seed), list(self.ranges), self.workload.writes_per_range
+        at = rng.randrange(len(ranges))
+        number, writes = ranges[at]
+        scan = Scan(_key(number, 0), _key(number, size))
+        steps: list[MicroOp] = [scan]
+        if rng.randrange(100) >= self.workload.reads_percent:
+            steps.append(self._write(rng, number, writes))
+            ranges[at] = (number + len(ranges), 0) if writes + 1 == size else (number, writes + 1)
+        if rng.random() < 0.5:
+            steps.append(scan)
+        after = PhantomCalls(self.workload, tuple(ranges), rng_state)
+        return Invoke(context.free[0], Txn(STORE, tuple(steps))), after
+
+    def update(self, completion: Completion) -> Generator:  # noqa: ARG002  # Part of the protocol.
+        return self
+
+    def _write(self, rng: random.Random, number: int, writes: int) -> Write:
+        """Return the next write to the range ``number``, which has had ``writes`` so far."""
+        if writes and rng.randrange(100) < self.workload.deletes_percent:
+            return Write(_key(number, rng.randrange(writes)), None)
+        is_update = writes and rng.randrange(100) < self.workload.updates_percent
+        return Write(_key(number, rng.randrange(writes) if is_update else writes), writes + 1)
+
+
+def keys_in_range(scan: Scan) -> list[str]:
+    """Return every key that this workload may write in the range of one of its scans."""
+    prefix = scan.key[:-_ROW_DIGITS]
+    keys = (f"{prefix}{row:0{_ROW_DIGITS}}" for row in range(10**_ROW_DIGITS))
+    return list(takewhile(scan.covers, keys))
 
 
 def _key(number: int, row: int) -> str:

@@ -10,6 +10,7 @@ issue 17223).  This run shows that within seconds:
 import json
 import socket
 import sys
+from pathlib import Path
 from typing import Any
 
 from hearsay import (
@@ -25,6 +26,8 @@ from hearsay import (
     Write,
     in_steps,
 )
+
+SERVER = str(Path(__file__).with_name("server.py"))
 
 
 class Conflict(Exception):
@@ -81,8 +84,8 @@ class DuckDB(System):
     )
     clients = Clients(refusals=(Conflict,))
 
-    def command(self, node: Node) -> list[object]:
-        return [sys.executable, "server.py", node.port(), node.directory / "data.duckdb"]
+    def command(self, node: Node) -> list[str]:
+        return [sys.executable, SERVER, str(node.port()), str(node.directory / "data.duckdb")]
 
     def connect(self, node: Node) -> Client:
         return Client(node)

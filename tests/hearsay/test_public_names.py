@@ -15,7 +15,7 @@ check run Result RunResult System Node Client fault Step in_steps STEP_WORKLOADS
 Model Inconsistent Choice Workload Shape option Anomaly Metric
 History Op Call freeze Outcome Ok Failed
 Indeterminate Read Write CompareAndSet Put Append Add Remove Contains Enqueue Dequeue Increment
-Acquire Release GenerateId Transfer Txn Send Poll Commit ListCommitted
+Acquire Release GenerateId Transfer Txn Scan Send Poll Commit ListCommitted
 HearsayError BadInput UserCodeFailed
 EnvironmentFailure ReportError HistoryError MalformedHistory UnreadableHistory MaelstromNetwork
 ProgramClient Programs MaelstromClient MaelstromError MalformedAnswer

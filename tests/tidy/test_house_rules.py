@@ -13,7 +13,7 @@ from tests.tidy.committed import unwanted
 from tests.tidy.source_tree import nodes, python_files, relative
 
 # These files define ``__hash__``, and no order depends on it.
-MAY_CALL_HASH = {"checker/models/snapshot.py", "histories/values.py"}
+MAY_CALL_HASH = {"checker/models/snapshot.py", "histories/call.py", "histories/values.py"}
 
 
 def _commands(command: Any) -> Iterator[Any]:

@@ -78,6 +78,7 @@ CONTROLS: Final = {
     "versioned-kv": Control(bug="stale-read", seen="nonlinearizable"),
     "broadcast": Control(bug="says-executed", seen="lost-element"),
     "insert": Control(bug="read-committed", seen="G2"),
+    "phantom": Control(bug="minority-commit", seen="G-single-process"),
     "echo": Control(bug="applies-by-clock", seen="wrong-echo"),
     "causal": Control(bug="stale-read", seen="write-causally-overwritten"),
     "session-guarantees": Control(bug="stale-read", seen="read-your-writes-violation"),

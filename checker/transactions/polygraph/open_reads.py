@@ -100,20 +100,20 @@ class OpenReadSolver:
 
         graph = with_client_orders(inferred)
         self._graph = polygraph(graph, spec.ignored_edges)
-        self._attempts = [self._graph]
+        self._fresh: Polygraph | None = None
         if REALTIME in spec.ignored_edges:
             # Without real time, a read may have seen a delete from long before or after, and the
             # search gets lost among those.  But most databases keep at least their writers in
             # real-time order, so an order of that kind is looked for first.
             others = tuple(kind for kind in spec.ignored_edges if kind != REALTIME)
-            self._attempts.insert(0, polygraph(_with_stale_readers(graph, inferred), others))
+            self._fresh = polygraph(_with_stale_readers(graph, inferred), others)
 
     def solve(self, budget: Budget) -> Decisions | Solution:
         """Return a decision for every choice, or why there is no order."""
-        for graph in self._attempts:
-            if not isinstance(found := find_order(graph, budget), Solution):
-                break
-        else:
+        found = Solution.NO_ORDER if self._fresh is None else find_order(self._fresh, budget)
+        if isinstance(found, Solution):
+            found = find_order(self._graph, budget)
+        if isinstance(found, Solution):
             return found
         writes = self._steps[self._last_writes(found)]
         seen = dict(zip(self._choices.tolist(), writes.tolist(), strict=True))

@@ -192,9 +192,9 @@ class _OrderTheory:
         of_key = slice(*np.searchsorted(graph.accesses.key, (key, key + 1)))
         sources = writer[of_key][reads.written[of_key] == reads.value[read]]
         hidden, begin = graph.commit.item(writer.item(write)), graph.begin.item(reader)
+        between = graph.commit[sources[(sources != reader) & (sources != initial)]].tolist()
         ways = [] if writer[write] == initial else [[(begin, hidden)]]
-        for source in sources[(sources != reader) & (sources != initial)]:
-            ways.append([(hidden, graph.commit.item(source)), (graph.commit.item(source), begin)])
+        ways += ([(hidden, commit), (commit, begin)] for commit in between)
         return [self._new_literal(edges, []) for edges in ways]
 
     def _edges_for(self, older: int, newer: int) -> list[tuple[int, int]]:

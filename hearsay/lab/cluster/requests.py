@@ -7,7 +7,7 @@ workloads, because recording a timeout as a failure would make checkers report f
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from typing import Any, Final, assert_never
 
 from hearsay.base.errors import BadInput
@@ -61,6 +61,7 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
     Values,
 )
 from hearsay.system_under_test.gossip_raft.core.types import NOT_A_LIST
+from hearsay.workloads.phantom import keys_in_range
 from hearsay.workloads.transactional import ABORT_KEY
 
 STALE_READ_WORKLOADS: Final = frozenset({"broadcast", "kafka", "watch"})
@@ -178,7 +179,8 @@ def _micro_commands(step: MicroOp) -> tuple[core.Get | core.Put | core.Append, .
         case ListCommitted(key=key):
             return (core.Get(f"{key}{_COMMITTED_SUFFIX}"),)
         case Scan():
-            raise UnsupportedCall(step)
+            # The store has no ranges, but it can read all keys of a small one in one transaction.
+            return tuple(map(core.Get, keys_in_range(step)))
         case _:
             assert_never(step)
 
@@ -300,14 +302,26 @@ _COMMITTED_SUFFIX: Final = "@committed"
 
 
 def _ok(call: Call, values: tuple[core.Value, ...]) -> Outcome:
-    if not is_valid_answer_count(call, len(values)):
+    steps = call.micro if isinstance(call, Txn) else ()
+    more_reads = sum(len(keys_in_range(step)) - 1 for step in steps if isinstance(step, Scan))
+    if not is_valid_answer_count(call, len(values) - more_reads):
         return Indeterminate(f"malformed answer: {len(values)} values for {describe_call(call)}")
     if not isinstance(call, Txn):
         return Ok(*values)
-    answered = (step for step in call.micro if isinstance(step, Read | Send | Poll | ListCommitted))
+    rest = iter(values)
     return Ok(
-        *(_step_result(step, current) for step, current in zip(answered, values, strict=True))
+        *(
+            _rows(step, rest) if isinstance(step, Scan) else _step_result(step, next(rest))
+            for step in steps
+            if isinstance(step, Read | Scan | Send | Poll | ListCommitted)
+        )
     )
+
+
+def _rows(scan: Scan, values: Iterator[core.Value]) -> tuple[object, ...]:
+    """Return the answer to ``scan``; take one of ``values`` for each key in its range."""
+    rows = zip(keys_in_range(scan), values, strict=False)
+    return tuple(part for row in rows if row[1] is not None for part in row)
 
 
 def _step_result(step: Read | Send | Poll | ListCommitted, current: core.Value) -> Value:

@@ -10,6 +10,7 @@ from tests.checker.transactions.differential import (
     against_brute_force,
     against_definitions,
     at_every_level,
+    with_deletes_and_scans,
     with_repeated_values,
 )
 
@@ -62,6 +63,15 @@ def test_values_written_twice_and_written_nils_are_decided(lists: bool, depth: i
     assert not counts["undecided"]
     assert counts["serializable: broken"] == counts["serializable: seen"] > 3 * depth
     assert counts["serializable: kept"] > 15 * depth
+
+
+@pytest.mark.deep
+def test_deletes_and_scans_are_checked_as_brute_force_checks_them(depth: int) -> None:
+    counts = with_deletes_and_scans(range(60 * depth))
+    assert counts["Inconclusive"] == counts["NOTHING_TO_CHECK"]
+    assert counts["Valid"] > 100 * depth
+    assert counts["PMP"]
+    assert counts["G2"]
 
 
 @pytest.mark.deep
