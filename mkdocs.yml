@@ -75,6 +75,7 @@ nav:
       - transactions.md
       - Databases:
           - Overview: databases/index.md
+          - databases/duckdb.md
           - databases/etcd.md
           - databases/hashicorp_raft.md
           - databases/mariadb.md

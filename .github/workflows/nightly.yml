@@ -158,6 +158,7 @@ jobs:
       fail-fast: false
       matrix:
         systems:
+          - duckdb_system
           - etcd
           - etcd_lease etcd_lock
           - galera

@@ -20,8 +20,6 @@ from pymongo.errors import DuplicateKeyError, PyMongoError, ServerSelectionTimeo
 from pymongo.read_concern import ReadConcern
 
 from hearsay import (
-    Add,
-    Append,
     Call,
     Campaign,
     Clients,
@@ -37,6 +35,7 @@ from hearsay import (
     Read,
     Reconfigurable,
     Replicated,
+    Scan,
     Status,
     Step,
     Txn,
@@ -107,12 +106,17 @@ class Client:
         document = {"_id": step.key}
         if isinstance(step, Read):
             return (self.documents.find_one(document, session=session) or {}).get("value")
+        if isinstance(step, Scan):
+            found = self.documents.find(
+                {"_id": {"$gte": step.key, "$lt": step.end}}, session=session
+            )
+            return [(it["_id"], it["value"]) for it in found]
+        if isinstance(step, Write) and step.value is None:
+            return self.documents.delete_one(document, session=session)
         if isinstance(step, Write):
             change: dict[str, Any] = {"$set": {"value": step.value}, **BUMP_VERSION}
-        elif isinstance(step, Append | Add):
-            change = {"$push": {"value": step.element}}
         else:
-            raise NotImplementedError(step)
+            change = {"$push": {"value": step.element}}
         return self.documents.update_one(document, change, upsert=True, session=session)
 
     def close(self) -> None:
@@ -128,7 +132,7 @@ class MongoDB(Replicated, Reconfigurable):
     )
     outlives_removal = True
     defaults = Defaults(timeout_ms=2000)
-    workloads = ("register", "set-full", "append", "wr", "set")
+    workloads = ("register", "set-full", "append", "wr", "phantom", "set")
     campaign = Campaign(nodes=(3, 5), variants={"election_ms": (500, 2000)})
     promises = "strong-snapshot-isolation"  # For a single document, that is linearizability.
     files = Files(targets=("journal/WiredTigerLog.*",))

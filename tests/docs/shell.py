@@ -28,6 +28,7 @@ EXEMPT: Final = {
     r"^(\./setup|export|pip|uv|micromamba|sudo) ": "it installs software or changes the machine",
     rf"^hearsay (run|campaign) .*--system ({_DATABASES}) ": "it needs a database server",
     r"^hearsay run .*--system examples/hashicorp_raft/": "it needs a node that Go has built",
+    r"^hearsay run .*--system examples/duckdb/": "it needs DuckDB",
     r"^nox -s databases ": "it needs database servers",
     r"^nox -s (tests|deep|deterministic|lint|docs|browser|portable) ": "CI runs it, too",
     r"^pytest .*tests/": "it is part of this test suite",

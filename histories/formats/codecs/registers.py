@@ -72,9 +72,11 @@ class RegisterCodec(ObjectCodec):
     """The value that the object holds after a delete."""
 
     def adapt_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:
-        nil_is_absent = nil_is_absent or any(it.f in DELETES or it.f in _INSERTS for it in entries)
+        functions = {entry.f for entry in entries}
+        nil_is_absent = nil_is_absent or not functions.isdisjoint((*DELETES, *_INSERTS))
         codec = super(RegisterCodec, self).adapt_to(entries, nil_is_absent=nil_is_absent)
-        codec = replace(codec, has_inserts=codec.inserts_create_keys(entries))
+        if not functions.isdisjoint(_INSERTS):
+            codec = replace(codec, has_inserts=codec.inserts_create_keys(entries))
         writes = [entry for entry in entries if entry.f in _WRITES and entry.type == "invoke"]
         written = frozenset((key, to_scalar(value)) for key, value in map(codec.split_key, writes))
         codec = replace(codec, written=written)
@@ -100,7 +102,7 @@ class RegisterCodec(ObjectCodec):
     def inserts_create_keys(self, entries: Sequence[HistoryEntry]) -> bool:
         """Return whether inserts may create registers; if reads return more, they fill a set."""
         inserted = [self.split_key(entry)[1] for entry in entries if entry.f in _INSERTS]
-        if not inserted or any(isinstance(value, list) for value in inserted):
+        if any(isinstance(value, list) for value in inserted):
             return True
         return not any(
             isinstance(self.split_key(entry)[1], list) for entry in entries if entry.f in _READS
