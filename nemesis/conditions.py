@@ -77,14 +77,19 @@ class Skewed(Struct, frozen=True, tag_field="condition", tag="skewed"):
     offset_ns: int
 
 
+DRIFT_MIN_PPM: Final = -500_000
+DRIFT_MAX_PPM: Final = 1_000_000
+"""A clock runs at least half as fast as it should, and at most twice as fast."""
+
+
 class Drifting(Struct, frozen=True, tag_field="condition", tag="drifting"):
     """A clock that runs too fast by ``ppm`` parts per million, or too slow if that is negative."""
 
     ppm: int
 
     def __post_init__(self) -> None:
-        if not -500_000 <= self.ppm <= 1_000_000:
-            raise BadField("ppm", f"{self.ppm} is not in -500000..1000000")
+        if not DRIFT_MIN_PPM <= self.ppm <= DRIFT_MAX_PPM:
+            raise BadField("ppm", f"{self.ppm} is not in {DRIFT_MIN_PPM}..{DRIFT_MAX_PPM}")
 
 
 class Strobing(Struct, frozen=True, tag_field="condition", tag="strobing"):

@@ -3,7 +3,8 @@
 Each of these names stands for a list of *templates*.  A template is a single fault, such as
 "isolate the leader", a ``FaultSeries`` or ``Simultaneous`` faults.  The template that is aimed at
 the leader comes first.  A kind alone has the templates of its *usual* variants; the other variants
-must be named.
+must be named.  The numbers in a template are typical ones: each run samples its own around them
+(see ``parameters``).
 """
 
 from __future__ import annotations
@@ -363,6 +364,7 @@ FAULT_KINDS: Final[Mapping[str, FaultKind]] = {
             Isolate(Leader(), how=_VERY_SLOW),
             Halves(how=_VERY_SLOW),
             OneWay(Leader(), All(), how=_VERY_SLOW),
+            OneWay(All(), Leader(), how=_VERY_SLOW),
         ),
     ),
     "slow": FaultKind(

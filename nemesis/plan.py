@@ -1,4 +1,4 @@
-"""Sample a schedule: which faults happen, and in which order, from one seeded random stream."""
+"""Sample a schedule: which faults happen, and in which order, from seeded random streams."""
 
 from __future__ import annotations
 
@@ -19,6 +19,7 @@ from hearsay.nemesis.faults.clock import ClockFault
 from hearsay.nemesis.faults.network import Partition
 from hearsay.nemesis.follow_ups import add_follow_up
 from hearsay.nemesis.kinds import FaultSeries, FaultTemplate, steps_of
+from hearsay.nemesis.parameters import sample_parameters
 from hearsay.nemesis.schedule import Schedule, TimedFault, heal_at
 from hearsay.nemesis.sequences import KINDS_MAX, SequenceSampler
 from hearsay.nemesis.simulator_catalogue import SIMULATOR_CATALOGUE
@@ -73,6 +74,7 @@ def plan(
     at_once: int = 1,
     at_events: bool = False,
     catalogue: Catalogue = SIMULATOR_CATALOGUE,
+    parameters_rng: random.Random | None = None,
 ) -> Schedule:
     """Sample a schedule for a run that ends at ``until_ns``; equal arguments give equal results.
 
@@ -80,7 +82,7 @@ def plan(
     too short for ``timing``, a single fault lasts from 25% to 75% of the run.
 
     Args:
-        rng: The only source of randomness.
+        rng: Chooses the faults and their times.
         kinds: Kinds, or variants of kinds.  Without any there is only ``HealAll``.
         nodes: All nodes of the cluster.
         until_ns: The time at which the run ends.
@@ -92,6 +94,8 @@ def plan(
             plans are sampled and merged; but a paced plan with few kinds gets ``sequences``.
         at_events: True if each fault is followed by one that strikes at an event.
         catalogue: The faults that the system supports.
+        parameters_rng: Samples the parameters of the faults, such as delays; without it, they are
+            those of the templates.
 
     Raises:
         ImpossiblePlan: A kind is unknown or needs more nodes, or ``until_ns`` or ``at_once`` is not
@@ -119,8 +123,10 @@ def plan(
         ]
         windows = _sample_windows(rng, until_ns, timing)
         interleaved = _interleave(rng, cycles)
+        if parameters_rng is not None:
+            interleaved = map(partial(sample_parameters, parameters_rng), interleaved)
         if is_paced and windows[0][0] == timing.first_ns:  # Else the run is too short to wait in.
-            last_ns = until_ns - int(scale * timing.tail_ns)
+            last_ns = until_ns - round(scale * _TAIL_MS) * MS
             if has_sequences:
                 steps = SequenceSampler(
                     rng=rng,
@@ -265,9 +271,10 @@ _BRIEF_SHARE: Final = 0.2
 """This share of faults ends too soon for a reaction, and the next one hits the recovery."""
 
 # The least and the most milliseconds that are planned ...
-_FIRST_MS: Final = (1_000, 2_000)  # before the first fault;
+_FIRST_MS: Final = (500, 1_000)  # before the first fault;
+_TAIL_MS: Final = 300  # after the last one;
 _BRIEF_MS: Final = (50, 600)  # for a brief fault, and after it;
-_GAP_MS: Final = (300, 1_000)  # after any other;
+_GAP_MS: Final = (100, 400)  # after any other, since the next one also waits for service;
 _SILENCING_MS: Final = (600, 2_500)  # for a fault that stops nodes or cuts them off;
 _CLOCK_MS: Final = (3_000, 7_000)  # for a wrong clock, which shows only when timers expire;
 _OTHER_MS: Final = (1_500, 4_000)  # for any other fault, or a series;

@@ -83,6 +83,7 @@ def plan_faults(
             at_once=at_once,
             at_events=options.at_events,
             catalogue=catalogue,
+            parameters_rng=derive_rng(options.seed, "fault parameters"),
         )
     except (ImpossiblePlan, MalformedSchedule) as error:
         raise BadOption("--faults", str(error)) from error

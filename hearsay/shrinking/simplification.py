@@ -129,10 +129,11 @@ def simpler_faults(fault: Fault) -> Iterator[Fault]:
         case LossyLinks():
             modes = [name for name in ("loss", "duplication", "straggling") if getattr(fault, name)]
             yield from (structs.replace(fault, **{name: 0.0}) for name in modes if len(modes) > 1)
-        case SlowLinks(target=target, latency_ns=latency, jitter_ns=jitter):
+        case SlowLinks(target=target, latency_ns=latency, jitter_ns=jitter, direction=direction):
             if jitter:
-                yield SlowLinks(target, latency)
-            yield from (SlowLinks(target, Nanos(ns), jitter) for ns in _roundings(latency, jitter))
+                yield SlowLinks(target, latency, direction=direction)
+            for ns in _roundings(latency, jitter):
+                yield SlowLinks(target, Nanos(ns), jitter, direction=direction)
         case DiskSlow(target=target, latency_ns=latency):
             yield from (DiskSlow(target, Nanos(ns)) for ns in _roundings(latency, 1))
         case ClockBump(target=target, offset_ns=offset):

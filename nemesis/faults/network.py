@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from enum import Enum
 from functools import partial
-from typing import ClassVar, Final, TypeAlias
+from typing import ClassVar, Final, TypeAlias, assert_never
 
 from msgspec.structs import asdict
 
@@ -295,11 +295,14 @@ class FlappingPartition(LinkFault, frozen=True, tag="partition:flapping"):
             yield Flapping(self.period_ns, turn, len(nodes)), node_links
 
 
+_LINK_SELECTORS: Final = ("target", "direction")
+
+
 class NodeLinksFault(LinkConditionFault, frozen=True):
     """The base class of faults that impose one condition on all links of the target's nodes.
 
-    The fields after ``target`` are the arguments with which ``make_condition`` makes that
-    condition.
+    The fields that do not select the links are the arguments with which ``make_condition`` makes
+    that condition.
     """
 
     make_condition: ClassVar[Callable[..., Condition]]
@@ -311,13 +314,14 @@ class NodeLinksFault(LinkConditionFault, frozen=True):
 
     @property
     def condition(self) -> Condition:
-        fields = asdict(self)
-        del fields["target"]
+        fields = {name: it for name, it in asdict(self).items() if name not in _LINK_SELECTORS}
         return type(self).make_condition(**fields)
 
     def describe(self) -> str:
-        target = describe_target(self.target)
-        return f"on the links of {target}: {describe_condition(self.condition)}"
+        return f"on {self.describe_links()}: {describe_condition(self.condition)}"
+
+    def describe_links(self) -> str:
+        return f"the links of {describe_target(self.target)}"
 
     def choose_links(self, view: ClusterView) -> tuple[ResolvedTarget, frozenset[Link]]:
         hit = view.resolve(self.target)
@@ -326,8 +330,45 @@ class NodeLinksFault(LinkConditionFault, frozen=True):
         )
 
 
-class SlowLinks(NodeLinksFault, frozen=True, tag="slow"):
-    """A fault that delays all messages from and to the target's nodes."""
+class Direction(Enum):
+    """Which links of a node a fault hits: those into it, those out of it, or both."""
+
+    IN = "in"
+    OUT = "out"
+    BOTH = "both"
+
+
+class DirectedLinksFault(NodeLinksFault, frozen=True, kw_only=True):
+    """The base class of faults that may hit the links of their target in one direction only."""
+
+    direction: Direction = Direction.BOTH
+
+    def describe_links(self) -> str:
+        preposition = {Direction.IN: "into", Direction.OUT: "out of", Direction.BOTH: "of"}
+        return f"the links {preposition[self.direction]} {describe_target(self.target)}"
+
+    def choose_links(self, view: ClusterView) -> tuple[ResolvedTarget, frozenset[Link]]:
+        hit, links = super().choose_links(view)
+        match self.direction:
+            case Direction.IN:
+                return hit, frozenset(link for link in links if link.target in hit.nodes)
+            case Direction.OUT:
+                return hit, frozenset(link for link in links if link.source in hit.nodes)
+            case Direction.BOTH:
+                return hit, links
+            case _:
+                assert_never(self.direction)
+
+    async def inject(self, links: frozenset[Link], controls: Controls) -> Evidence:
+        evidence = await super().inject(links, controls)
+        if self.direction is Direction.BOTH:
+            return evidence
+        traffic = "incoming" if self.direction is Direction.IN else "outgoing"
+        return Evidence(f"{evidence.description}, for {traffic} traffic only")
+
+
+class SlowLinks(DirectedLinksFault, frozen=True, tag="slow"):
+    """A fault that delays all messages to the target's nodes, from them, or both."""
 
     make_condition = Slow
 
@@ -336,16 +377,14 @@ class SlowLinks(NodeLinksFault, frozen=True, tag="slow"):
     distribution: Distribution = Distribution.UNIFORM
 
     def describe(self) -> str:
-        target = describe_target(self.target)
-        description = describe_condition(self.condition)
-        return f"make the links of {target} {description}"
+        return f"make {self.describe_links()} {describe_condition(self.condition)}"
 
 
 class SlowRandom(SlowLinks, frozen=True, tag="slow:random"):
     distribution: Distribution = Distribution.EXPONENTIAL
 
 
-class Throttle(NodeLinksFault, frozen=True, tag="slow:throttle"):
+class Throttle(DirectedLinksFault, frozen=True, tag="slow:throttle"):
     make_condition = Throttled
 
     bytes_per_s: int

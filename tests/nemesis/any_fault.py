@@ -29,6 +29,7 @@ from hearsay.nemesis.faults.membership import RemoveNode, ReplaceNode, TransferL
 from hearsay.nemesis.faults.network import (
     AnyCallFault,
     Bridge,
+    Direction,
     FlappingPartition,
     HalfOpenConnections,
     Halves,
@@ -147,7 +148,7 @@ def faults(nodes: Sequence[NodeId]) -> st.SearchStrategy[Fault]:
         st.builds(Terminate, target),
         partitions(nodes),
         st.builds(Pause, target),
-        st.builds(SlowLinks, target, LATENCIES),
+        st.builds(SlowLinks, target, LATENCIES, direction=st.sampled_from(Direction)),
         st.builds(Throttle, target, st.integers(1_000, 1_000_000)),
         st.builds(RefuseConnections, target),
         st.builds(HalfOpenConnections, target),
