@@ -22,7 +22,7 @@ TRANSFER: Final = "membership:transfer"
 FAILURES_MIN: Final = 3
 """A transfer may fail by chance, as when its target was not scheduled in time; so many do not."""
 KEPT_UP_NS: Final = 2 * SECOND
-"""The target must have kept up with the leader this long before a transfer has ended."""
+"""The target must have kept up with the leader this long before a transfer began."""
 LAG_MAX_NS: Final = SECOND // 4
 
 
@@ -50,29 +50,33 @@ def check_transfers(
         # Otherwise the target may have needed all its time to catch up.
         leader_commit = value_at(commits[leader], since, 0)
         has_kept_up = value_at(commits[target], since + LAG_MAX_NS, 0) >= leader_commit
-        return has_kept_up and undisturbed.cover(transfer.time, transfer.time)
+        return has_kept_up and undisturbed.cover(transfer.time, ends[transfer.fault].time)
 
     successes = 0
     failures = list[FaultBegan]()
     for transfer in (it for it in transfers if it.fault in ends):
-        if ends[transfer.fault].effect:
-            successes = successes + 1
+        # The effect is unknown if the leader changed, but perhaps because of another fault.
+        if (effect := ends[transfer.fault].effect) is not False:
+            successes += 1 if effect else 0
             failures = []
         elif had_to_succeed(transfer):
             failures.append(transfer)
         if len(failures) == FAILURES_MIN:
-            return conclude([_anomaly(failures)], Observations(used=FAILURES_MIN, what="transfers"))
+            return conclude(
+                [_anomaly(failures, ends)], Observations(used=FAILURES_MIN, what="transfers")
+            )
     return conclude((), Observations(used=successes, what="transfers")) if successes else None
 
 
-def _anomaly(failures: Sequence[FaultBegan]) -> Anomaly:
+def _anomaly(failures: Sequence[FaultBegan], ends: Mapping[int, FaultEnded]) -> Anomaly:
     return Anomaly(
         kind="leadership transfer failed",
         source="Ongaro 2014, section 3.10",
         explanation=f"{len(failures)} transfers of leadership failed in a row, although no other"
         " fault was active and their targets had kept up",
         details=tuple(
-            f"{format_seconds(it.time)}, from {it.leader} to {it.nodes[0]}: {it.detail}"
+            f"{format_seconds(it.time)}, from {it.leader} to {it.nodes[0]}:"
+            f" {ends[it.fault].evidence}"
             for it in failures
         ),
         nodes=tuple(dict.fromkeys(it.leader for it in failures if it.leader)),

@@ -168,7 +168,10 @@ class MemberControl(Protocol):
         """Add back those of ``nodes`` that were removed; return "" if there are none."""
 
     async def transfer(self, target: NodeId) -> Evidence:
-        """Hand leadership to ``target``."""
+        """Begin to hand leadership to ``target``; the effect is ``None`` until that is over."""
+
+    async def await_transfer(self) -> Evidence:
+        """Wait until the latest transfer is over; return what ``transfer`` could not yet say."""
 
 
 class VersionControl(Protocol):

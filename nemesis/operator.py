@@ -22,6 +22,8 @@ from hearsay.system_under_test.user_code.threads import UserThread
 
 READMIT_TIMEOUT_S: Final = 15.0
 TRANSFER_TIMEOUT_S: Final = 5.0
+TRANSFER_QUEUE_S: Final = 1.0
+"""A transfer waits for the previous one until that has taken this long; then it fails."""
 _RETRY_INTERVAL_S: Final = 0.25
 _LEADER_INTERVAL_S: Final = 0.05
 
@@ -45,7 +47,7 @@ class Operator(NodeHooks):
 
     Attributes:
         removed: The nodes that may be out of the cluster, and whether they certainly are.
-        transfer_timeout_s: How long a transfer waits for another leader.  It holds up other faults.
+        transfer_timeout_s: How long a transfer waits for another leader.
     """
 
     def __init__(self, nodes: Nodes) -> None:
@@ -55,6 +57,8 @@ class Operator(NodeHooks):
         self._guarded = nodes.guarded
         self._active: dict[tuple[str, NodeId], _ActiveFault] = {}
         self._exited: set[str] = set()
+        self._transfer: asyncio.Task[Evidence] | None = None
+        self._is_transfer_slow: Callable[[], bool] = lambda: False
 
     # --- the system's own faults -----------------------------------------------
 
@@ -172,6 +176,26 @@ class Operator(NodeHooks):
         return True
 
     async def transfer(self, target: NodeId) -> Evidence:
+        """Begin a transfer in the background.
+
+        Only one is under way at a time, or nobody could tell which has changed the leader.
+
+        Raises:
+            FaultFailed: The previous transfer takes too long.
+        """
+        while self._transfer is not None and not self._transfer.done():
+            if self._is_transfer_slow():
+                raise FaultFailed("the previous transfer is still under way")
+            await asyncio.wait([self._transfer], timeout=_LEADER_INTERVAL_S)
+        self._is_transfer_slow = loop_deadline(TRANSFER_QUEUE_S)
+        self._transfer = asyncio.create_task(self._hand_over(target))
+        return Evidence()
+
+    async def await_transfer(self) -> Evidence:
+        assert self._transfer is not None, "a transfer has begun"
+        return await self._transfer
+
+    async def _hand_over(self, target: NodeId) -> Evidence:
         """Request a transfer.  Where leaders can be seen, it counts only if the leader changes."""
         before = await self._nodes.leader()
         evidence = await self._change_membership(
@@ -192,6 +216,8 @@ class Operator(NodeHooks):
 
     async def close(self) -> None:
         """Undo what is still active because the run has ended before it could heal."""
+        if self._transfer is not None:
+            self._transfer.cancel()
         await self.end_faults()
         for node in tuple(self.removed):
             await self._change_membership("add_node", NodeId(node), "")

@@ -400,7 +400,7 @@ class Reconfigurable(System):
         Override this to get ``--faults membership:transfer`` and ``membership:storm``.
         Errors mean what they mean in a method with ``@fault``.  If ``leader`` or ``status`` shows
         who leads, the transfer counts only if that has changed 5 s after this method returns;
-        a short ``--failover-time`` shortens that, too.
+        a short ``--failover-time`` shortens that, too.  Other faults go on meanwhile.
         """
         raise NotImplementedError
 

@@ -136,6 +136,9 @@ class FakeSystem:
         self._leader = target
         return Evidence("leadership was handed over", effect=True)
 
+    async def await_transfer(self) -> Evidence:
+        return Evidence()
+
 
 def cuts_in(arrows: str) -> tuple[tuple[str, str], ...]:
     """Return (source, target) for each link in a text such as "n0 <-x-> n1, n2 -x-> n0"."""

@@ -26,7 +26,7 @@ SHIFT_MAX: Final = Nanos(1_500_000_000)
 
 
 class FaultScheduler:
-    """The faults of one run.  This class keeps the driver's laws 8 to 10.
+    """The faults of one run.  This class keeps the driver's laws 8 to 11.
 
     In the methods, ``next_op`` is the number that the next operation gets in the journal.
 
@@ -105,13 +105,16 @@ class FaultScheduler:
         """Record that the nemesis is free for its next step."""
         self._nemesis_step = None
 
-    def record_injection(self, began: FaultBegan, next_op: int) -> None:
+    def record_injection(self, began: FaultBegan, next_op: int, *, in_background: bool) -> None:
         fault = began.fault
         elapsed_ns = began.time - self.start
-        self.failover.record_fault(began)
         self.failover.reset(elapsed_ns, next_op)
-        if not self._faults[fault].holds_until_reaction:
-            heapq.heappush(self._undo_due, (self._pending_undo_at, fault))
+        if in_background:
+            self.queue.arm_repetition(fault, elapsed_ns)
+        else:
+            self.failover.record_fault(began)
+            if not self._faults[fault].holds_until_reaction:
+                heapq.heappush(self._undo_due, (self._pending_undo_at, fault))
         if (cause := self.queue.trigger_events.get(fault)) is not None:
             event, time = cause
             ago_ms = (elapsed_ns - time) / 1e6

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import random
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable, Coroutine
 from contextlib import AbstractAsyncContextManager, nullcontext, suppress
 from dataclasses import replace
-from typing import Final, TypeAlias, assert_never
+from typing import Any, Final, TypeAlias, assert_never
 
 from hearsay.base.names import NodeId
 from hearsay.base.units import Nanos
@@ -16,6 +16,8 @@ from hearsay.histories.cluster.event import FaultBegan
 from hearsay.nemesis.conditions import CLIENTS
 from hearsay.nemesis.controls import Controls
 from hearsay.nemesis.errors import NemesisError, NoTarget
+from hearsay.nemesis.evidence import Evidence
+from hearsay.nemesis.faults.membership import TransferLeadership
 from hearsay.nemesis.faults.network import Partition
 from hearsay.nemesis.faults.process import StopFault
 from hearsay.nemesis.inject import InjectedFault, heal_all, inject, undo
@@ -38,6 +40,7 @@ class NemesisRunner:
         rng: Chooses the nodes that a fault hits.
         now: Returns the time of the run.
         apply_effects: Performs the effects that the driver returns.
+        spawn: Starts a task, which waits for the outcome of a transfer while other faults go on.
         timeout: Returns a context manager that raises ``TimeoutError`` if a step takes too long.
     """
 
@@ -50,6 +53,7 @@ class NemesisRunner:
         rng: random.Random,
         now: Callable[[], Nanos],
         apply_effects: Callable[[tuple[Effect, ...]], None],
+        spawn: Callable[[Coroutine[Any, Any, None]], Awaitable[None]],
         timeout: TimeoutFactory = nullcontext,
     ) -> None:
         self._driver = driver
@@ -61,6 +65,10 @@ class NemesisRunner:
         self._timeout = timeout
         self._injected: dict[int, InjectedFault] = {}
         self._released: tuple[NodeId, ...] = ()
+        self._spawn = spawn
+        self._transfers: list[Awaitable[None]] = []
+        self._other_faults = 0
+        """The number of faults so far that were no transfers."""
 
     async def execute(self, step: Inject | Undo | HealCluster) -> None:
         """Inject a fault, undo a fault or heal the cluster, and tell the driver the result.
@@ -80,6 +88,8 @@ class NemesisRunner:
                         for number in tuple(self._injected):  # One by one, to learn what each did.
                             await self._undo(number)
                 evidence = await self._heal()
+                while self._transfers:  # The leader must not change during the final reads.
+                    await self._transfers.pop()
                 effective = [number for number, it in self._injected.items() if it.took_effect]
                 self._injected.clear()
                 self._apply_effects(self._driver.record_healing(evidence, self._now(), effective))
@@ -91,6 +101,8 @@ class NemesisRunner:
         fault = step.fault
         active = self._injected.values()
         trigger_node = self._driver.trigger_node(number)
+        is_transfer = isinstance(fault, TransferLeadership)
+        self._other_faults += 0 if is_transfer else 1
         try:
             async with self._timeout():
                 injected = await inject(
@@ -107,7 +119,12 @@ class NemesisRunner:
                 self._driver.record_miss(number, f"failed: {_format_error(error)}", self._now())
             )
         else:
-            self._injected[number] = injected
+            in_background = is_transfer and injected.took_effect is None
+            if in_background:
+                outcome = self._await_transfer(number, injected, self._other_faults)
+                self._transfers.append(self._spawn(outcome))
+            else:
+                self._injected[number] = injected
             links = injected.links if isinstance(fault, Partition) else ()
             cuts = sorted((link.source, link.target) for link in links)
             began = FaultBegan(
@@ -120,7 +137,21 @@ class NemesisRunner:
                 leader=injected.leader,
                 lost_files=injected.lost_files,
             )
-            self._apply_effects(self._driver.record_injection(began, burst=step.burst))
+            self._apply_effects(
+                self._driver.record_injection(began, burst=step.burst, in_background=in_background)
+            )
+
+    async def _await_transfer(self, number: int, injected: InjectedFault, others: int) -> None:
+        """Report the outcome of a transfer that began after this many ``others`` had."""
+        try:
+            outcome = await undo(injected, self._controls)
+        except _NON_FATAL_ERRORS as error:
+            outcome = Evidence(f"failed: {_format_error(error)}", effect=False)
+        if outcome.effect and self._other_faults > others:
+            outcome = Evidence(f"{outcome.description}, but a later fault may have caused that")
+        self._apply_effects(
+            self._driver.record_outcome(number, outcome.description, self._now(), outcome.effect)
+        )
 
     async def _undo(self, number: int) -> None:
         """Undo one fault; tell the driver what effect it has had, or why undoing failed."""

@@ -114,6 +114,7 @@ class LiveRun:
             now=clock.now,
             apply_effects=self._apply_and_wake,
             timeout=lambda: asyncio.timeout(STEP_TIMEOUT_S + system.guarded.system.stop_timeout_s),
+            spawn=self._spawn,
         )
         self._steps: asyncio.Queue[NemesisStep] = asyncio.Queue()
         self._wakeup = asyncio.Event()

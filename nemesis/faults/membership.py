@@ -61,7 +61,10 @@ class ReplaceNode(NodeFault, frozen=True, tag="membership:replace"):
 
 
 class TransferLeadership(NodeFault, frozen=True, tag="membership:transfer"):
-    """A fault that hands leadership to the target.  There is nothing to undo."""
+    """A fault that hands leadership to the target.
+
+    There is nothing to undo, so ``undo`` only waits for the outcome.
+    """
 
     needs = (Capability.TRANSFER,)
     nodes_min = 2
@@ -74,8 +77,8 @@ class TransferLeadership(NodeFault, frozen=True, tag="membership:transfer"):
         return await controls.members.transfer(node)
 
     async def undo(self, nodes: Sequence[NodeId], controls: Controls) -> Evidence:
-        del nodes, controls
-        return Evidence()
+        del nodes
+        return await controls.members.await_transfer()
 
 
 MembershipFault: TypeAlias = RemoveNode | ReplaceNode | TransferLeadership

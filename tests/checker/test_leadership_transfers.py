@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 import pytest
+from msgspec.structs import replace
 
 from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.checker.leadership_transfers import TRANSFER, check_transfers
@@ -14,7 +15,7 @@ from hearsay.histories.cluster.trace import Committed, NodeEvent
 from tests.interferences import paused
 
 
-def transfers(*effects: bool, leader: str | None = "n0") -> list[Event]:
+def transfers(*effects: bool | None, leader: str | None = "n0") -> list[Event]:
     """Return one transfer to n1 each second, from 10 s on."""
     events: list[Event] = []
     for number, effect in enumerate(effects):
@@ -48,6 +49,18 @@ def test_three_failures_in_a_row_are_invalid(before: list[Event]) -> None:
     assert isinstance(verdict, Invalid)
     (anomaly,) = verdict.anomalies
     assert (anomaly.nodes, anomaly.since, len(anomaly.details)) == (("n0",), 11 * SECOND, 3)
+
+
+def test_a_fault_that_begins_while_a_transfer_waits_excuses_its_failure() -> None:
+    *events, last = transfers(False, False, False)
+    assert isinstance(last, FaultEnded)
+    late = replace(last, time=Nanos(17 * SECOND))
+    assert isinstance(check_transfers([*events, late], traces()), Invalid)
+    assert check_transfers([*events, *kill(15, 16), late], traces()) is None
+
+
+def test_a_transfer_that_may_have_succeeded_ends_the_row_but_proves_nothing() -> None:
+    assert check_transfers(transfers(False, False, None, False), traces()) is None
 
 
 def test_a_success_ends_the_row() -> None:

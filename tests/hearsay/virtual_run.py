@@ -74,6 +74,7 @@ class Run:
     driver: Driver
     client: Client
     connected: Callable[[Nanos], bool] = lambda now: True  # noqa: ARG005
+    is_settled: Callable[[], bool] = lambda: True
     confirm_after: int = MS
     settle_after: int = 0
     confirms_heal: bool = True
@@ -165,7 +166,7 @@ class Run:
                     problem = None if self.connected(self.now) else "n1 does not answer"
                     return self.driver.record_probe(problem, self.now)
                 case AwaitSettled():
-                    return self.driver.record_settling(True, "one leader", self.now)
+                    return self.driver.record_settling(self.is_settled(), "one leader", self.now)
                 case _:
                     raise AssertionError(effect)
 

@@ -271,4 +271,29 @@ async def test_a_transfer_counts_only_if_the_leader_changes(
     monkeypatch.setattr(operator, "loop_deadline", lambda _: lambda: not answers)
     async with running(Leading(), tmp_path) as system:
         answers += leaders
-        assert await system.controls.members.transfer(NodeId("n1")) == Evidence(text, effect)
+        assert await system.controls.members.transfer(NodeId("n1")) == Evidence()
+        assert await system.controls.members.await_transfer() == Evidence(text, effect)
+
+
+async def test_only_one_transfer_is_under_way_at_a_time(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    class Hesitant(Elsewhere, Replicated):
+        def transfer_leadership(self, node: Node, nodes: Sequence[Node]) -> None:
+            may_return.wait(20)
+            self.do("transfer", node)
+
+    may_return = threading.Event()
+    monkeypatch.setattr(operator, "TRANSFER_QUEUE_S", 0)
+    async with running(made := Hesitant(), tmp_path) as system:
+        members = system.controls.members
+        await members.transfer(NodeId("n1"))
+        with pytest.raises(FaultFailed):
+            await members.transfer(NodeId("n2"))
+        monkeypatch.setattr(operator, "TRANSFER_QUEUE_S", 20)
+        may_return.set()
+        await members.await_transfer()
+        await members.transfer(NodeId("n0"))
+        await members.transfer(NodeId("n2"))
+        await members.await_transfer()
+    assert made.done == ["transfer n1", "transfer n0", "transfer n2"]

@@ -106,6 +106,7 @@ class SimulatedExecutor:
         self._clients: dict[ProcessId, SessionClient] = {}
         self._calls: dict[ProcessId, asyncio.Task[None]] = {}
         self._nemesis = NemesisRunner(
+            spawn=spawn,
             driver=driver,
             controls=Controls.of(cluster),
             schedule=schedule,

@@ -297,6 +297,33 @@ def test_a_healthy_run_takes_little_longer_and_all_its_calls_are_checked(workloa
     assert early.isdisjoint(op.process for op in late)
 
 
+def catching_up_after(changes_needed: int, behaviour: Behaviour) -> FakeStore:
+    """Return a store with many keys, whose nodes agree only after some changes since healing."""
+
+    def counting(request: Request) -> Reply:
+        if request.now > HEALED_AT and changes(request):
+            made.append(request)
+        return behaviour(request)
+
+    made: list[Request] = []
+    store = FakeStore(counting, options={"workload_options": {"keys-active": "30"}})
+    store.run.is_settled = lambda: len(made) >= changes_needed
+    return store
+
+
+@pytest.mark.parametrize(("changes_needed", "is_valid"), [(0, True), (3, True), (30, False)])
+def test_a_node_may_need_a_few_changes_to_catch_up_but_not_many(
+    changes_needed: int, *, is_valid: bool
+) -> None:
+    result = catching_up_after(changes_needed, lambda _: SERVES).result(None)
+    assert result == ("valid" if is_valid else "liveness: never settles")
+
+
+def test_the_keys_are_tested_once_a_few_changes_have_let_the_nodes_catch_up() -> None:
+    store = catching_up_after(3, broken("changes of some keys", "refuses"))
+    assert store.result() == NEVER + "some keys"
+
+
 def test_a_wrong_answer_after_the_final_reads_counts_whatever_hearsay_did() -> None:
     def behave(request: Request) -> Reply:
         is_wrong = request.now > HEALED_AT and swaps(request)

@@ -247,16 +247,17 @@ async def test_a_follower_is_removed_and_comes_back_and_leads(cluster: Watched) 
     leader = await system.nodes.leader()
     follower = next(node for node in system.names if node != leader)
     assert (await system.controls.members.remove(follower)).description == f"{follower} was removed"
-    assert (
+
+    async def transfer() -> str:
         await system.controls.members.transfer(follower)
-    ).description == f"{follower} is not a voter"
+        return (await system.controls.members.await_transfer()).description
+
+    assert await transfer() == f"{follower} is not a voter"
     assert await system.controls.members.readmit([follower]) == f"{follower} was added"
     await cluster.settle()
     over = deadline_after(SETTLED_S)
     # On a busy machine the election may outlast the old leader's patience.
-    while (
-        message := (await system.controls.members.transfer(follower)).description
-    ) != "leadership was handed over":
+    while (message := await transfer()) != "leadership was handed over":
         assert not over(), message
         await cluster.settle()
         if await system.nodes.leader() == follower:
@@ -267,7 +268,7 @@ async def test_a_follower_is_removed_and_comes_back_and_leads(cluster: Watched) 
 async def test_faults_of_membership_take_effect_and_are_healed(cluster: Watched) -> None:
     system, rng = cluster.system, random.Random(2)
     handed = await inject(TransferLeadership(Follower()), system.controls, rng)
-    assert handed.detail == "follower; leadership was handed over"
+    assert (await undo(handed, system.controls)).description == "leadership was handed over"
     assert (await system.nodes.leader(),) == handed.nodes
     await cluster.settle()
     removed = await inject(RemoveNode(Leader()), system.controls, rng)
