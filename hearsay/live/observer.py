@@ -20,8 +20,8 @@ from hearsay.histories.cluster.poll import LEADER
 from hearsay.live.system import LiveSystem
 from hearsay.system_under_test.system import overrides
 
-POLL_INTERVAL_S: Final = 0.005
-"""The resolution of the timestamps.  A poll costs the same however much the nodes have logged."""
+POLL_INTERVAL_S: Final = 0.02
+"""The resolution of the timestamps.  At 5 ms, these polls took a tenth of a run's event loop."""
 
 LEADER_INTERVAL_S: Final = 0.25
 

@@ -30,6 +30,7 @@ from hearsay.nemesis.disks.power.supply import PowerSupply, stall_all_syncs
 from hearsay.nemesis.disks.refusal import is_cpu_fault, is_refusal, reports_bug, reports_cpu_fault
 from hearsay.nemesis.evidence import Evidence, merge_evidence
 from hearsay.nemesis.fault import Fault
+from hearsay.nemesis.faults.damage import DamageFault
 from hearsay.nemesis.faults.disk import CrashTorn, DiskConditionFault, PowerLoss
 from hearsay.nemesis.faults.process import CrashAt
 from hearsay.nemesis.supervisor.handler import Handler
@@ -96,6 +97,7 @@ class Disks(NodeHooks):
         ]
         self._conditions = [it.condition() for it in planned if isinstance(it, DiskConditionFault)]
         self._loses_power = any(isinstance(fault, PowerLoss) for fault in planned)
+        self._damages_files = any(isinstance(it, DamageFault | CrashTorn) for it in planned)
         self._files: dict[str, DataFiles] = {}
         self._crash_points: dict[str, CrashPoints] = {}
         self._disks: dict[str, FaultyDisk] = {}
@@ -133,8 +135,9 @@ class Disks(NodeHooks):
         if self._settings.durable_at_start:
             for supply in self._supplies.values():
                 await asyncio.to_thread(supply.write_back)
-        for files in self._files.values():
-            files.record_baseline()
+        if self._damages_files:  # It reads preallocated logs, which may take seconds.
+            for files in self._files.values():
+                files.record_baseline()
 
     async def catch_up(self) -> None:
         """Make the copies of synced data that were put off; call this often."""

@@ -6,10 +6,11 @@ import asyncio
 import itertools
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
+from typing import Final
 
 from hearsay.base.tasks import spawn
 from hearsay.base.user_errors import UserCodeFailed
-from hearsay.base.wall_clock import pause
+from hearsay.base.wall_clock import loop_deadline, pause
 from hearsay.histories.formatting import list_names
 from hearsay.nemesis.conditions import CLIENTS, Link
 from hearsay.nemesis.errors import DECLARE_PORTS, USE_HOSTS, IneffectiveFault
@@ -22,6 +23,9 @@ from hearsay.system_under_test.node import Node
 from hearsay.system_under_test.nodes.nodes import Nodes
 from hearsay.system_under_test.system import overrides
 from hearsay.system_under_test.user_code.guarded import GuardedSystem
+
+SCAN_INTERVAL_S: Final = 1.0
+"""A scan for bypasses reads all processes and sockets, so its result is used for this long."""
 
 
 class Links:
@@ -167,6 +171,8 @@ class _BypassDetector:
         """Store ``root_pids``, a callback that maps each running node to its top process's PID."""
         self._root_pids = root_pids
         self._seen: dict[tuple[frozenset[Link], Condition], set[Link]] = {}
+        self._direct: set[Link] = set()
+        self._is_outdated: Callable[[], bool] = lambda: True
 
     def begin(self, links: Collection[Link], condition: Condition) -> None:
         self._seen.setdefault((frozenset(links), condition), set())
@@ -174,9 +180,12 @@ class _BypassDetector:
     async def scan(self) -> None:
         """Look at the sockets of the nodes, if any condition is active."""
         if self._seen and len(root_pids := self._root_pids()) > 1:
-            direct = {Link(*pair) for pair in await asyncio.to_thread(connected_pairs, root_pids)}
+            if self._is_outdated():
+                pairs = await asyncio.to_thread(connected_pairs, root_pids)
+                self._direct = {Link(*pair) for pair in pairs}
+                self._is_outdated = loop_deadline(SCAN_INTERVAL_S)
             for (links, _), seen in self._seen.items():
-                seen.update(links & direct)
+                seen.update(links & self._direct)
 
     async def end(self, links: Collection[Link], condition: Condition) -> Evidence | None:
         """Look a last time; return why the condition does not count, or ``None`` if it does."""

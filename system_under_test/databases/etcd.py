@@ -8,7 +8,7 @@ To see acknowledged writes get lost, use --set fsync=off --faults power.
 
 import json
 from base64 import b64decode, b64encode
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import closing, suppress
 from http.client import HTTPConnection, HTTPException, HTTPResponse
 from itertools import chain
@@ -301,11 +301,15 @@ class Etcd(Replicated, Reconfigurable):
     def ready(self, node: Node) -> None:
         rpc(node, "kv/range", {"key": encode("ready")})  # Only a node with a leader can answer.
 
-    def status(self, node: Node) -> Status:
-        with closing(Gateway(node)) as client:
-            state = client.rpc("maintenance/status", {})
-            # That answer has the term of the last applied entry; a new leader's own is higher.
-            raft = json.load(client.send("/debug/vars"))["raft.status"]
+    def status(self, node: Node) -> Iterator[Status]:
+        with closing(Gateway(node)) as client:  # A connection for each poll would cost much CPU.
+            while True:
+                yield self.query_status(client)
+
+    def query_status(self, client: Gateway) -> Status:
+        state = client.rpc("maintenance/status", {})
+        # That answer has the term of the last applied entry; a new leader's own is higher.
+        raft = json.load(client.send("/debug/vars"))["raft.status"]
         commit, applied = (int(state.get(name, 0)) for name in ("raftIndex", "raftAppliedIndex"))
         return Status(
             term=raft["term"],

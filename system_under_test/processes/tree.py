@@ -25,6 +25,7 @@ PROC: Final = Path("/proc")
 POLL_INTERVAL_S: Final = 0.002
 POLLS_MAX: Final = 2_500
 """The number of polls (5 s in total) before giving up on a process that does not stop or end."""
+_STAT_MAX_BYTES: Final = 4096
 _ENDED: Final = frozenset("ZXx")
 _STOPPED: Final = _ENDED | frozenset("Tt")
 _WRAPPERS: Final = frozenset({"bwrap", "sh", "ash", "bash", "dash", "ksh", "zsh"})
@@ -66,7 +67,7 @@ def list_tree(root: int) -> tuple[TreeProcess, ...]:
 
 def list_trees(roots: Iterable[int]) -> dict[int, tuple[TreeProcess, ...]]:
     """Return ``list_tree`` for each of ``roots``; all processes are listed only once."""
-    stats = {int(path.name): _stat(path) for path in PROC.iterdir() if path.name.isdecimal()}
+    stats = {int(name): _stat(f"{PROC}/{name}") for name in os.listdir(PROC) if name.isdecimal()}  # noqa: PTH208  As in ``_stat``.
     children: dict[int, list[int]] = {}
     for pid, stat in stats.items():
         if stat is not None and stat.state not in _ENDED:
@@ -229,13 +230,15 @@ def _running_threads(pid: int) -> list[int]:
     return [thread for thread, stat in threads.items() if stat is not None and stat.can_run]
 
 
-def _stat(path: Path) -> _Stat | None:
+def _stat(path: Path | str) -> _Stat | None:
     """Read what the kernel reports about a process or thread; return ``None`` if it is gone.
 
     The file is ``pid (name) state parent ...``, and a name may hold spaces and brackets.
     """
     try:
-        text = (path / "stat").read_text(encoding="utf-8", errors="replace")
+        # Paths and buffers would take several times as long, for each process of the machine.
+        with open(f"{path}/stat", "rb", buffering=0) as file:  # noqa: PTH123
+            text = file.read(_STAT_MAX_BYTES).decode(errors="replace")
     except OSError:
         return None
     fields = text[text.rindex(")") + 2 :].split()
