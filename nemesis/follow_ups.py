@@ -7,7 +7,7 @@ time provokes the events, and its *follow-up* waits for one of them from the mom
 from __future__ import annotations
 
 import random
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import Final
 
 from msgspec.structs import replace
@@ -31,7 +31,6 @@ _DEFAULT_LOG_PATTERN: Final = (
 """The log lines at which faults strike, unless the system names its own."""
 _QUIET_NS: Final = Nanos(SECOND)
 _TRIGGER_COUNTS: Final = (1, 1, 1, 2, 2, 3, 4, 5)
-_OTHER_EVENTS_SHARE: Final = 0.25
 _AFTER_RESTART_MS: Final = (100, 200, 300, 500, 800)
 _AFTER_ELECTION_MS: Final = (0, 0, 10, 100)
 
@@ -94,11 +93,17 @@ def _choose_trigger(rng: random.Random, first: Fault, catalogue: Catalogue) -> T
     return chosen
 
 
-def recovery_trigger(rng: random.Random, catalogue: Catalogue) -> Trigger:
-    """Sample an event at a node that is catching up: mostly one of the first files it changes."""
-    if ChangesFile in catalogue.unsupported_triggers or rng.random() < _OTHER_EVENTS_SHARE:
-        return _choose_trigger(rng, Pause(Follower()), catalogue)
-    return ChangesFile("*", _QUIET_NS, count=rng.randint(1, max(_TRIGGER_COUNTS)))
+def recovery_triggers(rng: random.Random, catalogue: Catalogue) -> Iterator[Trigger]:
+    """Yield events at a node that is catching up: mostly one of the first files that it changes.
+
+    A run has time for only a few of them, so none is repeated before all others were tried.
+    """
+    counts = range(1, max(_TRIGGER_COUNTS) + 1)
+    while True:
+        triggers = [_choose_trigger(rng, Pause(Follower()), catalogue)]
+        if ChangesFile not in catalogue.unsupported_triggers:
+            triggers += (ChangesFile("*", _QUIET_NS, count=count) for count in counts)
+        yield from rng.sample(triggers, len(triggers))
 
 
 def _restarts_node(fault: Fault) -> bool:

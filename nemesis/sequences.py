@@ -23,7 +23,7 @@ from hearsay.nemesis.faults.custom import Custom
 from hearsay.nemesis.faults.membership import TransferLeadership
 from hearsay.nemesis.faults.network import Isolate, Partition, ResetConnections, Shun
 from hearsay.nemesis.faults.process import Kill, Pause
-from hearsay.nemesis.follow_ups import add_follow_up, recovery_trigger
+from hearsay.nemesis.follow_ups import add_follow_up, recovery_triggers
 from hearsay.nemesis.kinds import (
     FaultSeries,
     FaultTemplate,
@@ -49,18 +49,20 @@ KINDS_MAX: Final = 3
 """With more kinds than this, repetitions would leave no time to try them all."""
 
 _LENGTHS: Final = (2, 2, 3, 3, 4)
-_ROUNDS: Final = (3, 8)
+_ROUNDS: Final = (3, 5)
+_ROTATION_TURNS: Final = (6, 16)
 _OVERLAP_SHARE: Final = 0.65
 _BRIEF_SHARE: Final = 0.25
-_BURST_SHARE: Final = 0.7
+_BURST_SHARE: Final = 0.9
 _ROTATION_SHARE: Final = 0.15
 
 # The least and the most milliseconds that are planned ...
-_REST_MS: Final = (200, 1_000)  # before a round;
+_REST_MS: Final = (100, 500)  # before a round;
 _OVERLAP_MS: Final = (100, 2_500)  # from a fault to the next one that joins it;
 _RACE_MS: Final = (5, 500)  # between two steps that shall race with the system's reaction;
 _ACTIVE_MS: Final = (300, 2_000)  # for the last fault of a group;
-_EVENT_MS: Final = (1_500, 3_000)  # for a wait for an event.
+_EVENT_MS: Final = (1_500, 3_000)  # for a wait for an event;
+_REJOIN_MS: Final = (2_500, 3_500)  # for the same at a node that must first find its cluster again.
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -180,18 +182,18 @@ class SequenceSampler:
         If that node is hit again as it catches up, the next majority finds it halfway there.
         """
         order = cycle(self.rng.sample(self.nodes, len(self.nodes)))
-        size, turns = (len(self.nodes) - 1) // 2, 2 * self.rng.randint(*_ROUNDS)
+        size, turns = (len(self.nodes) - 1) // 2, self.rng.randrange(*_ROTATION_TURNS, 2)
         minorities = [Named(tuple(islice(order, size))) for _ in range(turns + 1)]
+        triggers = recovery_triggers(self.rng, self.catalogue)
         steps: list[TimedFault] = []
         at_ns = 0
         for turn, (back, out) in enumerate(pairwise(minorities)):
             (step,) = steps_of(replace(fault, target=out), at_ns, 0)
             if self._interrupts_recovery and turn % 2:
-                wait_ns = self._sample_ns(_EVENT_MS)
-                trigger = recovery_trigger(self.rng, self.catalogue)
+                wait_ns = self._sample_ns(_REJOIN_MS)
                 # It begins to wait when the node is back, and lasts into the next turn.
                 (again,) = steps_of(replace(fault, target=back), at_ns + 2 * MS, wait_ns)
-                when = replace(trigger, nodes=back.nodes, within_ns=wait_ns)
+                when = replace(next(triggers), nodes=back.nodes, within_ns=wait_ns)
                 steps.append(replace(again, when=when))
                 at_ns += wait_ns
             else:

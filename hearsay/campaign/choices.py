@@ -140,6 +140,7 @@ class _ChoicesBuilder:
             kinds=kinds,
             has_pool=bool(self._fault_pool),
             conflicts=tuple(conflicts),
+            tuning=self._tuning_settings(values),
             contended=tuple(filter(self._has_many_keys, workloads)),
             burst_clients=self._burst_clients(),
             shares_nodes=overrides(self._system, "address"),
@@ -290,6 +291,12 @@ class _ChoicesBuilder:
                 for workload in workloads:
                     if self._unsupported_reason({name: text, WORKLOAD: workload}):
                         yield (name, text), (WORKLOAD, workload)
+
+    def _tuning_settings(self, values: Mapping[str, tuple[str, ...]]) -> tuple[str, ...]:
+        """Return the settings that have no variant with another guarantee."""
+        variants = _non_default_settings(values)
+        others = {it[0] for it in variants if self._variant(*it).promises != self._system.promises}
+        return tuple(dict.fromkeys(name for name, _ in variants if name not in others))
 
     def _variant(self, name: str, text: str) -> System:
         return with_settings(self._system, {name.removeprefix(SETTING_PREFIX): text})

@@ -5,6 +5,9 @@ faults that have often found bugs take turns by their weights; and each other op
 that is most overdue, given how often it was tried alone and with the run's other values. That is
 the greedy way to a covering array (Cohen et al. 1997, "The AETG system").
 
+The seed decides when each mix has its first turn, within limits that put the most promising mixes
+first.  So short campaigns with different seeds try different things.
+
 A campaign file may name a *pool* of faults instead.  Its runs then try all of those soon.
 """
 
@@ -13,8 +16,9 @@ from __future__ import annotations
 import math
 import random
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from functools import partial
 from itertools import permutations
 from typing import Any, Final, TypeAlias
 
@@ -64,6 +68,7 @@ class Choices(Struct, frozen=True, kw_only=True):
         kinds: For each kind of fault in ``values``, the names that its faults have in journals.
         has_pool: True if the user has named ``kinds``; the first is then part of every mix.
         conflicts: Pairs of values that no run can have together.
+        tuning: The settings whose variants leave the system's guarantee as it is.
         contended: The workloads that can be told how many keys to use.
         burst_clients: The number of clients in runs with bursts; 0 for the usual one.
         shares_nodes: True if the nodes run elsewhere, so that two runs would interfere.
@@ -77,6 +82,7 @@ class Choices(Struct, frozen=True, kw_only=True):
     kinds: dict[str, tuple[str, ...]]
     has_pool: bool = False
     conflicts: tuple[tuple[OptionValue, OptionValue], ...] = ()
+    tuning: tuple[str, ...] = ()
     contended: tuple[str, ...] = ()
     burst_clients: int = 0
     shares_nodes: bool = False
@@ -86,6 +92,14 @@ class Choices(Struct, frozen=True, kw_only=True):
         """Return the kind of the variant ``name`` if ``kinds`` has it only there; else ``name``."""
         kind = without_variant(name)
         return kind if name not in self.kinds and name in self.kinds.get(kind, ()) else name
+
+
+# The first turn of a mix is due ...
+_FIRST: Final = (0, 1)  # at once, if one run finds the most common bugs;
+_SOON: Final = (1, 3)  # right after that, if it is for rare bugs, and so needs many runs;
+_EARLY: Final = (2, 7)  # among those, if it finds other common bugs;
+_NEXT: Final = (6, 10)  # then, if it brings the remaining families of faults;
+_LATER: Final = (10, 30)  # last, if it combines these in other ways.
 
 
 @dataclass(frozen=True, slots=True)
@@ -99,10 +113,9 @@ class _FaultMix:
             least tried.
         is_single: True if it has nothing but the least tried variant.  One fault then hits the
             same node again and again.
-        is_short: True if its runs last half as long.  A node that is stuck shows only at the end
-            of a run, unless later writes have freed it.
-        skips: The turns that it leaves out at first.  A mix for rare bugs needs many runs, but
-            must not delay those that find the common ones.
+        length: The factor for the length of its runs.  Short runs find nodes that are stuck, since
+            that shows only at the end; faults that need several restarts in a row need long ones.
+        first_turn: The range of the positions, counted in runs, at which its first turn is due.
         keys: The number of keys in use, if not the usual one.  Few make calls conflict, and a
             burst needs many, since workloads limit the calls in flight on each.
         always: Values that all its runs have; the other values of these options vary.
@@ -114,8 +127,8 @@ class _FaultMix:
     custom_count: int = 0
     extra: int = 0
     is_single: bool = False
-    is_short: bool = False
-    skips: int = 0
+    length: float = 1
+    first_turn: tuple[float, float] = _LATER
     keys: int = 0
     always: Mapping[str, str] = field(default_factory=dict)
     preferred: Mapping[str, str] = field(default_factory=dict)
@@ -126,22 +139,29 @@ _OVERLAPPING: Final = {AT_ONCE: "2", AT_EVENTS: "no"}
 _AT_EVENTS: Final = {AT_ONCE: "2", AT_EVENTS: "yes"}
 _LONG_TIMEOUT: Final = {TIMEOUT: f"{LONG_TIMEOUT_MS}ms", CLIENTS: "pinned", RATE: "100"}
 _SINGLE_NODE: Final = {NODES: "1", RATE: "400"}  # Other nodes would make up for what one forgets.
+_CONTENDED: Final = {CLIENTS: "roaming", RATE: "400"}
 # At a low rate, most of the many clients are idle, and ready for a burst.
 _BURSTS: Final = {**_OVERLAPPING, **_LONG_TIMEOUT, RATE: "30"}
-_ROTATING: Final = {**_AT_EVENTS, AT_ONCE: "3", NODES: "3", RATE: "100"}
-_FAULT_FREE: Final = _FaultMix(
-    6, is_short=True, keys=2, always=_SERIAL, preferred={CLIENTS: "roaming", RATE: "400"}
-)
+# A few calls that all go to the leader cost little, and soon show that the system serves again.
+_TRANSFERS: Final = {**_OVERLAPPING, NODES: "3", RATE: "30", CLIENTS: "leader"}
+# A set shows every lost write, while a register may be overwritten before anybody reads it.
+_ROTATING: Final = {**_AT_EVENTS, AT_ONCE: "3", NODES: "3", RATE: "100", WORKLOAD: "set-full"}
 _FAULT_MIXES: Final = (
-    _FaultMix(9, ("partition",), always=_SERIAL, preferred=_LONG_TIMEOUT),
-    _FaultMix(7, ("power",), always=_SERIAL, preferred=_SINGLE_NODE),
-    _FAULT_FREE,
-    _FaultMix(5.8, ("kill:all",), always=_SERIAL),
-    _FaultMix(5.6, ("partition", "kill", "pause"), always=_OVERLAPPING),
+    _FaultMix(9, ("partition",), first_turn=_FIRST, always=_SERIAL, preferred=_LONG_TIMEOUT),
+    _FaultMix(7, ("power",), first_turn=_FIRST, always=_SERIAL, preferred=_SINGLE_NODE),
+    _FaultMix(35, ("partition:isolate",), first_turn=_SOON, length=0.5, keys=15, always=_BURSTS),
+    _FaultMix(
+        27, ("membership:transfer", "partition:isolate"), first_turn=_SOON, always=_TRANSFERS
+    ),
+    _FaultMix(27, ("kill:all", "kill"), first_turn=_SOON, length=1.5, always=_ROTATING),
+    _FaultMix(6, first_turn=_EARLY, length=0.5, keys=2, always=_SERIAL, preferred=_CONTENDED),
+    _FaultMix(5.8, ("kill:all",), first_turn=_EARLY, always=_SERIAL),
+    _FaultMix(5.1, ("clock:skew", "clock"), first_turn=_EARLY, always=_SERIAL),
+    _FaultMix(5.6, ("partition", "kill", "pause"), first_turn=_NEXT, always=_OVERLAPPING),
+    _FaultMix(5.5, ("membership",), first_turn=_NEXT, custom_count=3, always=_SERIAL),
+    _FaultMix(5.2, ("crash",), first_turn=_NEXT, always=_SERIAL, preferred=_SINGLE_NODE),
+    _FaultMix(8, ("partition:slow", "pause", "membership:transfer"), keys=15, always=_BURSTS),
     _FaultMix(5.4, ("kill",), always=_AT_EVENTS),
-    _FaultMix(5.2, ("crash",), always=_SERIAL, preferred=_SINGLE_NODE),
-    _FaultMix(5.1, ("clock:skew", "clock"), always=_SERIAL),
-    _FaultMix(5.5, ("membership",), custom_count=3, always=_SERIAL),
     _FaultMix(4.9, ("partition",), custom_count=2, always=_OVERLAPPING),
     _FaultMix(4.2, ("kill",), custom_count=2, always=_OVERLAPPING),
     _FaultMix(
@@ -155,28 +175,23 @@ _FAULT_MIXES: Final = (
     _FaultMix(3, ("power", "kill"), preferred={**_OVERLAPPING, **_SINGLE_NODE}),
     _FaultMix(2.8, ("membership", "membership:storm", "partition"), preferred=_OVERLAPPING),
     _FaultMix(2.5, extra=1, always=_SERIAL),
-    _FaultMix(15, ("partition:isolate",), skips=1, is_short=True, keys=15, always=_BURSTS),
-    _FaultMix(27, ("membership:transfer", "partition:isolate"), skips=2, always=_OVERLAPPING),
-    _FaultMix(22, ("kill:all", "kill"), skips=2, always=_ROTATING),
-    _FaultMix(
-        8, ("partition:slow", "pause", "membership:transfer"), skips=1, keys=15, always=_BURSTS
-    ),
     # Only these runs get past a system's first version.
-    _FaultMix(30, ("upgrade", "partition"), preferred=_SERIAL),
-    _FaultMix(29, ("upgrade:rolling",), always=_SERIAL, preferred={NODES: "3"}),
-    _FaultMix(24, ("upgrade",), extra=1),
-    _FaultMix(16, ("upgrade", "kill", "power"), preferred=_SERIAL),
-    _FaultMix(12, ("upgrade:back", "partition"), preferred=_SERIAL),
+    _FaultMix(30, ("upgrade", "partition"), first_turn=_FIRST, preferred=_SERIAL),
+    _FaultMix(29, ("upgrade:rolling",), first_turn=_FIRST, always=_SERIAL, preferred={NODES: "3"}),
+    _FaultMix(24, ("upgrade",), first_turn=_EARLY, extra=1),
+    _FaultMix(16, ("upgrade", "kill", "power"), first_turn=_EARLY, preferred=_SERIAL),
+    _FaultMix(12, ("upgrade:back", "partition"), first_turn=_NEXT, preferred=_SERIAL),
 )
 
 
 def _mixes_for_pool(first: str) -> list[_FaultMix]:
+    mix = partial(_FaultMix, kinds=(first,), extra=3, first_turn=_SOON)
     return [
-        _FaultMix(4.5, (first,), extra=3, always=_AT_EVENTS),
-        _FaultMix(4, (first,), extra=3, always=_OVERLAPPING),
-        _FaultMix(3.5, (first,), extra=3, always=_SERIAL),
-        _FaultMix(3, (first,), extra=3, always={**_OVERLAPPING, AT_ONCE: "3"}),
-        _FaultMix(2.5, is_single=True, always=_SERIAL),
+        mix(4.5, always=_AT_EVENTS),
+        mix(4, always=_OVERLAPPING),
+        mix(3.5, always=_SERIAL),
+        mix(3, always={**_OVERLAPPING, AT_ONCE: "3"}),
+        _FaultMix(2.5, is_single=True, first_turn=_EARLY, always=_SERIAL),
     ]
 
 
@@ -250,6 +265,8 @@ class _Sampler:
             self._mixes = [_FaultMix(1)]
         elif choices.has_pool:
             self._mixes = _mixes_for_pool(next(iter(choices.kinds)))
+        self._due = [rng.uniform(*mix.first_turn) for mix in self._mixes]
+        """The position, counted in runs, at which the next turn of each mix is due."""
         self._mix_counts: Counter[int] = Counter()
         self._single_counts: Counter[str] = Counter()
         self._value_counts: Counter[OptionValue] = Counter()
@@ -265,13 +282,11 @@ class _Sampler:
 
     def next_run(self) -> dict[str, str]:
         mixes, values = self._mixes, self._choices.values
-        # Sainte-Laguë apportionment: the mixes get runs in proportion to their weights.
-        number = min(
-            range(len(mixes)),
-            key=lambda n: (1 + 2 * (self._mix_counts[n] + mixes[n].skips)) / mixes[n].weight,
-        )
+        number = min(range(len(mixes)), key=self._due.__getitem__)
         mix, turn = mixes[number], self._mix_counts[number]
         self._mix_counts[number] += 1
+        # This is stride scheduling: the mixes get runs in proportion to their weights.
+        self._due[number] += sum(it.weight for it in mixes) / mix.weight
         kinds = self._choose_kinds(mix)
         chosen = [(FAULTS, self._choices.listed_as(kind)) for kind in kinds or [NO_FAULTS]]
         if WORKLOAD not in values:  # A variant must suit the user's workload, too.
@@ -279,17 +294,28 @@ class _Sampler:
         preferred = {**({} if turn % 2 else mix.preferred), **mix.always}
         sampled = {FAULTS: ",".join(kinds) or NO_FAULTS} if FAULTS in values else {}
         for name in (name for name in values if name != FAULTS):
-            sampled[name] = self._least_covered(name, chosen, preferred.get(name))
+            wanted = [preferred[name]] if name in preferred else self._variants(name, mix, turn)
+            sampled[name] = self._least_covered(name, chosen, wanted)
             chosen.append((name, sampled[name]))
         self._value_counts.update(chosen)
         self._pair_counts.update(permutations(chosen, 2))
-        time_s = _RUN_DURATIONS_S[turn % len(_RUN_DURATIONS_S)] // (2 if mix.is_short else 1)
+        time_s = _RUN_DURATIONS_S[turn % len(_RUN_DURATIONS_S)] * mix.length
         sampled[TIME] = str(math.ceil(min(time_s, (self._choices.budget_s or math.inf) / 2)))
         if mix.always is _BURSTS and self._choices.burst_clients:
             sampled[CONCURRENCY] = str(self._choices.burst_clients)
         if mix.keys and dict(chosen)[WORKLOAD] in self._choices.contended:
             sampled[KEYS] = str(mix.keys)
         return sampled
+
+    def _variants(self, name: str, mix: _FaultMix, turn: int) -> list[str]:
+        """Return the variants of a setting if this turn of ``mix`` shall have one of them.
+
+        A variant makes rare code run often, such as that for snapshots, and most bugs need a fault
+        to hit that code.  Every third turn, and the mixes without fixed kinds, try the defaults.
+        """
+        is_wanted = mix.kinds and turn % 3 < 2 and not self._choices.has_pool
+        texts = self._choices.values[name] if is_wanted and name in self._choices.tuning else ()
+        return [text for text in texts if text != DEFAULT]
 
     def _choose_kinds(self, mix: _FaultMix) -> list[str]:
         known = self._choices.kinds
@@ -316,7 +342,7 @@ class _Sampler:
         ]
 
     def _least_covered(
-        self, name: str, chosen: Sequence[OptionValue], preferred: str | None
+        self, name: str, chosen: Sequence[OptionValue], wanted: Collection[str]
     ) -> str:
         values = self._choices.values[name]
         possible = [
@@ -324,8 +350,7 @@ class _Sampler:
             for text in values
             if not any(((name, text), other) in self._conflicts for other in chosen)
         ]
-        if preferred is not None and preferred in possible:
-            return preferred
+        possible = [text for text in possible if text in wanted] or possible
 
         def cost(text: str) -> float:
             tried = self._value_counts[name, text] / 4 + sum(

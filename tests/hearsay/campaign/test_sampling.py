@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import dataclasses
+import random
 import shlex
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
+from itertools import islice
 from pathlib import Path
 from typing import Any
 
@@ -18,11 +20,13 @@ from hearsay.campaign.coordinator import CannotRun, Coordinator, open_campaign
 from hearsay.campaign.coverage import coverage_of
 from hearsay.campaign.jobs import Job, RunJob, ShrinkJob, WorkerSettings
 from hearsay.campaign.records import TOLERATED, CampaignResults, Record, ShrinkJobResult, TaskResult
+from hearsay.campaign.sampling import DEFAULT, Choices, sample
 from hearsay.campaign.spec import check_task, choices_of, default_spec, read_spec, tasks_of
 from hearsay.campaign.summary import Summary, summarize
 from hearsay.campaign.task import Task
 from hearsay.histories.cluster.event import FaultBegan, FaultEnded
 from hearsay.lab.cluster.tuning import LIVE_VALUES
+from hearsay.nemesis.kinds import FAULT_KINDS
 from hearsay.planning.resolve import resolve
 from hearsay.runs.store import RunStore
 from hearsay.web.campaign_page import render_campaign_page
@@ -75,9 +79,9 @@ def kinds(tasks: Iterable[Task]) -> set[str]:
 
 
 @pytest.mark.deep
-def test_the_first_dozen_runs_cover_what_matters_and_all_can_be_made(tmp_path: Path) -> None:
+def test_the_first_runs_cover_what_matters_and_all_can_be_made(tmp_path: Path) -> None:
     tasks = random_tasks(system_in(tmp_path), 50)
-    first = tasks[:12]
+    first = tasks[:14]
     assert kinds(first) >= {"partition", "kill", "pause", "power", "crash", "kill:all", "tidy"}
     assert () in values(first, "faults")
     assert values(first, "workload") == {"register", "append", "set-full"}
@@ -85,9 +89,7 @@ def test_the_first_dozen_runs_cover_what_matters_and_all_can_be_made(tmp_path: P
     assert values(first, "operation_timeout_ms") == {1000, 8000}
     assert values(first, "nodes") >= {1, 3}
     assert {"clients": "roaming"} in [task.given_options.get("workload_options") for task in first]
-    assert first[0].given_options["settings"] == {"batch_size": "1"}, (
-        "the variant, with a partition"
-    )
+    assert kinds(first[:2]) == {"partition", "power"}
     assert any("batch_size" not in task.given_options.get("settings", {}) for task in first)
     assert any("weak" in task.given_options.get("settings", {}) for task in tasks)
     assert 5 in values(tasks, "nodes")
@@ -97,18 +99,60 @@ def test_the_first_dozen_runs_cover_what_matters_and_all_can_be_made(tmp_path: P
         check_task(task)
 
 
+def first_runs(seed: int, count: int) -> list[dict[str, str]]:
+    """Return the first runs for a system with all faults, a small variant and a weak one."""
+    choices = Choices(
+        fixed={"workload": "register"},
+        values={
+            "faults": ("none", *FAULT_KINDS),
+            "set small": ("yes", DEFAULT),
+            "set weak": ("yes", DEFAULT),
+        },
+        kinds={kind: (kind,) for kind in FAULT_KINDS if not kind.startswith("upgrade")},
+        tuning=("set small",),
+    )
+    return list(islice(sample(choices, random.Random(seed)), count))
+
+
+def test_the_seed_orders_the_mixes_and_those_for_rare_bugs_come_soon() -> None:
+    orders = {tuple(run["faults"] for run in first_runs(seed, 8)) for seed in range(10)}
+    assert len(orders) == 10
+    for order in orders:
+        assert {*order[:2]} == {"partition", "power"}
+        assert {*order} > {
+            "partition:isolate",
+            "membership:transfer,partition:isolate",
+            "kill:all,kill",
+        }
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_a_mix_has_the_variants_from_its_first_turn_and_the_defaults_are_tried_too(
+    seed: int,
+) -> None:
+    runs = first_runs(seed, 10)
+    assert {run["set small"] for run in runs if run["faults"] != "none"} == {"yes"}
+    assert {run["set small"] for run in runs if run["faults"] == "none"} == {DEFAULT}
+    assert {run["set weak"] for run in runs if run["faults"] != "none"} == {"yes", DEFAULT}
+
+
+@pytest.mark.deep
+def test_a_variant_with_another_guarantee_is_not_preferred(tmp_path: Path) -> None:
+    (choices,) = choices_of(default_spec({"system": system_in(tmp_path)}, 10)[0])
+    assert choices.tuning == ("set batch_size",)
+
+
 @pytest.mark.deep
 def test_a_system_with_versions_is_upgraded_early_and_often(tmp_path: Path) -> None:
     tasks = random_tasks(system_in(tmp_path, 'versions = ("1", "2")'), 30)
-    assert kinds(tasks[:1]) == {"upgrade", "partition"}
-    assert kinds(tasks[1:2]) == {"upgrade:rolling"}
+    assert kinds(tasks[:4]) >= {"upgrade", "upgrade:rolling"}
     assert sum(any("upgrade" in kind for kind in kinds([task])) for task in tasks) >= 10
 
 
 @pytest.mark.deep
 def test_the_operations_of_a_system_come_early_and_then_meet_other_faults() -> None:
-    tasks = random_tasks("etcd", 20, workload="register")
-    assert kinds(tasks[:8]) >= {"membership", "compact", "defragment", "snapshot"}
+    tasks = random_tasks("etcd", 45, workload="register")
+    assert kinds(tasks[:14]) >= {"membership", "compact", "defragment", "snapshot"}
     overlapping = [task for task in tasks if task.given_options.get("at_once")]
     assert kinds(overlapping) >= {"membership:transfer", "compact", "defragment", "snapshot"}
 
