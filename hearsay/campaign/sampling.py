@@ -94,12 +94,12 @@ class Choices(Struct, frozen=True, kw_only=True):
         return kind if name not in self.kinds and name in self.kinds.get(kind, ()) else name
 
 
-# The first turn of a mix is due ...
+# These ranges and the weights were tuned on the track record.  The first turn of a mix is due ...
 _FIRST: Final = (0, 1)  # at once, if one run finds the most common bugs;
 _SOON: Final = (1, 3)  # right after that, if it is for rare bugs, and so needs many runs;
 _EARLY: Final = (2, 7)  # among those, if it finds other common bugs;
-_NEXT: Final = (6, 10)  # then, if it brings the remaining families of faults;
-_LATER: Final = (10, 30)  # last, if it combines these in other ways.
+_NEXT: Final = (9, 12)  # after their second turns, if it brings a further family of faults;
+_LATER: Final = (12, 30)  # last, if it combines these in other ways.
 
 
 @dataclass(frozen=True, slots=True)

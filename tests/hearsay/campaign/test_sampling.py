@@ -81,7 +81,7 @@ def kinds(tasks: Iterable[Task]) -> set[str]:
 @pytest.mark.deep
 def test_the_first_runs_cover_what_matters_and_all_can_be_made(tmp_path: Path) -> None:
     tasks = random_tasks(system_in(tmp_path), 50)
-    first = tasks[:14]
+    first = tasks[:16]
     assert kinds(first) >= {"partition", "kill", "pause", "power", "crash", "kill:all", "tidy"}
     assert () in values(first, "faults")
     assert values(first, "workload") == {"register", "append", "set-full"}
@@ -152,7 +152,7 @@ def test_a_system_with_versions_is_upgraded_early_and_often(tmp_path: Path) -> N
 @pytest.mark.deep
 def test_the_operations_of_a_system_come_early_and_then_meet_other_faults() -> None:
     tasks = random_tasks("etcd", 45, workload="register")
-    assert kinds(tasks[:14]) >= {"membership", "compact", "defragment", "snapshot"}
+    assert kinds(tasks[:16]) >= {"membership", "compact", "defragment", "snapshot"}
     overlapping = [task for task in tasks if task.given_options.get("at_once")]
     assert kinds(overlapping) >= {"membership:transfer", "compact", "defragment", "snapshot"}
 
