@@ -287,8 +287,8 @@ class Scan(Struct, Call, frozen=True, gc=False, omit_defaults=True, tag_field="f
             case ():
                 return True
             case ("=", wanted):
-                return value == wanted
-            case ("mod", int(modulus), remainder) if modulus and isinstance(value, int):
+                return type(value) is type(wanted) and value == wanted
+            case ("mod", int(modulus), remainder) if modulus and type(value) is int:
                 return value % modulus == remainder
             case _:
                 return None
@@ -477,11 +477,13 @@ class _VariadicMeta(StructMeta):
     def __call__(self, *values: object, **fields: object) -> Any:
         if not fields:
             return _construct(self, values)
+        if fields.get("version") is None:
+            fields["version"] = UNSET  # Journals leave that out, but would write ``None``.
         return _construct(self, values, **fields) if values else _construct(self, **fields)
 
     @property
     def __signature__(self) -> Signature:
-        version = Parameter("version", Parameter.KEYWORD_ONLY, default=UNSET)
+        version = Parameter("version", Parameter.KEYWORD_ONLY, default=None)
         return Signature([Parameter("values", Parameter.VAR_POSITIONAL), version])
 
 
@@ -509,7 +511,7 @@ class Ok(
     if TYPE_CHECKING:
         __match_args__ = ()
 
-        def __init__(self, *values: object, version: int | UnsetType = UNSET) -> None: ...
+        def __init__(self, *values: object, version: int | UnsetType | None = None) -> None: ...
 
     def __eq__(self, other: object) -> bool:
         return type(other) is Ok and self.values == other.values

@@ -36,8 +36,10 @@ from hearsay.histories.call import (
     Txn,
     Value,
     Write,
+    answered_steps,
     item_steps,
     observes,
+    rows_of,
 )
 from hearsay.histories.history import History, InitialState
 from hearsay.histories.notation import describe_key, describe_value
@@ -67,14 +69,21 @@ def with_initial_state(
     for op in history.ops:
         # Counters and logs are objects of their own, even if a transaction reads them.
         is_store = isinstance(op.call, Txn | Transfer) and known.isdisjoint({"increment", "send"})
-        scanned = (step.key for step, _ in item_steps(op.call, op.outcome) if type(step) is Read)
-        for key in (*keys_of(op.call), *scanned):
+        for key in (*keys_of(op.call), *_scanned_keys(op, contents)):
             value = contents.get(key) if isinstance(contents, Mapping) else contents
             if value is not None:
                 stores.setdefault(op.call.key if is_store else "", {})[key] = value
     calls = (each for store, held in stores.items() for each in _setup_calls(store, held, known))
     merged = {key: value for held in stores.values() for key, value in held.items()}
     return replace(history, initial=InitialState(merged, tuple(calls)))
+
+
+def _scanned_keys(op: Op, contents: Mapping[str, Value] | Value) -> Iterator[str]:
+    """Yield the keys that the scans of ``op`` found, and those in ``contents`` that they cover."""
+    for step, answer in answered_steps(op.call, op.outcome):
+        if type(step) is Scan:
+            yield from (key for key, _ in rows_of(answer))
+            yield from filter(step.covers, contents if isinstance(contents, Mapping) else ())
 
 
 def _setup_calls(

@@ -35,7 +35,7 @@ class ProgramResult(Struct, frozen=True, kw_only=True, omit_defaults=True):
 
     Attributes:
         exit_status: Its exit code, or the negated number of the signal that killed it.
-        assertions_held: The number of true assertions that it has reported.
+        assertions_held: The number of true assertions that it has reported, if it has succeeded.
         context: If it has failed, lines that show its command and the end of its output.
     """
 

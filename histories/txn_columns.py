@@ -40,8 +40,8 @@ INFO: Final = 2
 
 NO_VERSION: Final = -1
 
-ScanReads: TypeAlias = Callable[[Scan, Value, Sequence[MicroOp]], Sequence[tuple[str, Value]]]
-"""Takes a scan, its answer and the steps before it; returns the (key, value) pairs that it read."""
+ScanReads: TypeAlias = Callable[[Op, int], Sequence[tuple[str, Value]]]
+"""Returns the (key, value) pairs that a scan read, given its position in an answered operation."""
 
 _encode: Final = msgspec.json.Encoder().encode
 _encode_sorted: Final = msgspec.json.Encoder(order="sorted").encode
@@ -213,7 +213,8 @@ class _Builder:
         for position, step in enumerate(steps):
             if type(step) is Scan and self._reads_of_scan is not None:
                 if answers is not None:
-                    reads = self._reads_of_scan(step, next(answers), steps[:position])
+                    next(answers)
+                    reads = self._reads_of_scan(op, position)
                     values = (value for _, value in reads)
                     self._add_steps(tuple(Read(key) for key, _ in reads), prefix, values, op)
                 continue

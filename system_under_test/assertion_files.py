@@ -83,8 +83,18 @@ class AssertionFiles:
 
 
 def count_true_assertions(path: Path) -> int:
-    """Return how many true assertions a file reports; it need not exist."""
-    return sum(assertion.is_true for assertion in AssertionFollower(path).new_assertions())
+    """Return how many true assertions are in the file of a program that has ended well.
+
+    Such a program has written all that it meant to, so a last line without a newline gets one.
+
+    Raises:
+        ValueError: A line is malformed.
+    """
+    with wrap_os_errors(path), path.open("ab+") as file:
+        file.seek(0)
+        if (text := file.read()) and not text.endswith(b"\n"):
+            file.write(b"\n")
+    return sum(it.is_true for it in map(parse_assertion, text.splitlines()) if it is not None)
 
 
 class AssertionFollower:
@@ -98,19 +108,13 @@ class AssertionFollower:
 
     def new_violations(self) -> Iterator[Assertion]:
         """Yield the first violation of each assertion, once its line is complete."""
-        for assertion in self.new_assertions():
-            if assertion.is_violated and assertion.message not in self._reported:
-                self._reported.add(assertion.message)
-                yield assertion
-
-    def new_assertions(self) -> Iterator[Assertion]:
-        """Yield the assertions in the lines that have been completed since the last call."""
         for line in self._new_lines():
             try:
                 assertion = parse_assertion(line)
             except ValueError:  # The check of the run warns of it.
                 continue
-            if assertion is not None:
+            if assertion and assertion.is_violated and assertion.message not in self._reported:
+                self._reported.add(assertion.message)
                 yield assertion
 
     def delete_if_empty(self) -> None:

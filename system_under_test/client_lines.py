@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 import msgspec
-from msgspec import UNSET, Struct, UnsetType
+from msgspec import Struct
 
 from hearsay.histories.call import Call, Failed, Indeterminate, Ok, Outcome, Txn
 from hearsay.histories.json_values import from_json, to_json
@@ -23,7 +23,7 @@ class _Line(Struct, tag_field="type", forbid_unknown_fields=True):
 
 class _Ok(_Line, tag="ok"):
     values: list[Any] | None  # Go writes null for an empty slice.
-    version: int | UnsetType = UNSET
+    version: int | None = None
 
 
 class _Failed(_Line, tag="fail"):

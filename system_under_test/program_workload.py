@@ -177,7 +177,14 @@ class ProgramRunner:
             f"command: HEARSAY_SEED={command.env['HEARSAY_SEED']} {argv}",
             *(f"output: {line}" for line in output),
         )
-        self._node.assertions.release(assertions, context)
+        try:
+            held = 0 if status else count_true_assertions(assertions)
+        except ValueError as error:  # It may have been meant as a violation.
+            raise ProgramError(
+                f"the test program {argv} wrote a malformed assertion to {assertions}: {error}"
+            ) from error
+        finally:
+            self._node.assertions.release(assertions, context)
         last_line = f": {output[-1]}" if output else ""
         if status in _EXITS_NOT_STARTED:
             raise ProgramError(
@@ -188,7 +195,7 @@ class ProgramRunner:
             return Indeterminate(f"the program ended with exit code {status}{last_line}")
         return ProgramResult(
             exit_status=status,
-            assertions_held=count_true_assertions(assertions),
+            assertions_held=held,
             context=context if status else (),
         ).as_outcome()
 

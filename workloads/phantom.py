@@ -20,7 +20,7 @@ from itertools import takewhile
 from typing import Final
 
 from hearsay.checker.transactions.checker import TransactionChecker
-from hearsay.histories.call import Call, MicroOp, Read, Scan, Txn, Write
+from hearsay.histories.call import Call, MicroOp, Scan, Txn, Write
 from hearsay.histories.final_reads import steps_of
 from hearsay.histories.formats.codecs.transactions import REGISTER_TXNS
 from hearsay.workloads.base import Workload
@@ -28,7 +28,7 @@ from hearsay.workloads.generators.base import PENDING, Completion, Context, Gene
 from hearsay.workloads.generators.final_reads import read_all
 from hearsay.workloads.generators.rng import RngState, next_random, rng_state_from
 from hearsay.workloads.options import option
-from hearsay.workloads.shapes import VALUE, Shape, is_scalar
+from hearsay.workloads.shapes import Shape, is_scalar
 from hearsay.workloads.transactional import DELETES_HELP, STORE
 
 ROWS: Final = Shape(
@@ -50,7 +50,7 @@ class Phantom(Workload):
 
     name = "phantom"
     checkers = (TransactionChecker("wr"),)
-    answers = {Txn: {Scan: ROWS, Read: VALUE, Write: None}}
+    answers = {Txn: {Scan: ROWS, Write: None}}
     codec = REGISTER_TXNS
     acknowledged_min, concurrency_min = 50, 2
 
@@ -69,11 +69,9 @@ class Phantom(Workload):
         return PhantomCalls(self, ranges, rng_state_from(rng))
 
     def final_generator(self, calls: Sequence[Call]) -> Generator:
-        ranges: dict[str, set[str]] = {}
-        for step in (step for call in reversed(calls) for step in steps_of(call)):
-            if isinstance(step, Write):
-                ranges.setdefault(step.key[:-_ROW_DIGITS], set()).add(step.key)
-        return read_all(Txn(STORE, tuple(map(Read, sorted(keys)))) for keys in ranges.values())
+        steps = (step for call in reversed(calls) for step in steps_of(call))
+        scans = dict.fromkeys(step for step in steps if isinstance(step, Scan))
+        return read_all(Txn(STORE, (scan,)) for scan in scans)
 
 
 @dataclass(frozen=True, slots=True)

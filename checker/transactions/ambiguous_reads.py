@@ -323,5 +323,16 @@ def _sources(
     others = [m for m in write_ops if txn_of[m] != own]
     candidates = [m for m in others if columns.outcome[txn_of[m]] != FAILED] or others
     candidates.sort(key=lambda m: abs(int(columns.completed[txn_of[m]]) - ended_ns))
-    is_initial = columns.reset[columns.key[step]] == version
-    return (*candidates, INITIAL_WRITER) if is_initial else tuple(candidates)
+    if columns.reset[columns.key[step]] == version:
+        candidates.append(INITIAL_WRITER)
+    # Reading a write that failed, or that was not its transaction's last, is an anomaly by itself.
+    return tuple(
+        sorted(candidates, key=lambda m: m != INITIAL_WRITER and _is_dirty(columns, txn_of, m))
+    )
+
+
+def _is_dirty(columns: TxnColumns, txn_of: Int32s, write: int) -> bool:
+    later = range(write + 1, columns.offset[txn_of[write] + 1])
+    return columns.outcome[txn_of[write]] == FAILED or any(
+        columns.f[m] == WRITE and columns.key[m] == columns.key[write] for m in later
+    )

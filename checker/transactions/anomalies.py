@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
@@ -11,7 +12,7 @@ from typing import Final
 
 import numpy as np
 
-from hearsay.checker.consistency_models import RULES_OUT, implied_by, weakest_of
+from hearsay.checker.consistency_models import implied_by, ruled_out_by, weakest_of
 from hearsay.checker.transactions.common_jit import (
     ABORTED,
     FUTURE,
@@ -30,8 +31,10 @@ from hearsay.checker.transactions.cycles.find import EXAMPLES_MAX, Cycle
 from hearsay.checker.transactions.describer import TxnDescriber
 from hearsay.checker.transactions.inference.base import Inferred
 from hearsay.checker.verdict import Anomaly, Dependency
+from hearsay.histories.call import Scan, answered_steps, rows_of
 from hearsay.histories.formatting import join_names
-from hearsay.histories.notation import describe_key
+from hearsay.histories.history import History
+from hearsay.histories.notation import describe_key, describe_value
 from hearsay.histories.txn_columns import FAILED, READ, TxnColumns
 
 _ADYA: Final = "Adya 1999"
@@ -113,6 +116,7 @@ class Finding:
             line of explanation for each edge.
         alternatives: If two writes fit in neither order, the cycle that each order would create.
         elements: The printed elements of a list that are missing or differ.
+        is_example: True if it shows one of several choices of the writes that reads saw.
     """
 
     kind: str
@@ -123,14 +127,18 @@ class Finding:
     alternatives: tuple[tuple[Step, ...], ...] = ()
     headline: str = ""
     elements: tuple[str, ...] = ()
+    is_example: bool = False
 
-    def anomaly(self, inferred: Inferred, kinds: Sequence[str], models: Iterable[str]) -> Anomaly:
+    def anomaly(
+        self, inferred: Inferred, kinds: Sequence[str], models: Iterable[str], proven: Iterable[str]
+    ) -> Anomaly:
         """Convert this finding to an ``Anomaly``, whose last detail names the violated models.
 
         ``kinds`` has the names of all anomalies that the same evidence shows, and ``models`` has
-        the consistency models that the user asked for.
+        the consistency models that the user asked for.  Only the models in ``proven`` are named,
+        since an example may violate more than the history does.
         """
-        weakest = weakest_of({model for kind in kinds for model in RULES_OUT[kind]})
+        weakest = weakest_of(frozenset(ruled_out_by(kinds)).intersection(proven))
         violated = [
             model
             for model in models
@@ -138,6 +146,10 @@ class Finding:
         ]
         such_as = f", such as {join_names(violated)}" if violated else ""
         names = f"; the cycle also counts as {join_names(kinds[1:])}" if len(kinds) > 1 else ""
+        if self.is_example:
+            names += (
+                "; this proof assumes which write each read saw, but any other choice fails too"
+            )
         reasons = self.details[len(self.details) - len(self.steps) :]
         return Anomaly(
             kind=self.kind,
@@ -618,3 +630,29 @@ def _lost_updates(inferred: Inferred, describer: TxnDescriber) -> Iterator[Findi
             headline=f"Lost update on {name}: {processes[0]} {wrote[0]} and "
             f"{processes[1]} {wrote[1]}, but both had read {read}",
         )
+
+
+def wrong_rows(history: History, describer: TxnDescriber) -> Iterator[Finding]:
+    """Yield a finding for each row that a scan must not return, whatever the store holds."""
+    for row, op in enumerate(history.ops):
+        for step, answer in answered_steps(op.call, op.outcome):
+            if type(step) is not Scan:
+                continue
+            rows = rows_of(answer)
+            counts = Counter(key for key, _ in rows)
+            for key, value in rows:
+                if counts[key] > 1:
+                    problem = "and found that key once more"
+                elif not step.covers(key) or step.selects(value) is False:
+                    problem = "which does not match the scan"
+                else:
+                    continue
+                action = f"scanned and found {describe_key(key)} -> {describe_value(value)}"
+                yield Finding(
+                    kind="wrong-row",
+                    txns=(row,),
+                    description=f"T1 {action}, {problem}",
+                    details=tuple(describer.legend((row,))),
+                    headline=f"{describer.processes(row)} {action}, {problem}",
+                )
+                break

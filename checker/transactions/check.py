@@ -37,6 +37,7 @@ from hearsay.checker.transactions.anomalies import (
     describe_violated_levels,
     find_vanishing_txns,
     non_cycle_findings,
+    wrong_rows,
 )
 from hearsay.checker.transactions.common_jit import GARBAGE
 from hearsay.checker.transactions.cycles.find import EXAMPLES_MAX, find_cycles
@@ -68,7 +69,7 @@ from hearsay.checker.transactions.polygraph.decide import (
 )
 from hearsay.checker.transactions.polygraph.open_reads import OpenReadSolver
 from hearsay.checker.transactions.polygraph.solve import Solution
-from hearsay.checker.transactions.scans import ScannedKeys, has_scans, returned_rows, wrong_rows
+from hearsay.checker.transactions.scans import ScannedKeys, has_scans, item_reads
 from hearsay.checker.transactions.sessions import session_violations
 from hearsay.checker.verdict import Inconclusive, Invalid, Observations, Verdict, conclude
 from hearsay.histories.call import EMPTY_VALUES
@@ -218,11 +219,12 @@ def analyze_history(
     wrong = tuple(islice(wrong_rows(history, describer), EXAMPLES_MAX))
     if wrong:
         return _with_findings(result, wrong, (wrong[0].kind,))
-    if result.ruled_out or not ALLOW_PHANTOMS.isdisjoint(models):
-        if not result.satisfies(strict):
-            budget = budget.for_evidence()
-        columns = columns_of(history, workload, returned_rows)
-        items = analyze(columns, workload, models, budget, assumed)
+    item_models = [model for model in models if model in ALLOW_PHANTOMS]
+    if not result.satisfies(strict):
+        item_models, budget = list(models), budget.for_evidence()
+    if result.ruled_out or item_models:  # Even anomalies that are allowed need the right names.
+        columns = columns_of(history, workload, item_reads)
+        items = analyze(columns, workload, item_models, budget, assumed)
         if not items.satisfies(models):
             return items
         result = _with_phantoms(items, result)
@@ -249,7 +251,8 @@ def _with_phantoms(items: TransactionResult, whole: TransactionResult) -> Transa
     )
     both = _with_findings(whole, tuple(findings), (*items.kinds, *names.values()))
     proven = {*items.ruled_out, *whole.ruled_out}  # Less, if anomalies are only examples.
-    return replace(both, ruled_out=tuple(model for model in both.ruled_out if model in proven))
+    ruled_out = tuple(model for model in both.ruled_out if model in proven)
+    return replace(both, ruled_out=ruled_out, strongest=_strongest(ruled_out, both.answers))
 
 
 def _renamed(finding: Finding, kind: str) -> Finding:
@@ -348,6 +351,8 @@ class _AmbiguousAnalysis:
                 return replace(decided, kinds=certain.kinds, ruled_out=certain.ruled_out)
             if (refuted := self._after_failed_search()) is not None:
                 return refuted
+        if self._budget.deadline():
+            return replace(certain, answers=dict.fromkeys(self._models, Solution.TIME_LIMIT))
         reads = format_count(len(distinct(self._ambiguity.read)), "read")
         reason = _describe_ambiguity(self._inferred, self._describer())
         return replace(
@@ -390,15 +395,19 @@ class _AmbiguousAnalysis:
             if spec.kind in ("snapshot", "serial") and implied_by(model).issuperset(self._models)
         )
         spec = ORDER_SPECS[model]
-        solver = OpenReadSolver(
-            self._ambiguity, self._inferred, self._infer, spec, self._before_final
+        new_solver = partial(
+            OpenReadSolver, self._ambiguity, self._inferred, self._infer, spec, self._before_final
         )
+        solver = new_solver()
         found = solver.solve(self._budget)
         if not isinstance(found, Solution):
             return found
-        is_requested = model in (EQUIVALENT_MODEL.get(each, each) for each in self._models)
-        may_be_idle = spec.kind == "snapshot" and self._ambiguity.blind
-        if found is not Solution.NO_ORDER or not is_requested or may_be_idle:
+        if model not in (EQUIVALENT_MODEL.get(each, each) for each in self._models):
+            return None  # No order for a stronger model proves nothing about those requested.
+        if found is Solution.NO_ORDER and spec.kind == "snapshot" and (idle := solver.maybe_idle()):
+            solver = new_solver(left_out=idle)
+            found = solver.solve(self._budget)
+        if found is not Solution.NO_ORDER:
             return None
         self._budget = self._budget.for_evidence()
         shown = self._analyze(solver.counterexample(self._budget))
@@ -449,11 +458,12 @@ class _AmbiguousAnalysis:
 
 def _whichever_write(shown: TransactionResult, ruled_out: frozenset[str]) -> TransactionResult:
     """Present the anomalies of one choice of writes as an example of what all choices have."""
-    caveat = " (values were written repeatedly; invalid no matter which write was read)"
+    proven = tuple(model for model in shown.ruled_out if model in ruled_out)
     return replace(
         shown,
-        ruled_out=tuple(model for model in shown.ruled_out if model in ruled_out),
-        findings=tuple(replace(f, description=f.description + caveat) for f in shown.findings),
+        ruled_out=proven,
+        strongest=strongest_without(proven),
+        findings=tuple(replace(finding, is_example=True) for finding in shown.findings),
     )
 
 
@@ -605,7 +615,7 @@ def verdict_of(result: TransactionResult, models: Sequence[str]) -> Verdict:
     # The weakest model that is broken is named first: it says most about the system.
     evidence.sort(key=lambda each: _strength(each[1]))
     return Invalid(
-        tuple(first.anomaly(result.inferred, kinds, models) for first, kinds in evidence),
+        tuple(first.anomaly(result.inferred, kinds, models, broken) for first, kinds in evidence),
         summary,
         undecided=_timeout_verdict(result, models),
     )
@@ -673,8 +683,10 @@ def _summary(result: TransactionResult) -> str:
     if not result.ruled_out:
         return ""
     weakest = describe_violated_levels(weakest_of(result.ruled_out))
+    is_example = any(finding.is_example for finding in result.findings)
+    kinds = "" if is_example else f" ({', '.join(result.kinds)})"
     return (
-        f"the history violates {weakest} ({', '.join(result.kinds)}); "
+        f"the history violates {weakest}{kinds}; "
         f"it may still satisfy {', '.join(result.strongest) or 'none'}"
     )
 

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, ClassVar
 from hearsay.checker.base import Budget
 from hearsay.checker.consistency_models import canonical_model_name, implied_by
 from hearsay.checker.transactions.options import DEFAULT_MODELS, WORKLOADS, KeyAssumptions
+from hearsay.checker.transactions.scans import with_final_scans_as_reads
 from hearsay.checker.verdict import Verdict
 from hearsay.histories.final_reads import final_reads_by_key
 from hearsay.histories.history import History
@@ -55,7 +56,7 @@ class TransactionChecker:
         )
         if WORKLOADS[self.workload].is_list_append or not models:
             return None
-        finals = final_reads_by_key(history)
+        finals = final_reads_by_key(with_final_scans_as_reads(history))
         assumed = replace(self.assumed or KeyAssumptions(), final_reads=finals)
         return replace(self, models=models, assumed=assumed) if finals else None
 

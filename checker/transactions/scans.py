@@ -12,16 +12,24 @@ test makes sure of that), and otherwise the scan is *undecided*.
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections import Counter
-from collections.abc import Hashable, Iterator, Sequence
-from itertools import takewhile
+from collections.abc import Hashable, Sequence
+from dataclasses import replace
+from itertools import islice, takewhile
 
-from hearsay.checker.transactions.anomalies import Finding
-from hearsay.checker.transactions.describer import TxnDescriber
-from hearsay.histories.call import Failed, MicroOp, Scan, Value, Write, answered_steps, rows_of
+from hearsay.histories.call import (
+    Failed,
+    Ok,
+    Read,
+    Scan,
+    Txn,
+    Value,
+    Write,
+    answered_steps,
+    rows_of,
+)
 from hearsay.histories.final_reads import steps_of
 from hearsay.histories.history import History
-from hearsay.histories.notation import describe_key, describe_value
+from hearsay.histories.op import Op, replace_fields
 from hearsay.histories.values import value_key
 
 
@@ -30,9 +38,25 @@ def has_scans(history: History) -> bool:
     return any(type(step) is Scan for call in calls for step in steps_of(call))
 
 
-def returned_rows(_: Scan, answer: Value, __: Sequence[MicroOp]) -> list[tuple[str, Value]]:
-    """Return only the rows that a scan found: all that counts where phantoms are allowed."""
-    return rows_of(answer)
+def item_reads(op: Op, position: int) -> list[tuple[str, Value]]:
+    """Return the reads of a scan that count even where phantoms are allowed.
+
+    These are the rows that it found, and the absence of a row that its transaction had read or
+    written before.
+    """
+    *before, (scan, answer) = islice(answered_steps(op.call, op.outcome), position + 1)
+    assert isinstance(scan, Scan)
+    known: dict[str, Value] = {}
+    for step, seen in before:
+        if type(step) is Scan:
+            known = {key: it for key, it in known.items() if step.where or not step.covers(key)}
+            known.update(rows_of(seen))
+        else:
+            known[step.key] = step.value if type(step) is Write else seen
+    rows = rows_of(answer)
+    expected = (key for key, it in known.items() if it is not None and scan.covers(key))
+    found = {key for key, _ in rows}
+    return rows + [(key, None) for key in expected if key not in found and not scan.where]
 
 
 class ScannedKeys:
@@ -55,13 +79,13 @@ class ScannedKeys:
         self._keys = sorted(self._values)
         self.undecided: tuple[Scan, str] | None = None
 
-    def reads(
-        self, scan: Scan, answer: Value, before: Sequence[MicroOp]
-    ) -> list[tuple[str, Value]]:
-        """Return the (key, value) pairs that a scan read; ``before`` has the steps before it."""
+    def reads(self, op: Op, position: int) -> list[tuple[str, Value]]:
+        """Return the (key, value) pairs that the scan at ``position`` in ``op`` read."""
+        *before, (scan, answer) = islice(answered_steps(op.call, op.outcome), position + 1)
+        assert isinstance(scan, Scan)
         rows = rows_of(answer)
         found = {key for key, _ in rows}
-        own = {step.key: step.value for step in before if type(step) is Write}
+        own = {step.key: step.value for step, _ in before if type(step) is Write}
         indices = range(bisect_left(self._keys, scan.key), len(self._keys))
         for key in takewhile(scan.covers, map(self._keys.__getitem__, indices)):
             if key not in found:
@@ -83,27 +107,23 @@ class ScannedKeys:
         return hidden or (None,)  # If every value matches, the key looks deleted.
 
 
-def wrong_rows(history: History, describer: TxnDescriber) -> Iterator[Finding]:
-    """Yield a finding for each row that a scan must not return, whatever the store holds."""
-    for row, op in enumerate(history.ops):
-        for step, answer in answered_steps(op.call, op.outcome):
-            if type(step) is not Scan:
-                continue
-            rows = rows_of(answer)
-            counts = Counter(key for key, _ in rows)
-            for key, value in rows:
-                if counts[key] > 1:
-                    problem = "and found that key once more"
-                elif not step.covers(key) or step.selects(value) is False:
-                    problem = "which does not match the scan"
-                else:
-                    continue
-                action = f"scanned and found {describe_key(key)} -> {describe_value(value)}"
-                yield Finding(
-                    kind="wrong-row",
-                    txns=(row,),
-                    description=f"T1 {action}, {problem}",
-                    details=tuple(describer.legend((row,))),
-                    headline=f"{describer.processes(row)} {action}, {problem}",
-                )
-                break
+def with_final_scans_as_reads(history: History) -> History:
+    """Return ``history`` with reads in place of the scans that may be final reads."""
+    if not has_scans(history):
+        return history
+    keys = ScannedKeys(history)
+
+    def expanded(op: Op) -> Op:
+        steps = list(answered_steps(op.call, op.outcome))
+        only_reads = steps and all(isinstance(step, Read | Scan) for step, _ in steps)
+        if not only_reads or type(op.outcome) is not Ok or op.invoked < history.last_reads_from:
+            return op
+        reads = [
+            read
+            for position, (step, answer) in enumerate(steps)
+            for read in (keys.reads(op, position) if type(step) is Scan else [(step.key, answer)])
+        ]
+        call = Txn(op.call.key, tuple(Read(key) for key, _ in reads))
+        return replace_fields(op, call=call, outcome=Ok(*(value for _, value in reads)))
+
+    return replace(history, ops=tuple(map(expanded, history.ops)))

@@ -14,6 +14,7 @@ from hearsay.checker.linearizability.weaker.conditions import Condition, WeakerC
 from hearsay.checker.models.preparation import is_stock
 from hearsay.checker.transactions.checker import TransactionChecker
 from hearsay.checker.transactions.options import KeyAssumptions
+from hearsay.checker.transactions.scans import with_final_scans_as_reads
 from hearsay.checker.vacuity import VacuityChecker
 from hearsay.checker.verdict import Invalid, Valid, Verdict
 from hearsay.histories.call import Enqueue
@@ -44,6 +45,7 @@ def with_final_reads(verdict: Verdict, checker: Checker, history: History) -> Ve
             verdict = with_losses(verdict, history, order=_WRITE_ORDERS.get(condition, "real time"))
         case TransactionChecker(models=models, assumed=assumed):
             implied = {each for model in models for each in implied_by(canonical_model_name(model))}
+            history = with_final_scans_as_reads(history)
             in_real_time = "strong-snapshot-isolation" in implied
             order = _order_of_writes(implied, assumed or KeyAssumptions())
             verdict = with_losses(verdict, history, in_real_time=in_real_time, order=order)

@@ -115,8 +115,8 @@ class Client(Gateway):
     def call(self, call: Call) -> Outcome:
         self.read_set, self.write_set, self.revision = {}, {}, 0
         outcome = self.execute(call)
-        if isinstance(outcome, Ok) and self.revision:
-            return Ok(*outcome.values, version=self.revision)
+        if isinstance(outcome, Ok):
+            return Ok(*outcome.values, version=self.revision or None)
         return outcome
 
     def kv(self, method: str, request: object) -> Any:

@@ -108,7 +108,7 @@ def test_program_gets_a_seed_and_addresses_and_its_failure_keeps_its_output(tmp_
     outcome = outcome_of(lambda node, _: ["sh", "-c", script, node.name], tmp_path)
     assert isinstance(outcome, hearsay.Ok)
     result = ProgramResult.from_outcome(outcome)
-    assert (result.exit_status, result.assertions_held) == (3, 1)
+    assert (result.exit_status, result.assertions_held) == (3, 0)
     assert result.context[0].startswith("command: HEARSAY_SEED=7 sh -c")
     assert result.context[1:] == ("output: 7 127.0.0.1:1,127.0.0.1:1 n0",)
 
@@ -128,6 +128,15 @@ def test_only_a_repeated_program_may_find_the_system_unavailable(
 def test_program_that_cannot_be_started_is_the_users_error(command: Any, tmp_path: Path) -> None:
     with pytest.raises(ProgramError, match="missing"):
         outcome_of(command, tmp_path)
+
+
+def test_last_assertion_needs_no_newline_but_must_be_well_formed(tmp_path: Path) -> None:
+    node = node_in(tmp_path)
+    script = asserting(condition=False).replace("echo", "printf %s")
+    asyncio.run(Programs({"a": ["sh", "-c", script]}).connect(node, [node]).call(RUN))
+    assert len(node.assertions.new_violations()) == 1
+    with pytest.raises(ProgramError, match="malformed assertion"):
+        outcome_of(["sh", "-c", script.replace("false", "0")], tmp_path)
 
 
 def test_hanging_program_is_killed_with_its_daemon_and_its_violation_counts(tmp_path: Path) -> None:

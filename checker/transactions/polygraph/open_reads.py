@@ -7,7 +7,7 @@ one order of their starts and commits settles them all: each saw the last write 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import replace
 
 import numpy as np
@@ -45,6 +45,8 @@ class OpenReadSolver:
         infer: The function that made ``original``.
         spec: The kind of order.
         before_final: Pairs of a write and a final read that comes after it, as two columns.
+        left_out: The choices of blind deletes to ignore, along with the open reads of their keys.
+            Finding no order then proves that there is none, whether these were idle or not.
     """
 
     def __init__(
@@ -54,10 +56,13 @@ class OpenReadSolver:
         infer: Callable[[TxnColumns], Inferred],
         spec: OrderSpec,
         before_final: Int64s,
+        *,
+        left_out: Collection[int] = (),
     ) -> None:
         columns, txn_of = original.columns, original.writes.txn_of
         self._ambiguity = ambiguity
-        self._blind = dict.fromkeys(ambiguity.blind, EFFECTIVE)
+        self._original = original
+        self._blind = {choice: EFFECTIVE for choice in ambiguity.blind if choice not in left_out}
         inferred = infer(ambiguity.resolve(self._blind))
         # A transaction of unknown outcome may be what a read saw.  It does no harm to assume that
         # it committed, because it can always do so after all others.
@@ -75,7 +80,9 @@ class OpenReadSolver:
         self._steps = np.append(final[by_place], INITIAL_WRITER)[
             np.searchsorted(places[by_place], wanted)
         ]
+        unsure_keys = columns.key[[ambiguity.blind[choice] for choice in left_out]]
         is_open = original.external[ambiguity.read] == 1
+        is_open &= ~np.isin(columns.key[ambiguity.read], unsure_keys)
         self._choices, reads = ambiguity.choice[is_open], ambiguity.read[is_open]
         self._reads = OpenReads(
             reader=txn_of[reads],
@@ -119,6 +126,17 @@ class OpenReadSolver:
         seen = dict(zip(self._choices.tolist(), writes.tolist(), strict=True))
         return {i: seen.get(i, each[0]) for i, each in enumerate(self._ambiguity.choices)}
 
+    def maybe_idle(self) -> list[int]:
+        """Return the choices of the blind deletes for which it can matter that they were idle.
+
+        It cannot if a transaction may have done nothing at all, unless a read saw this very delete.
+        """
+        writes, columns = self._original.writes, self._original.columns
+        is_ambiguous = (writes.final == 1) & (writes.repeated[columns.argument] == 1)
+        counts = np.bincount(writes.txn_of[is_ambiguous], minlength=len(columns.index))
+        matters = (self._original.committed == 1) | (counts > 1)
+        return [i for i, delete in self._ambiguity.blind.items() if matters[writes.txn_of[delete]]]
+
     def _last_writes(self, position: Int64s) -> Int64s:
         """Return the write that each open read sees if each moment u is at ``position[u]``."""
         graph, reads, size = self._graph, self._reads, len(position)
@@ -132,16 +150,33 @@ class OpenReadSolver:
         return last
 
     def counterexample(self, budget: Budget) -> Decisions:
-        """If there is no order, return the likeliest writes for a few reads that cause that."""
+        """If there is no order, return likely writes for a few reads that cause that."""
+        reads = self._reads
+
+        def order_for(some: Sequence[int]) -> Int64s | Solution:
+            at = list(some)
+            part = replace(reads, reader=reads.reader[at], key=reads.key[at], value=reads.value[at])
+            return find_order(replace(self._graph, open_reads=part), budget)
 
         def fails(some: Sequence[int]) -> bool:
-            at, reads = list(some), self._reads
-            part = replace(reads, reader=reads.reader[at], key=reads.key[at], value=reads.value[at])
-            return find_order(replace(self._graph, open_reads=part), budget) is Solution.NO_ORDER
+            return order_for(some) is Solution.NO_ORDER
 
         needed = minimal_subset(range(len(self._choices)), fails, budget.deadline)
-        choices = self._choices[list(needed)].tolist()
-        return self._blind | {i: self._ambiguity.choices[i][0] for i in choices}
+        decided, todo = dict(self._blind), list(needed)
+        # All but the last of these reads can be explained, and the proof is clearest if they are.
+        if needed and not isinstance(order := order_for(needed[:-1]), Solution):
+            writes = self._steps[self._last_writes(order)]
+            decided |= {self._choices.item(at): writes.item(at) for at in needed[:-1]}
+        while todo:
+            at = todo.pop()
+            if (choice := self._choices.item(at)) in decided:
+                continue
+            decided[choice] = source = self._ambiguity.choices[choice][0]
+            if source != INITIAL_WRITER and source not in self._steps:
+                # This delete was left out because it read nil, so that read belongs to the proof.
+                is_its_read = reads.reader == self._ambiguity.txn_of[source]
+                todo += np.flatnonzero(is_its_read & (reads.key == reads.key[at])).tolist()
+        return decided
 
 
 def _with_stale_readers(graph: Graph, inferred: Inferred) -> Graph:

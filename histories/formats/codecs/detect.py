@@ -12,12 +12,13 @@ from hearsay.histories.formats.codecs.containers import QueueCodec, SetCodec
 from hearsay.histories.formats.codecs.counters import CounterCodec, LockCodec, UniqueIdCodec
 from hearsay.histories.formats.codecs.logs import KafkaCodec
 from hearsay.histories.formats.codecs.registers import RegisterCodec, StringCodec
-from hearsay.histories.formats.codecs.transactions import MIXED_TXNS
+from hearsay.histories.formats.codecs.transactions import MIXED_TXNS, REGISTER_TXNS
 from hearsay.histories.formats.codecs.versions import VersionedRegisterCodec
 from hearsay.histories.formats.entry import HistoryEntry
 
 _CODECS: Final[tuple[Codec, ...]] = (
     MIXED_TXNS,
+    REGISTER_TXNS,
     RegisterCodec(),
     StringCodec(),
     SetCodec(),

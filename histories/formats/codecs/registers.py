@@ -45,7 +45,7 @@ _NOT_FOUND: Final = "not-found"
 _READS: Final = (*READS, "read-init")
 _WRITES: Final = ("write", "put", "set")
 _SWAPS: Final = ("swap", "get-and-set", "getset")
-_INSERTS: Final = ("insert", "create", "insert-if-absent", "put-if-absent", "setnx")
+_INSERTS: Final = ("insert", "create", "insert-if-absent", "put-if-absent")
 
 
 @dataclass(frozen=True, slots=True)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
-from functools import partial
+from functools import cached_property, partial
 from typing import Final, Self
 
 from hearsay.histories.call import (
@@ -50,6 +50,21 @@ UNREPORTED_READS: Final = LeftOut(
 )
 
 
+class _FileSteps:
+    """The steps of all transactions in a file, which are looked at only if that is needed."""
+
+    def __init__(self, entries: Sequence[HistoryEntry] = ()) -> None:
+        self._entries = entries
+
+    @cached_property
+    def text_keys(self) -> frozenset[str]:
+        """Return the keys that some step gives as a text."""
+        values = (_split(entry)[1] for entry in self._entries)
+        steps = (step for value in values if isinstance(value, list) for step in value)
+        keys = (step[1] for step in steps if isinstance(step, list) and len(step) > 1)
+        return frozenset(key for key in keys if isinstance(key, str))
+
+
 @dataclass(frozen=True, slots=True)
 class TxnCodec:
     """A codec that treats any list of steps, like ``[[:r x nil] [:w y 1]]``, as a transaction.
@@ -75,6 +90,7 @@ class TxnCodec:
 
     writes: tuple[str, ...]
     keys: KeyNames = field(default_factory=KeyNames, compare=False, repr=False)
+    steps: _FileSteps = field(default_factory=_FileSteps, compare=False, repr=False)
 
     @property
     def vocabulary(self) -> Vocabulary:
@@ -83,15 +99,15 @@ class TxnCodec:
         return Vocabulary(frozenset({"txn"}), steps=frozenset({"read", *scans, *self.writes}))
 
     def adapt_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:
-        del entries, nil_is_absent  # In this codec, nil always means that the key is absent.
-        return replace(self, keys=KeyNames())
+        del nil_is_absent  # In this codec, nil always means that the key is absent.
+        return replace(self, keys=KeyNames(), steps=_FileSteps(entries))
 
     def read(self, invocation: HistoryEntry, completion: HistoryEntry | None) -> Iterator[Decoded]:
         store, argument = _split(invocation)
         if invocation.f == "init" and isinstance(argument, dict) and self == REGISTER_TXNS:
             if completion is not None and completion.type == "ok":
                 yield InitialValues(
-                    {self._name(store, k): to_scalar(v) for k, v in argument.items()}
+                    {self._row_name(store, k): to_scalar(v) for k, v in argument.items()}
                 )
                 return
             argument = [["w", key, value] for key, value in argument.items()]
@@ -162,8 +178,15 @@ class TxnCodec:
         """Return the answer to a predicate read, in the form that ``Scan`` has."""
         if len(step) < 3 or not isinstance(rows := step[2], dict):
             raise CodecError("a predicate read must return a map from keys to values", entry)
-        pairs = ((self._name(store, key), to_scalar(value)) for key, value in rows.items())
+        pairs = ((self._row_name(store, key), to_scalar(value)) for key, value in rows.items())
         return tuple(part for pair in pairs for part in pair)
+
+    def _row_name(self, store: Data, key: Data) -> str:
+        """Return the name of a key in a map of rows.  In JSON, the key 1 is "1" there."""
+        is_number = isinstance(key, str) and key.removeprefix("-").isdecimal()
+        if is_number and key not in self.steps.text_keys:
+            key = int(str(key))
+        return self._name(store, key)
 
     def _name(self, store: Data, key: Data) -> str:
         return self.keys.of(key if store is None else [store, key])

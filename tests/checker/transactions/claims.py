@@ -229,7 +229,6 @@ MISSED_WRITE_CLAIMS: Final = (
 )
 
 CLAIMS: Final = (
-    claim(r" \(values were written repeatedly.*", lambda _: True),
     claim(r"^<who> = op \d+, process <number>: <text>$", _legend),
     claim(r"^(?:But )?T\d+ must precede T\d+: ", lambda _: True),
     *MISSED_WRITE_CLAIMS,

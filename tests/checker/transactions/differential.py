@@ -206,6 +206,10 @@ def with_deletes_and_scans(seeds: range) -> Counter[str]:
             counts[type(verdict).__name__] += 1
             if isinstance(verdict, Invalid):
                 assert not truth[model], describe_case(seed, model, "false alarm", history)
+                for anomaly in verdict.anomalies:
+                    named = anomaly.details[-1].partition(" and all")[0].replace(",", "").split()
+                    is_true = anomaly.evidence and not any(map(truth.get, named))
+                    assert is_true, describe_case(seed, model, anomaly.details[-1], history)
                 counts.update({anomaly.kind for anomaly in verdict.anomalies})
             elif isinstance(verdict, Valid):
                 assert truth[model], describe_case(seed, model, "missed", history)

@@ -158,9 +158,13 @@ def with_scans(history: History, rng: random.Random) -> tuple[History, History]:
     for op in history.ops:
         steps: list[tuple[MicroOp, Any]] = []
         kept: list[tuple[MicroOp, Any]] = []
+        known: dict[str, Value] = {}
         for step, answer in answered_steps(op.call, op.outcome):
             is_scanned = isinstance(step, Read) and rng.random() < 0.8
-            kept += [] if is_scanned and answer is None else [(step, answer)]
+            # That a row has vanished is no phantom if the transaction knew it.
+            is_phantom = is_scanned and answer is None and known.get(step.key) is None
+            kept += [] if is_phantom else [(step, answer)]
+            known[step.key] = step.value if isinstance(step, Write) else answer
             if not is_scanned:
                 steps.append((step, answer))
                 continue

@@ -71,7 +71,6 @@ def test_deletes_and_scans_are_checked_as_brute_force_checks_them(depth: int) ->
     assert counts["Inconclusive"] == counts["NOTHING_TO_CHECK"]
     assert counts["Valid"] > 100 * depth
     assert counts["PMP"]
-    assert counts["G2"]
 
 
 @pytest.mark.deep

@@ -265,8 +265,7 @@ def test_repeated_appends_are_decided_unless_time_runs_out() -> None:
     assert isinstance(check(twice), Valid)
     verdict = check(twice, budget=Budget(deadline=lambda: True))
     assert isinstance(verdict, Inconclusive)
-    assert "1 was written to x more than once" in verdict.detail
-    assert "left out 1 read" in verdict.detail
+    assert verdict.cause is Cause.TIME_LIMIT
 
 
 @pytest.mark.parametrize(("last", "expected"), [("1", Valid), ("nil", Invalid)])

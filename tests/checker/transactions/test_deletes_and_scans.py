@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import random
 from pathlib import Path
 
@@ -57,6 +58,8 @@ SKEW = ("{ read x; write y 2; %s } -> 1", "{ read y; write x 2; write z 2 } -> 1
             "repeatable-read",
             "no-serial-order",
         ),
+        (("{ write a 1; scan a c } -> []",), "repeatable-read", "internal"),
+        (("{ read x; scan x y } -> 1 | []", "{ write x nil }"), "repeatable-read", "internal"),
         (('{ scan x nil } -> ["x", 1]',), "serializable", "G-single-predicate"),
         (('{ scan x y } -> ["x", 1, "y", 1]',), "read-committed", "wrong-row"),
         (('{ scan x y } -> ["x", 1, "x", 1]',), "read-committed", "wrong-row"),
@@ -81,6 +84,13 @@ def test_hundreds_of_reads_of_nil_are_decided(database: type[Database], model: s
     rng = random.Random(1)
     history = run(database, rng, Shape(txns=400, processes=5, keys=8, lists=False, unknown=0.02))
     assert isinstance(check(with_deletes(history, rng), workload="wr", models=[model]), Valid)
+
+
+def test_allowed_anomaly_is_named_as_a_phantom_in_the_note() -> None:
+    verdict = check(in_parallel(*TWO_INSERTS), workload="wr", models=["snapshot-isolation"])
+    assert isinstance(verdict, Valid)
+    assert "(G2" in verdict.note
+    assert "may still satisfy repeatable-read" in verdict.note
 
 
 def test_row_that_vanishes_between_two_deletes_is_proved_by_a_cycle() -> None:
@@ -149,6 +159,30 @@ def test_final_read_of_nil_needs_a_delete_that_can_come_last(
     (path := tmp_path / "history.edn").write_text("\n".join(lines))
     result = hearsay.check(path, workload="wr", consistency_model="serializable")
     assert type(result.verdicts["transactions"]).__name__ == expected
+
+
+@pytest.mark.parametrize("model", ["read-committed", "repeatable-read", "serializable"])
+@pytest.mark.parametrize(
+    ("rows", "word"), [('{"2": 5}', "valid"), ("{}", "invalid"), ('{"1": 4, "2": 5}', "invalid")]
+)
+def test_final_scan_shows_lost_writes_and_deletes(model: str, rows: str, word: str) -> None:
+    values = [
+        [["w", 1, 4], ["w", 2, 5]],
+        [["r", 1, 4], ["delete", 1]],
+        [["rp", "true", json.loads(rows)]],
+    ]
+    entries = [
+        {"type": kind, "process": 0, "f": "txn", "value": value, "final?": value is values[-1]}
+        for value in values
+        for kind in ("invoke", "ok")
+    ]
+    assert hearsay.check(entries, workload="wr", consistency_model=model).word == word
+
+
+def test_scan_must_find_the_rows_of_the_initial_state() -> None:
+    history = parse_history('0: txn { scan a z } -> ["a", 5] [0, 1]')
+    assert hearsay.check(history, workload="wr", initial={"a": 5, "z": 6})
+    assert hearsay.check(history, workload="wr", initial={"a": 5, "b": 6}).word == "invalid"
 
 
 @pytest.mark.parametrize(("second", "word"), [("ok", "invalid"), ("fail", "valid")])
