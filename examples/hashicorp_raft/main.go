@@ -10,6 +10,7 @@ import (
 	"log"
 	"net"
 	"os"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -76,10 +77,10 @@ type peers map[raft.ServerID]raft.ServerAddress
 
 func (p peers) ServerAddr(id raft.ServerID) (raft.ServerAddress, error) { return p[id], nil }
 
-func handle(node *raft.Raft, state *store, command request) answer {
+func handle(node *raft.Raft, log raft.LogStore, state *store, command request) answer {
 	switch command.Op {
 	case "status":
-		return status(node, state)
+		return status(node, log, state)
 	case "read":
 		return read(node, state, command.Key)
 	case "transfer":
@@ -123,28 +124,34 @@ func failure(err error) answer {
 	return answer{"error": err.Error()}
 }
 
-func status(node *raft.Raft, state *store) answer {
+func status(node *raft.Raft, log raft.LogStore, state *store) answer {
 	stats, role := node.Stats(), node.State()
 	if node.Stats()["term"] != stats["term"] {
 		return answer{"refused": "the term has changed meanwhile"}
 	}
 	state.mutex.Lock()
 	defer state.mutex.Unlock()
+	// The store never gets the empty entry with which each leader begins, but has not missed it.
+	applied, commit := state.Index, must(strconv.ParseUint(stats["commit_index"], 10, 64))
+	var next raft.Log
+	for applied < commit && log.GetLog(applied+1, &next) == nil && next.Type != raft.LogCommand {
+		applied++
+	}
 	return answer{
 		"term":          json.Number(stats["term"]),
 		"role":          role.String(),
-		"commit_index":  json.Number(stats["commit_index"]),
-		"applied_index": state.Index,
+		"commit_index":  commit,
+		"applied_index": applied,
 		"digest":        state.Digest,
 	}
 }
 
-func serve(node *raft.Raft, state *store, connection net.Conn) {
+func serve(node *raft.Raft, log raft.LogStore, state *store, connection net.Conn) {
 	defer connection.Close()
 	requests, answers := json.NewDecoder(connection), json.NewEncoder(connection)
 	for {
 		var command request
-		if requests.Decode(&command) != nil || answers.Encode(handle(node, state, command)) != nil {
+		if requests.Decode(&command) != nil || answers.Encode(handle(node, log, state, command)) != nil {
 			return
 		}
 	}
@@ -185,7 +192,7 @@ func main() {
 
 	listener := must(net.Listen("tcp", *clientAddress))
 	for {
-		go serve(node, state, must(listener.Accept()))
+		go serve(node, disk, state, must(listener.Accept()))
 	}
 }
 

@@ -43,7 +43,8 @@ class Status(Struct, frozen=True, kw_only=True, omit_defaults=True):
             "follower" or "candidate", means that the node does not lead.  A "spare" holds no
             replica, and so need not catch up.
         commit_index: The index of the last entry that the node knows to be committed.
-        applied_index: The index of the last entry that its state reflects.
+        applied_index: The index of the last entry that its state reflects.  Entries that change
+            nothing count, too; otherwise an idle node would seem to lag behind its commit index.
         digest: Any int, str or bytes that is equal for equal states, on every node.
     """
 
