@@ -516,6 +516,9 @@ class Ok(
     def __eq__(self, other: object) -> bool:
         return type(other) is Ok and self.values == other.values
 
+    def __ne__(self, other: object) -> bool:
+        return not self == other  # Struct has a `__ne__` of its own, which compares identity.
+
     def __hash__(self) -> int:
         return hash(self.values)
 

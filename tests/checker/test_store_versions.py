@@ -56,3 +56,9 @@ def test_version_survives_the_journal_and_other_processes(answer: object) -> Non
 def test_client_program_reports_a_version() -> None:
     _, outcome = decode_answer(b'{"id": 1, "type": "ok", "values": [3], "version": 9}')
     assert repr(outcome) == "Ok(3, version=9)"
+
+
+def test_outcomes_differ_by_their_answers_and_not_by_their_versions() -> None:
+    outcomes = [Ok(3, version=9), Ok(3), Ok(4, version=9)]
+    assert [it == Ok(3, version=8) for it in outcomes] == [True, True, False]
+    assert [it != Ok(3, version=8) for it in outcomes] == [False, False, True]

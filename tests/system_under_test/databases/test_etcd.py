@@ -17,7 +17,8 @@ from hearsay import CompareAndSet, Node, Ok, Poll, Read, Txn
 from hearsay.system_under_test.databases.etcd import Client, encode
 from tests.skips import require_program
 
-SEVEN = {"kvs": [{"value": encode(7), "mod_revision": "2"}]}
+ABSENT = {"header": {"revision": "2"}}
+SEVEN = {**ABSENT, "kvs": [{"value": encode(7), "mod_revision": "2"}]}
 COMMITTED = {"succeeded": True, "header": {"revision": "3"}}
 
 
@@ -52,7 +53,7 @@ def client_of(*connections: list[bytes]) -> Iterator[tuple[Client, list[str]]]:
 
 def test_a_compare_and_set_that_finds_another_value_only_reads() -> None:
     with client_of([answer(SEVEN)]) as (client, paths):
-        assert client.call(CompareAndSet("k", 1, 2)) == Ok(7)
+        assert repr(client.call(CompareAndSet("k", 1, 2))) == "Ok(7, version=2)"
     assert paths == ["/v3/kv/range"]
 
 
@@ -61,12 +62,12 @@ def test_a_compare_and_set_that_finds_another_value_only_reads() -> None:
 )
 def test_a_write_or_a_second_key_needs_a_commit(call: CompareAndSet | Txn, reads: int) -> None:
     with client_of([*[answer(SEVEN)] * reads, answer(COMMITTED)]) as (client, paths):
-        assert client.call(call) == Ok(*((7,) * reads))
+        assert repr(client.call(call)) == repr(Ok(*((7,) * reads), version=3))
     assert paths == [*["/v3/kv/range"] * reads, "/v3/kv/txn"]
 
 
 def test_the_client_connects_again_after_an_answer_that_ends_with_the_connection() -> None:
-    with client_of([answer(SEVEN, has_length=False)], [answer({})]) as (client, _):
+    with client_of([answer(SEVEN, has_length=False)], [answer(ABSENT)]) as (client, _):
         assert client.call(Read("k")) == Ok(7)
         assert client.call(Read("k")) == Ok(None)
 
