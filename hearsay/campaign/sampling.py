@@ -187,7 +187,7 @@ _FAULT_MIXES: Final = (
 def _mixes_for_pool(first: str) -> list[_FaultMix]:
     mix = partial(_FaultMix, kinds=(first,), extra=3, first_turn=_SOON)
     return [
-        mix(4.5, always=_AT_EVENTS),
+        mix(4.5, first_turn=_FIRST, always=_AT_EVENTS),
         mix(4, always=_OVERLAPPING),
         mix(3.5, always=_SERIAL),
         mix(3, always={**_OVERLAPPING, AT_ONCE: "3"}),

@@ -67,9 +67,10 @@ def test_values_written_twice_and_written_nils_are_decided(lists: bool, depth: i
 
 @pytest.mark.deep
 def test_deletes_and_scans_are_checked_as_brute_force_checks_them(depth: int) -> None:
-    counts = with_deletes_and_scans(range(60 * depth))
+    counts = with_deletes_and_scans(range(300 * depth))  # Only one history in 60 has a PMP.
     assert counts["Inconclusive"] == counts["NOTHING_TO_CHECK"]
-    assert counts["Valid"] > 100 * depth
+    assert counts["Valid"] > 500 * depth
+    assert counts["G2"]
     assert counts["PMP"]
 
 

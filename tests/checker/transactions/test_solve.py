@@ -81,13 +81,11 @@ def test_learning_alone_orders_what_is_too_large_to_deduce(is_snapshot: bool) ->
 @pytest.mark.deep
 def test_the_order_of_processes_guides_a_search_that_need_not_respect_it() -> None:
     problem = polygraph(hidden(skewed(400, 0.9, 0.1)), sessions=False, is_snapshot=True)
-    for process, expected in (
-        (problem.process, Solution.ORDER),
-        (np.arange(400), Solution.UNKNOWN),
-    ):
+    for process, gives_up in ((problem.process, False), (np.arange(400), True)):
         deduced = deduce(solve._preprocess(replace(problem, process=process)), no_deadline)
         assert deduced is not None
-        assert solve._search(deduced, Budget(), conflicts_max=100) is expected
+        found = solve._search(deduced, Budget(), conflicts_max=100)
+        assert found is Solution.UNKNOWN if gives_up else isinstance(found, np.ndarray)
 
 
 @pytest.mark.parametrize(
