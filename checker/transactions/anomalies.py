@@ -30,8 +30,10 @@ from hearsay.checker.transactions.cycles.classes import EDGE_NAMES, Step
 from hearsay.checker.transactions.cycles.find import EXAMPLES_MAX, Cycle
 from hearsay.checker.transactions.describer import TxnDescriber
 from hearsay.checker.transactions.inference.base import Inferred
+from hearsay.checker.transactions.scans import known_rows_missed
 from hearsay.checker.verdict import Anomaly, Dependency
-from hearsay.histories.call import Scan, answered_steps, rows_of
+from hearsay.histories.call import Ok, Scan, answered_steps, rows_of
+from hearsay.histories.final_reads import steps_of
 from hearsay.histories.formatting import join_names
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key, describe_value
@@ -648,11 +650,32 @@ def wrong_rows(history: History, describer: TxnDescriber) -> Iterator[Finding]:
                 else:
                     continue
                 action = f"scanned and found {describe_key(key)} -> {describe_value(value)}"
-                yield Finding(
-                    kind="wrong-row",
-                    txns=(row,),
-                    description=f"T1 {action}, {problem}",
-                    details=tuple(describer.legend((row,))),
-                    headline=f"{describer.processes(row)} {action}, {problem}",
-                )
+                yield _scan_finding("wrong-row", row, f"{action}, {problem}", describer)
                 break
+
+
+def missed_matches(history: History, describer: TxnDescriber) -> Iterator[Finding]:
+    """Yield a finding for each row that a predicate misses, although its transaction knew it.
+
+    That is no phantom.  A scan without a predicate has read nil there, which other checks report.
+    """
+    for row, op in enumerate(history.ops):
+        for position, step in enumerate(steps_of(op.call) if type(op.outcome) is Ok else ()):
+            if type(step) is not Scan or not step.where:
+                continue
+            for key, value in known_rows_missed(op, position).items():
+                problem = (
+                    f"scanned and did not find {describe_key(key)}, although the same transaction"
+                    f" had read or written the matching value {describe_value(value)} there"
+                )
+                yield _scan_finding("internal", row, problem, describer)
+
+
+def _scan_finding(kind: str, row: int, problem: str, describer: TxnDescriber) -> Finding:
+    return Finding(
+        kind=kind,
+        txns=(row,),
+        description=f"T1 {problem}",
+        details=tuple(describer.legend((row,))),
+        headline=f"{describer.processes(row)} {problem}",
+    )

@@ -36,6 +36,7 @@ from hearsay.checker.transactions.anomalies import (
     cycle_finding,
     describe_violated_levels,
     find_vanishing_txns,
+    missed_matches,
     non_cycle_findings,
     wrong_rows,
 )
@@ -216,9 +217,11 @@ def analyze_history(
     strict = dict.fromkeys("read-committed" if it in ALLOW_PHANTOMS else it for it in models)
     result = analyze(columns_of(history, workload, keys.reads), workload, strict, budget, assumed)
     describer = TxnDescriber(result.inferred, is_list_append=False)
-    wrong = tuple(islice(wrong_rows(history, describer), EXAMPLES_MAX))
-    if wrong:
-        return _with_findings(result, wrong, (wrong[0].kind,))
+    for find in (wrong_rows, missed_matches):
+        found = tuple(islice(find(history, describer), EXAMPLES_MAX))
+        shown = _with_findings(result, found, (it.kind for it in found))
+        if not shown.satisfies(models):
+            return shown
     item_models = [model for model in models if model in ALLOW_PHANTOMS]
     if not result.satisfies(strict):
         item_models, budget = list(models), budget.for_evidence()
@@ -232,8 +235,8 @@ def analyze_history(
         return result
     scan, key = keys.undecided
     reason = (
-        f"the predicate of {describe_call(scan)!r} cannot be decided: the scan did not return"
-        f" {describe_key(key)}, which does not show what that key held"
+        f"the predicate of {describe_call(scan)!r} cannot be decided: the history does not show"
+        f" whether the scan had to return {describe_key(key)}"
     )
     return replace(result, ambiguity=result.ambiguity or reason)
 
@@ -662,18 +665,20 @@ def _count_observations(columns: TxnColumns) -> Observations:
     """Count the informative reads.
 
     A read counts if it saw a value that some operation wrote, or if it found nothing in a key that
-    some operation may have written. The initial state counts as written.
+    some operation may have written. The initial state counts as written, and a delete does not.
     """
     is_written = np.zeros(len(columns.values), dtype=np.bool_)
     is_written[columns.argument[columns.f == WRITE]] = True
     is_informative = is_written[columns.seen]
+    is_write = columns.f == WRITE
     if any(map(columns.values.count, EMPTY_VALUES)):  # Some versions stand for "nothing is there".
         nothing = [version for version, value in enumerate(columns.values) if value in EMPTY_VALUES]
         is_informative &= ~np.isin(columns.seen, nothing)
+        is_write &= ~np.isin(columns.argument, nothing)
     informative = np.diff(np.concatenate([[0], np.cumsum(is_informative)])[columns.seen_offset])
     outcome = np.repeat(columns.outcome, np.diff(columns.offset))
     written = np.array([value is not None for value in columns.initial], dtype=np.bool_)
-    written[columns.key[(columns.f == WRITE) & (outcome != FAILED)]] = True
+    written[columns.key[is_write & (outcome != FAILED)]] = True
     answered = (columns.f == READ) & (outcome == OK)
     used = int(np.count_nonzero(answered & ((informative > 0) | written[columns.key])))
     return Observations(used=used, what="reads that revealed state")

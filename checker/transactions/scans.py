@@ -41,9 +41,17 @@ def has_scans(history: History) -> bool:
 def item_reads(op: Op, position: int) -> list[tuple[str, Value]]:
     """Return the reads of a scan that count even where phantoms are allowed.
 
-    These are the rows that it found, and the absence of a row that its transaction had read or
-    written before.
+    These are the rows that it found, and the absence of the ``known_rows_missed``.  With a
+    predicate, such a row need not be absent, since it may hold another value now.
     """
+    scan, answer = next(islice(answered_steps(op.call, op.outcome), position, None))
+    assert isinstance(scan, Scan)
+    absent = () if scan.where else known_rows_missed(op, position)
+    return rows_of(answer) + [(key, None) for key in absent]
+
+
+def known_rows_missed(op: Op, position: int) -> dict[str, Value]:
+    """Return the matching rows that a scan lacks, although its transaction read or wrote them."""
     *before, (scan, answer) = islice(answered_steps(op.call, op.outcome), position + 1)
     assert isinstance(scan, Scan)
     known: dict[str, Value] = {}
@@ -53,17 +61,16 @@ def item_reads(op: Op, position: int) -> list[tuple[str, Value]]:
             known.update(rows_of(seen))
         else:
             known[step.key] = step.value if type(step) is Write else seen
-    rows = rows_of(answer)
-    expected = (key for key, it in known.items() if it is not None and scan.covers(key))
-    found = {key for key, _ in rows}
-    return rows + [(key, None) for key in expected if key not in found and not scan.where]
+    found = dict(rows_of(answer))
+    expected = (key for key, value in known.items() if scan.covers(key) and scan.selects(value))
+    return {key: known[key] for key in expected if key not in found}
 
 
 class ScannedKeys:
     """Every value that each key of a history can hold, from which the reads of a scan follow.
 
     Attributes:
-        undecided: A scan and a key of which it is not known what the scan saw, once one was met.
+        undecided: A scan and a key that it may or may not have had to return, once one was met.
     """
 
     def __init__(self, history: History) -> None:
@@ -85,6 +92,8 @@ class ScannedKeys:
         assert isinstance(scan, Scan)
         rows = rows_of(answer)
         found = {key for key, _ in rows}
+        for key in (key for key, value in rows if scan.selects(value) is None):
+            self.undecided = self.undecided or (scan, key)
         own = {step.key: step.value for step, _ in before if type(step) is Write}
         indices = range(bisect_left(self._keys, scan.key), len(self._keys))
         for key in takewhile(scan.covers, map(self._keys.__getitem__, indices)):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
@@ -183,9 +184,8 @@ class TxnCodec:
 
     def _row_name(self, store: Data, key: Data) -> str:
         """Return the name of a key in a map of rows.  In JSON, the key 1 is "1" there."""
-        is_number = isinstance(key, str) and key.removeprefix("-").isdecimal()
-        if is_number and key not in self.steps.text_keys:
-            key = int(str(key))
+        if isinstance(key, str) and _NUMBER.fullmatch(key) and key not in self.steps.text_keys:
+            key = float(key) if "." in key else int(key)
         return self._name(store, key)
 
     def _name(self, store: Data, key: Data) -> str:
@@ -280,6 +280,7 @@ LIST_TXNS: Final = TxnCodec(("append",))
 REGISTER_TXNS: Final = TxnCodec(("write",))
 MIXED_TXNS: Final = TxnCodec(("append", "write"))
 
+_NUMBER: Final = re.compile(r"-?\d+(\.\d+)?")
 _READS: Final = ("r", "read", "rp")
 _STEP_SYNTAX: Final = {
     "read": "[:r key value]",

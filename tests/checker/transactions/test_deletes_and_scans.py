@@ -139,12 +139,45 @@ INIT = ("init", "{:x 0, :y 0}")
         # The key x may have held 0 or 2, and nobody knows what :prime selects.
         ("[[:rp [:= 1] {}] [:w :x 1]]", "[[:r :y 0] [:w :x 2]]", "Inconclusive"),
         ("[[:rp :prime {}] [:w :x 1]]", "[[:r :y 0]]", "Inconclusive"),
+        ("[[:rp :prime {:x 0, :y 0}]]", "[[:r :y 0]]", "Inconclusive"),
     ],
 )
 def test_elles_predicates(one: str, other: str, expected: str, tmp_path: Path) -> None:
     verdict = check_edn(tmp_path, INIT, ("txn", one), ("txn", other))
     assert word_for(verdict) == expected
     assert not isinstance(verdict, Inconclusive) or "cannot be decided" in verdict.detail
+
+
+@pytest.mark.parametrize(
+    ("steps", "model", "expected"),
+    [
+        ("[:r :x 0] [:rp [:= 0] {:y 0}]", "repeatable-read", "internal"),
+        ("[:r :x 0] [:rp [:= 0] {:y 0}]", "read-committed", "Valid"),
+        ("[:w :y 3] [:rp [:= 3] {}]", "repeatable-read", "internal"),
+        ("[:rp [:= 0] {:x 0, :y 0}] [:rp [:= 0] {:y 0}]", "repeatable-read", "internal"),
+        ("[:r :x 0] [:rp [:= 1] {}]", "repeatable-read", "Valid"),
+    ],
+)
+def test_predicate_must_find_the_matching_rows_that_its_transaction_knows(
+    steps: str, model: str, expected: str, tmp_path: Path
+) -> None:
+    calls = (INIT, ("txn", f"[{steps}]"), ("txn", "[[:w :x 1]]"))
+    assert word_for(check_edn(tmp_path, *calls, model=model)) == expected
+
+
+@pytest.mark.parametrize("key", [1, -1, 1.5, "1"])
+def test_keys_in_a_json_map_are_those_of_the_steps(key: object) -> None:
+    entries = [
+        {"type": kind, "process": 0, "f": "txn", "value": [step]}
+        for step in (["w", key, 7], ["rp", "true", {str(key): 7}])
+        for kind in ("invoke", "ok")
+    ]
+    assert hearsay.check(entries, workload="wr").word == "valid"
+
+
+def test_a_delete_does_not_make_empty_reads_informative() -> None:
+    history = parse_history("0: txn { write a nil } [0, 1]\n0: txn { scan a z } -> [] [2, 3]")
+    assert isinstance(check(history, workload="wr"), Inconclusive)
 
 
 @pytest.mark.parametrize(("last", "expected"), [("2", "Valid"), ("nil", "Invalid")])
