@@ -85,16 +85,12 @@ class AssertionFiles:
 def count_true_assertions(path: Path) -> int:
     """Return how many true assertions are in the file of a program that has ended well.
 
-    Such a program has written all that it meant to, so a last line without a newline gets one.
-
     Raises:
         ValueError: A line is malformed.
     """
-    with wrap_os_errors(path), path.open("ab+") as file:
-        file.seek(0)
-        if (text := file.read()) and not text.endswith(b"\n"):
-            file.write(b"\n")
-    return sum(it.is_true for it in map(parse_assertion, text.splitlines()) if it is not None)
+    with wrap_os_errors(path), suppress(FileNotFoundError), path.open("rb") as file:
+        return sum(it.is_true for it in map(parse_assertion, file) if it is not None)
+    return 0
 
 
 class AssertionFollower:
@@ -107,11 +103,11 @@ class AssertionFollower:
         self._reported: set[str] = set()
 
     def new_violations(self) -> Iterator[Assertion]:
-        """Yield the first violation of each assertion, once its line is complete."""
+        """Yield the first violation of each assertion, once its record is complete."""
         for line in self._new_lines():
             try:
                 assertion = parse_assertion(line)
-            except ValueError:  # The check of the run warns of it.
+            except ValueError:  # The check of the run warns of it, unless it is the torn last line.
                 continue
             if assertion and assertion.is_violated and assertion.message not in self._reported:
                 self._reported.add(assertion.message)
@@ -128,8 +124,10 @@ class AssertionFollower:
             if file.read(len(self._last_line)) != self._last_line:
                 # The node's command has run a second program, whose SDK began the file anew.
                 self._offset, self._last_line = file.seek(0), b""
-            if lines := file.read().split(b"\n")[:-1]:
+            *lines, rest = file.read().split(b"\n")
+            if lines:
                 self._offset += sum(len(line) + 1 for line in lines)
                 self._last_line = lines[-1] + b"\n"
-            return lines
+            # The rest may lack only its newline.  It is read again, since it may also be half done.
+            return [*lines, rest]
         return []

@@ -22,9 +22,10 @@ def read_assertions(run: RunDirectory) -> tuple[dict[str, bool], list[str]]:
         with wrap_os_errors(path), path.open("rb") as file:
             for number, line in enumerate(file, start=1):
                 try:
-                    assertion = parse_assertion(line) if line.endswith(b"\n") else None
+                    assertion = parse_assertion(line)
                 except ValueError as error:
-                    problems.append(f"{path}:{number} ({error})")
+                    if line.endswith(b"\n"):
+                        problems.append(f"{path}:{number} ({error})")
                     continue
                 if assertion and assertion.must_hit:
                     name = f"{assertion.display_type} {assertion.message!r}"

@@ -97,9 +97,12 @@ def parse_assertion(line: bytes) -> Assertion | None:
         record = json.loads(text or "{}")  # Unlike msgspec, this accepts NaN among the details.
         # A lone surrogate could not be written to the journal.
         record = json.loads(json.dumps(record, ensure_ascii=False).encode(errors="replace"))
-        return msgspec.convert(record, _Record).antithesis_assert
+        assertion = msgspec.convert(record, _Record).antithesis_assert
     except (msgspec.ValidationError, RecursionError) as error:
         raise ValueError(str(error)) from error
+    if assertion is None and '"assert_type"' in text:
+        raise ValueError('an assertion must have the form {"antithesis_assert": {...}}')
+    return assertion
 
 
 def is_sdk_banner(line: str) -> bool:

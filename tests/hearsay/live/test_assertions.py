@@ -142,14 +142,15 @@ def test_all_that_the_real_sdk_writes_is_understood(tmp_path: Path, output: Path
     }
 
 
-def test_a_violation_is_reported_once_when_its_line_is_complete(output: Path) -> None:
+def test_a_violation_is_reported_once_when_its_record_is_complete(output: Path) -> None:
     follower = AssertionFollower(output)
     assert messages(follower) == []
     text = violation("a") * 2 + violation("b", float("nan"))
     output.write_text(text[:-9])
     assert messages(follower) == ["a"]
-    output.write_text(text)
+    output.write_text(text.rstrip("\n"))
     assert messages(follower) == ["b"]
+    output.write_text(text)
     assert messages(follower) == []
     output.write_text(violation("truncated") + text)
     assert messages(follower) == ["truncated"]
@@ -187,7 +188,10 @@ def test_a_released_file_is_read_once_more_at_the_end(tmp_path: Path) -> None:
     assert [it.message for _, it in files.new_violations()] == ["by a daemon"]
 
 
-@pytest.mark.parametrize("line", ['{"anti', "[]", '{"antithesis_assert": {"hit": true}}'])
+@pytest.mark.parametrize(
+    "line",
+    ['{"anti', "[]", '{"antithesis_assert": {"hit": true}}', '{"assert_type": "always"}'],
+)
 def test_a_malformed_line_gets_a_warning_unless_it_is_torn(output: Path, line: str) -> None:
     run = RunDirectory(output.parents[1])
     output.write_text(line)
