@@ -54,7 +54,9 @@ class Slow(Struct, frozen=True, tag_field="condition", tag="slow"):
     def __post_init__(self) -> None:
         _require_positive("latency_ns", self.latency_ns)
         if not 0 <= self.jitter_ns <= self.latency_ns:
-            raise BadField("jitter_ns", f"{self.jitter_ns} is not in 0..{self.latency_ns}")
+            raise BadField(
+                "jitter_ns", f"must be between 0 and the latency of {self.latency_ns / 1e6:g} ms"
+            )
 
 
 class Throttled(Struct, frozen=True, tag_field="condition", tag="throttle"):

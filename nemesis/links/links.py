@@ -49,11 +49,12 @@ class Links:
             await self._firewall.impose(links, condition)
             return
         if _between_nodes(links) and not self._layer.has_peer_traffic:
-            otherwise = f"; or else {USE_HOSTS}" if isinstance(self._layer, ProxyLayer) else ""
+            has_proxies = isinstance(self._layer, ProxyLayer)
             raise IneffectiveFault(
-                "the nodes never contacted each other through Hearsay's proxies, so it cannot cut"
-                " their links; configure them with the addresses from Node.address_of() or"
-                f" Node.peers{otherwise}; {DECLARE_PORTS}"
+                f"the nodes never contacted each other through Hearsay's"
+                f" {'proxies' if has_proxies else 'network'}, so it cannot cut their links;"
+                " configure them with the addresses from Node.address_of() or Node.peers"
+                + (f"; or else {USE_HOSTS}; {DECLARE_PORTS}" if has_proxies else "")
             )
         await self._layer.impose(links, condition)
         self._bypasses.begin(links, condition)

@@ -136,7 +136,7 @@ def test_a_broken_law_names_step_and_field(steps: tuple[TimedFault, ...], proble
         ('"partition:isolate"', '"explode"', "step 0: fault.kind: Invalid value 'explode'"),
         ('"leader"', '"boss"', "step 0: fault.target.role: Invalid value 'boss'"),
         ('"latency_ns": 5', '"latency_ns": 0', "step 1: fault: latency_ns: 0 is not positive"),
-        ('"jitter_ns": 0', '"jitter_ns": 6', "step 1: fault: jitter_ns: 6 is not in 0..5"),
+        ('"jitter_ns": 0', '"jitter_ns": 6', "step 1: fault: jitter_ns: must be between 0 and the"),
         ('"steps": [', '"steps": 3, "x": [', "steps: must be a list, but is an integer"),
     ],
 )
