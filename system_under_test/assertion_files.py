@@ -83,7 +83,7 @@ class AssertionFiles:
 
 
 def count_true_assertions(path: Path) -> int:
-    """Return how many true assertions are in the file of a program that has ended well.
+    """Return how many true assertions are in the file of a program that has ended by itself.
 
     Raises:
         ValueError: A line is malformed.

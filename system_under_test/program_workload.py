@@ -178,7 +178,8 @@ class ProgramRunner:
             *(f"output: {line}" for line in output),
         )
         try:
-            held = 0 if status else count_true_assertions(assertions)
+            # After any other end, the last record may be torn.
+            held = count_true_assertions(assertions) if status in (0, EXIT_UNAVAILABLE) else 0
         except ValueError as error:  # It may have been meant as a violation.
             raise ProgramError(
                 f"the test program {argv} wrote a malformed assertion to {assertions}: {error}"

@@ -44,7 +44,7 @@ from hearsay.checker.transactions.common_jit import GARBAGE
 from hearsay.checker.transactions.cycles.find import EXAMPLES_MAX, find_cycles
 from hearsay.checker.transactions.cycles.graph import cyclic_edge_mask
 from hearsay.checker.transactions.cycles.simplification import simplify_cycles
-from hearsay.checker.transactions.describer import TxnDescriber
+from hearsay.checker.transactions.describer import TxnDescriber, describe_scan
 from hearsay.checker.transactions.inference.base import Inferred, distinct, writer_mask
 from hearsay.checker.transactions.inference.client_orders import with_client_orders
 from hearsay.checker.transactions.inference.lists import infer_from_lists
@@ -76,7 +76,7 @@ from hearsay.checker.verdict import Inconclusive, Invalid, Observations, Verdict
 from hearsay.histories.call import EMPTY_VALUES
 from hearsay.histories.formatting import format_count
 from hearsay.histories.history import History
-from hearsay.histories.notation import describe_call, describe_key
+from hearsay.histories.notation import describe_key
 from hearsay.histories.txn_columns import (
     FAILED,
     OK,
@@ -235,7 +235,7 @@ def analyze_history(
         return result
     scan, key = keys.undecided
     reason = (
-        f"the predicate of {describe_call(scan)!r} cannot be decided: the history does not show"
+        f"the predicate of {describe_scan(scan)!r} cannot be decided: the history does not show"
         f" whether the scan had to return {describe_key(key)}"
     )
     return replace(result, ambiguity=result.ambiguity or reason)

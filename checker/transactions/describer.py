@@ -109,7 +109,7 @@ class TxnDescriber:
             if type(step) is Scan:
                 rows = [f"{describe_key(k)}: {describe_value(v)}" for k, v in rows_of(answer)]
                 found = f" -> {{{excerpt(rows, (), _ELEMENTS_SHOWN)}}}" if is_answered else ""
-                yield None, _describe_scan(step) + found
+                yield None, describe_scan(step) + found
             elif type(step) is Read and is_answered:
                 yield name, f"read {describe_key(name)} -> {describe_value(answer)}"
             else:
@@ -413,7 +413,7 @@ class TxnDescriber:
         yield f"But {self.dependency(steps[-1], (name[steps[-1].src], name[steps[-1].dst]))}"
 
 
-def _describe_scan(scan: Scan) -> str:
+def describe_scan(scan: Scan) -> str:
     """Describe a scan: ``scan k1 k5``, ``scan all keys where mod 2 1``."""
     is_whole = not scan.key and scan.end is None
     text = "scan all keys" if is_whole else describe_call(Scan(scan.key, scan.end))

@@ -130,9 +130,12 @@ def test_program_that_cannot_be_started_is_the_users_error(command: Any, tmp_pat
         outcome_of(command, tmp_path)
 
 
-def test_last_assertion_needs_no_newline_but_must_be_well_formed(tmp_path: Path) -> None:
+@pytest.mark.parametrize("status", [0, 75])
+def test_last_assertion_needs_no_newline_but_must_be_well_formed(
+    status: int, tmp_path: Path
+) -> None:
     node = node_in(tmp_path)
-    script = asserting(condition=False).replace("echo", "printf %s")
+    script = asserting(condition=False).replace("echo", "printf %s") + f"; exit {status}"
     asyncio.run(Programs({"a": ["sh", "-c", script]}).connect(node, [node]).call(RUN))
     assert len(node.assertions.new_violations()) == 1
     with pytest.raises(ProgramError, match="malformed assertion"):

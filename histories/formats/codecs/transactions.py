@@ -185,7 +185,7 @@ class TxnCodec:
     def _row_name(self, store: Data, key: Data) -> str:
         """Return the name of a key in a map of rows.  In JSON, the key 1 is "1" there."""
         if isinstance(key, str) and _NUMBER.fullmatch(key) and key not in self.steps.text_keys:
-            key = float(key) if "." in key else int(key)
+            key = int(key) if key.removeprefix("-").isdecimal() else float(key)
         return self._name(store, key)
 
     def _name(self, store: Data, key: Data) -> str:
@@ -280,7 +280,7 @@ LIST_TXNS: Final = TxnCodec(("append",))
 REGISTER_TXNS: Final = TxnCodec(("write",))
 MIXED_TXNS: Final = TxnCodec(("append", "write"))
 
-_NUMBER: Final = re.compile(r"-?\d+(\.\d+)?")
+_NUMBER: Final = re.compile(r"-?\d+(\.\d+)?(e[-+]?\d+)?")
 _READS: Final = ("r", "read", "rp")
 _STEP_SYNTAX: Final = {
     "read": "[:r key value]",

@@ -165,7 +165,7 @@ def test_predicate_must_find_the_matching_rows_that_its_transaction_knows(
     assert word_for(check_edn(tmp_path, *calls, model=model)) == expected
 
 
-@pytest.mark.parametrize("key", [1, -1, 1.5, "1"])
+@pytest.mark.parametrize("key", [1, -1, 1.5, 1e-7, "1"])
 def test_keys_in_a_json_map_are_those_of_the_steps(key: object) -> None:
     entries = [
         {"type": kind, "process": 0, "f": "txn", "value": [step]}
