@@ -77,9 +77,9 @@ def test_correct_nodes_have_no_failing_future(futures: int) -> None:
 
 
 @pytest.mark.full
-def test_a_run_that_was_valid_by_luck_has_failing_futures() -> None:
-    plan = sample_plan(2, {**SMALL, "bug": "old-term-commit"})
-    assert isinstance(simulate(plan).verdict(Budget()), Valid)
+def test_a_bug_that_needs_luck_shows_in_some_futures_but_not_in_all() -> None:
+    plans = (sample_plan(seed, {**SMALL, "bug": "old-term-commit"}) for seed in range(40))
+    plan = next(it for it in plans if isinstance(simulate(it).verdict(Budget()), Invalid))
     kinds: set[type[Verdict]] = set()
     for seed in range(40):
         kinds.add(type(simulate(branch(plan, SECOND, seed)).verdict(Budget())))
