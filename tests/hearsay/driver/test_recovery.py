@@ -128,6 +128,23 @@ def test_keys_stay_in_use_until_they_are_changed_again(workload: str, how: str) 
     assert store.result() in (NEVER + "some keys", NEVER + "changes" if how == "hangs" else "")
 
 
+@pytest.mark.parametrize("is_for_ever", [False, True])
+def test_an_unreliable_system_is_blamed_only_for_a_long_series_of_failures(
+    *, is_for_ever: bool
+) -> None:
+    others, late_swaps = count(), count()
+
+    def behave(request: Request) -> Reply:
+        if request.now < HEALED_AT:
+            return SERVES
+        if not (swaps(request) and request.node == 2):
+            return SERVES if next(others) % 7 else REFUSES
+        is_late = request.now > HEALED_AT + RECOVERY_MAX
+        return SERVES if is_late and not is_for_ever and next(late_swaps) > 1 else HANGS
+
+    assert FakeStore(behave).result() == (NEVER + "some nodes" if is_for_ever else "valid")
+
+
 def test_nodes_count_even_if_some_of_their_calls_failed_before_the_fault() -> None:
     def behave(request: Request) -> Reply:
         is_hit = request.now < SECOND // 2 or (request.node == 1 and request.now > FAULT_AT)
