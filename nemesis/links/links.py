@@ -51,7 +51,7 @@ class Links:
         if _between_nodes(links) and not self._layer.has_peer_traffic:
             has_proxies = isinstance(self._layer, ProxyLayer)
             raise IneffectiveFault(
-                f"the nodes never contacted each other through Hearsay's"
+                "the nodes never contacted each other through Hearsay's"
                 f" {'proxies' if has_proxies else 'network'}, so it cannot cut their links;"
                 " configure them with the addresses from Node.address_of() or Node.peers"
                 + (f"; or else {USE_HOSTS}; {DECLARE_PORTS}" if has_proxies else "")
