@@ -1,12 +1,18 @@
-"""Find acknowledged changes that the final reads lack, and registers on which they disagree."""
+"""Find committed changes that the final reads lack, and registers on which they disagree.
+
+A final read must reflect each change that was *confirmed* before the read began. An acknowledgement
+confirms a change. A call of unknown outcome is confirmed, with all its changes, by the first answer
+that shows one of them. Until then it may take effect at any time, even between two final reads.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Iterator, Sequence
+from collections.abc import Hashable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
+from itertools import combinations
 from typing import Final, Literal, TypeAlias
 
-from hearsay.checker.by_workload.common import anomaly, elements_of
+from hearsay.checker.by_workload.common import anomaly, elements_of, identities_of
 from hearsay.checker.by_workload.missed_writes import Access, Miss, with_short_proof
 from hearsay.checker.verdict import SHOWN_MAX, Anomaly, Invalid, Verdict, with_left_out, with_loss
 from hearsay.histories.call import (
@@ -38,7 +44,7 @@ from hearsay.histories.final_reads import (
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key, describe_value
 from hearsay.histories.op import FOREVER, Op, precedes
-from hearsay.histories.values import strict_equal, value_key
+from hearsay.histories.values import fast_value_key, strict_equal, value_key
 
 _CHANGES: Final = frozenset({Write, CompareAndSet, Put, Append, Add, Increment, Enqueue, Send})
 
@@ -57,6 +63,7 @@ def with_losses(
     *,
     in_real_time: bool = False,
     order: WriteOrder = "reads",
+    allows_dirty_reads: bool = False,
     may_add_proof: bool = True,
 ) -> Verdict:
     """Return ``verdict`` with the lasting loss in sets, lists, counters and registers, if any.
@@ -69,6 +76,7 @@ def with_losses(
             it began. It has then found any loss already, under another name. Otherwise reads may be
             stale, and only a history that says which of them are final can show a loss.
         order: The order of writes that the checker demands, if it allows stale reads.
+        allows_dirty_reads: True if a read may show a write that never commits.
         may_add_proof: False if writes may mean something else here, as in a user's model.
     """
     if in_real_time and not isinstance(verdict, Invalid):
@@ -79,9 +87,12 @@ def with_losses(
     lost: list[Miss] = []
     diverged: list[Anomaly] = []
     order = "real time" if in_real_time else order
-    count = acknowledged = 0
+    count = acknowledged = acknowledged_lost = 0
     nouns: dict[str, None] = {}
-    for key, key_history in _key_histories(history, in_sessions=order == "session").items():
+    key_histories = _key_histories(history, in_sessions=order == "session")
+    witnesses = {} if allows_dirty_reads else _witnesses(key_histories.values())
+    for key, key_history in key_histories.items():
+        key_history.witnesses = witnesses
         is_collection = key_history.consists_of(Add, Append)
         if not is_collection and not is_ending_known:
             continue  # A register's last read in such a file may be just one more stale read.
@@ -102,7 +113,8 @@ def with_losses(
         else:
             continue
         nouns[noun] = None
-        acknowledged += len(key_history.acknowledged())
+        acknowledged += sum(isinstance(op.outcome, Ok) for op, _ in key_history.changes)
+        acknowledged_lost += sum(isinstance(op.outcome, Ok) for op, _ in missed)
         count += len(missed)
         lost += [key_history.miss(key, *each) for each in missed[: SHOWN_MAX - len(lost)]]
     if isinstance(verdict, Invalid):
@@ -111,7 +123,7 @@ def with_losses(
     elif count or diverged:
         found = tuple(miss.final_anomaly() for miss in lost) or tuple(diverged[:SHOWN_MAX])
         verdict = Invalid(found, more=(count or len(diverged)) - len(found))
-    return with_loss(verdict, count, acknowledged, " and ".join(nouns))
+    return with_loss(verdict, acknowledged_lost, acknowledged, " and ".join(nouns))
 
 
 def with_unread_keys(verdict: Verdict, history: History) -> Verdict:
@@ -146,32 +158,54 @@ class _KeyHistory:
     """The calls on one key: the steps that may have changed it, and its late reads by index.
 
     ``overwrites`` has, for the identity of a value, the writes whose clients knew of that value.
+    ``answers`` has every value that an acknowledged call saw. ``witnesses`` is the result of
+    ``_witnesses``, which all keys share.
     """
 
     initial: Value
     changes: list[tuple[Op, Call | MicroOp]] = field(default_factory=list)
     reads: dict[int, tuple[Op, Value]] = field(default_factory=dict)
     overwrites: dict[Hashable, list[tuple[Op, Value]]] = field(default_factory=dict)
+    answers: list[tuple[Op, Value]] = field(default_factory=list)
+    witnesses: dict[int, Op] = field(default_factory=dict)
 
     def consists_of(self, *kinds: type) -> bool:
         return bool(self.changes) and all(isinstance(step, kinds) for _, step in self.changes)
 
-    def acknowledged(self) -> list[tuple[Op, Call | MicroOp]]:
-        return [(op, step) for op, step in self.changes if isinstance(op.outcome, Ok)]
+    def reads_of_unknown_writes(self) -> Iterator[tuple[Op, Op]]:
+        """Yield (write, read) for the first answer with a value that only an unknown call wrote."""
+        is_collection = self.consists_of(Add, Append)
+        if not is_collection and not self.consists_of(Write, CompareAndSet):
+            return
+        writers = self._writers()
+        unread = {
+            fast_value_key(_written_value(step)): op
+            for op, step in self.changes
+            if not isinstance(op.outcome, Ok)
+            if all(each is op for each in writers[value_key(_written_value(step))])
+        }
+        for value in elements_of(self.initial) if is_collection else (None, self.initial):
+            unread.pop(fast_value_key(value), None)
+        for read, value in sorted(self.answers, key=lambda each: each[0].completed):
+            if not unread:
+                return
+            if not is_collection or isinstance(value, tuple):  # A text has no elements.
+                shown = identities_of(elements_of(value) if is_collection else (value,))
+                yield from ((unread.pop(each), read) for each in unread.keys() & shown)
 
     def missing_elements(self, final_values: _FinalReads) -> Iterator[tuple[Op, Op]]:
-        """Yield (addition, final read) for each acknowledged element that such a read lacks."""
+        """Yield (addition, final read) for each confirmed element that such a read lacks."""
         read_sets = [
             (read, set(map(value_key, elements_of(value))))
             for read, value in final_values
             if isinstance(value, tuple | None)  # Appends to a text have no elements.
         ]
-        for op, step in self.acknowledged():
+        for op, step in self.changes:
             value_id = value_key(_written_value(step))
             lacking = (
                 read
                 for read, value_ids in read_sets
-                if value_id not in value_ids and precedes(op, read)
+                if value_id not in value_ids and self._confirmed_before(op, read)
             )
             if (read := next(lacking, None)) is not None:
                 yield op, read
@@ -184,7 +218,7 @@ class _KeyHistory:
         for read, value in final_values:
             if not isinstance(value, int | None):
                 continue
-            acked = [(op, by) for op, by in steps if by > 0 and _acked_before(op, read)]
+            acked = [(op, by) for op, by in steps if by > 0 and self._confirmed_before(op, read)]
             lower_bound = start + sum(by for _, by in acked) + sum(by for _, by in steps if by < 0)
             deficit = lower_bound - (value or 0)
             missed = []
@@ -198,19 +232,19 @@ class _KeyHistory:
     def missing_writes(
         self, final_values: _FinalReads, order: WriteOrder
     ) -> Iterator[tuple[Op, Op]]:
-        """Yield (write, final read) for each acknowledged write that is newer than such a read."""
+        """Yield (write, final read) for each confirmed write that is newer than such a read."""
         writers = self._writers()
         origins = [
             (read, writers.get(value_key(value), []), self._overwriters(value, writers))
             for read, value in final_values
             if value_key(value) in writers or self._is_initial(value)
         ]
-        for op, _ in self.acknowledged():
+        for op, _ in self.changes:
             for read, sources, later in origins:
-                if precedes(op, read) and (
+                if self._confirmed_before(op, read) and (
                     not sources
                     or op.index in later
-                    or (order == "real time" and all(_acked_before(each, op) for each in sources))
+                    or (order == "real time" and self._all_confirmed_before(sources, op))
                 ):
                     yield op, read
                     break
@@ -229,27 +263,39 @@ class _KeyHistory:
             value, sources = _written_value(steps[-1]), self._writers().get(value_key(seen), [])
         name = full_key(change, key)
         write = Access(change, name, value, is_write=True, is_element=is_element)
-        return Miss(write, Access(read, name, seen), tuple(sources[-1:]))
+        witness = self.witnesses.get(change.index)
+        return Miss(write, Access(read, name, seen), self._with_witnesses(sources[-1:]), witness)
 
     def divergence(self, key: str, final_values: _FinalReads) -> Iterator[Anomaly]:
         """Report two final reads that differ, unless a write may still have been on its way."""
         writers = self._writers()
-        settled = {
-            value_key(value): (read, value)
-            for read, value in final_values
-            if (sources := writers.get(value_key(value)))
-            and all(_acked_before(op, other) for op in sources for other, _ in final_values)
-        }
-        if len(settled) > 1:
-            (one, this), (other, that), *_ = settled.values()
-            yield anomaly(
-                "lasting-divergence",
-                "Jepsen, final reads",
-                (writers[value_key(this)][-1], writers[value_key(that)][-1], one, other),
-                f"the final reads of {describe_key(key)} disagree: {_describe_reader(one)} read"
-                f" {describe_value(this)},"
-                f" and {_describe_reader(other)} read {describe_value(that)}",
-            )
+        written = [(read, value) for read, value in final_values if value_key(value) in writers]
+        for (one, this), (other, that) in combinations(written, 2):
+            these, those = writers[value_key(this)], writers[value_key(that)]
+            if (
+                not strict_equal(this, that)
+                and self._all_confirmed_before(these, other)
+                and self._all_confirmed_before(those, one)
+            ):
+                yield anomaly(
+                    "lasting-divergence",
+                    "Jepsen, final reads",
+                    (*self._with_witnesses((these[-1], those[-1])), one, other),
+                    f"the final reads of {describe_key(key)} disagree: {_describe_reader(one)} read"
+                    f" {describe_value(this)},"
+                    f" and {_describe_reader(other)} read {describe_value(that)}",
+                )
+                return
+
+    def _confirmed_before(self, change: Op, later: Op) -> bool:
+        proof = self.witnesses.get(change.index, change)
+        return isinstance(proof.outcome, Ok) and precedes(proof, later)
+
+    def _all_confirmed_before(self, changes: Iterable[Op], later: Op) -> bool:
+        return all(self._confirmed_before(change, later) for change in changes)
+
+    def _with_witnesses(self, writes: Sequence[Op]) -> tuple[Op, ...]:
+        return (*writes, *(self.witnesses[op.index] for op in writes if op.index in self.witnesses))
 
     def _is_initial(self, value: Value) -> bool:
         return value is None or strict_equal(value, self.initial)
@@ -297,9 +343,12 @@ def _key_histories(history: History, *, in_sessions: bool) -> dict[str, _KeyHist
         if op.invoked >= history.last_reads_from:  # No earlier read is final.
             for key, value in values_read(op):
                 at(key).reads[op.index] = op, value
-        if _had_no_effect(op):
-            continue
+        had_no_effect = _had_no_effect(op)
         for step, answer in item_steps(op.call, op.outcome):
+            if answer is not None:
+                at(step.key).answers.append((op, answer))
+            if had_no_effect:
+                continue
             if type(step) is Read:
                 if type(op.outcome) is Ok:
                     known.setdefault((op.process, step.key), []).append(answer)
@@ -314,6 +363,13 @@ def _key_histories(history: History, *, in_sessions: bool) -> dict[str, _KeyHist
     return objects
 
 
+def _witnesses(key_histories: Iterable[_KeyHistory]) -> dict[int, Op]:
+    """Map the index of each call of unknown outcome to the read that confirms it, if any does."""
+    pairs = [pair for each in key_histories for pair in each.reads_of_unknown_writes()]
+    pairs.sort(key=lambda pair: pair[1].completed, reverse=True)
+    return {write.index: read for write, read in pairs}
+
+
 def _describe_reader(read: Op) -> str:
     return f"process {read.process}" + (f" at {read.node}" if read.node else "")
 
@@ -326,11 +382,6 @@ def _had_no_effect(op: Op) -> bool:
             return values != (True,)
         case _:
             return isinstance(op.outcome, Failed)
-
-
-def _acked_before(change: Op, later: Op) -> bool:
-    """Return whether ``change`` was acknowledged before ``later`` began."""
-    return isinstance(change.outcome, Ok) and precedes(change, later)
 
 
 def _written_value(step: Call | MicroOp) -> Value:

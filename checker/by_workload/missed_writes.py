@@ -87,14 +87,16 @@ def accesses_of(op: Op) -> Iterator[Access]:
 
 
 class Miss(NamedTuple):
-    """An acknowledged ``write``, and a later ``read`` of its key that does not reflect it.
+    """A committed ``write``, and a later ``read`` of its key that does not reflect it.
 
     ``sources`` are the writes of the older value that the read of a register returned.
+    ``witness`` is the read that shows a write of unknown outcome to be committed.
     """
 
     write: Access
     read: Access
     sources: tuple[Op, ...] = ()
+    witness: Op | None = None
 
     def anomaly(self, *, is_lost: bool) -> Anomaly:
         """Describe the miss; ``is_lost`` means that the final reads lack the write, too."""
@@ -102,7 +104,7 @@ class Miss(NamedTuple):
         key = describe_key(self.write.key)
         key = f"key {key}" if key.isdecimal() else key  # A number would look like a value.
         value = describe_value(self.write.value)
-        clock = time_formatter_for((write, read))
+        clock = time_formatter_for((self.witness or write, read))
         reader = "the same process" if read.process == write.process else f"process {read.process}"
         if isinstance(write.call, Increment):
             verb, seen = "added", f"only {describe_value(self.read.value)}"
@@ -112,12 +114,16 @@ class Miss(NamedTuple):
             verb, seen = "added", f"a set without {value}"
         else:
             verb, seen = "appended", f"a list without {value}"
+        proof = self.witness or write
+        how = "which was acknowledged"
+        if self.witness is not None:
+            how = f"in a call whose effect process {proof.process} saw"
         return Anomaly(
             LASTING_LOSS if is_lost else MISSED_WRITE,
-            f"process {write.process} {verb} {value} to {key}, which was acknowledged at"
-            f" {clock(write.completed)}, but {reader} read {seen} at"
+            f"process {write.process} {verb} {value} to {key}, {how} at"
+            f" {clock(proof.completed)}, but {reader} read {seen} at"
             f" {clock(read.completed)}, in a call that began afterwards",
-            ops=(*self.sources, write, read),
+            ops=(*self.sources, write, proof, read),
             source="Jepsen, final reads" if is_lost else "Herlihy & Wing 1990",
             headline=f"{'Lost' if is_lost else 'Missed'} write on {key}: process {write.process}"
             f" {verb} {value}, but {reader} later read {seen}",

@@ -57,7 +57,11 @@ class TransactionChecker:
         if WORKLOADS[self.workload].is_list_append or not models:
             return None
         finals = final_reads_by_key(with_final_scans_as_reads(history))
-        assumed = replace(self.assumed or KeyAssumptions(), final_reads=finals)
+        assumed = replace(
+            self.assumed or KeyAssumptions(),
+            final_reads=finals,
+            committed_reads=any("read-committed" in weaker for weaker in implied.values()),
+        )
         return replace(self, models=models, assumed=assumed) if finals else None
 
     def analyze(self, history: History, budget: Budget) -> TransactionResult:

@@ -41,14 +41,21 @@ def with_final_reads(verdict: Verdict, checker: Checker, history: History) -> Ve
                 verdict, history, in_real_time=True, may_add_proof=is_stock(model)
             )
             verdict = _with_lost_enqueues(verdict, history)
-        case WeakerChecker(condition=condition):
-            verdict = with_losses(verdict, history, order=_WRITE_ORDERS.get(condition, "real time"))
+        case WeakerChecker(condition=condition) if condition in _WRITE_ORDERS:
+            verdict = with_losses(verdict, history, order=_WRITE_ORDERS[condition])
+        case WeakerChecker():
+            # A write of unknown outcome never ends, so these conditions let it come and go.
+            verdict = with_losses(verdict, history, order="real time", allows_dirty_reads=True)
         case TransactionChecker(models=models, assumed=assumed):
             implied = {each for model in models for each in implied_by(canonical_model_name(model))}
             history = with_final_scans_as_reads(history)
-            in_real_time = "strong-snapshot-isolation" in implied
-            order = _order_of_writes(implied, assumed or KeyAssumptions())
-            verdict = with_losses(verdict, history, in_real_time=in_real_time, order=order)
+            verdict = with_losses(
+                verdict,
+                history,
+                in_real_time="strong-snapshot-isolation" in implied,
+                order=_order_of_writes(implied, assumed or KeyAssumptions()),
+                allows_dirty_reads="read-committed" not in implied,
+            )
         case _:
             pass
     return with_unread_keys(verdict, history)

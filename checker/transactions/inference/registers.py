@@ -246,7 +246,7 @@ def _cyclic_keys(columns: TxnColumns, slots: Int32s, later: Int32s) -> Int32s:
 
 
 def _final_readers(inferred: Inferred, options: KeyAssumptions) -> dict[int, int]:
-    """Map the version that the last final read of each key saw to that read's transaction."""
+    """Map each version that a final read saw to the transaction of the last such read."""
     if not options.final_reads:
         return {}
     columns, writes = inferred.columns, inferred.writes
@@ -254,17 +254,17 @@ def _final_readers(inferred: Inferred, options: KeyAssumptions) -> dict[int, int
     reads = np.flatnonzero(is_final[writes.txn_of] & (np.diff(columns.seen_offset) > 0))
     seen = columns.seen[columns.seen_offset[reads]]
     usable = _certainly_written(inferred, seen) & (writes.final[writes.writer[seen]] == 1)
-    last: dict[str, tuple[int, int]] = {}
+    last: dict[int, int] = {}
     for read, version in zip(reads[usable].tolist(), seen[usable].tolist(), strict=True):
         key = columns.keys[columns.key[read]]
         txn = int(writes.txn_of[read])
         if (key, columns.index[txn]) in options.final_reads:
-            last[key] = version, txn
-    return dict(last.values())
+            last[version] = txn
+    return last
 
 
 def writes_before_final_reads(inferred: Inferred, options: KeyAssumptions) -> Int64s:
-    """Return a row (write, read) for each write acknowledged before an ambiguous final read.
+    """Return a row (write, read) for each write confirmed before an ambiguous final read.
 
     A read is ambiguous if several writes have its value.  Only each key's last final read counts.
     """
@@ -279,25 +279,35 @@ def writes_before_final_reads(inferred: Inferred, options: KeyAssumptions) -> In
     write = np.flatnonzero((writes.final == 1) & (last[columns.key] >= 0))
     pairs: Int64s = np.stack([write, last[columns.key[write]]], axis=1)
     writer, reader = writes.txn_of[pairs].T
-    is_before = columns.completed[writer] < columns.invoked[reader]
-    return pairs.compress(is_before & (columns.outcome[writer] == OK), axis=0)
+    is_before = _confirmed_at(inferred, options)[writer] < columns.invoked[reader]
+    return pairs.compress(is_before, axis=0)
 
 
-def _by_final_reads(inferred: Inferred) -> Iterator[tuple[int, int]]:
-    """Yield (earlier, final) for each version that was acknowledged before its key's final read."""
+def _by_final_reads(inferred: Inferred, options: KeyAssumptions) -> Iterator[tuple[int, int]]:
+    """Yield (earlier, final) for each version that was confirmed before a final read of its key."""
     columns, writes = inferred.columns, inferred.writes
-    finals = {int(columns.version_key[version]): version for version in inferred.final_reader}
+    confirmed_at = _confirmed_at(inferred, options)
+    finals: dict[int, list[tuple[int, int]]] = {}
+    for final, reader in inferred.final_reader.items():
+        finals.setdefault(int(columns.version_key[final]), []).append((final, reader))
     for write in np.flatnonzero((columns.f == WRITE) & (writes.final == 1)).tolist():
-        txn = writes.txn_of[write]
         version = int(columns.argument[write])
-        final = finals.get(int(columns.key[write]), version)
-        if (
-            final != version
-            and not writes.repeated[version]
-            and columns.outcome[txn] == OK
-            and columns.completed[txn] < columns.invoked[inferred.final_reader[final]]
-        ):
-            yield version, final
+        for final, reader in finals.get(int(columns.key[write]), ()):
+            is_before = confirmed_at[writes.txn_of[write]] < columns.invoked[reader]
+            if is_before and final != version and not writes.repeated[version]:
+                yield version, final
+
+
+def _confirmed_at(inferred: Inferred, options: KeyAssumptions) -> Int64s:
+    """Return when each transaction was acknowledged, or else first read from; or ``FOREVER``."""
+    columns, writes = inferred.columns, inferred.writes
+    times: Int64s = np.where(columns.outcome == OK, columns.completed, FOREVER)
+    if options.committed_reads:
+        reader = np.repeat(writes.txn_of, np.diff(columns.seen_offset))
+        writer = writes.txn_of[writes.writer[columns.seen]]
+        confirms = _certainly_written(inferred, columns.seen) & (columns.outcome[writer] != OK)
+        np.minimum.at(times, writer[confirms], times[reader[confirms]])
+    return times
 
 
 def _assumed_pairs(inferred: Inferred, options: KeyAssumptions) -> _VersionPairs:
@@ -308,7 +318,7 @@ def _assumed_pairs(inferred: Inferred, options: KeyAssumptions) -> _VersionPairs
     if options.linearizable_keys:
         pairs.update(dict.fromkeys(_by_real_time(inferred)))
     if inferred.final_reader:
-        pairs.update(dict.fromkeys(_by_final_reads(inferred)))
+        pairs.update(dict.fromkeys(_by_final_reads(inferred, options)))
     whole = np.array(list(pairs), dtype=np.int32).reshape(-1, 2)
     return _VersionPairs(whole[:, 0], whole[:, 1])
 

@@ -158,6 +158,55 @@ def test_final_reads_of_a_register_agree_and_show_the_later_write(
     assert isinstance(verdict, Valid) or verdict.anomalies[0].kind == kind
 
 
+BOTH = "write x 1; write y 1?"
+
+
+@pytest.mark.parametrize(
+    ("before", "finals", "kind"),
+    [
+        ("append x 1?, x -> [1]", "x -> []", LOST),
+        ("append x 1?", "x -> [1], x -> []", LOST),
+        ("append x 1?", "x -> [], x -> [1]", None),
+        ("append x 1; append y 1?, x -> [1]", "y -> [], x -> [1]", LOST),
+        (BOTH, "x -> 1, y -> nil", LOST),
+        (BOTH, "y -> nil, x -> 1", None),
+        (f"{BOTH}, x -> 1", "y -> nil, x -> 1", LOST),
+        (f"{BOTH}, write x 1?", "x -> 1, y -> nil", None),
+        ("write x nil; write y 1?", "x -> nil, y -> nil", None),
+        ("write x 1, write x 2?", "x -> 2, x -> 1", APART),
+        ("write x 1, write x 2?, x -> 2", "x -> 1", None),
+        (f"write x 2; write y 2, {BOTH}", "x -> 1, y -> 2", "G1c"),
+        (f"write x 2; write y 2, {BOTH}", "y -> 2, x -> 1", None),
+    ],
+)
+def test_an_unknown_transaction_is_committed_once_it_was_read(
+    before: str, finals: str, kind: str | None
+) -> None:
+    lines = []
+    for at, text in enumerate(f"{before}, {finals}".split(", ")):
+        steps, _, seen = text.removesuffix("?").partition(" -> ")
+        call = f"txn {{ read {steps} }} -> {seen}" if seen else f"txn {{ {steps} }}"
+        ending = f": unknown [{at}, ?]" if text.endswith("?") else f" [{at}, {at}]"
+        lines.append(f"{at}: {call}{ending}")
+    ops = parse_history("\n".join(lines)).ops
+    history = History(ops, last_reads_from=ops[before.count(",") + 1].invoked)
+    workload = "append" if "append" in before else "wr"
+    assert isinstance(checked(history, workload, level="read-uncommitted"), Valid)
+    for level in ("read-committed", "serializable"):
+        verdict = checked(history, workload, level=level)
+        assert isinstance(verdict, Invalid if kind else Valid)
+        assert isinstance(verdict, Valid) or verdict.anomalies[0].kind == kind
+
+
+@pytest.mark.parametrize("witness", ["read x -> 1", "cas x 5 -> 6: saw 1"])
+def test_the_proof_of_a_loss_has_the_call_that_saw_the_unknown_write(witness: str) -> None:
+    text = f"0: write x 1: unknown [0, ?]\n1: {witness} [2, 3]\n2: read x -> nil [4, 5]"
+    history = History(parse_history(text).ops, last_reads_from=Nanos(4))
+    assert isinstance(checked(history, "register", level="regular"), Valid)
+    assert isinstance(verdict := checked(history, "register", level="sequential"), Invalid)
+    assert verdict.anomalies[0].evidence == (0, 1, 2)
+
+
 def test_a_marked_final_read_shows_a_loss_at_a_level_without_real_time() -> None:
     history = parse_history(
         "0: txn { append x 1 } [0, 1]\n0: txn { append x 2 } [2, 3]\n"
