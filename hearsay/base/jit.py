@@ -23,18 +23,22 @@ from types import FrameType, FunctionType
 from typing import IO, Any, Final, TypeVar, cast
 
 import numpy as np
-from numba import config, njit
-from numba.core.caching import NullCache
-from numba.core.compiler import CompileResult
-from numba.core.compiler_lock import global_compiler_lock
-from numba.core.dispatcher import Dispatcher
-from numba.core.registry import CPUDispatcher
-from numba.core.serialize import dumps
 
 from hearsay.base import jit_cache
 from hearsay.base.files import write_atomically
-from hearsay.base.jit_fingerprint import fingerprint
+from hearsay.base.jit_settings import local_settings_hidden
 from hearsay.base.wall_clock import deadlines_suspended, monotonic_seconds
+
+with local_settings_hidden():
+    from numba import config, njit
+    from numba.core.caching import NullCache
+    from numba.core.compiler import CompileResult
+    from numba.core.compiler_lock import global_compiler_lock
+    from numba.core.dispatcher import Dispatcher
+    from numba.core.registry import CPUDispatcher
+    from numba.core.serialize import dumps
+
+    from hearsay.base.jit_fingerprint import fingerprint
 
 _Function = TypeVar("_Function", bound=Callable[..., Any])
 
@@ -135,11 +139,12 @@ class _JitDispatcher(cast("Any", CPUDispatcher)):  # type: ignore[misc]
 
     def compile(self, signature: Any) -> Any:
         if signature in self.overloads or self._is_cached(signature):
-            return super().compile(signature)
+            with global_compiler_lock, local_settings_hidden():  # A broken file is compiled again.
+                return super().compile(signature)
         with global_compiler_lock, deadlines_suspended():
             while jit_cache.pre_compile_hooks:
                 jit_cache.pre_compile_hooks.pop()()
-            with self._compile_lock(signature):
+            with self._compile_lock(signature), local_settings_hidden():
                 return super().compile(signature)
 
     def _is_cached(self, signature: Any) -> bool:
