@@ -5,9 +5,10 @@ text files, and so does git where links are not supported. The top-level folders
 """
 
 import shutil
+import sys
 from pathlib import Path
 
-from setuptools import find_namespace_packages, setup
+from setuptools import find_namespace_packages, find_packages, setup
 from setuptools.command.build_py import build_py
 
 LINKED = ("checker", "histories", "nemesis", "protos", "system_under_test", "workloads")
@@ -37,7 +38,10 @@ class BuildWithManual(build_py):
 
 
 def packages_in(folder: str) -> list[str]:
-    return find_namespace_packages(include=[folder, f"{folder}.*"], exclude=["*node_modules*"])
+    # For folders without ``__init__.py``, an editable installation would add a relative entry to
+    # ``sys.path``.  A download with a folder of that name could then replace Hearsay's code.
+    find = find_packages if "editable_wheel" in sys.argv else find_namespace_packages
+    return find(include=[folder, f"{folder}.*"], exclude=["*node_modules*"])
 
 
 setup(
