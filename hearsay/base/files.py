@@ -22,6 +22,19 @@ def short_path(path: Path) -> Path:
     return path.relative_to(Path.cwd()) if path.is_relative_to(Path.cwd()) else path
 
 
+def is_inside(path: Path, folder: Path) -> bool:
+    """Return whether ``path`` still lies in ``folder`` when all links are followed."""
+    # ``Path.resolve`` would raise if links form a loop.
+    return Path(os.path.realpath(path)).is_relative_to(os.path.realpath(folder))
+
+
+def confined(path: Path) -> Path:
+    """Return ``path``; raise ``BadInput`` if it is a link that leads out of its folder."""
+    if os.path.islink(path) and not is_inside(path, path.parent):  # noqa: PTH114  It never raises.
+        raise BadInput(f"{path} is a link out of its folder; replace it with the file itself")
+    return path
+
+
 @contextmanager
 def wrap_os_errors(
     path: Path, error_type: type[HearsayError] = EnvironmentFailure

@@ -19,7 +19,7 @@ from typing import Final
 from msgspec import Struct
 
 from hearsay.base.errors import BadInput, EnvironmentFailure
-from hearsay.base.files import read_json
+from hearsay.base.files import confined, read_json
 from hearsay.base.wall_clock import utc_now
 from hearsay.nemesis.kinds import is_default_variant, variants_of, without_variant
 from hearsay.runs.store import CAMPAIGNS, SCHEDULES, RunDirectory
@@ -402,7 +402,7 @@ def _read_summary(run: RunDirectory, name: str) -> RunSummary:
 def _read_result(run: RunDirectory) -> _StoredResult:
     if not run.verdict.exists():
         return _StoredResult(verdict=UNCHECKED, sentence="")
-    return read_json(run.verdict, _StoredResult)
+    return read_json(confined(run.verdict), _StoredResult)
 
 
 def _anomaly_labels(checkers: tuple[_StoredCheck, ...]) -> tuple[str, ...]:

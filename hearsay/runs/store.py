@@ -28,7 +28,14 @@ import msgspec
 
 from hearsay.base import mounts
 from hearsay.base.errors import BadInput, EnvironmentFailure
-from hearsay.base.files import read_json, short_path, wrap_os_errors, write_atomically
+from hearsay.base.files import (
+    confined,
+    is_inside,
+    read_json,
+    short_path,
+    wrap_os_errors,
+    write_atomically,
+)
 from hearsay.base.spelling import did_you_mean
 from hearsay.checker.verdict import Valid, Verdict, combine
 from hearsay.histories.cluster.assertions import ASSERTIONS_SUFFIX
@@ -57,6 +64,10 @@ FREE_BYTES_MIN: Final = 32 << 20
 class RunDirectory:
     """The files of one run.
 
+    A run may come from a stranger, so no link out of it is followed.  Such files of nodes are
+    omitted, and the properties raise ``BadInput``.  The exceptions are ``verdict`` and ``report``,
+    which a new check must be able to replace; their readers look for links.
+
     Attributes:
         is_trusted: True if the code that its record names may be loaded: this command has made the
             run, or a function of ``project`` has examined it.
@@ -80,44 +91,44 @@ class RunDirectory:
 
     @property
     def record(self) -> Path:
-        return self.path / "run.json"
+        return confined(self.path / "run.json")
 
     @property
     def schedule(self) -> Path:
-        return self.path / "schedule.json"
+        return confined(self.path / "schedule.json")
 
     @property
     def journal(self) -> Path:
-        return self.path / "journal.jsonl"
+        return confined(self.path / "journal.jsonl")
 
     @property
     def clients(self) -> Path:
         """Return the path of a live run's log of client requests (see ``client_log.py``)."""
-        return self.path / "clients.jsonl"
+        return confined(self.path / "clients.jsonl")
 
     @property
     def polls(self) -> Path:
         """Return the path of what the nodes answered to ``Replicated.status`` and ``log``."""
-        return self.path / "polls.jsonl"
+        return confined(self.path / "polls.jsonl")
 
     @property
     def messages(self) -> Path:
         """Return the path of the record of messages (see ``histories.cluster.messages``)."""
-        return self.path / MESSAGES_FILE
+        return confined(self.path / MESSAGES_FILE)
 
     @property
     def observations(self) -> Path:
-        return self.path / "observations.jsonl"
+        return confined(self.path / "observations.jsonl")
 
     @property
     def machine(self) -> Path:
         """Return the path of a deterministic run's settings and digests."""
-        return self.path / "machine.json"
+        return confined(self.path / "machine.json")
 
     @property
     def bisection(self) -> Path:
         """Return the path of the result of ``hearsay bisect``."""
-        return self.path / "bisection.json"
+        return confined(self.path / "bisection.json")
 
     @property
     def verdict(self) -> Path:
@@ -130,16 +141,16 @@ class RunDirectory:
     @property
     def shrunk(self) -> Path:
         """Return the path of the JSON file that holds a shrunk run's calls and faults."""
-        return self.path / "shrunk.json"
+        return confined(self.path / "shrunk.json")
 
     @property
     def schedule_toml(self) -> Path:
         """Return the path of a shrunk live run's faults, as ``--schedule`` takes them."""
-        return self.path / "schedule.toml"
+        return confined(self.path / "schedule.toml")
 
     @property
     def regression_test(self) -> Path:
-        return self.path / "test_shrunk.py"
+        return confined(self.path / "test_shrunk.py")
 
     @property
     def nodes(self) -> Path:
@@ -148,7 +159,7 @@ class RunDirectory:
     @property
     def trace_digests(self) -> Path:
         """Return the path of the file of trace checksums (see ``trace_digests.py``)."""
-        return self.path / "traces.json"
+        return confined(self.path / "traces.json")
 
     def traces(self) -> dict[str, Path]:
         """Return the path of each node's trace file, omitting nodes that wrote none."""
@@ -169,7 +180,8 @@ class RunDirectory:
         return self._glob_nodes(f"*{ASSERTIONS_SUFFIX}")
 
     def _glob_nodes(self, pattern: str) -> list[Path]:
-        return sorted(self.nodes.glob(pattern), key=lambda path: natural_key(str(path)))
+        found = (path for path in self.nodes.glob(pattern) if is_inside(path, self.path))
+        return sorted(found, key=lambda path: natural_key(str(path)))
 
     def file_stats(self) -> Iterator[os.stat_result]:
         """Yield ``os.lstat`` of every file of the run, skipping files deleted during the walk."""

@@ -14,8 +14,9 @@ from tempfile import NamedTemporaryFile
 from typing import IO, Final
 
 from hearsay.base.errors import BadInput
+from hearsay.base.files import is_inside
 from hearsay.histories.errors import HistoryError, MalformedHistory, UnreadableHistory
-from hearsay.histories.formats.text_file import find_history_file
+from hearsay.histories.formats.text_file import find_history_file, sources_of
 from hearsay.histories.formats.traces import find_traces
 
 STANDARD_INPUT: Final = Path("/dev/stdin")
@@ -83,7 +84,7 @@ def history_file(target: str, store: Path) -> Path | None:
     it holds the traces of nodes.  The file may be a pipe; "-" is standard input.
 
     Raises:
-        BadInput: ``target`` has a file extension, but does not exist.
+        BadInput: ``target`` has a file extension, but does not exist; or a link leads out of it.
         UnreadableHistory: The directory holds no history.
     """
     path = STANDARD_INPUT if target in STANDARD_INPUTS else Path(target)
@@ -94,4 +95,8 @@ def history_file(target: str, store: Path) -> Path | None:
         raise BadInput(f"{target}: no such file")
     if is_run or not path.is_dir():
         return None
-    return path if find_traces(path) else find_history_file(path)
+    traces = find_traces(path)
+    for file in traces.values() or (source.path for source in sources_of(path)):
+        if not is_inside(file, path):
+            raise BadInput(f"{file} leads out of {path} through a link; name its target instead")
+    return path if traces else find_history_file(path)

@@ -11,7 +11,7 @@ from msgspec import UNSET, Struct, UnsetType
 
 from hearsay.base.errors import BadInput
 from hearsay.base.exit_codes import ExitCode
-from hearsay.base.files import read_json, write_atomically
+from hearsay.base.files import confined, read_json, write_atomically
 from hearsay.checker.anomalies import headline_of
 from hearsay.checker.causes import RULES, Cause
 from hearsay.checker.metrics import NO_METRICS, Metric
@@ -131,7 +131,7 @@ def encode_verdicts(
 
 def read_verdicts(path: Path) -> dict[str, Verdict]:
     """Read ``verdict.json``; raise ``BadInput`` if it is malformed or of an unknown version."""
-    file = read_json(path, _VerdictFile, SCHEMA_VERSION)
+    file = read_json(confined(path), _VerdictFile, SCHEMA_VERSION)
     return {stored.checker: _from_stored(path, stored) for stored in file.checkers}
 
 

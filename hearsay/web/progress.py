@@ -11,6 +11,7 @@ from typing import Final, assert_never
 import msgspec
 from msgspec import Struct
 
+from hearsay.base.errors import BadInput
 from hearsay.base.units import SECOND
 from hearsay.base.wall_clock import pause, utc_now
 from hearsay.histories.call import Failed, Indeterminate, Ok
@@ -75,7 +76,7 @@ def is_in_progress(run: RunDirectory) -> bool:
     """Return whether a run seems to be going on: unchecked, and with a journal that still grows."""
     try:
         mtime_s = run.journal.stat().st_mtime
-    except OSError:
+    except (OSError, BadInput):
         return False
     return not run.verdict.exists() and utc_now().timestamp() - mtime_s < IDLE_TIMEOUT_S
 
@@ -132,7 +133,7 @@ class ProgressReader:
         )
 
     def _scan_elections(self) -> None:
-        for path in self._run.nodes.glob("*/trace.jsonl"):
+        for path in self._run.traces().values():
             for line in self._traces.setdefault(path, _FileTail(path)).read_new_lines():
                 if b'"role":"leader"' not in line:
                     continue

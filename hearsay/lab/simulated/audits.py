@@ -7,7 +7,7 @@ from typing import Final
 
 import msgspec
 
-from hearsay.base.files import read_json, wrap_os_errors
+from hearsay.base.files import confined, read_json, wrap_os_errors
 from hearsay.checker.causes import Cause
 from hearsay.checker.verdict import Anomaly, Inconclusive, Invalid, Observations, Verdict, conclude
 from hearsay.runs.store import RunDirectory
@@ -46,4 +46,4 @@ def check_stored_audits(run: RunDirectory) -> Verdict:
 
 
 def _file_of(run: RunDirectory) -> Path:
-    return run.path / "audits.json"
+    return confined(run.path / "audits.json")
