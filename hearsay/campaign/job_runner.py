@@ -270,7 +270,7 @@ def _task_result(
         seconds=_elapsed_s(clock),
         workload=run.options.workload_alias or run.options.workload,
         requested_faults=run.options.faults,
-        calls=len(run.history.ops),
+        calls=run.history.counts()[0],
         goals=_goals(task, run) if task.live else {},
         impact=run.impact,
         calls_requested=_calls_requested(run) if task.live else 0,

@@ -63,7 +63,7 @@ class TaskResult(Struct, frozen=True, kw_only=True, tag="Ran"):
         run: The run's path relative to the run store, or empty if the run was not kept.
         seconds: The time that the task took, including the checks.
         workload, requested_faults: The run's ``--workload`` and ``--faults``, whoever chose them.
-        calls: The number of calls in its history.
+        calls: The number of successful calls in its history.
         goals: What a live run was to test, such as "power faults", and whether it did.
         impact: What its faults did.
         calls_requested: The number of calls that the rate of a live run asks for between faults.

@@ -14,7 +14,7 @@ from msgspec import Struct, structs
 
 from hearsay.base.errors import BadInput
 from hearsay.base.exit_codes import ExitCode, worst
-from hearsay.base.files import read_json
+from hearsay.base.files import confined, read_json
 from hearsay.campaign.coverage import Coverage, coverage_of
 from hearsay.campaign.groups import Group
 from hearsay.campaign.known_failures import format_known_entries
@@ -176,7 +176,7 @@ class Summary(Struct, frozen=True, kw_only=True):
         tasks: The number of planned runs; of extra ones, only those that were made.
         counts: The number of runs for each verdict.
         impacts: What the faults did, in the "live" and in the "simulated" runs.
-        calls: The number of calls in the runs that were checked.
+        calls: The number of successful calls in the runs that were checked.
         checked: The number of runs on which each checker came to a verdict.
         invariants: The invariants that were checked in any run.
         seed: The seed from which runs were generated, if any were.
@@ -424,7 +424,7 @@ def is_finished(path: Path) -> bool:
 
 def read_summary(path: Path) -> Summary:
     """Read the summary in the directory ``path``; raise ``BadInput`` if there is no valid one."""
-    return read_json(path / "summary.json", Summary)
+    return read_json(confined(path / "summary.json"), Summary)
 
 
 _VERDICT_BY_EXIT_CODE: Final = {code: word for word, code in EXIT_CODES.items()} | {

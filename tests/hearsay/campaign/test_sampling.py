@@ -25,6 +25,7 @@ from hearsay.campaign.spec import check_task, choices_of, default_spec, read_spe
 from hearsay.campaign.summary import Summary, summarize
 from hearsay.campaign.task import Task
 from hearsay.histories.cluster.event import FaultBegan, FaultEnded
+from hearsay.histories.notation_parser import parse_history
 from hearsay.lab.cluster.tuning import LIVE_VALUES
 from hearsay.nemesis.kinds import FAULT_KINDS
 from hearsay.planning.resolve import resolve
@@ -369,6 +370,8 @@ def test_a_run_is_kept_unless_valid(
     ended = (FaultEnded(time=it.time, fault=it.fault, evidence="", effect=effect) for it in began)
     recovered = {**made.verdicts, "liveness": valid()}
     made = dataclasses.replace(made, events=(*made.events, *ended), verdicts=recovered)
+    calls = "0: read x -> 7 [1, 2]\n1: read x: failed [3, 4]\n2: write x 1: unknown [5, ?]"
+    made = dataclasses.replace(made, history=parse_history(calls))
     monkeypatch.setattr(job_runner, "make_run", lambda *_, **__: made)
     settings = WorkerSettings(
         store=str(store.root), campaign=directory.name, keep="failures", budget=spec.budget
@@ -376,6 +379,7 @@ def test_a_run_is_kept_unless_valid(
     result = job_runner.run_job(settings, RunJob(task=task))
     assert isinstance(result, TaskResult)
     assert (result.verdict, result.has_failed) == (verdict, True)
+    assert result.calls == 1, "only a successful call counts as checked"
     assert (store.root / result.run / "journal.jsonl").is_file()
 
 
