@@ -621,6 +621,8 @@ class Nodes:
         make_volumes(command, node.images, node.directory)
         assertions = node.assertions.add(node.directory, "node", node.user)
         environment = {TRACE_ENV_VAR: str(node.trace), OUTPUT_ENV_VAR: str(assertions)}
+        # Otherwise Python holds back what it prints to a file, and a kill loses those lines.
+        environment["PYTHONUNBUFFERED"] = "1"
         member.is_in_image = command.image is not None
         arguments = ["--sandboxed"] if member.is_in_image else []
         descriptors: list[int] = []

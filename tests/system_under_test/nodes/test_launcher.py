@@ -239,3 +239,10 @@ def test_a_launcher_ends_if_nobody_takes_its_listener(tmp_path: Path) -> None:
 def test_the_launcher_imports_nothing_heavy() -> None:
     program = "import sys, hearsay.system_under_test.nodes.launcher; print(*sys.modules)"
     assert not {"asyncio", "msgspec"} & set(python("-c", program).split())
+
+
+@pytest.mark.deep
+async def test_what_a_python_node_prints_reaches_its_log_at_once(tmp_path: Path) -> None:
+    system, _ = run_of(f"print('hello'){LISTENS}", tmp_path)
+    async with system:
+        assert {path.read_text() for path in system.logs.paths()} == {"hello\n"}
