@@ -329,7 +329,8 @@ class Replicated(System):
 
         Override this if your system has a leader-based log, to have its invariants checked
         (``hearsay docs invariants``).  Hearsay asks each running node several times a second, one
-        call at a time.  An error of your driver, or ``None``, is no answer and does no harm.
+        call at a time.  An error of your driver, or ``None``, is no answer.  After the faults,
+        each node must answer, unless no node of its ``Node.role`` ever has.
 
         To keep a connection between the calls, write a generator that yields one answer after
         another.  Hearsay begins a new one after an error, and closes it when the node ends.

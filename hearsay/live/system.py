@@ -484,7 +484,8 @@ class LiveSystem:
         leader = self.polling.leader()
         if self.nodes.crashed() and (leader is None or self.lacks_quorum()):
             return []
-        members = set(self.names).difference(self.permanently_down(), self.operator.removed)
+        absent = {*self.permanently_down(), *self.operator.removed}
+        members = {node.name: node.role for node in self.nodes.all if node.name not in absent}
         return self.polling.lag.lagging(members, leader)
 
     # --- watching --------------------------------------------------------------

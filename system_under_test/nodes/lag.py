@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Iterator, Mapping
 from typing import Final, NamedTuple
 
 from hearsay.base.names import NodeId
@@ -29,11 +29,13 @@ class LagTracker:
         self._positions: dict[str, dict[str, _Position]] = {name: {} for name in _FIELDS}
         self._highest = dict.fromkeys(_FIELDS, 0)
         self._targets: dict[str, int] = {}
+        self._polled: set[str] = set()
         self._polled_since_healing: set[str] = set()
         self._spare_since: dict[str, Nanos] = {}
         self._answered_ns: dict[str, Nanos] = {}
 
     def record(self, poll: StatusPoll) -> None:
+        self._polled.add(poll.node)
         self._polled_since_healing.add(poll.node)
         if poll.status.role == SPARE:
             self._answered_ns.pop(poll.node, None)
@@ -65,11 +67,14 @@ class LagTracker:
         self._polled_since_healing.clear()
         self._spare_since.clear()
 
-    def lagging(self, members: Collection[str], leader: str | None) -> list[Wait]:
-        """Return a ``Wait`` for each member that lags or is silent; none before healing."""
+    def lagging(self, members: Mapping[str, str], leader: str | None) -> list[Wait]:
+        """Return a ``Wait`` for each member that lags or is silent; none before healing.
+
+        ``members`` maps the name of each to its ``Node.role``.
+        """
         return list({wait.node: wait for wait in self._waits(members, leader)}.values())
 
-    def _waits(self, members: Collection[str], leader: str | None) -> Iterator[Wait]:
+    def _waits(self, members: Mapping[str, str], leader: str | None) -> Iterator[Wait]:
         target = 0
         for name, highest in self._targets.items():
             positions = {node: it for node, it in self._positions[name].items() if node in members}
@@ -84,7 +89,11 @@ class LagTracker:
                         f" but the leader had reached {target} at healing"
                     )
                     yield Wait(node, (), reason, lags_since=since)
-        # A node that has never had a status, such as a router, need not have one now.
+        # The nodes of some roles, such as routers, have no status at all.
+        reporting_roles = {role for node, role in members.items() if node in self._polled}
+        for node, role in members.items() if self._targets else ():
+            if role in reporting_roles and node not in self._polled:
+                yield Wait(node, (), "has never given a status", lags_since=Nanos(0))
         for node, since in sorted(self._answered_ns.items()) if self._targets else ():
             if node in members and node not in self._polled_since_healing:
                 reason = f"has given no status since {since / 1e9:.3f} s"

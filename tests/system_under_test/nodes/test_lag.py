@@ -11,7 +11,7 @@ from hearsay.base.units import SECOND, Nanos
 from hearsay.histories.cluster.poll import Status, StatusPoll
 from hearsay.system_under_test.nodes.lag import LagTracker
 
-NODES = ("n0", "n1", "n2")
+NODES = {"n0": "", "n1": "", "n2": "router"}
 
 
 @pytest.mark.parametrize("field", ["commit_index", "applied_index"])
@@ -47,7 +47,7 @@ def test_who_lags_and_since_when(
     lag.record_healing()
     record(Nanos(2), after)
     assert {it.node: it.lags_since for it in lag.lagging(NODES, leader)} == lagging
-    assert not lag.lagging(NODES[:2], leader)
+    assert not lag.lagging({"n0": "", "n1": ""}, leader)
 
 
 @pytest.mark.parametrize(
@@ -103,7 +103,7 @@ def test_what_was_committed_must_be_applied_even_if_no_node_has(
     lag.record(poll("n0", 1, Status(commit_index=9, applied_index=2)))
     lag.record_healing()
     lag.record(poll("n0", 2, Status(commit_index=12, applied_index=applied)))
-    assert bool(lag.lagging(NODES, "n0")) == lags
+    assert bool(lag.lagging({"n0": ""}, "n0")) == lags
 
 
 def test_a_member_that_had_a_status_must_give_one_again() -> None:
@@ -113,4 +113,16 @@ def test_a_member_that_had_a_status_must_give_one_again() -> None:
     lag.record_healing()
     lag.record(poll("n0", 2, Status(role="follower")))
     assert [(it.node, it.lags_since) for it in lag.lagging(NODES, None)] == [("n1", 1)]
-    assert not lag.lagging(("n0", "n2"), None)
+    assert not lag.lagging({"n0": "", "n2": "router"}, None)
+
+
+@pytest.mark.parametrize(("role", "lagging"), [("shard", ["n1"]), ("router", [])])
+def test_a_member_must_give_a_status_if_another_of_its_role_does(
+    role: str, lagging: list[str]
+) -> None:
+    lag, members = LagTracker(), {"n0": "shard", "n1": role}
+    lag.record(poll("n0", 1, Status(role="leader")))
+    assert not lag.lagging(members, "n0")
+    lag.record_healing()
+    lag.record(poll("n0", 2, Status(role="leader")))
+    assert [it.node for it in lag.lagging(members, "n0")] == lagging
