@@ -15,6 +15,7 @@ from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.common import Tally, anomaly
 from hearsay.checker.by_workload.losses import with_losses
 from hearsay.checker.causes import Cause
+from hearsay.checker.failed_sources import with_failed_sources
 from hearsay.checker.verdict import Anomaly, Inconclusive, Verdict, conclude
 from hearsay.histories.call import Append, Failed, Ok, Read, Value, observes
 from hearsay.histories.formatting import format_count
@@ -112,7 +113,7 @@ class SessionChecker:
             tally.count_observations(history),
             f"{format_count(sessions, 'session')}, each on one key",
         )
-        return with_losses(verdict, history)
+        return with_losses(with_failed_sources(verdict, history), history)
 
 
 def _find_duplicate_append(appends: Sequence[_SessionAppend]) -> Op | None:

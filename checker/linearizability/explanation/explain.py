@@ -11,6 +11,7 @@ from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from hearsay.checker.base import Budget
+from hearsay.checker.by_workload.common import elements_of
 from hearsay.checker.linearizability.engines import SMALL_OPS_MAX, run_search
 from hearsay.checker.linearizability.explanation import symptoms
 from hearsay.checker.linearizability.explanation.elements import (
@@ -24,7 +25,11 @@ from hearsay.checker.linearizability.explanation.elements import (
 from hearsay.checker.linearizability.explanation.locks import explain_two_holders
 from hearsay.checker.linearizability.explanation.long_reads import explain_long_read
 from hearsay.checker.linearizability.explanation.old_values import explain_old_value
-from hearsay.checker.linearizability.explanation.phrases import Explanation, OpDescriber
+from hearsay.checker.linearizability.explanation.phrases import (
+    Explanation,
+    OpDescriber,
+    explain_failed,
+)
 from hearsay.checker.linearizability.explanation.shrink import (
     NOT_MINIMAL,
     Reduced,
@@ -45,6 +50,7 @@ from hearsay.checker.models.register import CasRegister
 from hearsay.checker.models.sequences import AppendList
 from hearsay.checker.models.sets import RepeatingSet, SetModel
 from hearsay.checker.models.text import Text
+from hearsay.checker.models.versioned_register import VersionedRegister
 from hearsay.checker.verdict import Anomaly
 from hearsay.histories.abridging import abridge
 from hearsay.histories.call import (
@@ -53,11 +59,14 @@ from hearsay.histories.call import (
     CompareAndSet,
     Contains,
     Dequeue,
+    Failed,
     Ok,
+    Put,
     Read,
     Release,
     Remove,
 )
+from hearsay.histories.final_reads import values_read
 from hearsay.histories.history import History
 from hearsay.histories.notation import (
     ANSWER_ARROW,
@@ -383,6 +392,9 @@ class _Explainer:
         elif isinstance(model, ElementModel):
             if found := explain_elements(self.ops, self.evidence, model, self.clock):
                 return found
+        elif isinstance(model, VersionedRegister):
+            if found := self._explain_refused_put():
+                return found
         elif isinstance(model, OwnedMutex) and (
             description := explain_two_holders(self.evidence, self.clock)
         ):
@@ -390,6 +402,17 @@ class _Explainer:
         return self._explain_by_pattern(model) or self._impossible_answer(
             self.generic_description(model), model
         )
+
+    def _explain_refused_put(self) -> Explanation | None:
+        """Explain the read of a value that only failed or refused puts had tried to write."""
+        read, describer = self.counterexample.op, OpDescriber(self.clock)
+        seen = [value for _, answer in values_read(read) for value in elements_of(answer)[:1]]
+        puts = [op for op in self.ops if isinstance(op.call, Put) and op.call.value in seen]
+        if puts and all(isinstance(op.outcome, Failed) or op.outcome == Ok(False) for op in puts):
+            return explain_failed(
+                describer.timed_action(read), describer.action(read), puts, describer
+            )
+        return None
 
     def _impossible_answer(self, description: str, model: Model[State]) -> Explanation:
         """Return ``description`` as an explanation with the headline "Impossible answer"."""

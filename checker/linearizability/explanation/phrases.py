@@ -165,10 +165,10 @@ def explain_failed(
     comma, and ``brief`` is its short form for the headline ("process 4 read 7").
     """
     first = failed[0]
-    assert isinstance(first.outcome, Failed), "callers pass only failed operations"
     which = "the only write" if len(failed) == 1 else "every write"
     such = ":" if len(failed) == 1 else ", such as"
-    reason = f" ({first.outcome.reason})" if first.outcome.reason else ""
+    why = first.outcome.reason if isinstance(first.outcome, Failed) else "refused"
+    reason = f" ({why})" if why else ""
     return Explanation(
         FAILED_WRITE,
         f"{observation}, but {which} of that value was reported as"

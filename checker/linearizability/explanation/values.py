@@ -119,7 +119,7 @@ class _ValueExplainer:
             return None
         return Explanation(
             symptoms.FROM_NOWHERE,
-            f"{self.describer.timed_action(op)}, but nobody ever tried to write that value",
+            f"{self.describer.timed_action(op)}, but nobody had tried to write that value",
             "Value from nowhere",
             f"{self.describer.brief_action(op)}, which nobody ever wrote",
         )
@@ -298,6 +298,8 @@ class _ValueIndex:
             if installed is not None:
                 table = self._failed if isinstance(op.outcome, Failed) else self._writers
                 table.setdefault(installed, []).append(op)
+            elif (refused := model.installs(op.call, None)) is not None:
+                self._failed.setdefault(refused, []).append(op)
             seen = self.value_seen(op)
             if seen is not None:
                 first = self._seen_first.get(seen, FOREVER)
@@ -333,7 +335,9 @@ class _ValueIndex:
         return [self._ops[position] for position in self._sources.of(op)]
 
     def failed_writers(self, op: Op) -> list[Op]:
-        return self._failed.get(self.value_seen(op), [])
+        """Return the failed or refused calls that had tried to write what ``op`` saw."""
+        failed = self._failed.get(self.value_seen(op), [])
+        return [each for each in failed if each is not op and not precedes(op, each)]
 
     def value_after(self, op: Op) -> Hashable | None:
         """Return the value that ``op`` wrote, or else the one it saw; None unless ``op`` is ok."""

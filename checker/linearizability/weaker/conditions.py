@@ -11,6 +11,7 @@ from hearsay.base.units import Nanos
 from hearsay.checker.base import Budget
 from hearsay.checker.causes import Cause
 from hearsay.checker.errors import CheckerError
+from hearsay.checker.failed_sources import with_failed_sources
 from hearsay.checker.linearizability.weaker.reads import (
     bounded_staleness,
     check_monotonic_reads,
@@ -77,7 +78,8 @@ class WeakerChecker:
             UnknownCall: The model does not know some call.
             UserCodeFailed: The model is a user's, and has an error.
         """
-        return check_with_model(self.model, history, partial(self._check, budget=budget))
+        verdict = check_with_model(self.model, history, partial(self._check, budget=budget))
+        return with_failed_sources(verdict, history)
 
     def _check(self, history: History, model: Model[Any], budget: Budget) -> Verdict:
         if self.condition is Condition.SEQUENTIAL:

@@ -129,7 +129,7 @@ def regular(writes: RegisterWrites, op: Op) -> str | None:
     """
     until = writes.fresh_until(op)
     if until is None:
-        return "nobody had begun to write that value"
+        return "nobody had written that value"
     return "that value had been overwritten before the read began" if until < op.invoked else None
 
 
@@ -151,7 +151,7 @@ def bounded_staleness(bound: Nanos) -> ReadRule:
     def rule(writes: RegisterWrites, op: Op) -> str | None:
         until = writes.fresh_until(op)
         if until is None:
-            return "nobody had begun to write that value"
+            return "nobody had written that value"
         staleness_ns = op.invoked - until
         if staleness_ns <= bound:
             return None

@@ -73,6 +73,12 @@ def _readers(facts: Facts, who: str, text: str, time: str | None = None) -> list
     ]
 
 
+def _has_failed(op: Op) -> bool:
+    if isinstance(op.call, CompareAndSet) and isinstance(op.outcome, Ok):
+        return op.outcome.values[0] != op.call.expected
+    return isinstance(op.outcome, Failed)
+
+
 def _sources(facts: Facts) -> list[Op]:
     """Return the other operations that may have written the value that the culprit saw."""
     culprit = _culprit(facts)
@@ -154,7 +160,7 @@ CLAIMS: Final = (
             is_at(_culprit(f).invoked, began) and is_at(_culprit(f).completed, ended)
         ),
     ),
-    claim("nobody ever (?:wrote|tried to write that value)", lambda f: not _sources(f)),
+    claim("nobody (?:ever wrote|had tried to write that value)", lambda f: not _sources(f)),
     claim("nobody ever saw <value>", lambda f, value: not f.was_seen(_key(f), value)),
     claim(
         "before anyone wrote",
@@ -163,15 +169,13 @@ CLAIMS: Final = (
     claim(
         r"write of that value was reported as failed(?::|, such as) <noun> at <time>",
         lambda f, noun, time: (
-            not f.writers(_key(f), noun.split()[-1])
-            and any(
-                isinstance(op.outcome, Failed) and is_at(op.invoked, time) for op in _named(f, noun)
-            )
+            not f.writers(_key(f), noun.partition(" that found")[0].split()[-1])
+            and any(_has_failed(op) and is_at(op.invoked, time) for op in _named(f, noun))
         ),
     ),
     claim(
         "<noun> had failed",
-        lambda f, noun: any(isinstance(op.outcome, Failed) for op in _named(f, noun)),
+        lambda f, noun: any(_has_failed(op) for op in _named(f, noun)),
     ),
     claim(
         "<noun> began (?:only )?at <time>",

@@ -83,7 +83,7 @@ def test_a_value_that_nobody_wrote_is_a_phantom() -> None:
     anomaly = the_anomaly("0: write x 1 [1, 4]\n1: read x -> 7 [2, 3]\n1: read x -> 1 [5, 6]")
     assert anomaly.evidence == (1,)
     assert anomaly.explanation == (
-        "key x: process 1 read 7 at event 3, but nobody ever tried to write that value"
+        "key x: process 1 read 7 at event 3, but nobody had tried to write that value"
     )
 
 

@@ -1,0 +1,76 @@
+"""Complete a proof with the failed or refused calls that alone can have written what it reads."""
+
+from __future__ import annotations
+
+from collections.abc import Hashable, Iterator
+from dataclasses import replace
+
+from hearsay.checker.by_workload.common import elements_of, identities_of
+from hearsay.checker.verdict import Anomaly, Invalid, Verdict
+from hearsay.histories.call import (
+    Add,
+    Append,
+    CompareAndSet,
+    Enqueue,
+    Failed,
+    Ok,
+    Value,
+    Write,
+    item_steps,
+    key_of,
+)
+from hearsay.histories.history import History
+from hearsay.histories.op import Op, precedes
+from hearsay.histories.values import fast_value_key, strict_equal
+
+
+def with_failed_sources(verdict: Verdict, history: History) -> Verdict:
+    """Return ``verdict`` with such a call for each value in its evidence that has no other source.
+
+    Cost: O(n) if the verdict is invalid.
+    """
+    if not isinstance(verdict, Invalid):
+        return verdict
+    failed: dict[tuple[str, Hashable], Op] = {}
+    written = {
+        (key, value)
+        for key, initial in history.initial.contents.items()
+        for value in identities_of(elements_of(initial))
+    }
+    for op in history.ops:
+        for key, value, is_refused in _attempts(op):
+            if is_refused or isinstance(op.outcome, Failed):
+                failed.setdefault((key, fast_value_key(value)), op)
+            else:
+                written.add((key, fast_value_key(value)))
+
+    def completed(anomaly: Anomaly) -> Anomaly:
+        sources = [
+            source
+            for op in map(history.op, anomaly.evidence)
+            for step, answer in item_steps(op.call, op.outcome)
+            for value in identities_of(elements_of(answer))
+            if (key_of(step), value) not in written
+            if (source := failed.get((key_of(step), value))) and not precedes(op, source)
+        ]
+        return replace(anomaly, ops=sources)
+
+    return replace(verdict, anomalies=tuple(map(completed, verdict.anomalies)))
+
+
+def _attempts(op: Op) -> Iterator[tuple[str, Value, bool]]:
+    """Yield (key, value, whether the answer refuses it) for each write in ``op``."""
+    for step, answer in item_steps(op.call, op.outcome):
+        match step:
+            case (
+                Write(value=value)
+                | Add(element=value)
+                | Append(element=value)
+                | Enqueue(element=value)
+            ):
+                yield step.key, value, False
+            case CompareAndSet():
+                is_refused = isinstance(op.outcome, Ok) and not strict_equal(answer, step.expected)
+                yield step.key, step.replacement, is_refused
+            case _:
+                pass
