@@ -20,6 +20,7 @@ from hearsay.checker.by_workload.origins import OriginLabels, check_origin
 from hearsay.checker.causes import Cause
 from hearsay.checker.verdict import Anomaly, Inconclusive, Verdict, conclude, with_loss
 from hearsay.histories.call import Append, Failed, Ok, Poll, Read, Send, Txn, Value
+from hearsay.histories.final_reads import steps_of
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key, describe_value
 from hearsay.histories.op import Op, precedes
@@ -179,7 +180,7 @@ class _Log:
             if starts == [starts[0]] * len(non_empty):
                 continue
             text = f"a batch of {len(batch)} entries is not contiguous in {describe_key(self.key)}"
-            yield self._anomaly("torn-batch", (op,), text)
+            yield self._anomaly("torn-batch", (op, *self._reads_of(op)), text)
 
     @property
     def _prefix_length(self) -> int:
@@ -236,7 +237,11 @@ class _Log:
                 text = (
                     "one entry was sent after another was acknowledged, yet comes first in the log"
                 )
-                found.append(self._anomaly("out-of-order", (overtaken, op), text))
+                found.append(
+                    self._anomaly(
+                        "out-of-order", (overtaken, op, *self._reads_of(overtaken, op)), text
+                    )
+                )
             if max(seen) < end:
                 # The log was read without a gap up to this batch, so earlier batches that are
                 # missing from it are lost.
@@ -268,14 +273,22 @@ class _Log:
         ]
         if len(preceding) > len(self.empty):
             text = f"an acknowledged empty (nil) entry is missing from {describe_key(self.key)}"
-            yield self._anomaly("lost-entry", (*preceding, read[-1]), text)
+            yield self._anomaly(
+                "lost-entry", (*preceding, read[-1], *self._reads_of(read[-1])), text
+            )
 
     def _lost_anomaly(self, op: Op, later: Op) -> Anomaly:
         text = (
             f"{describe_key(self.key)} lacks an acknowledged batch of process {op.process}, "
             f"but has a batch that process {later.process} sent later"
         )
-        return self._anomaly("lost-entry", (op, later), text)
+        return self._anomaly("lost-entry", (op, later, *self._reads_of(later)), text)
+
+    def _reads_of(self, *appends: Op) -> Iterator[Op]:
+        """Yield the first read of each entry of ``appends`` that was read."""
+        for step in (step for op in appends for step in steps_of(op.call)):
+            if isinstance(step, Append) and (entry_id := value_key(step.element)) in self.positions:
+                yield self.by_position[self.positions[entry_id]][1]
 
     def _anomaly(self, kind: str, ops: tuple[Op, ...], text: str, *elements: Value) -> Anomaly:
         return anomaly(kind, _SOURCE, ops, text, elements=elements)

@@ -8,7 +8,7 @@ checked for losses, and if no queue was, the verdict is inconclusive.
 from __future__ import annotations
 
 from collections.abc import Hashable
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Final
 
 from hearsay.checker.base import Budget
@@ -68,12 +68,12 @@ class TotalQueueChecker:
         recovered = duplicated = lost = acknowledged = 0
         queues = history.by_key()
         for key, part in queues.items():
-            elements, unknown_dequeues, has_ok_dequeue = _elements(part, tally)
+            elements, unknown_dequeues, last_dequeue = _elements(part, tally)
             missing = sum(element.missing for element in elements.values())
             if history.last_reads_from and not _is_drained(part):
                 tally.left_out[_UNDRAINED] += missing
                 missing = 0
-            elif not has_ok_dequeue:
+            elif last_dequeue is None:
                 tally.left_out["elements of queues on which no dequeue succeeded"] += missing
             elif missing <= unknown_dequeues:
                 reason = "elements that a dequeue of unknown outcome may have taken"
@@ -92,13 +92,15 @@ class TotalQueueChecker:
                     put, dequeued = format_times(attempts), format_times(taken)
                     text = f"was put into {{queue}} {put}, but came out {dequeued}"
                     found.append(_anomaly("duplicated-element", key, element, text))
-                elif element.missing and has_ok_dequeue and missing > unknown_dequeues:
+                elif element.missing and last_dequeue and missing > unknown_dequeues:
                     dequeued = f"came out only {format_times(taken)}" if taken else "never came out"
                     text = (
                         f"was put into {{queue}} {format_times(element.acknowledged)},"
                         f" but {dequeued}"
                     )
-                    found.append(_anomaly("lost-element", key, element, text))
+                    loss = _anomaly("lost-element", key, element, text)
+                    given = "that no other dequeue returned the element"
+                    found.append(replace(loss, ops=[last_dequeue], given=given))
         unseen = tally.left_out.get(_UNDRAINED, 0)
         undecided = None
         if unseen and not any(map(_is_drained, queues.values())):
@@ -130,14 +132,14 @@ def _check_origin(key: str, element: _Element) -> Anomaly | None:
     return check_origin(first, (*element.attempted, *element.failed), seen, _LABELS)
 
 
-def _elements(part: History, tally: Tally) -> tuple[dict[Hashable, _Element], int, bool]:
+def _elements(part: History, tally: Tally) -> tuple[dict[Hashable, _Element], int, Op | None]:
     """Collect the enqueues and dequeues of one queue.
 
-    Return (its elements by ``value_key``, number of indeterminate dequeues, whether any dequeue was
-    answered).
+    Return (its elements by ``value_key``, number of indeterminate dequeues, the last answered
+    dequeue).
     """
     elements: dict[Hashable, _Element] = {}
-    unknown_dequeues, has_ok_dequeue = 0, False
+    unknown_dequeues, last_dequeue = 0, None
     for op in part.ops:
         match op.call, op.outcome:
             case Enqueue(element=value), Ok() | Indeterminate():
@@ -145,7 +147,7 @@ def _elements(part: History, tally: Tally) -> tuple[dict[Hashable, _Element], in
                 element.attempted.append(op)
                 element.acknowledged += isinstance(op.outcome, Ok)
             case Dequeue(), Ok(values=values):
-                has_ok_dequeue = True
+                last_dequeue = op
                 for taken in values:
                     if taken is not None or value_key(taken) in elements:
                         elements.setdefault(value_key(taken), _Element(taken)).dequeues.append(op)
@@ -157,7 +159,7 @@ def _elements(part: History, tally: Tally) -> tuple[dict[Hashable, _Element], in
                 pass
             case _:
                 tally.left_out["calls other than enqueue and dequeue"] += 1
-    return elements, unknown_dequeues, has_ok_dequeue
+    return elements, unknown_dequeues, last_dequeue
 
 
 def _anomaly(kind: str, key: str, element: _Element, text: str) -> Anomaly:

@@ -138,6 +138,13 @@ def diagnose_by_faults(
     if found := explain_by_faults(history, anomaly, culprit, answered):
         description, nodes = found
         return Diagnosis(join_sentences(description, node_state), nodes)
+    # A wrong sum does not show which write is missing, so any earlier stop may have lost it.
+    if len(ops) == 1 and not _is_unwritten(anomaly):
+        faults, node = history.effective_faults, culprit.node
+        if stop := describe_latest_fault(faults, Effect.ENDS_PROCESS, node, culprit.invoked):
+            node_state = join_sentences(
+                f"{node} had been stopped before that answer ({stop})", node_state
+            )
     blamed = (culprit.node,) if culprit.node and not anomaly.cycle else ()
     return Diagnosis(node_state, blamed, hint=_hint(anomaly, history))
 

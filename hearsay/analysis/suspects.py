@@ -69,6 +69,8 @@ def explain_by_faults(
     Return the description and the nodes of the two operations, or ``None`` if no fault can explain
     the anomaly.  ``culprit`` is the operation with the wrong answer.
     """
+    if anomaly.kind == "lost-entry":  # The proof also has a later batch, which was not lost.
+        answered = (answered[0], culprit)
     is_miss = not _MISSES.isdisjoint((anomaly.kind, anomaly.symptom))
     # What matters to a stale answer is the newer write, and the faults that came after that one.
     ops = [op for op in answered if not (is_miss and _was_seen_by(op, culprit))]
