@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
-from itertools import islice
+from itertools import islice, pairwise
 from types import MappingProxyType
 from typing import Final
 
@@ -359,7 +359,9 @@ def non_cycle_findings(inferred: Inferred, describer: TxnDescriber) -> Iterator[
     yield from reads.own_writes_missed()
     yield from reads.for_flag(FUTURE, reads.explain_future)
     yield from reads.for_flag(INCOMPATIBLE, reads.explain_incompatible)
-    yield from reads.for_flag(MISORDERED, reads.explain_out_of_order)
+    for finding in reads.for_flag(MISORDERED, reads.explain_out_of_order):
+        # No dirty read explains this, so it also gets a name that read uncommitted forbids.
+        yield from (finding, replace(finding, kind="cyclic-versions"))
     yield from reads.duplicates()
     yield from _dirty_updates(inferred, describer)
     yield from _lost_updates(inferred, describer)
@@ -528,21 +530,25 @@ class _ReadFindings:
 
     def explain_out_of_order(self, micro_op: int) -> Finding:
         key = int(self._columns.key[micro_op])
-        row = self._row(micro_op)
-        own = self._describer.writes(row, key)
-        later = int(self._columns.argument[micro_op])
-        earlier = own[own.index(later) - 1]
+        seen, writes = self._seen(micro_op), self._inferred.writes
+        row, earlier, later = next(
+            (row, earlier, later)
+            for at, later in enumerate(seen)
+            if writes.writer[later] >= 0 and not writes.repeated[later]
+            for row in [self._row(int(writes.writer[later]))]
+            for earlier, following in pairwise(self._describer.writes(row, key))
+            if following == later and earlier not in seen[:at]
+        )
         one, two = self._describer.value(earlier), self._describer.value(later)
-        wrong = "before" if self._inferred.position[earlier] >= 0 else "without"
-        other = int(self._inferred.longest_read[key])
+        wrong = "before" if earlier in seen else "without"
         return self._finding(
             micro_op,
             "incompatible-order",
-            (row, self._row(other)),
+            (row, self._row(micro_op)),
             f"appended {one} to {self._describer.key(key)} and then {two}",
             earlier,
             later,
-            other_action=f" read {self._describer.describe_read(other, later)}:"
+            other_action=f" read {self._describer.describe_read(micro_op, later)}:"
             f" {two} {wrong} {one}",
         )
 

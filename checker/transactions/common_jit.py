@@ -35,10 +35,7 @@ INTERNAL: Final = 8
 FUTURE: Final = 16
 INCOMPATIBLE: Final = 32
 MISORDERED: Final = 64
-"""A list shows the appends of one transaction in the wrong order.
-
-This and the constants above are bit flags, which say what is wrong with a micro-operation.
-"""
+"""A list shows the appends of one transaction in the wrong order."""
 
 WW: Final = 0
 WR: Final = 1

@@ -82,7 +82,7 @@ class _Inference:
     def check_reads(self) -> None:
         """Mark each read that contradicts the order of versions, or its own transaction.
 
-        Also mark appends that appear in another order than their transaction made them.
+        Also mark reads that show appends in another order than their transaction made them.
         """
         columns, writes = self._columns, self._writes
         reads = columns.offset, columns.f, columns.key
@@ -118,10 +118,14 @@ class _Inference:
         self._jit.check_append_order(
             *reads,
             columns.argument,
+            columns.seen_offset,
+            columns.seen,
+            writes.txn_of,
             writes.writer,
+            writes.repeated,
             self._committed,
-            self._unordered,
-            self._position,
+            self._longest,
+            np.full_like(self._position, -1),
             self._problem,
         )
 

@@ -220,27 +220,31 @@ def check_append_order(
     f: Array,
     key: Array,
     argument: Array,
+    seen_offset: Array,
+    seen: Array,
+    txn_of: Array,
     writer: Array,
+    repeated: Array,
     committed: Array,
-    unordered: Array,
-    position: Array,
+    longest: Array,
+    last_read: Array,
     problem: Array,
 ) -> None:
-    """Mark appends that appear in the list in another order than their transaction made them.
+    """Mark reads that show an append, but not its transaction's previous one before it.
 
-    An append gets ``MISORDERED`` in ``problem`` if the list lacks the same transaction's previous
-    append to the key, or has it at a later position.
+    A prefix of a key's longest read is skipped. ``last_read`` is scratch space for each version.
     """
-    for t in range(len(offset) - 1):
-        if committed[t] == 0:
+    for m in range(len(f)):
+        if m != longest[key[m]] and not problem[m] & INCOMPATIBLE:
             continue
-        for m in range(offset[t], offset[t + 1]):
-            if f[m] == READ or position[argument[m]] < 0 or unordered[key[m]]:
+        for at in range(seen_offset[m], seen_offset[m + 1]):
+            last_read[seen[at]] = m
+            w = writer[seen[at]]
+            if w < 0 or repeated[seen[at]] or not committed[txn_of[w]]:
                 continue
-            for b in range(m - 1, offset[t] - 1, -1):
+            for b in range(w - 1, offset[txn_of[w]] - 1, -1):
                 if f[b] == WRITE and key[b] == key[m]:
-                    at = position[argument[b]]
-                    if (at < 0 or at > position[argument[m]]) and writer[argument[b]] == b:
+                    if last_read[argument[b]] != m:
                         problem[m] |= MISORDERED
                     break
 

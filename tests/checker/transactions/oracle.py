@@ -23,6 +23,7 @@ from hearsay.histories.call import (
     Write,
     answered_steps,
 )
+from hearsay.histories.final_reads import steps_of
 from hearsay.histories.history import History
 from hearsay.histories.op import Op
 
@@ -78,6 +79,38 @@ def is_serializable(history: History, *, sessions: bool = False, strict: bool = 
         _serial(chosen, frozenset(), {}, (sessions or strict, strict), set())
         for chosen in _committed(history)
     )
+
+
+def explains_final_reads(history: History) -> bool:
+    """Return whether some serial order puts each final read after the known writes of its key.
+
+    A transaction is known once it was acknowledged, or one of its unique values was read.
+    """
+
+    def confirms(op: Op, writer: Op) -> bool:
+        return op is writer or any(
+            Write(key, value) in steps_of(writer.call)
+            or Append(key, value) in steps_of(writer.call)
+            for key, seen, _ in _reads(op)
+            for value in (seen if isinstance(seen, tuple) else (seen,))
+        )
+
+    pairs = {
+        (writer.index, read.index)
+        for writer, read in permutations(history.ops, 2)
+        if read.final and any(key in _written(writer) for key, _ in _seen_outside(read))
+        if any(op.completed < read.invoked and confirms(op, writer) for op in history.ops)
+    }
+
+    def fits(left: list[Op], state: dict[str, Value]) -> bool:
+        return not left or any(
+            fits([other for other in left if other is not op], after)
+            for op in left
+            if all((other.index, op.index) not in pairs for other in left)
+            if (after := _executed(op, state)) is not None
+        )
+
+    return any(fits(ops, {}) for ops in _committed(history))
 
 
 def is_snapshot_isolated(history: History, *, sessions: bool = False, strict: bool = False) -> bool:
@@ -205,6 +238,14 @@ def is_read_uncommitted(
             shorter, longest[key] = sorted((longest.get(key, ()), seen), key=len)
             if longest[key][: len(shorter)] != shorter:
                 return None
+
+    for (one, op), (two, other) in combinations(appends, 2):
+        assert isinstance(one, Append)
+        assert isinstance(two, Append)
+        seen = longest.get(two.key, ())
+        is_next = op is other and one.key == two.key and not isinstance(op.outcome, Failed)
+        if is_next and two.element in seen and one.element not in seen[: seen.index(two.element)]:
+            return False
 
     def fits(order: Sequence[Op]) -> bool:
         if any(_precedes(b, a, sessions or strict, strict) for a, b in combinations(order, 2)):
