@@ -278,13 +278,18 @@ class Reduction:
         began = self._ops[latest[0]].invoked
         return [i for i in before if i >= latest[0] or began <= self._ops[i].completed < FOREVER]
 
-    def minimize(self) -> Reduced:
-        """Remove ever smaller chunks of ops as long as a violation remains (Zeller's ddmin)."""
+    def minimize(self, suspects: Sequence[int] = ()) -> Reduced:
+        """Remove ever smaller chunks of ops as long as a violation remains (Zeller's ddmin).
+
+        If the ops at the positions ``suspects`` and their sources show one, begin with only those.
+        """
         dependents: list[list[int]] = [[] for _ in self._sources]
         for position, needed in enumerate(self._sources):
             for source in needed:
                 dependents[source].append(position)
-        kept = set(range(len(self._ops)))
+        kept = self._closure(suspects, self._sources)
+        if not kept or not self._oracle.is_violation(sorted(kept)):
+            kept = set(range(len(self._ops)))
         required = self._required_ops(kept, dependents)
         size = len(self._ops)
         while size > 1 and not self._oracle.is_exhausted():

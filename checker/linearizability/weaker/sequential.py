@@ -2,9 +2,10 @@
 
 A history is sequentially consistent if one order of all its operations explains all answers and
 keeps the order of every process.  Unlike with linearizability, keys cannot be checked one by one.
-Deciding it is NP-complete even when it is known which write every read saw (Gibbons & Korach 1997),
-so this is a search with a budget, for histories of some hundreds of operations. But a linearizable
-history is sequentially consistent, and that is far easier to see.
+Deciding it is NP-complete even when it is known which write every read saw (Gibbons & Korach 1997).
+But a linearizable history is sequentially consistent, and that is far easier to see. Registers and
+lists then go to the checker of transactions. For other models there is a plain search, which can
+decide some hundreds of operations.
 """
 
 from __future__ import annotations
@@ -20,9 +21,10 @@ from hearsay.checker.causes import Cause
 from hearsay.checker.initial_state import initial_states
 from hearsay.checker.linearizability.check import find_linearizations
 from hearsay.checker.linearizability.explanation.shrink import NOT_MINIMAL, Reduced, Reduction
+from hearsay.checker.linearizability.weaker.as_transactions import check_as_transactions
 from hearsay.checker.model import Inconsistent, Model, State, is_value_model, object_key
 from hearsay.checker.models.guarded import GuardedModel
-from hearsay.checker.verdict import Anomaly, Inconclusive, Verdict, conclude
+from hearsay.checker.verdict import Anomaly, Inconclusive, Invalid, Valid, Verdict, conclude
 from hearsay.histories.abridging import abridge
 from hearsay.histories.call import Failed, Indeterminate, Ok
 from hearsay.histories.history import History
@@ -55,26 +57,34 @@ def check_sequential(history: History, model: Model[State], budget: Budget) -> V
             return conclude(
                 (), count_observations(history), f"{summary}, which are linearizable as well"
             )
+        if states_max <= _FIRST_ROUND_STATES_MAX:
+            verdict = check_as_transactions(history, model, budget)
+            if isinstance(verdict, Valid):
+                return conclude((), count_observations(history), summary)
+            if isinstance(verdict, Invalid):
+                suspects = verdict.anomalies[0].evidence
+                return _invalid_verdict(history, model, suspects, budget.for_evidence())
         search = _Search(history.ops, model, initial, limited)
         answer = search.run()
         if answer:
             return conclude((), count_observations(history), summary)
         if answer is not None:
-            return _invalid_verdict(history, model, initial, budget.for_evidence())
+            return _invalid_verdict(history, model, (), budget.for_evidence())
         cause = search.cause
         explored = len(search.seen)
     return Inconclusive(cause, f"undecided: gave up after {explored:,} configurations")
 
 
 def _invalid_verdict(
-    history: History, model: Model[State], initial: Mapping[str, State], budget: Budget
+    history: History, model: Model[State], suspects: Container[int], budget: Budget
 ) -> Verdict:
-    possible = [op for op in history.ops if not isinstance(op.outcome, Failed)]
-    oracle = _Oracle(possible, model, initial, budget)
-    sources = [[] for _ in possible] if oracle.keeps_all_calls else _sources(possible, model)
-    evidence = Reduction(possible, sources, oracle).minimize()
-    search = _Search(oracle.subhistory({op.index for op in evidence.ops}), model, initial, budget)
-    search.run()
+    """Find a small proof; begin with the ops whose indices are ``suspects``, if they suffice."""
+    ops = [op for op in history.ops if not isinstance(op.outcome, Failed)]
+    oracle = _Oracle(replace(history, ops=tuple(ops)), model, budget)
+    sources = [[] for _ in ops] if oracle.keeps_all_calls else _sources(ops, model)
+    first = [position for position, op in enumerate(ops) if op.index in suspects]
+    evidence = Reduction(ops, sources, oracle).minimize(first)
+    search = oracle.search({op.index for op in evidence.ops})
     return conclude(
         (_anomaly(search, evidence, keeps_all_calls=oracle.keeps_all_calls),),
         count_observations(history),
@@ -249,11 +259,9 @@ class _Search(Generic[State]):
 class _Oracle(Generic[State]):
     """Tells a ``Reduction`` whether a subset of the operations violates sequential consistency."""
 
-    def __init__(
-        self, ops: Sequence[Op], model: Model[State], initial: Mapping[str, State], budget: Budget
-    ) -> None:
-        self._ops = ops
-        self._initial = initial
+    def __init__(self, history: History, model: Model[State], budget: Budget) -> None:
+        self._history = history
+        self._initial = initial_states(history, model)
         self._model = model
         self._budget = replace(budget, states_max=min(budget.states_max, _STATES_MAX))
         self._work = 0
@@ -261,22 +269,27 @@ class _Oracle(Generic[State]):
         self.keeps_all_calls = isinstance(model, GuardedModel) and not is_value_model(model)
         """True if nobody knows what an op depends on, so that none can be left out altogether."""
 
-    def subhistory(self, kept: Container[int]) -> list[Op]:
-        """Return the ops with these indices.
+    def search(self, kept: Container[int]) -> _Search[State]:
+        """Return a search over the ops with these indices.
 
-        If ``keeps_all_calls``, the others, too, as indeterminate.
+        If ``keeps_all_calls``, it has the others, too, as indeterminate.
         """
-        return [
+        ops = [
             op if op.index in kept else replace_fields(op, outcome=_INDETERMINATE)
-            for op in self._ops
+            for op in self._history.ops
             if self.keeps_all_calls or op.index in kept
         ]
+        return _Search(ops, self._model, self._initial, self._budget)
 
     def is_violation(self, positions: Sequence[int]) -> bool:
-        part = self.subhistory({self._ops[i].index for i in positions})
-        search = _Search(part, self._model, self._initial, self._budget)
+        kept = {self._history.ops[i].index for i in positions}
+        search = self.search(kept)
         answer = search.run()
-        self._work += len(part) + len(search.seen)
+        self._work += sum(map(len, search.programs)) + len(search.seen)
+        if answer is None:
+            verdict = check_as_transactions(self._history.only(kept), self._model, self._budget)
+            if isinstance(verdict, Valid | Invalid):
+                return isinstance(verdict, Invalid)
         self.gave_up |= answer is None
         return answer is False
 
@@ -311,14 +324,13 @@ def _sources(ops: Sequence[Op], model: Model[State]) -> list[list[int]]:
 
 def _anomaly(search: _Search[Any], evidence: Reduced, *, keeps_all_calls: bool) -> Anomaly:
     clock = time_formatter_for(evidence.ops)
+    is_complete = search.run() is not None
     done = 0 if search.farthest is None else sum(search.farthest.done)
     count = len(evidence.ops)
     progress = f"after at most {done:,} of them," if done else "from the very start,"
-    reason = (
-        ", whatever the others did"
-        if keeps_all_calls
-        else f": {progress} no process can take its next step"
-    )
+    reason = f": {progress} no process can take its next step" if is_complete else ""
+    if keeps_all_calls:
+        reason = ", whatever the others did"
     return Anomaly(
         kind="not sequentially consistent",
         source="Lamport 1979",
@@ -334,6 +346,7 @@ def _anomaly(search: _Search[Any], evidence: Reduced, *, keeps_all_calls: bool) 
                 f"{describe_op(op, clock, abridge)} is next in its process,"
                 f" but is impossible in the state {search.state_of(op)}"
                 for op in search.blocked_ops()
+                if is_complete
             ),
         ),
     )

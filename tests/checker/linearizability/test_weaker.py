@@ -9,6 +9,7 @@ from typing import Any
 
 import pytest
 
+import hearsay
 from hearsay.checker.base import Budget
 from hearsay.checker.causes import Cause
 from hearsay.checker.linearizability.weaker.conditions import (
@@ -85,7 +86,7 @@ def test_sequential_consistency_is_that_of_the_definition(histories: int) -> Non
         if not any(isinstance(op.outcome, Ok) for op in history.ops):
             continue
         expected = is_sequential(history.ops, MODEL)
-        verdict = run_check(history, Condition.SEQUENTIAL)
+        verdict = hearsay.check(history, consistency_model="sequential").verdicts["sequential"]
         assert verdicts.holds(verdict) == expected, print_history(history)
         of_each_sort[expected] += 1
         if isinstance(verdict, Invalid):
@@ -252,10 +253,27 @@ def test_order_that_sequential_consistency_allows_is_no_evidence() -> None:
     assert verdict.anomalies[0].evidence == (1, 2, 4, 5)
 
 
+@pytest.mark.parametrize(("last", "expected"), [(3, Valid), (0, Invalid)])
+def test_registers_are_decided_without_the_search(last: int, expected: type) -> None:
+    history = parse_history(
+        f"""
+        0: write x 0              [1, 2]
+        0: write x 1              [3, 4]
+        1: cas x 1 -> 2: unknown  [5, ?]
+        2: cas x 2 -> 3: unknown  [5, ?]
+        3: read x -> nil          [6, 7]
+        3: read x -> 3            [8, 9]
+        3: read x -> {last}       [10, 11]
+        """
+    )
+    verdict = WeakerChecker(MODEL, Condition.SEQUENTIAL).check(history, Budget(states_max=1))
+    assert isinstance(verdict, expected)
+
+
 def test_budgets_and_empty_histories_are_unknown() -> None:
-    history = parse_history("\n".join(f"{at}: write x {at} [1, 9]" for at in range(9)))
-    corrupted = parse_history(f"{print_history(history)}\n20: read x -> 77 [10, 11]")
-    verdict = WeakerChecker(MODEL, Condition.SEQUENTIAL).check(corrupted, Budget(states_max=50))
+    history = parse_history("\n".join(f"{at}: enqueue x {at} [1, 9]" for at in range(9)))
+    corrupted = parse_history(f"{print_history(history)}\n20: dequeue x -> 77 [10, 11]")
+    verdict = WeakerChecker(Queue(), Condition.SEQUENTIAL).check(corrupted, Budget(states_max=50))
     assert isinstance(verdict, Inconclusive)
     assert verdict.cause is Cause.MEMORY_LIMIT
     for condition in Condition:

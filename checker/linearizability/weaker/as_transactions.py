@@ -1,0 +1,85 @@
+"""Decide sequential consistency of registers and lists with the checker of transactions.
+
+If each call is a transaction, sequential consistency is serializability that keeps the order of
+each process. For example, ``cas x 1 -> 2: swapped`` becomes ``txn { read x; write x 2 } -> 1``.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Hashable, Iterator, Mapping, Sequence
+from typing import Any, Final
+
+from hearsay.checker.base import Budget
+from hearsay.checker.initial_state import initial_states
+from hearsay.checker.model import Model, ValueModel, is_value_model, object_key
+from hearsay.checker.models.sequences import AppendList
+from hearsay.checker.models.store import MultiRegister
+from hearsay.checker.transactions.check import check
+from hearsay.checker.verdict import Verdict
+from hearsay.histories.call import Failed, MicroOp, Ok, Read, Txn, Write
+from hearsay.histories.history import History
+from hearsay.histories.op import Op, answer_of, replace_fields
+
+_LEVELS: Final = ("strong-session-serializable",)
+
+
+def check_as_transactions(history: History, model: Model[Any], budget: Budget) -> Verdict | None:
+    """Return the verdict on the transactions, or ``None`` if the calls cannot be translated."""
+    is_list = type(model) is AppendList
+    if is_list or type(model) is MultiRegister:
+        seen = (it for op in history.ops if type(op.outcome) is Ok for it in op.outcome.values)
+        if any(value is not None and isinstance(value, tuple) != is_list for value in seen):
+            return None
+    else:
+        initial = initial_states(history, model)
+        if not is_value_model(model) or (ops := _effective_ops(history, model, initial)) is None:
+            return None
+        history = History(tuple(_register_txns(ops, model, initial)))
+    return check(history, workload="append" if is_list else "wr", models=_LEVELS, budget=budget)
+
+
+def _effective_ops(
+    history: History, model: ValueModel, initial: Mapping[str, Hashable]
+) -> list[Op] | None:
+    """Return the answered operations, and the unknown ones whose value any of these needs.
+
+    Return ``None`` if one of them is a compare-and-set that may or may not have swapped, because
+    its value has another source. A transaction cannot express that.
+    """
+    writers: dict[tuple[str, Hashable], list[Op]] = {}
+    for op in history.ops:
+        value = model.installs(op.call, answer_of(op))
+        if value is not None and not isinstance(op.outcome, Failed):
+            writers.setdefault((object_key(op.call, model), value), []).append(op)
+    ops = [op for op in history.ops if isinstance(op.outcome, Ok)]
+    for op in ops:  # The list grows, since an unknown compare-and-set needs a value, too.
+        key, value = object_key(op.call, model), model.needs(op.call, answer_of(op))
+        sources = writers.pop((key, value), [])
+        unknown = [each for each in sources if not isinstance(each.outcome, Ok)]
+        is_ambiguous = len(sources) > 1 or value == initial[key]
+        if is_ambiguous and any(model.needs(each.call, None) is not None for each in unknown):
+            return None
+        ops += unknown
+    return sorted(ops, key=lambda op: op.index)
+
+
+def _register_txns(
+    ops: Sequence[Op], model: ValueModel, initial: Mapping[str, Hashable]
+) -> Iterator[Op]:
+    """Yield each operation as a transaction.  Values become numbers, and initial values nil."""
+    numbers: dict[Hashable, int] = {}
+
+    def number(key: str, value: Hashable) -> int | None:
+        return None if value == initial[key] else numbers.setdefault(value, len(numbers))
+
+    for op in ops:
+        key, answer = object_key(op.call, model), answer_of(op)
+        steps: list[MicroOp] = []
+        seen: tuple[int | None, ...] = ()
+        if (needed := model.needs(op.call, answer)) is not None:
+            steps.append(Read(key))
+            seen = (number(key, needed),)
+        if (written := model.installs(op.call, answer)) is not None:
+            steps.append(Write(key, number(key, written)))
+        outcome = op.outcome if answer is None and not seen else Ok(*seen)
+        yield replace_fields(op, call=Txn("", tuple(steps)), outcome=outcome)
