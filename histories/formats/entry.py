@@ -72,3 +72,8 @@ def freeze_data(data: Any) -> Any:
             return freeze({key: freeze_data(part) for key, part in data.items()})
         case _:
             return freeze(data)
+
+
+def is_over(error: str) -> bool:
+    """Return whether this is MIT's "ErrMaybe": the outcome is unknown, but the call has ended."""
+    return "maybe" in error.lower()

@@ -25,7 +25,7 @@ from hearsay.histories.errors import MalformedHistory, UnsupportedValue
 from hearsay.histories.formats.assembly import Assembled, assemble
 from hearsay.histories.formats.codec import Codec, CodecError, DecodedOp, Vocabulary
 from hearsay.histories.formats.codecs.base import READS, outcome_without_answer
-from hearsay.histories.formats.entry import EdnSet, HistoryEntry, freeze_data
+from hearsay.histories.formats.entry import EdnSet, HistoryEntry, freeze_data, is_over
 from hearsay.histories.formats.jepsen import JepsenReader, MalformedRecord, assign_process_ids
 from hearsay.histories.formats.read import ParsedHistory
 from hearsay.histories.history import History
@@ -191,9 +191,9 @@ def _entries(
     if invoke_entry is None:
         raise MalformedRecord("the nemesis makes no operations; leave it out", number, "process")
     kind = _completion_type(fields, number)
-    # A client that gave up may call again at any time; its operation stays open anyway.
-    ended = start if kind == "info" or end is None else end
     error = str(fields.get("error") or "")
+    # A client that gave up may call again at any time; its operation stays open anyway.
+    ended = start if end is None or (kind == "info" and not is_over(error)) else end
     completion = replace(
         invoke_entry, type=kind, time=ended, error=error, unknown_fields=(), record=None
     )

@@ -24,7 +24,7 @@ from msgspec.structs import replace
 
 from hearsay.histories.formats.codecs.base import DELETES, READS, is_integer, is_same, to_text
 from hearsay.histories.formats.codecs.registers import PREVIOUS
-from hearsay.histories.formats.entry import Data, HistoryEntry
+from hearsay.histories.formats.entry import Data, HistoryEntry, is_over
 from hearsay.histories.formats.jepsen import MalformedRecord, assign_process_ids
 from hearsay.histories.formats.timestamps import parse_time
 
@@ -359,8 +359,8 @@ def _end_time(operation: Operation) -> float:
 
     Some users end such a call with the history, so its time of return says nothing either.
     """
-    is_known = operation.returned is not None and _completion(operation)[0] != "info"
-    return cast("float", operation.returned) if is_known else operation.called
+    gave_up = _completion(operation)[0] == "info" and not is_over(operation.error)
+    return operation.called if gave_up or operation.returned is None else operation.returned
 
 
 def _overlapping_clients(operations: Sequence[Operation]) -> set[int]:

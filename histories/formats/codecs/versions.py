@@ -22,7 +22,7 @@ from hearsay.histories.formats.codecs.base import (
     unused_argument,
     unused_fields,
 )
-from hearsay.histories.formats.entry import Data, HistoryEntry
+from hearsay.histories.formats.entry import Data, HistoryEntry, is_over
 
 NO_VERSION: Final = LeftOut("reads whose answer is not a value with its version")
 
@@ -45,12 +45,7 @@ class VersionedRegisterCodec(ObjectCodec):
     default_key: ClassVar = "register"
 
     def adapt_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:
-        # A put without a key is a pair, too: only a pair within a pair shows that there are keys.
-        puts = (entry.value for entry in entries if entry.type == "invoke" and entry.f in _PUTS)
-        keyed = any(
-            isinstance(value, list) and len(value) == 2 and isinstance(value[1], list | dict)
-            for value in puts
-        )
+        keyed = any(map(_has_key, entries))
         return replace(self, keyed=keyed, nil_is_absent=nil_is_absent, keys=KeyNames())
 
     def split_key(self, entry: HistoryEntry) -> tuple[str, Data]:
@@ -70,7 +65,7 @@ class VersionedRegisterCodec(ObjectCodec):
         key, argument = self.split_key(invocation)
         key, output = (key, None) if completion is None else self.split_answer(key, completion)
         call = self.decode_call(key, argument, invocation)
-        yield self._decode_op(call, output, completion)
+        yield self._decode_op(call, output, invocation, completion)
         yield from unused_fields(argument, *_FIELDS)
         if completion is None or completion.type != "ok":
             return
@@ -85,12 +80,16 @@ class VersionedRegisterCodec(ObjectCodec):
         elif isinstance(call, Put) and output is not False:
             yield from unused_answer(argument, output, completion)
 
-    def _decode_op(self, call: Call, output: Data, completion: HistoryEntry | None) -> Decoded:
+    def _decode_op(
+        self, call: Call, output: Data, invocation: HistoryEntry, completion: HistoryEntry | None
+    ) -> Decoded:
         if completion is None:
             return DecodedOp(call, outcome_without_answer(completion))
         error = f"{completion.error} {to_text(_field(output, 'err'))}".lower()
         if isinstance(call, Put):
-            if "maybe" in error:
+            # A call that never returned is given the time of its invocation as its end.
+            has_returned = completion.time is None or completion.time != invocation.time
+            if is_over(error) and (has_returned or completion.type != "info"):
                 return DecodedOp(call, Ok())
             mismatch = "errversion" if completion.type == "info" else "version"
             if mismatch in error or "nokey" in error:
@@ -128,6 +127,17 @@ class VersionedRegisterCodec(ObjectCodec):
 _FIELDS: Final = ("key", "value", "version", "err")
 _PUTS: Final = frozenset({"put", "write"})
 _GETS: Final = frozenset({"get", "read"})
+
+
+def _has_key(entry: HistoryEntry) -> bool:
+    """Return whether the value is ``[key pair]`` or ``[key nil]``, and not ``[value version]``."""
+    match entry.value:
+        case [str() | int(), None]:
+            return entry.type == "invoke" and entry.f in _GETS
+        case [_, list() | dict()]:
+            return entry.type == "invoke" and entry.f in _PUTS
+        case _:
+            return False
 
 
 def _pair(value: Data) -> tuple[Data, Data] | None:
