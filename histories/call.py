@@ -544,6 +544,8 @@ class Code(Enum):
     """The client program ended, or the client's code raised an error that looks like a bug."""
     CLIENT_GONE = "client gone"
     """The client program was replaced, or ended after another client had started it."""
+    TOOK_EFFECT = "took effect"
+    """No answer came, but others read the effect.  ``partial`` has the answer that follows."""
 
 
 class _Unanswered(Struct, frozen=True, gc=False, omit_defaults=True, repr_omit_defaults=True):

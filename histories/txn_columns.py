@@ -12,6 +12,7 @@ import numpy as np
 
 from hearsay.histories.call import (
     Append,
+    Code,
     Failed,
     Indeterminate,
     MicroOp,
@@ -187,6 +188,8 @@ class _Builder:
     def add_ops(self, ops: Iterable[Op]) -> None:
         for op in ops:
             call, outcome = op.call, op.outcome
+            if type(outcome) is Indeterminate and outcome.code is Code.TOOK_EFFECT:
+                outcome = Ok(*outcome.partial)
             self.index.append(op.index)
             self.invoked.append(op.invoked)
             self.completed.append(op.completed)

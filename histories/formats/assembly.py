@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import Final, NamedTuple, TypeAlias
 
 from hearsay.base.units import Nanos
-from hearsay.histories.call import Indeterminate, Value
+from hearsay.histories.call import Indeterminate, Ok, Txn, Write
 from hearsay.histories.formats.codec import (
     AmbiguousCodec,
     Codec,
@@ -97,9 +97,11 @@ def assemble(
     def variants(first: Codec) -> Iterator[Alternative]:
         for each in (first, *(first.alternatives() if isinstance(first, AmbiguousCodec) else ())):
             unused = left_out.copy()
-            contents: dict[str, Value] = {}
-            ops = tuple(_operations(spans, each, next_process, unused, contents))
-            history = History(ops, faults, initial=InitialState(contents))
+            setup: list[Txn] = []
+            ops = tuple(_operations(spans, each, next_process, unused, setup))
+            contents = {it.key: it.value for txn in setup for it in txn.micro if type(it) is Write}
+            initial = InitialState(contents, tuple((txn, Ok()) for txn in setup))
+            history = History(ops, faults, initial=initial)
             yield Alternative(history, tuple(unused.items()))
 
     best, *others = variants(adapted)
@@ -178,7 +180,7 @@ def _operations(
     codec: Codec,
     next_process: int,
     left_out: Counter[str],
-    initial: dict[str, Value],
+    initial: list[Txn],
 ) -> Iterator[Op]:
     """Yield the operations for the calls in ``spans``.
 
@@ -193,7 +195,7 @@ def _operations(
                 left_out[decoded.reason] += 1
                 continue
             if isinstance(decoded, InitialValues):
-                initial.update(decoded.contents)
+                initial.append(decoded.txn)
                 continue
             call, outcome = decoded
             process, left_by = invocation.process, None

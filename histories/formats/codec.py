@@ -7,11 +7,11 @@ a key with its value or a single value.  The codec decides which.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple, Protocol, TypeAlias, runtime_checkable
 
-from hearsay.histories.call import Call, Outcome, StockCall, Value, functions_of
+from hearsay.histories.call import Call, Outcome, StockCall, Txn, functions_of
 from hearsay.histories.formats.entry import HistoryEntry
 
 
@@ -33,9 +33,9 @@ class LeftOut(NamedTuple):
 
 
 class InitialValues(NamedTuple):
-    """The values of keys before all operations, if the file itself gives them."""
+    """The transaction that wrote the initial state, if the file itself gives that."""
 
-    contents: Mapping[str, Value]
+    txn: Txn
 
 
 class CodecError(Exception):

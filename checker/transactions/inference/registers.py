@@ -305,7 +305,7 @@ def _confirmed_at(inferred: Inferred, options: KeyAssumptions) -> Int64s:
     if options.committed_reads:
         reader = np.repeat(writes.txn_of, np.diff(columns.seen_offset))
         writer = writes.txn_of[writes.writer[columns.seen]]
-        confirms = _certainly_written(inferred, columns.seen) & (columns.outcome[writer] != OK)
+        confirms = _certainly_written(inferred, columns.seen) & (times[writer] == FOREVER)
         np.minimum.at(times, writer[confirms], times[reader[confirms]])
     return times
 

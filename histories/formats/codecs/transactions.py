@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-import re
+import json
+from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
@@ -10,6 +11,7 @@ from typing import Final, Self
 
 from hearsay.histories.call import (
     Append,
+    Code,
     Failed,
     Indeterminate,
     MicroOp,
@@ -57,13 +59,64 @@ class _FileSteps:
     def __init__(self, entries: Sequence[HistoryEntry] = ()) -> None:
         self._entries = entries
 
+    def row_key(self, key: Data) -> Data:
+        """Return the key that a map of rows means.  JSON writes "2" there for 2, or for 2.0."""
+        if not isinstance(key, str) or to_edn(key) in self._keys:
+            return key
+        try:
+            meanings = json.loads(key), json.loads(key, parse_int=float)
+        except ValueError:
+            return key
+        return next((each for each in meanings if to_edn(each) in self._keys), key)
+
+    def was_read(self, store: Data, key: Data, value: Data) -> bool:
+        """Return whether some read saw ``value`` in ``key``, and only one step writes that."""
+        name, text = to_edn([store, key]), to_edn(value)
+        return value is not None and (name, text) in self._seen and self._written[name][text] == 1
+
+    def is_free(self, store: Data, key: Data) -> bool:
+        """Return whether some read found ``key`` absent, and only one step may have filled it."""
+        name = to_edn([store, key])
+        return (name, "nil") in self._seen and self._written[name].total() == 1
+
     @cached_property
-    def text_keys(self) -> frozenset[str]:
-        """Return the keys that some step gives as a text."""
-        values = (_split(entry)[1] for entry in self._entries)
-        steps = (step for value in values if isinstance(value, list) for step in value)
-        keys = (step[1] for step in steps if isinstance(step, list) and len(step) > 1)
-        return frozenset(key for key in keys if isinstance(key, str))
+    def _keys(self) -> frozenset[str]:
+        steps = (step for entry in self._entries for step in _raw_steps(entry))
+        return frozenset(to_edn(key) for f, key, _ in steps if f not in ("rp", "init"))
+
+    @cached_property
+    def _seen(self) -> frozenset[tuple[str, str]]:
+        entries = (entry for entry in self._entries if entry.type == "ok")
+        return frozenset(each for entry in entries for each in self._accesses(entry, _READS))
+
+    @cached_property
+    def _written(self) -> defaultdict[str, Counter[str]]:
+        """Count the steps that may have written each value to each key."""
+        written = defaultdict[str, Counter[str]](Counter)
+        # An ok completion replaces the steps of its invocation, and a failure withdraws them.
+        pending: dict[int, HistoryEntry] = {}
+        ended = []
+        for entry in self._entries:
+            if entry.type == "invoke":
+                pending[entry.process] = entry
+                continue
+            invocation = pending.pop(entry.process, entry)
+            if entry.type != "fail":
+                ended.append(entry if entry.type == "ok" and any(_raw_steps(entry)) else invocation)
+        for entry in (*ended, *pending.values()):
+            for name, value in self._accesses(entry, _WRITES):
+                written[name][value] += 1
+        return written
+
+    def _accesses(self, entry: HistoryEntry, kinds: Sequence[str]) -> Iterator[tuple[str, str]]:
+        """Yield ([store key], value) as EDN for the steps of these kinds, and the rows in them."""
+        store, _ = _split(entry)
+        for f, key, value in _raw_steps(entry):
+            if f in kinds:
+                pairs = [(key, value)]
+                if f in ("rp", "init") and isinstance(value, dict):
+                    pairs = [(self.row_key(row), held) for row, held in value.items()]
+                yield from ((to_edn([store, row]), to_edn(held)) for row, held in pairs)
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,7 +129,7 @@ class TxnCodec:
 
     The steps ``[:insert k v]`` and ``[:update k v]`` of Jepsen's SQL library are writes that may
     find nothing to do. Their completion then leaves them out. An insert that is done has also
-    read that its key was absent.
+    read that its key was absent. If the outcome is unknown, a step counts as done once it was read.
 
     Elle's test of predicates adds ``[:delete k]``, and ``[:rp predicate {k v ...}]`` for a scan.
     The predicate is ``:true``, ``[:= v]``, ``[:mod m r]``, or Hearsay's own ``[:range first end]``.
@@ -106,20 +159,16 @@ class TxnCodec:
     def read(self, invocation: HistoryEntry, completion: HistoryEntry | None) -> Iterator[Decoded]:
         store, argument = _split(invocation)
         if invocation.f == "init" and isinstance(argument, dict) and self == REGISTER_TXNS:
+            argument = [["w", self.steps.row_key(key), value] for key, value in argument.items()]
             if completion is not None and completion.type == "ok":
-                yield InitialValues(
-                    {self._row_name(store, k): to_scalar(v) for k, v in argument.items()}
-                )
+                yield InitialValues(self._txn(store, self._steps(argument, invocation), invocation))
                 return
-            argument = [["w", key, value] for key, value in argument.items()]
         if completion is None or completion.type != "ok":
             steps = self._steps(argument, invocation)
             outcome = outcome_without_answer(completion)
             txn = self._txn(store, steps, invocation)
             if isinstance(outcome, Indeterminate) and any(map(_is_sql, steps)):
-                # Each write may have had no effect, even if the others were committed.
-                single_writes = (Txn(txn.key, (step,)) for step in _writes_of(txn))
-                yield from (DecodedOp(each, outcome) for each in single_writes)
+                yield from self._unknown_sql(store, steps, outcome, invocation)
             else:
                 yield DecodedOp(txn, outcome)
             return
@@ -164,6 +213,25 @@ class TxnCodec:
             if step[0] in _READS and step[2:] not in ([], [None], [[]], [{}], completed[2:]):
                 yield from unused_argument(step[2], invocation)
 
+    def _unknown_sql(
+        self, store: Data, steps: list[list[Data]], outcome: Indeterminate, entry: HistoryEntry
+    ) -> Iterator[DecodedOp]:
+        """Yield the writes that took effect if any did, and then each doubtful one by itself."""
+        together: list[list[Data]] = []
+        doubtful: list[list[Data]] = []
+        for step in (step for step in steps if step[0] not in _READS):
+            if _is_sql(step) and self.steps.was_read(store, *step[1:]):
+                together += _with_implied_read(step)
+            elif not _is_sql(step) or (step[0] == "insert" and self.steps.is_free(store, step[1])):
+                together.append(step)
+            else:
+                doubtful.append(step)
+        if together:
+            absent = tuple(None for step in together if step[0] in _READS)
+            known = Indeterminate(outcome.reason, absent, Code.TOOK_EFFECT) if absent else outcome
+            yield DecodedOp(self._txn(store, together, entry), known)
+        yield from (DecodedOp(self._txn(store, [step], entry), outcome) for step in doubtful)
+
     def _txn(self, store: Data, steps: list[list[Data]], entry: HistoryEntry) -> Txn:
         micro = tuple(self._step(store, step, entry) for step in steps)
         return Txn(DEFAULT_STORE if store is None else self.keys.of(store), micro)
@@ -179,14 +247,9 @@ class TxnCodec:
         """Return the answer to a predicate read, in the form that ``Scan`` has."""
         if len(step) < 3 or not isinstance(rows := step[2], dict):
             raise CodecError("a predicate read must return a map from keys to values", entry)
-        pairs = ((self._row_name(store, key), to_scalar(value)) for key, value in rows.items())
+        names = (self._name(store, self.steps.row_key(key)) for key in rows)
+        pairs = zip(names, map(to_scalar, rows.values()), strict=True)
         return tuple(part for pair in pairs for part in pair)
-
-    def _row_name(self, store: Data, key: Data) -> str:
-        """Return the name of a key in a map of rows.  In JSON, the key 1 is "1" there."""
-        if isinstance(key, str) and _NUMBER.fullmatch(key) and key not in self.steps.text_keys:
-            key = int(key) if key.removeprefix("-").isdecimal() else float(key)
-        return self._name(store, key)
 
     def _name(self, store: Data, key: Data) -> str:
         return self.keys.of(key if store is None else [store, key])
@@ -265,6 +328,16 @@ def _effective_steps(invoked: list[list[Data]], completed: list[list[Data]]) -> 
     return kept
 
 
+def _raw_steps(entry: HistoryEntry) -> Iterator[tuple[Data, Data, Data]]:
+    """Yield (f, key, value) for each well-formed step; an ``:init`` is one step with its rows."""
+    _, steps = _split(entry)
+    if isinstance(steps, dict):
+        yield entry.f, None, steps
+    for step in steps if isinstance(steps, list) else ():
+        if isinstance(step, list) and len(step) > 1:
+            yield step[0], step[1], step[2] if len(step) > 2 else None
+
+
 def _split(entry: HistoryEntry) -> tuple[Data, Data]:
     """Return the store of a transaction (``None`` if it names none), and its steps."""
     match entry.value:
@@ -280,7 +353,7 @@ LIST_TXNS: Final = TxnCodec(("append",))
 REGISTER_TXNS: Final = TxnCodec(("write",))
 MIXED_TXNS: Final = TxnCodec(("append", "write"))
 
-_NUMBER: Final = re.compile(r"-?\d+(\.\d+)?(e[-+]?\d+)?")
+_WRITES: Final = ("w", "write", "insert", "update", "delete", "init")
 _READS: Final = ("r", "read", "rp")
 _STEP_SYNTAX: Final = {
     "read": "[:r key value]",

@@ -165,14 +165,25 @@ def test_predicate_must_find_the_matching_rows_that_its_transaction_knows(
     assert word_for(check_edn(tmp_path, *calls, model=model)) == expected
 
 
-@pytest.mark.parametrize("key", [1, -1, 1.5, 1e-7, "1"])
-def test_keys_in_a_json_map_are_those_of_the_steps(key: object) -> None:
+@pytest.mark.parametrize(
+    ("key", "text"),
+    [
+        *((key, str(key)) for key in (1, -1, 1.5, 1e-7, "1", "true")),
+        (True, "true"),
+        (None, "null"),
+        (2.0, "2"),
+    ],
+)
+@pytest.mark.parametrize(("seen", "word"), [(7, "valid"), (8, "invalid")])
+def test_keys_in_a_json_map_are_those_of_the_steps(
+    key: object, text: str, seen: int, word: str
+) -> None:
     entries = [
         {"type": kind, "process": 0, "f": "txn", "value": [step]}
-        for step in (["w", key, 7], ["rp", "true", {str(key): 7}])
+        for step in (["w", key, 7], ["rp", "true", {text: seen}])
         for kind in ("invoke", "ok")
     ]
-    assert hearsay.check(entries, workload="wr").word == "valid"
+    assert hearsay.check(entries, workload="wr").word == word
 
 
 def test_a_delete_does_not_make_empty_reads_informative() -> None:
