@@ -14,6 +14,7 @@ from dataclasses import dataclass, field
 from typing import Final, Self
 
 from hearsay.analysis.check_spec import CheckOptions, check_spec_of
+from hearsay.checker.by_workload.common import elements_of
 from hearsay.histories.call import Failed, Ok, Read, Txn, Write, functions_of
 from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.formats.assembly import assemble
@@ -173,6 +174,24 @@ def _matching_suggestions(
             and suggestion.matches(_FileFeatures(reading.format, frozenset(names), history))
         ):
             yield suggestion
+
+
+def has_versioned_puts(history: History) -> bool:
+    """Return whether reads mostly return ``[value, n + 1]`` where ``[value, n]`` was written."""
+    stored, seen = set(), []
+    for op in history.ops:
+        match op.call, op.outcome:
+            case Write(key=key, value=written), _:
+                match elements_of(written):
+                    case (value, int(version)):
+                        stored.add((key, value_key((value, version + 1))))
+                    case _:
+                        return False
+            case Read(key=key), Ok(values=(tuple() as pair,)):
+                seen.append((key, value_key(pair)))
+            case _:
+                pass
+    return 2 * sum(each in stored for each in seen) > len(seen)
 
 
 def initial_state_hint(history: History) -> str:

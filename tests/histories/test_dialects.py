@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 
 from hearsay import check
+from hearsay.base.errors import BadInput
 from hearsay.histories.errors import MalformedHistory
 
 
@@ -120,6 +121,94 @@ def test_steps_of_sql_are_writes_that_may_do_nothing(
     level = {"workload": "rw-register", "consistency_model": "read-atomic"}
     assert word_for(tmp_path, calls.replace("_", valid), **level) == "valid"
     assert word_for(tmp_path, calls.replace("_", invalid), **level) == "invalid"
+
+
+@pytest.mark.parametrize(
+    ("before", "unknown", "seen", "word"),
+    [
+        ("", "[:insert 1 5] [:w 2 6]", "[:r 1 5] [:r 2 6]", "valid"),
+        ("", "[:insert 1 5] [:w 2 6]", "[:r 1 nil] [:r 2 nil]", "valid"),
+        ("", "[:insert 1 5] [:w 2 6]", "[:r 1 5] [:r 2 nil]", "invalid"),
+        ("", "[:insert 1 5] [:w 2 6]", "[:rp :true {1 5}]", "invalid"),
+        ("", "[:insert 1 5] [:insert 2 6]", "[:r 1 nil] [:r 2 6]", "invalid"),
+        ("", "[:update 1 5] [:w 2 6] [:w 3 7]", "[:r 2 6] [:r 3 nil]", "invalid"),
+        ("[:w 1 4]", "[:update 1 5] [:w 2 6]", "[:r 1 5] [:r 2 nil]", "invalid"),
+        ("[:w 1 4]", "[:insert 1 5] [:w 2 6]", "[:r 1 4] [:r 2 6]", "valid"),
+        ("[:w 1 5]", "[:insert 1 5] [:w 2 6]", "[:r 1 5] [:r 2 nil]", "valid"),
+        ("[:w 1 4]", "[:insert 1 5]", "[:r 1 5]", "invalid"),
+        ("[:w 1 4] [:delete 1]", "[:insert 1 5]", "[:r 1 5]", "valid"),
+    ],
+)
+def test_an_unknown_transaction_of_sql_is_atomic_and_inserts_only_new_rows(
+    tmp_path: Path, before: str, unknown: str, seen: str, word: str
+) -> None:
+    calls = f"txn nil ok [[:w 9 9] {before}]; txn [{unknown}] info nil; txn nil ok [{seen}]"
+    assert word_for(tmp_path, calls, workload="wr") == word
+
+
+@pytest.mark.parametrize(("seen", "word"), [(1, "valid"), (0, "invalid")])
+def test_a_final_read_of_the_files_initial_value_shows_a_loss(
+    tmp_path: Path, seen: int, word: str
+) -> None:
+    calls = (
+        f"init {{1 0}} ok {{1 0}}; txn nil ok [[:w 1 1]]; txn nil :final? true ok [[:r 1 {seen}]]"
+    )
+    assert word_for(tmp_path, calls, workload="wr", consistency_model="serializable") == word
+
+
+@pytest.mark.parametrize(
+    ("lists", "word"),
+    [
+        ("[1], [1 2]", "valid"),
+        ("[2 1]", "invalid"),
+        ("[2]", "invalid"),
+        ("[1 2], [2 1]", "invalid"),
+    ],
+)
+def test_even_dirty_reads_show_the_appends_of_a_transaction_in_order(
+    tmp_path: Path, lists: str, word: str
+) -> None:
+    reads = "; ".join(f"txn nil ok [[:r 1 {seen}]]" for seen in lists.split(", "))
+    calls = f"txn nil ok [[:append 1 1] [:append 1 2]]; {reads}"
+    assert word_for(tmp_path, calls, workload="append", consistency_model="PL-1") == word
+
+
+@pytest.mark.parametrize(
+    ("model", "initial", "calls", "word"),
+    [
+        ("kv", "a", 'append "b" ok "b"; read nil ok ""', "invalid"),
+        ("kv", "a", 'write "" ok ""; read nil ok ""', "inconclusive"),
+        ("set", [1], "read nil ok []", "invalid"),
+        ("versioned-kv", ["a", 1], "get [:k nil] ok [:k nil]", "invalid"),
+    ],
+)
+def test_an_empty_answer_may_contradict_the_initial_state(
+    tmp_path: Path, model: str, initial: object, calls: str, word: str
+) -> None:
+    assert word_for(tmp_path, calls, model=model, initial=initial) == word
+
+
+@pytest.mark.parametrize(("end", "word"), [(15, "invalid"), (50, "valid"), (None, "valid")])
+def test_a_put_with_err_maybe_takes_effect_before_it_returns(
+    tmp_path: Path, end: int | None, word: str
+) -> None:
+    stored = {"Value": "a", "Version": 1}
+    calls = (
+        (10, end, PUT_A | {"Version": 0}, {"Err": "ErrMaybe"}),
+        (20, 30, GET, {"Err": "ErrNoKey"}),
+        (60, 70, GET, stored),
+    )
+    records = [dict(zip(("Call", "Return", "Input", "Output"), it, strict=True)) for it in calls]
+    (path := tmp_path / "history.json").write_text(json.dumps(records))
+    assert check(path, model="versioned-kv").word == word
+    with pytest.raises(BadInput, match="fits --model versioned-kv"):
+        check(path)
+    dicts = [
+        {"f": "put", "value": ["a", 0], "start": 10, "end": end, "error": "ErrMaybe"},
+        {"f": "get", "result": None, "start": 20, "end": 30},
+        {"f": "get", "result": stored, "start": 60, "end": 70},
+    ]
+    assert check(dicts, model="versioned-kv").word == word
 
 
 @pytest.mark.parametrize(("mark", "word"), [("", "valid"), (" :final-read? true", "invalid")])
