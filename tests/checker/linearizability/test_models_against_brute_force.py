@@ -18,11 +18,14 @@ from hearsay.checker.linearizability.search.compiled.search import search_compil
 from hearsay.checker.linearizability.search.ordered_look_ahead import with_look_ahead
 from hearsay.checker.linearizability.search.search import SearchCounterexample, search
 from hearsay.checker.model import Model
-from hearsay.histories.history import History
+from hearsay.checker.verdict import Invalid
+from hearsay.histories.call import Add, Append, Call, Enqueue, Put, Value, Write
+from hearsay.histories.history import History, InitialState
 from hearsay.histories.op import Op
 from tests.checker.oracle import is_linearizable, is_linearization
 from tests.checker.oracles.histories import random_history
-from tests.checker.oracles.vocabulary import VOCABULARIES
+from tests.checker.oracles.vocabulary import KEY, VOCABULARIES
+from tests.checker.public import check_exported
 from tests.checker.random_histories import Shape
 from tests.ops import print_history
 from tests.tiers import deep_after
@@ -64,6 +67,31 @@ def test_the_verdict_is_that_of_the_definition(name: str, histories: int) -> Non
             first = shrink_history(history.ops, plain, model, Budget(), is_first=True).ops
             assert not is_linearizable(first, model), print_history(history)
     assert min(of_each_sort) > histories / 20, "the histories must be of both sorts"
+
+
+@pytest.mark.deep
+@pytest.mark.parametrize(
+    ("name", "initial", "setup"),
+    [
+        ("kv", "a", Write(KEY, "a")),
+        ("set", (1,), Add(KEY, 1)),
+        ("queue", (1,), Enqueue(KEY, 1)),
+        ("list-append", (1,), Append(KEY, 1)),
+        ("versioned-kv", (1, 1), Put(KEY, 1, 0)),
+    ],
+)
+def test_a_file_with_an_initial_state_gets_the_verdict_of_the_definition(
+    name: str, initial: Value, setup: Call, histories: int
+) -> None:
+    model = VOCABULARIES[name].model(name)
+    model.initial = model.step(model.initial, setup, None)
+    rng = random.Random(f"file {name}")
+    for _ in range(histories):
+        shape = Shape(ops=rng.randint(2, 5), unknown=0.2)
+        ops = random_history(rng, shape, VOCABULARIES[name], model, 0.3).ops
+        history = History(ops, initial=InitialState({KEY: initial}))
+        is_invalid = isinstance(check_exported(history, model=name), Invalid)
+        assert is_invalid != is_linearizable(ops, model), print_history(history)
 
 
 def require(

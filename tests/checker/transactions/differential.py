@@ -21,14 +21,16 @@ from hearsay.checker.consistency_models import (
     strongest_without,
     weakest_of,
 )
-from hearsay.checker.transactions.check import TransactionResult, analyze, check, columns_of
+from hearsay.checker.transactions.check import TransactionResult, analyze, columns_of
 from hearsay.checker.verdict import Invalid, Valid
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_op
+from tests.checker.public import check_exported
 from tests.checker.transactions.definitions import broken_levels, relations
 from tests.checker.transactions.oracle import (
     consistent_view,
     cursor_stability,
+    explains_final_reads,
     is_causal,
     is_read_committed,
     is_read_uncommitted,
@@ -47,6 +49,7 @@ from tests.checker.transactions.random_histories import (
     small_history,
     with_deletes,
     with_fewer_values,
+    with_final_reads,
     with_initial_state,
     with_scans,
 )
@@ -127,14 +130,14 @@ def at_every_level(seeds: range, *, lists: bool) -> Counter[str]:
     if it changes when the keys begin with other values than nil.
     """
     counts: Counter[str] = Counter()
-    workload = "append" if lists else "wr"
+    check = partial(check_exported, workload="append" if lists else "wr")
     for seed in seeds:
         rng = random.Random(seed)
         history = any_history(rng, lists=lists)
         if rng.random() < 0.3:
             history = with_fewer_values(history, rng)
         begun = with_initial_state(history, lists=lists)
-        verdicts = {model: check(begun, workload=workload, models=[model]) for model in IMPLIES}
+        verdicts = {model: check(begun, consistency_model=model) for model in IMPLIES}
         broken = {model for model, verdict in verdicts.items() if isinstance(verdict, Invalid)}
         truth = _truth(history, lists=lists)
         for model, verdict in verdicts.items():
@@ -145,8 +148,26 @@ def at_every_level(seeds: range, *, lists: bool) -> Counter[str]:
             elif model in broken:
                 assert not truth.get(model), describe_case(seed, model, "false alarm", history)
         model = rng.choice(list(IMPLIES))
-        is_broken = isinstance(check(history, workload=workload, models=[model]), Invalid)
+        is_broken = isinstance(check(history, consistency_model=model), Invalid)
         assert is_broken == (model in broken), describe_case(seed, model, "initial state", history)
+    return counts
+
+
+def at_the_end(seeds: range, *, lists: bool) -> Counter[str]:
+    """Compare the verdicts on final reads with brute force; count the valid and invalid ones."""
+    counts: Counter[str] = Counter()
+    check = partial(check_exported, workload="append" if lists else "wr")
+    for seed in seeds:
+        rng = random.Random(seed)
+        history = with_final_reads(rng, lists=lists)
+        holds = explains_final_reads(history)
+        if rng.random() < 0.3:
+            history = with_initial_state(history, lists=lists)
+        weaker = [rng.choice(sorted(implied_by("serializable")))] if holds else []
+        for model in ("serializable", *weaker):
+            is_broken = isinstance(check(history, consistency_model=model), Invalid)
+            assert is_broken != holds, describe_case(seed, model, f"{holds=}", history)
+        counts["holds" if holds else "broken"] += 1
     return counts
 
 
@@ -202,7 +223,7 @@ def with_deletes_and_scans(seeds: range) -> Counter[str]:
         # Most errors would be at the border between the models that hold and those that do not.
         border = [*weakest_of(broken), *(it for it in strongest_without(broken) if it in kept)]
         for model in dict.fromkeys([*border, *rng.sample(sorted(truth), 2)]):
-            verdict = check(history, workload="wr", models=[model])
+            verdict = check_exported(history, workload="wr", consistency_model=model)
             counts[type(verdict).__name__] += 1
             if isinstance(verdict, Invalid):
                 assert not truth[model], describe_case(seed, model, "false alarm", history)
@@ -228,7 +249,10 @@ def _truth(history: History, *, lists: bool) -> dict[str, bool]:
         elif not (lists and model == "causal"):
             # In a serial order, an idle delete is the same as any other.
             tried = variants[:1] if "repeatable-read" in implied_by(model) else variants
-            answers = set(map(decide, tried))
+            answers: set[bool | None] = set()
+            for variant in tried:
+                if True not in answers:
+                    answers.add(decide(variant))
             if True in answers or None not in answers:
                 truth[model] = True in answers
     return truth
@@ -273,6 +297,8 @@ def main() -> None:
             ("registers, values twice", with_repeated_values(seeds, lists=False)),
             ("lists, level by level", at_every_level(seeds[::10], lists=True)),
             ("registers, level by level", at_every_level(seeds[::10], lists=False)),
+            ("lists, final reads", at_the_end(seeds, lists=True)),
+            ("registers, final reads", at_the_end(seeds, lists=False)),
             ("deletes and scans", with_deletes_and_scans(seeds)),
             ("levels", against_definitions(seeds)),
         ):

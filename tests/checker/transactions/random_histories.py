@@ -110,6 +110,32 @@ def any_history(rng: random.Random, *, lists: bool) -> History:
     return parse_history("\n".join(rows))
 
 
+def with_final_reads(rng: random.Random, *, lists: bool) -> History:
+    """Make serial transactions, half of them unknown, and final reads of mostly recent versions."""
+    held: dict[str, list[int]] = {"x": [], "y": []}
+    txns = rng.randint(1, 4)
+
+    def shown(values: list[int]) -> str:
+        return str(values if lists else values[-1]) if values else "nil"
+
+    lines = []
+    for at in range(1, txns + 1):
+        read, written = rng.choice("xy"), rng.sample("xy", rng.randint(0, 2))
+        writes = "".join(f"; {'append' if lists else 'write'} {key} {at}" for key in written)
+        ending = rng.choice([f" -> {shown(held[read])} [{at}, 9]", f": unknown [{at}, ?]"])
+        lines.append(f"{at}: txn {{ read {read}{writes} }}{ending}")
+        for key in written:
+            held[key].append(at)
+    for at in range(10, 10 + 2 * rng.randint(1, 4), 2):
+        key = rng.choice("xy")
+        kept = [value for value in held[key] if rng.random() < 0.75]
+        lines.append(
+            f"{at}: txn {{ read {key} }} -> {shown(kept)} [{at}, {at + rng.choice([1, 3])}]"
+        )
+    ops = parse_history("\n".join(lines)).ops
+    return History(tuple(replace(op, final=op.index >= txns) for op in ops))
+
+
 def with_initial_state(history: History, *, lists: bool) -> History:
     """Return the same history for registers that begin as 0, or lists that begin as [-1 -2]."""
     first = (-1, -2) if lists else 0

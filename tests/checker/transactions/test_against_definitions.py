@@ -10,6 +10,7 @@ from tests.checker.transactions.differential import (
     against_brute_force,
     against_definitions,
     at_every_level,
+    at_the_end,
     with_deletes_and_scans,
     with_repeated_values,
 )
@@ -42,6 +43,13 @@ def test_every_level_requested_alone_is_checked_rightly(lists: bool, depth: int)
     counts = at_every_level(range(8 * depth), lists=lists)
     assert counts["strict-serializable: Invalid"]
     assert counts["consistent-view: Valid"]
+
+
+@pytest.mark.deep
+@pytest.mark.parametrize("lists", [True, False])
+def test_final_reads_are_checked_as_brute_force_checks_them(lists: bool, depth: int) -> None:
+    counts = at_the_end(range(80 * depth), lists=lists)
+    assert min(counts["holds"], counts["broken"]) > 12 * depth
 
 
 @pytest.mark.deep
