@@ -17,12 +17,14 @@ from hearsay.histories.call import (
     Add,
     Append,
     Call,
+    Code,
     CompareAndSet,
     Dequeue,
     Enqueue,
     Failed,
     GenerateId,
     Increment,
+    Indeterminate,
     MicroOp,
     Ok,
     Poll,
@@ -43,7 +45,7 @@ from hearsay.histories.call import (
 )
 from hearsay.histories.history import History, InitialState
 from hearsay.histories.notation import describe_key, describe_value
-from hearsay.histories.op import Op
+from hearsay.histories.op import Op, replace_fields
 from hearsay.histories.values import strict_equal, value_key
 
 VERSIONS_MAX: Final = 100_000
@@ -75,7 +77,22 @@ def with_initial_state(
                 stores.setdefault(op.call.key if is_store else "", {})[key] = value
     calls = (each for store, held in stores.items() for each in _setup_calls(store, held, known))
     merged = {key: value for held in stores.values() for key, value in held.items()}
-    return replace(history, initial=InitialState(merged, tuple(calls)))
+    ops = tuple(_without_idle_inserts(op, merged) for op in history.ops)
+    return replace(history, ops=ops, initial=InitialState(merged, tuple(calls)))
+
+
+def _without_idle_inserts(op: Op, contents: Mapping[str, Value]) -> Op:
+    """Undo the inference that an unknown insert took effect, if its value is the initial one."""
+    match op.call, op.outcome:
+        case Txn(key=store, micro=steps), Indeterminate(code=Code.TOOK_EFFECT, reason=reason):
+            writes = [it for it in steps if type(it) is Write]
+            rest = [
+                it for it in writes if Read(it.key) not in steps or it.value != contents.get(it.key)
+            ]
+            if rest != writes:
+                call = Txn(store, tuple(rest or writes))
+                return replace_fields(op, call=call, outcome=Indeterminate(reason))
+    return op
 
 
 def _scanned_keys(op: Op, contents: Mapping[str, Value] | Value) -> Iterator[str]:

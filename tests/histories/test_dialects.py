@@ -146,6 +146,14 @@ def test_an_unknown_transaction_of_sql_is_atomic_and_inserts_only_new_rows(
     assert word_for(tmp_path, calls, workload="wr") == word
 
 
+@pytest.mark.parametrize(("initial", "word"), [(5, "valid"), (4, "invalid")])
+def test_a_read_of_the_initial_value_does_not_confirm_an_insert(
+    tmp_path: Path, initial: int, word: str
+) -> None:
+    calls = f"txn [[:insert 1 5] [:w 2 6]] info nil; txn nil ok [[:r 1 5] [:r 2 {initial}]]"
+    assert word_for(tmp_path, calls, workload="wr", initial=initial) == word
+
+
 @pytest.mark.parametrize(("seen", "word"), [(1, "valid"), (0, "invalid")])
 def test_a_final_read_of_the_files_initial_value_shows_a_loss(
     tmp_path: Path, seen: int, word: str
