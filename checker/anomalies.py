@@ -73,6 +73,7 @@ _OBJECTS: Final = {
     "missing-balance": "every account that is read must have a balance",
     "duplicated-balance": "a snapshot may have only one balance for each account",
     "wrong-total": "transfers must not change the sum of all accounts",
+    "wrong-balance": "a final balance must reflect each acknowledged transfer, once",
     "negative-balance": "an account must not have a negative balance",
     "counter-out-of-bounds": "a counter must include all completed additions, and no invented ones",
     "impossible-sum": "a counter's value must be the sum of a subset of the attempted additions",

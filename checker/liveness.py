@@ -180,6 +180,12 @@ def _unrecovered_anomaly(stuck: Stuck, events: Sequence[Event]) -> Anomaly:
             f"at the end of the run (they began to fail at {format_seconds(stuck.since)}), but such"
             " calls could not be tried until the recovery time-out"
         )
+    explanation = f"{who} served no {stuck.calls} {when}"
+    if stuck.out_of:
+        explanation = (
+            f"{who} still failed {len(failed)} of its last {stuck.out_of} {stuck.service} when the"
+            f" time for recovery was up, but none before the faults: {next(iter(reasons), '')}"
+        )
     details = [
         f"the last calls{f' at {join_names(where)}' if where else ''} ended with: {reason}"
         for reason, where in reasons.items()
@@ -195,7 +201,7 @@ def _unrecovered_anomaly(stuck: Stuck, events: Sequence[Event]) -> Anomaly:
         kind="never recovers",
         symptom="some nodes" if stuck.serving else stuck.service if stuck.kind else "some keys",
         source=SOURCE,
-        explanation=f"{who} served no {stuck.calls} {when}",
+        explanation=explanation,
         details=tuple(details),
         at=stuck.time,
         since=stuck.since,

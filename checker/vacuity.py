@@ -34,7 +34,11 @@ class VacuityChecker:
         for number, minimum, what in (
             (acknowledged, self.acknowledged_min, "operations were answered"),
             (history.observations(), self.observed_min, "answers showed any stored data"),
-            (concurrency, self.concurrency_min, "operations were in flight at the same time"),
+            (
+                concurrency,
+                self.concurrency_min,
+                "answered operations were in flight at the same time",
+            ),
         ):
             if number < minimum:
                 return Inconclusive(

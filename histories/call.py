@@ -304,6 +304,10 @@ MicroOp: TypeAlias = Read | Write | Append | Scan | Send | Poll | Commit | ListC
 """One step of a transaction.  Each step names its own key."""
 
 
+ABORT_KEY: Final = "spoilt"
+"""A special key: appending to it makes the store refuse the whole transaction."""
+
+
 class Txn(Struct, Call, frozen=True, gc=False, tag_field="f", tag="txn"):
     """A call that executes several steps atomically and in order.
 

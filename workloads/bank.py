@@ -7,8 +7,10 @@ A run begins with transfers of the amount 0, which create the accounts.  Your cl
 them, although a real bank might not.
 
 Finds: snapshots in which money has appeared or vanished, because they saw a transfer half done,
-mixed balances from two moments, or because one increment of a transfer was lost.
-Misses: stale snapshots, whose sum is right, too; and whole transfers that are lost or made twice.
+mixed balances from two moments, or because one increment of a transfer was lost; and final balances
+that do not fit the transfers.
+Misses: stale snapshots, whose sum is right, too; and a lost or repeated transfer that one of
+unknown outcome can explain.
 """
 
 from __future__ import annotations
@@ -87,8 +89,9 @@ class Bank(Workload):
         return Phases((*self._create_accounts(), Transfers(self, rng_state_from(rng))))
 
     def final_generator(self, calls: Sequence[Call]) -> Generator:
-        del calls
-        return Phases((*self._create_accounts(), read_all([_snapshot(self)])))
+        # Snapshots begin once all accounts exist.  Creating them again would hide their loss.
+        creations = () if _snapshot(self) in calls else self._create_accounts()
+        return Phases((*creations, read_all([_snapshot(self)])))
 
     def _create_accounts(self) -> Iterable[Generator]:
         """Yield generators that each transfer the amount 0, so that all accounts exist."""

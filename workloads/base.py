@@ -12,7 +12,7 @@ from hearsay.checker.base import Checker
 from hearsay.checker.function_checker import CheckerFunction
 from hearsay.checker.metrics import Metric
 from hearsay.checker.model import Model
-from hearsay.histories.call import Call, function_name
+from hearsay.histories.call import Call, function_name, functions_of
 from hearsay.histories.formats.codec import Codec
 from hearsay.histories.formats.codecs.user_calls import UserCallCodec
 from hearsay.histories.history import History
@@ -26,7 +26,7 @@ from hearsay.workloads.generators.base import (
     once,
 )
 from hearsay.workloads.generators.combinators import UntilOk
-from hearsay.workloads.generators.final_reads import TRIES_MAX
+from hearsay.workloads.generators.final_reads import TRIES_MAX, read_all, reads_of
 from hearsay.workloads.shapes import Answers
 
 FINAL_CALLS_MAX: Final = 10_000
@@ -69,8 +69,10 @@ class Workload:
             ``Anomaly``.  Each has a verdict under its own name.  Without an anomaly that is
             *valid* if some answer showed something, and *inconclusive* otherwise.  They run first;
             after an anomaly, the search for the ``model`` gets only a few seconds.  They may use
-            what the workload has noted in its attributes: the journal keeps plain values for later
-            checks, and such a check is refused if it cannot.
+            what the workload has noted in its attributes, but nothing else that a run changes.
+        checker_state: The names of these attributes, such as ``("sold",)``; by default all that the
+            workload sets on ``self``.  The journal keeps them for later checks.  Such a check is
+            refused if one is not made of numbers, texts, tuples, lists, sets and dicts.
         answers: Maps a class of calls to the type of ``answer`` in ``Ok(answer)``, such as
             ``bool``, ``list[str]`` or ``int | None``; to ``None`` for ``Ok()``; or to a ``Shape``.
             An answer of another shape is an error of the client, and ends the run with exit code
@@ -114,6 +116,7 @@ class Workload:
         quiet_s = 0.0
 
     name: str = "workload"
+    checker_state: Sequence[str] | None = None
     first_read: Call | None = None
     acknowledged_min: int = 1
     measures: Mapping[str, str] = MappingProxyType({})
@@ -150,9 +153,13 @@ class Workload:
 
         Every client makes all of them, in order, and tries each up to three times.  The first one
         is also used to find out whether the system has recovered.  At most 10,000 are taken.
+        Without any, a workload with a ``model`` and the stock ``Read`` ends by reading every key.
 
-        A few more of ``calls`` follow, to test that recovery; ``checkers`` do not get those.  If
-        they use what ``calls`` has noted, those few come before the final calls instead.
+        Those that read are also made after each fault, if their ``key`` was written shortly before.
+        If you have ``checkers``, this is limited to the kinds of calls that ``calls`` makes, too.
+
+        A few more of ``calls`` test the recovery.  They come before the final calls if you have
+        ``checkers``, and otherwise after them.
         """
         return ()
 
@@ -163,7 +170,9 @@ class Workload:
 
     def final_generator(self, calls: Sequence[Call]) -> Generator:
         """Return a generator in the place of ``final_calls``, given the run's calls so far."""
-        del calls
-        last = islice(self.final_calls(), FINAL_CALLS_MAX)
+        last = list(islice(self.final_calls(), FINAL_CALLS_MAX))
+        if not last and self.model is not None:
+            made = set(map(functions_of, calls))
+            return read_all(read for read in reads_of(calls) if functions_of(read) in made)
         tries = (UntilOk(Limit(TRIES_MAX, Repeat(once(call)))) for call in last)
         return EachWorker(Phases(tuple(tries)))

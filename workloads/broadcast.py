@@ -26,8 +26,8 @@ from hearsay.histories.formats.codecs.containers import SetCodec
 from hearsay.histories.history import History
 from hearsay.workloads.base import Workload
 from hearsay.workloads.generators.base import Generator
-from hearsay.workloads.generators.final_reads import read_all, read_once
-from hearsay.workloads.keyed import QUIET_MS_HELP, Duplicates, keys_of
+from hearsay.workloads.generators.final_reads import read_all, read_once, reads_of
+from hearsay.workloads.keyed import QUIET_MS_HELP, Duplicates
 from hearsay.workloads.options import option
 from hearsay.workloads.sets_full import SetFull
 from hearsay.workloads.shapes import ELEMENTS
@@ -68,8 +68,8 @@ class Broadcast(Workload):
         return one_set.generator(rng)
 
     def final_generator(self, calls: Sequence[Call]) -> Generator:
-        reads = map(Read, keys_of(calls))
-        return read_once(reads) if self.quiet_ms else read_all(reads, may_lag=True)
+        reads = reads_of(calls)
+        return read_once(reads) if self.quiet_ms else read_all(reads)
 
 
 WORKLOAD: Final = Broadcast()

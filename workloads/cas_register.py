@@ -15,7 +15,8 @@ from typing import Final, Literal
 
 from hearsay.histories.call import Call, CompareAndSet, Write
 from hearsay.histories.op import ProcessId
-from hearsay.workloads.keyed import KeyDistribution, KeyState, choose_index
+from hearsay.workloads.generators.key_pool import KeyState
+from hearsay.workloads.keyed import KeyDistribution, choose_index
 from hearsay.workloads.options import option
 from hearsay.workloads.register import Register
 

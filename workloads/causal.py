@@ -17,7 +17,8 @@ from typing import Final
 from hearsay.checker.by_workload.causal import CausalChecker
 from hearsay.histories.call import Call, Read, Write
 from hearsay.histories.formats.codecs.registers import RegisterCodec
-from hearsay.workloads.keyed import KeyState, MixedWorkload
+from hearsay.workloads.generators.key_pool import KeyState
+from hearsay.workloads.keyed import MixedWorkload
 from hearsay.workloads.shapes import VALUE
 
 

@@ -23,10 +23,8 @@ from hearsay.histories.call import (
     Read,
 )
 from hearsay.histories.formats.codecs.counters import CounterCodec
-from hearsay.workloads.keyed import (
-    ConvergentWorkload,
-    KeyState,
-)
+from hearsay.workloads.generators.key_pool import KeyState
+from hearsay.workloads.keyed import ConvergentWorkload
 from hearsay.workloads.options import option
 from hearsay.workloads.shapes import VALUE, Shape, is_scalar
 

@@ -20,7 +20,8 @@ from hearsay.histories.formats.codecs.echoes import EchoCodec
 from hearsay.histories.op import ProcessId
 from hearsay.workloads.generators.base import Generator
 from hearsay.workloads.generators.final_reads import read_all
-from hearsay.workloads.keyed import KeyedWorkload, KeyState
+from hearsay.workloads.generators.key_pool import KeyState
+from hearsay.workloads.keyed import KeyedWorkload
 from hearsay.workloads.options import option
 from hearsay.workloads.shapes import VALUE
 

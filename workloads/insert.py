@@ -21,7 +21,8 @@ from hearsay.checker.by_workload.insert import InsertChecker
 from hearsay.histories.call import Append, Call, Read, Txn
 from hearsay.histories.formats.codecs.transactions import LIST_TXNS
 from hearsay.histories.op import ProcessId
-from hearsay.workloads.keyed import KeyedWorkload, KeyState
+from hearsay.workloads.generators.key_pool import KeyState
+from hearsay.workloads.keyed import KeyedWorkload
 from hearsay.workloads.shapes import ELEMENTS
 
 

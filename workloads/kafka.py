@@ -36,13 +36,9 @@ from hearsay.histories.op import ProcessId
 from hearsay.workloads.generators.base import Calls, EachWorker, Generator, Phases
 from hearsay.workloads.generators.consumers import CommittingConsumers, Consumers
 from hearsay.workloads.generators.final_reads import read_all
+from hearsay.workloads.generators.key_pool import KeyState
 from hearsay.workloads.generators.rng import rng_state_from
-from hearsay.workloads.keyed import (
-    KeyedCalls,
-    KeyState,
-    MixedWorkload,
-    keys_of,
-)
+from hearsay.workloads.keyed import KeyedCalls, MixedWorkload, keys_of
 from hearsay.workloads.options import option
 from hearsay.workloads.shapes import Answers, Shape, is_list
 
@@ -84,7 +80,7 @@ class LogsWorkload(MixedWorkload):
 
     def final_generator(self, calls: Sequence[Call]) -> Generator:
         """Return the final reads: every log is polled at every node, from offset 0 to its end."""
-        return read_all((Txn(key, (Poll(key, 0),)) for key in keys_of(calls)), may_lag=True)
+        return read_all(Txn(key, (Poll(key, 0),)) for key in keys_of(calls))
 
 
 class Kafka(LogsWorkload):

@@ -1,9 +1,4 @@
-"""Calls on a few independent objects at a time, for all workloads that test single objects.
-
-Each key is used for ``ops_per_key`` calls and then replaced by a new one, as in
-``jepsen.independent``. This bounds each key's history and its number of indeterminate calls,
-however long the run.
-"""
+"""Calls on a few independent objects at a time, for all workloads that test single objects."""
 
 from __future__ import annotations
 
@@ -17,6 +12,7 @@ from msgspec import Struct
 from hearsay.histories.call import (
     Call,
     CompareAndSet,
+    Failed,
     Ok,
     Put,
     Read,
@@ -28,7 +24,8 @@ from hearsay.histories.call import (
 from hearsay.histories.op import ProcessId
 from hearsay.workloads.base import Workload
 from hearsay.workloads.generators.base import PENDING, Completion, Context, Generator, Invoke, Step
-from hearsay.workloads.generators.final_reads import read_all, read_once
+from hearsay.workloads.generators.final_reads import read_all, read_once, reads_of
+from hearsay.workloads.generators.key_pool import KeyPool, KeyState
 from hearsay.workloads.generators.rng import RngState, next_random, rng_state_from
 from hearsay.workloads.options import option
 
@@ -66,7 +63,7 @@ class KeyedWorkload(Workload):
 
     acknowledged_min = 50
     can_keep_keys = True
-    """False if a key is of no use after ``ops_per_key`` calls."""
+    """False if a key is of no use after ``ops_per_key`` calls, even if they have failed."""
 
     keys_active: int = option(5, "number of keys in use at one time", least=1, most=1000)
     ops_per_key: int = option(200, "number of calls on a key before a new key is used", least=1)
@@ -98,11 +95,12 @@ class KeyedWorkload(Workload):
         raise NotImplementedError
 
     def generator(self, rng: random.Random) -> Generator:
-        keys = tuple(map(_new_key, range(self.keys_active)))
-        return KeyedCalls(self, keys, self.keys_active, rng_state_from(rng))
+        usual = KeyedWorkload.ops_per_key if self.can_keep_keys else 0
+        pool = KeyPool.of(self.keys_active, self.ops_per_key, usual)
+        return KeyedCalls(self, pool, rng_state_from(rng))
 
     def final_generator(self, calls: Sequence[Call]) -> Generator:
-        return read_all(_reads_of(calls), may_lag=self.is_eventual)
+        return read_all(reads_of(calls))
 
 
 class MixedWorkload(KeyedWorkload):
@@ -136,67 +134,34 @@ class ConvergentWorkload(MixedWorkload):
         return self.quiet_ms / 1000
 
     def final_generator(self, calls: Sequence[Call]) -> Generator:
-        return read_once(_reads_of(calls)) if self.quiet_ms else super().final_generator(calls)
-
-
-class KeyState(Struct, frozen=True):
-    """The generator's state for one key that is currently in use.
-
-    ``calls`` is the number of calls made on it so far; ``in_flight`` of them have not completed.
-    ``observed`` is the latest value that a client saw there, or the latest version of a versioned
-    register, or the latest offset of a log.
-    """
-
-    name: str
-    calls: int = 0
-    in_flight: int = 0
-    observed: Scalar = None
-
-    @property
-    def unique_value(self) -> int:
-        """Return a number that no other call on this key gets."""
-        return self.calls + 1
+        return read_once(reads_of(calls)) if self.quiet_ms else super().final_generator(calls)
 
 
 class KeyedCalls(Struct, frozen=True):
-    """An endless generator: it picks one of the active ``keys``; the workload makes the call."""
+    """An endless generator: it picks one of the keys in ``pool``; the workload makes the call."""
 
     workload: KeyedWorkload
-    keys: tuple[KeyState, ...]
-    next_number: int
+    pool: KeyPool
     rng_state: RngState
 
     def next(self, context: Context) -> tuple[Step, Generator]:
         if not context.free:
             return PENDING, self
+        workload, pool = self.workload, self.pool.adapted_to(context)
         number, rng_state = next_random(self.rng_state)
-        start = choose_index(self.workload.key_distribution, len(self.keys), number & _LOW_32_BITS)
-        at, in_flight_max = start, self.workload.concurrency_per_key_max
-        while (key := self.keys[at]).in_flight >= in_flight_max:
-            if (at := (at + 1) % len(self.keys)) == start:
+        at = start = choose_index(workload.key_distribution, len(pool.keys), number & _LOW_32_BITS)
+        while pool.keys[at].in_flight >= workload.concurrency_per_key_max:
+            if (at := (at + 1) % len(pool.keys)) == start:
                 return PENDING, self
-        call = self.workload.call(key, context.free[0], number >> 32)
-        after = KeyState(key.name, key.calls + 1, key.in_flight + 1, key.observed)
-        next_number = self.next_number
-        is_kept = context.keeps_keys and self.workload.can_keep_keys
-        if after.calls >= self.workload.ops_per_key and not is_kept:
-            after, next_number = _new_key(next_number), next_number + 1
-        return Invoke(context.free[0], call), self._with(at, after, next_number, rng_state)
+        call = workload.call(pool.keys[at], context.free[0], number >> 32)
+        pool = pool.after_use(at, keeps_key=context.keeps_keys and workload.can_keep_keys)
+        return Invoke(context.free[0], call), KeyedCalls(workload, pool, rng_state)
 
     def update(self, completion: Completion) -> Generator:
-        name = completion.call.key
-        for at, key in enumerate(self.keys):
-            if key.name == name:
-                after = KeyState(
-                    key.name, key.calls, key.in_flight - 1, _latest_value(completion, key)
-                )
-                return self._with(at, after, self.next_number, self.rng_state)
-        return self  # The key was retired while the call was in flight.
-
-    def _with(self, at: int, key: KeyState, next_number: int, rng_state: RngState) -> KeyedCalls:
-        keys = list(self.keys)
-        keys[at] = key
-        return KeyedCalls(self.workload, tuple(keys), next_number, rng_state)
+        has_failed = type(completion.outcome) is Failed and self.workload.can_keep_keys
+        name, observed = completion.call.key, _observed(completion)
+        pool = self.pool.after_completion(name, *observed, has_failed=has_failed)
+        return KeyedCalls(self.workload, pool, self.rng_state)
 
 
 def choose_index(distribution: KeyDistribution, count: int, number: int) -> int:
@@ -223,39 +188,19 @@ def keys_of(calls: Iterable[Call]) -> tuple[str, ...]:
     return tuple(dict.fromkeys(call.key for call in reversed(tuple(calls))))
 
 
-def _reads_of(calls: Iterable[Call]) -> tuple[Call, ...]:
-    """Return a read of each key in ``calls``, latest first.
-
-    Transactions are filed under a group key. If those under k0 touched k0.0 and k0.1, the "read of
-    k0" is one transaction that reads both k0.0 and k0.1.
-    """
-    used: dict[str, set[str]] = {}
-    for call in reversed(tuple(calls)):
-        steps = call.micro if isinstance(call, Txn) else ()
-        used.setdefault(call.key, set()).update(step.key for step in steps)
-    return tuple(
-        Txn(key, tuple(map(Read, sorted(parts)))) if parts else Read(key)
-        for key, parts in used.items()
-    )
-
-
 _LOW_32_BITS: Final = 2**32 - 1
 _ZIPF_WEIGHT: Final = 2**20
 """The Zipf weight of the busiest key. Integer weights give the same samples on every machine."""
 
 
-def _new_key(number: int) -> KeyState:
-    return KeyState(f"k{number}")
-
-
-def _latest_value(completion: Completion, key: KeyState) -> Scalar:
-    """Return the latest known value of ``key``, taking ``completion`` into account.
+def _observed(completion: Completion) -> tuple[Scalar, ...]:
+    """Return the value that ``completion`` shows its key to hold, if it shows one.
 
     For a versioned register this is a version, and for a log an offset.
     """
     outcome = completion.outcome
     if not isinstance(outcome, Ok):
-        return key.observed
+        return ()
     match call := completion.call:
         case Read():
             seen = outcome.values[0]
@@ -269,5 +214,5 @@ def _latest_value(completion: Completion, key: KeyState) -> Scalar:
         case Txn(micro=(Send(), *_)):
             seen = outcome.values[0]
         case _:
-            return key.observed
-    return key.observed if isinstance(seen, tuple) else seen
+            return ()
+    return () if isinstance(seen, tuple) else (seen,)

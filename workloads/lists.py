@@ -16,7 +16,8 @@ from hearsay.checker.model import Model
 from hearsay.checker.models.sequences import AppendList
 from hearsay.histories.call import Append, Call, Read
 from hearsay.histories.formats.codecs.containers import ListCodec
-from hearsay.workloads.keyed import KeyState, MixedWorkload
+from hearsay.workloads.generators.key_pool import KeyState
+from hearsay.workloads.keyed import MixedWorkload
 from hearsay.workloads.shapes import ELEMENTS
 
 

@@ -1,16 +1,14 @@
 """Independent locks with fencing tokens, built on compare-and-set.
 
-A process acquires a lock, and releases it with its next call.  Its token is the log index of its
-request, and must grow from one holder to the next (Kleppmann 2016).  If either call has an unknown
-outcome, the client's next process sends a release.  The option hold-ms makes a process wait before
-it releases; the lock must not expire meanwhile.
+A process acquires a lock, and releases it with its next call, after hold-ms.  Its token must grow
+from one holder to the next (Kleppmann 2016).  If either call has an unknown outcome, the client's
+next process sends a release.  The lock may then be held or free, so each is used only briefly.
 
-The workload uses many locks, each for a short time, because a lock can stop being a useful test:
-while it is held, other clients are just refused, and after a release of unknown outcome it may be
-either held or free.
+Some clients keep their locks until a fault is over, and others then try to take these.  If your
+locks may expire, or end with their connection, that is no bug: set --option keepers-percent=0.
 
 Finds: a lock held by two processes at once, a release by a process that does not hold the lock, and
-a token that does not grow.  These happen if a compare-and-set wrongly succeeds.
+a token that does not grow.  These happen if a lock is forgotten, or a swap wrongly succeeds.
 Misses: stale reads, because nothing is read; and updates that are lost when two clients work under
 one lock (--system etcd_lock shows those).
 """
@@ -44,7 +42,8 @@ from hearsay.workloads.generators.base import (
     Pending,
     Step,
 )
-from hearsay.workloads.keyed import KeyedWorkload, KeyState
+from hearsay.workloads.generators.key_pool import KeyState
+from hearsay.workloads.keyed import KeyedWorkload
 from hearsay.workloads.options import option
 from hearsay.workloads.shapes import Shape, is_scalar
 
@@ -56,11 +55,22 @@ TOKEN: Final = Shape(
 )
 
 
+FRESH_KEY: Final = 1_000_000
+CHALLENGES: Final = 3
+"""A keeper's lock is released once others have tried to take it this often outside of faults."""
+CHALLENGE_INTERVAL: Final = 5
+"""One in this many acquisitions is such a try, so a lock is kept for a fraction of a second."""
+
+
 class PendingRelease(NamedTuple):
-    """A pending ``release`` of a lock, which the owner's worker makes at time ``at`` or later."""
+    """A pending ``release`` of a lock, which the owner's worker makes at time ``at`` or later.
+
+    Before that, others must have tried to take the lock ``challenges`` more times.
+    """
 
     at: Nanos
     release: Release
+    challenges: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,46 +78,62 @@ class LockCalls:
     """Takes acquisitions from the generator ``acquire``, and adds the releases.
 
     A process holds each lock for ``hold`` nanoseconds, and makes no other call meanwhile.  The
-    calls that test recovery take new locks, numbered from ``fresh_key`` on.
+    first ``keepers_percent`` of the ``workers`` keep theirs longer.  They take new locks, which are
+    numbered from ``FRESH_KEY`` on, and so do the calls that test recovery.
     """
 
     acquire: Generator
     hold: Nanos
+    keepers_percent: int
     releases: tuple[PendingRelease, ...] = ()
-    fresh_key: int = 1_000_000
+    calls: int = 0
+    workers: int = 1
+    is_served: bool = False
+    """Whether the latest acquisition succeeded; a system that is down refuses a kept lock, too."""
 
     def next(self, context: Context) -> tuple[Step, Generator]:
         free = {process % context.concurrency: process for process in context.free}
         for each in self.releases:
-            process = free.get(_owner(each.release) % context.concurrency)
-            if process is not None and each.at <= context.now:
+            process = free.pop(_owner(each.release) % context.concurrency, None)
+            is_kept = each.challenges > 0 and not context.keeps_keys
+            if process is not None and each.at <= context.now and not is_kept:
                 rest = tuple(other for other in self.releases if other is not each)
                 return Invoke(process, each.release), replace(self, releases=rest)
-        for each in self.releases:
-            free.pop(_owner(each.release) % context.concurrency, None)
-        idle = tuple(process for process in context.free if process in free.values())
-        if context.keeps_keys and idle:  # A lock whose release was lost is refused for good reason.
-            call = Acquire(f"k{self.fresh_key}", idle[0])
-            return Invoke(idle[0], call), replace(self, fresh_key=self.fresh_key + 1)
+        idle = tuple(free.values())
+        after = replace(self, calls=self.calls + 1, workers=context.concurrency)
+        # After healing, an old lock whose release was lost is refused for good reason.
+        if idle and (context.keeps_keys or after.is_keeper(idle[0])):
+            return Invoke(idle[0], Acquire(f"k{FRESH_KEY + self.calls}", idle[0])), after
+        kept = [each.release.key for each in self.releases if each.challenges > 0]
+        is_challenge = self.is_served and self.calls % CHALLENGE_INTERVAL == 0
+        if idle and kept and is_challenge and not context.has_fault:
+            return Invoke(idle[0], Acquire(kept[0], idle[0])), after
         step, acquire = self.acquire.next(structs.replace(context, free=idle))
         if isinstance(step, Pending):
             later = (each.at for each in self.releases if each.at > context.now)
-            step = Pending(min((step.until, *later)))
-        return step, replace(self, acquire=acquire)
+            return Pending(min((step.until, *later))), self
+        return step, replace(after, acquire=acquire)
 
     def update(self, completion: Completion) -> Generator:
-        now = completion.time
-        match completion.call, completion.outcome:
-            case Acquire(key=key, owner=owner), (Ok() | Indeterminate()) as outcome:
-                until = Nanos(now + self.hold) if isinstance(outcome, Ok) else now
-                due = (*self.releases, PendingRelease(until, Release(key, owner)))
-                return replace(self, acquire=self.acquire.update(completion), releases=due)
-            case Acquire(), _:
-                return replace(self, acquire=self.acquire.update(completion))
-            case Release() as release, Indeterminate():
-                return replace(self, releases=(*self.releases, PendingRelease(now, release)))
-            case _:
-                return self
+        now, call, outcome = completion.time, completion.call, completion.outcome
+        if isinstance(call, Release):
+            again = (PendingRelease(now, call),) if isinstance(outcome, Indeterminate) else ()
+            return replace(self, releases=self.releases + again)
+        releases = [
+            each._replace(challenges=each.challenges - 1) if each.release.key == call.key else each
+            for each in self.releases
+        ]
+        release = Release(call.key, completion.process)
+        if isinstance(outcome, Ok):
+            challenges = CHALLENGES if self.is_keeper(completion.process) else 0
+            releases.append(PendingRelease(Nanos(now + self.hold), release, challenges))
+        elif isinstance(outcome, Indeterminate):
+            releases.append(PendingRelease(now, release))
+        acquire, is_served = self.acquire.update(completion), isinstance(outcome, Ok)
+        return replace(self, acquire=acquire, releases=tuple(releases), is_served=is_served)
+
+    def is_keeper(self, process: ProcessId) -> bool:
+        return process % self.workers < self.workers * self.keepers_percent // 100
 
 
 def _owner(release: Release) -> int:
@@ -123,16 +149,22 @@ class LockWorkload(KeyedWorkload):
     answers = {Acquire: TOKEN, Release: None}
     codec = LockCodec()
     acknowledged_min = 20
+    can_keep_keys = False
 
     keys_active, ops_per_key, concurrency_per_key_max = 10, 30, 3
     hold_ms: int = option(0, "milliseconds for which a process keeps a lock", most=60_000)
+    keepers_percent: int = option(
+        25, "percentage of clients that keep their locks across faults", most=50
+    )
 
     def call(self, key: KeyState, process: ProcessId, number: int) -> Call:
         del number
         return Acquire(key.name, process)
 
     def generator(self, rng: random.Random) -> Generator:
-        return LockCalls(super().generator(rng), Nanos(self.hold_ms * 1_000_000))
+        return LockCalls(
+            super().generator(rng), Nanos(self.hold_ms * 1_000_000), self.keepers_percent
+        )
 
     def final_generator(self, calls: Sequence[Call]) -> Generator:
         """Return a generator without calls, because locks have no read."""

@@ -2,9 +2,8 @@
 
 The store does not interpret these entries. A read shows what one node has applied: it may be
 behind, but must be a prefix of the one log. The entries of a batch must be adjacent. Each entry
-holds a unique number, except that a few batches are just one empty entry, {}. The run ends with one
-more batch and then the final reads. If a read shows that batch but lacks an earlier acknowledged
-entry, the entry is lost, not just late.
+holds a unique number, except that a few batches are just one empty entry, {}. An acknowledged entry
+is lost if a read lacks it but shows a later one, or if a node's final read lacks it.
 
 Finds: acknowledged entries that are lost, duplicated entries, torn batches, an order that
 contradicts real time, and nodes whose logs differ.
@@ -29,23 +28,15 @@ from hearsay.workloads.generators.base import (
     Context,
     Generator,
     Invoke,
-    Phases,
     Step,
-    once,
-)
-from hearsay.workloads.generators.combinators import (
-    UntilOk,
 )
 from hearsay.workloads.generators.final_reads import read_all
 from hearsay.workloads.generators.rng import RngState, next_random, rng_state_from
-from hearsay.workloads.options import option, with_settings
+from hearsay.workloads.options import option
 from hearsay.workloads.shapes import Shape, is_list
 
 LOG: Final = "log"
 EMPTY_BATCH: Final = Txn(LOG, (Append(LOG, None),))
-_LATER_ENTRIES_MAX: Final = 1_000_000
-"""The workload goes on after the final reads, so their own entry leaves it this many numbers."""
-
 ENTRIES: Final = Shape(
     "[dropped, entry, entry, ...]",
     "first the number of entries that compaction has dropped, usually 0; then all later entries",
@@ -76,11 +67,8 @@ class Log(Workload):
         return LogCalls(self, rng_state_from(rng))
 
     def final_generator(self, calls: Sequence[Call]) -> Generator:
-        sent = max((_last_entry_number(call) for call in calls if isinstance(call, Txn)), default=0)
-        only_appends = with_settings(self, {"batch-max": 1, "reads-percent": 0, "empty-percent": 0})
-        last = UntilOk(LogCalls(only_appends, RngState(0), sent + _LATER_ENTRIES_MAX))
-        # The driver repeats the first call until the cluster has recovered, so it must be a read.
-        return Phases((once(Read(LOG)), last, read_all([Read(LOG)], may_lag=True)))
+        del calls
+        return read_all([Read(LOG)])
 
 
 @dataclass(frozen=True, slots=True)
@@ -107,13 +95,6 @@ class LogCalls:
 
     def update(self, completion: Completion) -> Generator:  # noqa: ARG002  # Part of the protocol.
         return self
-
-
-def _last_entry_number(batch: Txn) -> int:
-    """Return the number that the last entry of ``batch`` holds, or 0 if that entry is empty."""
-    step = batch.micro[-1]
-    assert isinstance(step, Append), "a batch of log entries must contain only appends"
-    return step.element if isinstance(step.element, int) else 0
 
 
 WORKLOAD: Final = Log()

@@ -21,10 +21,12 @@ from hearsay.histories.call import Call, MicroOp, Read, Txn, Write
 from hearsay.histories.formats.codecs.transactions import REGISTER_TXNS
 from hearsay.workloads.base import Workload
 from hearsay.workloads.generators.base import PENDING, Completion, Context, Generator, Invoke, Step
+from hearsay.workloads.generators.final_reads import read_all, reads_of
+from hearsay.workloads.generators.key_pool import KeyPool
 from hearsay.workloads.generators.rng import RngState, next_random, rng_state_from
 from hearsay.workloads.options import option
 from hearsay.workloads.shapes import VALUE
-from hearsay.workloads.transactional import DELETES_HELP, STORE, read_written
+from hearsay.workloads.transactional import DELETES_HELP, STORE, after_writes
 
 
 class Mini(Workload):
@@ -44,47 +46,43 @@ class Mini(Workload):
     deletes_percent: int = option(0, DELETES_HELP, most=100)
 
     def generator(self, rng: random.Random) -> Generator:
-        keys = tuple((number, 0) for number in range(self.keys_active))
-        return MiniCalls(self, keys, rng_state_from(rng))
+        pool = KeyPool.of(self.keys_active, self.writes_per_key, Mini.writes_per_key)
+        return MiniCalls(self, pool, rng_state_from(rng))
 
     def final_generator(self, calls: Sequence[Call]) -> Generator:
-        return read_written(calls)
+        return read_all(reads_of(calls))
 
 
 @dataclass(frozen=True, slots=True)
 class MiniCalls:
-    """Generates transactions without end.
-
-    ``keys`` has a (key number, last value written) pair for each key in use.
-    """
+    """Generates transactions without end; only writes count as uses of a key."""
 
     workload: Mini
-    keys: tuple[tuple[int, int], ...]
+    pool: KeyPool
     rng_state: RngState
 
     def next(self, context: Context) -> tuple[Step, Generator]:
         if not context.free:
             return PENDING, self
-        keys = list(self.keys)
+        pool = self.pool.adapted_to(context)
+        keys = pool.keys
         number, rng_state = next_random(self.rng_state)
         first = number % len(keys)
         other = (first + 1 + (number >> 16) % (len(keys) - 1)) % len(keys)
         reads: list[MicroOp] = []
         writes: list[MicroOp] = []
         for at in (first, other) if (number >> 32) % 2 else (first,):
-            key, written = keys[at]
-            reads.append(Read(f"k{key}"))
+            reads.append(Read(keys[at].name))
             chance, rng_state = next_random(rng_state)
             if chance % 100 < self.workload.writes_percent:
                 deletes = chance // 100 % 100 < self.workload.deletes_percent
-                writes.append(Write(f"k{key}", None if deletes else written + 1))
-                full = written + 1 >= self.workload.writes_per_key and not context.keeps_keys
-                keys[at] = (key + len(keys), 0) if full else (key, written + 1)
-        after = MiniCalls(self.workload, tuple(keys), rng_state)
+                writes.append(Write(keys[at].name, None if deletes else keys[at].unique_value))
+                pool = pool.after_use(at, keeps_key=context.keeps_keys)
+        after = MiniCalls(self.workload, pool, rng_state)
         return Invoke(context.free[0], Txn(STORE, (*reads, *writes))), after
 
-    def update(self, completion: Completion) -> Generator:  # noqa: ARG002  # Part of the protocol.
-        return self
+    def update(self, completion: Completion) -> Generator:
+        return MiniCalls(self.workload, after_writes(self.pool, completion), self.rng_state)
 
 
 WORKLOAD: Final = Mini()

@@ -18,7 +18,8 @@ from hearsay.checker.by_workload.monotonic import MonotonicChecker
 from hearsay.histories.call import Call, Increment, Read
 from hearsay.histories.formats.codecs.counters import CounterCodec
 from hearsay.workloads.counter import SUM
-from hearsay.workloads.keyed import KeyState, MixedWorkload
+from hearsay.workloads.generators.key_pool import KeyState
+from hearsay.workloads.keyed import MixedWorkload
 from hearsay.workloads.shapes import VALUE
 
 

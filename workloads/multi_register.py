@@ -18,7 +18,8 @@ from hearsay.checker.models.store import MultiRegister
 from hearsay.histories.call import Call, MicroOp, Read, Txn, Write
 from hearsay.histories.formats.codecs.transactions import REGISTER_TXNS
 from hearsay.histories.op import ProcessId
-from hearsay.workloads.keyed import KeyedWorkload, KeyState
+from hearsay.workloads.generators.key_pool import KeyState
+from hearsay.workloads.keyed import KeyedWorkload
 from hearsay.workloads.options import option
 from hearsay.workloads.shapes import VALUE
 

@@ -21,11 +21,10 @@ from typing import Final
 
 from hearsay.checker.transactions.checker import TransactionChecker
 from hearsay.histories.call import Call, MicroOp, Scan, Txn, Write
-from hearsay.histories.final_reads import steps_of
 from hearsay.histories.formats.codecs.transactions import REGISTER_TXNS
 from hearsay.workloads.base import Workload
 from hearsay.workloads.generators.base import PENDING, Completion, Context, Generator, Invoke, Step
-from hearsay.workloads.generators.final_reads import read_all
+from hearsay.workloads.generators.final_reads import read_all, reads_of
 from hearsay.workloads.generators.rng import RngState, next_random, rng_state_from
 from hearsay.workloads.options import option
 from hearsay.workloads.shapes import Shape, is_scalar
@@ -69,9 +68,7 @@ class Phantom(Workload):
         return PhantomCalls(self, ranges, rng_state_from(rng))
 
     def final_generator(self, calls: Sequence[Call]) -> Generator:
-        steps = (step for call in reversed(calls) for step in steps_of(call))
-        scans = dict.fromkeys(step for step in steps if isinstance(step, Scan))
-        return read_all(Txn(STORE, (scan,)) for scan in scans)
+        return read_all(reads_of(calls))
 
 
 @dataclass(frozen=True, slots=True)

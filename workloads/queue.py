@@ -11,8 +11,9 @@ have taken an element, so it can hide the loss of one element.
 
 from __future__ import annotations
 
+import random
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from hearsay.base.units import MS, Nanos
@@ -22,13 +23,13 @@ from hearsay.histories.call import (
     Call,
     Dequeue,
     Enqueue,
+    Indeterminate,
     Ok,
 )
 from hearsay.histories.formats.codecs.containers import QueueCodec
-from hearsay.histories.op import ProcessId
+from hearsay.histories.op import FOREVER, ProcessId
 from hearsay.workloads.generators.base import (
     EXHAUSTED,
-    PENDING,
     Completion,
     Context,
     Generator,
@@ -37,7 +38,8 @@ from hearsay.workloads.generators.base import (
     Step,
 )
 from hearsay.workloads.generators.final_reads import sample_order
-from hearsay.workloads.keyed import KeyedWorkload, KeyState, keys_of
+from hearsay.workloads.generators.key_pool import KeyState
+from hearsay.workloads.keyed import KeyedWorkload, keys_of
 from hearsay.workloads.options import option
 from hearsay.workloads.shapes import Shape, is_scalar
 
@@ -50,6 +52,7 @@ DEQUEUED: Final = Shape(
 
 PAUSE_NS: Final = 10 * MS
 """Short enough to drain through the one node of five that serves, and yet no flood of calls."""
+REST_NS: Final = 500 * MS
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,28 +60,82 @@ class Drain:
     """Dequeues from the first of ``keys`` until that queue is empty, then from the next.
 
     After a dequeue without an answer, it pauses until ``due``, and goes on with another queue.
+    If the outcome is ``unknown``, its worker rests, and longer each time: the system may be
+    overloaded, and each such dequeue excuses a loss.
     """
 
     keys: tuple[str, ...]
     due: Nanos = Nanos(0)  # noqa: RUF009  The default is an immutable int.
+    unknown: tuple[Completion, ...] = ()
 
     def next(self, context: Context) -> tuple[Step, Generator]:
         if not self.keys:
             return EXHAUSTED, self
-        if not context.free:
-            return PENDING, self
-        if context.now < self.due:
-            return Pending(self.due), self
-        return Invoke(context.free[0], Dequeue(self.keys[0])), self
+        until = FOREVER
+        for process in context.free:
+            times = [
+                it.time for it in self.unknown if (process - it.process) % context.concurrency == 0
+            ]
+            due = max(self.due, Nanos(max(times, default=0) + len(times) * REST_NS))
+            if due <= context.now:
+                return Invoke(process, Dequeue(self.keys[0])), self
+            until = min(until, due)
+        return Pending(until), self
 
     def update(self, completion: Completion) -> Generator:
-        key = completion.call.key
+        key, outcome = completion.call.key, completion.outcome
         others = tuple(other for other in self.keys if other != key)
-        if isinstance(completion.outcome, Ok):
-            return self if completion.outcome.values else Drain(others, self.due)
-        return (
-            Drain((*others, key), Nanos(completion.time + PAUSE_NS)) if key in self.keys else self
+        if isinstance(outcome, Ok):
+            return self if outcome.values else replace(self, keys=others)
+        unknown = (*self.unknown, completion) if type(outcome) is Indeterminate else self.unknown
+        keys = (*others, key) if key in self.keys else others
+        return Drain(keys, Nanos(completion.time + PAUSE_NS), unknown)
+
+
+@dataclass(frozen=True, slots=True)
+class QueueCalls:
+    """Turns some dequeues of ``inner`` into enqueues, so that a loss can show.
+
+    A dequeue of unknown outcome excuses the loss of one element.  So a worker dequeues only if it
+    is ``connected``: it has had an answer since the latest fault began, and to its last call.
+    While fewer than ``backlog`` elements are ``waiting``, every second call is an enqueue anyway.
+    """
+
+    inner: Generator
+    backlog: int
+    waiting: int = 0
+    calls: int = 0
+    connected: frozenset[int] = frozenset()
+    fault_steps: int = 0
+    workers: int = 1
+
+    def next(self, context: Context) -> tuple[Step, Generator]:
+        step, inner = self.inner.next(context)
+        if not isinstance(step, Invoke):
+            return step, self
+        calls, workers, fault_steps = self.calls + 1, context.concurrency, context.fault_steps
+        connected = self.connected if fault_steps == self.fault_steps else frozenset()
+        is_filling = self.waiting < self.backlog and calls % 2
+        if type(step.call) is Enqueue or is_filling or step.process % workers not in connected:
+            step = Invoke(step.process, Enqueue(step.call.key, calls))
+        return step, QueueCalls(
+            inner, self.backlog, self.waiting, calls, connected, fault_steps, workers
         )
+
+    def update(self, completion: Completion) -> Generator:
+        worker = {completion.process % self.workers}
+        connected, waiting = self.connected | worker, self.waiting
+        match completion.call, completion.outcome:
+            case _, Indeterminate():
+                connected -= worker
+            case Enqueue(), Ok():
+                waiting += 1
+            case _, Ok(values=taken):
+                waiting = waiting - 1 if taken else 0
+            case _:
+                pass
+        inner = self.inner.update(completion)
+        return replace(self, inner=inner, connected=connected, waiting=waiting)
 
 
 class QueueWorkload(KeyedWorkload):
@@ -91,6 +148,9 @@ class QueueWorkload(KeyedWorkload):
 
     ops_per_key = 100
     dequeues_percent: int = option(40, "percentage of dequeues", most=100)
+    backlog: int = option(
+        50, "number of waiting elements below which half of the dequeues become enqueues"
+    )
 
     def call(self, key: KeyState, process: ProcessId, number: int) -> Call:
         """Return a dequeue, or an enqueue of a new element."""
@@ -98,6 +158,9 @@ class QueueWorkload(KeyedWorkload):
         if number % 100 < self.dequeues_percent:
             return Dequeue(key.name)
         return Enqueue(key.name, key.unique_value)
+
+    def generator(self, rng: random.Random) -> Generator:
+        return QueueCalls(super().generator(rng), self.backlog)
 
     def final_generator(self, calls: Sequence[Call]) -> Generator:
         return Drain(sample_order(keys_of(calls)))

@@ -28,7 +28,8 @@ from hearsay.histories.call import (
 from hearsay.histories.formats.codecs.registers import RegisterCodec
 from hearsay.histories.op import ProcessId
 from hearsay.workloads.generators.base import Completion, Context, Generator, Invoke, Step
-from hearsay.workloads.keyed import KeyedWorkload, KeyState
+from hearsay.workloads.generators.key_pool import KeyState
+from hearsay.workloads.keyed import KeyedWorkload
 from hearsay.workloads.options import option
 from hearsay.workloads.register import PREVIOUS_VALUE
 from hearsay.workloads.shapes import VALUE

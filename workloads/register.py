@@ -18,10 +18,8 @@ from typing import Final
 from hearsay.checker.models.register import CasRegister
 from hearsay.histories.call import Call, CompareAndSet, Read, Write
 from hearsay.histories.formats.codecs.registers import RegisterCodec
-from hearsay.workloads.keyed import (
-    KeyState,
-    MixedWorkload,
-)
+from hearsay.workloads.generators.key_pool import KeyState
+from hearsay.workloads.keyed import MixedWorkload
 from hearsay.workloads.options import option
 from hearsay.workloads.shapes import VALUE, Shape, is_scalar
 

@@ -21,11 +21,8 @@ from hearsay.checker.model import Model
 from hearsay.checker.models.sets import RepeatingSet, SetModel
 from hearsay.histories.call import Add, Call, Read
 from hearsay.histories.formats.codecs.containers import SetCodec
-from hearsay.workloads.keyed import (
-    ConvergentWorkload,
-    Duplicates,
-    KeyState,
-)
+from hearsay.workloads.generators.key_pool import KeyState
+from hearsay.workloads.keyed import ConvergentWorkload, Duplicates
 from hearsay.workloads.options import option
 from hearsay.workloads.shapes import ELEMENTS
 

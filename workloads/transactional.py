@@ -7,7 +7,7 @@ writes a key is replaced by a new one, so that lists stay short.
 from __future__ import annotations
 
 import random
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import Enum
 from typing import Final, Literal
@@ -15,19 +15,18 @@ from typing import Final, Literal
 from hearsay.checker.base import Checker
 from hearsay.checker.by_workload.own_writes import OwnWritesChecker
 from hearsay.checker.by_workload.replication import ReplicationChecker
-from hearsay.histories.call import Append, Call, MicroOp, Read, Txn, Write
+from hearsay.histories.call import ABORT_KEY, Append, Call, Failed, MicroOp, Read, Txn, Write
+from hearsay.histories.final_reads import steps_of
 from hearsay.workloads.base import Workload
 from hearsay.workloads.generators.base import PENDING, Completion, Context, Generator, Invoke, Step
-from hearsay.workloads.generators.final_reads import read_all
+from hearsay.workloads.generators.final_reads import read_all, reads_of
+from hearsay.workloads.generators.key_pool import KeyPool
 from hearsay.workloads.generators.rng import RngState, next_random, rng_state_from
 from hearsay.workloads.keyed import KeyDistribution, choose_index
 from hearsay.workloads.options import option
 
 STORE = ""
 """The ``key`` of every ``Txn`` call: all act on one object, the whole key-value store."""
-
-ABORT_KEY: Final = "spoilt"
-"""A special key: appending to it makes the store refuse the whole transaction."""
 
 DELETES_HELP: Final = "percentage of writes that delete the key, as Write(key, None)"
 
@@ -92,33 +91,31 @@ class TxnWorkload(Workload):
         return 0
 
     def generator(self, rng: random.Random) -> Generator:
-        keys = tuple(map(_new_key, range(self.keys_active)))
-        return TxnCalls(self, keys, self.keys_active, rng_state_from(rng))
+        pool = KeyPool.of(self.keys_active, self.writes_per_key, TxnWorkload.writes_per_key)
+        return TxnCalls(self, pool, rng_state_from(rng))
 
     def final_generator(self, calls: Sequence[Call]) -> Generator:
-        return read_written(calls)
+        return read_all(reads_of(calls))
 
 
 @dataclass(frozen=True, slots=True)
 class TxnCalls:
-    """Generates endless transactions; ``keys`` holds (key, writes so far) for each key in use."""
+    """Generates endless transactions; only writes count as uses of a key."""
 
     workload: TxnWorkload
-    keys: tuple[tuple[str, int], ...]
-    next_number: int
+    pool: KeyPool
     rng_state: RngState
 
     def next(self, context: Context) -> tuple[Step, Generator]:
         if not context.free:
             return PENDING, self
-        keys = list(self.keys)
-        next_number = self.next_number
+        pool = self.pool.adapted_to(context)
         length, rng_state = next_random(self.rng_state)
         steps: list[MicroOp] = []
         for _ in range(1 + length % self.workload.micro_max):
             number, rng_state = next_random(rng_state)
-            at = choose_index(self.workload.key_distribution, len(keys), number & _LOW_32_BITS)
-            key, writes = keys[at]
+            at = choose_index(self.workload.key_distribution, len(pool.keys), number & _LOW_32_BITS)
+            key = pool.keys[at].name
             if (number >> 32) % 100 < self.workload.reads_percent:
                 steps.append(Read(key))
                 continue
@@ -129,31 +126,20 @@ class TxnCalls:
                     steps.insert(first, Read(key))
                 steps.append(Write(key, None))
             else:
-                steps.append(self.workload.write(key, writes + 1))
-            keys[at] = key, writes + 1
-            if writes + 1 >= self.workload.writes_per_key and not context.keeps_keys:
-                keys[at] = _new_key(next_number)
-                next_number += 1
+                steps.append(self.workload.write(key, pool.keys[at].unique_value))
+            pool = pool.after_use(at, keeps_key=context.keeps_keys)
         if (length >> 32) % 100 < self.workload.abort_percent:
             steps.append(Append(ABORT_KEY, length >> 1))  # Stores hold signed 64-bit integers.
-        after = TxnCalls(self.workload, tuple(keys), next_number, rng_state)
+        after = TxnCalls(self.workload, pool, rng_state)
         return Invoke(context.free[0], Txn(STORE, tuple(steps))), after
 
-    def update(self, completion: Completion) -> Generator:  # noqa: ARG002  # Part of the protocol.
-        return self
+    def update(self, completion: Completion) -> Generator:
+        return TxnCalls(self.workload, after_writes(self.pool, completion), self.rng_state)
 
 
-def read_written(calls: Iterable[Call]) -> Generator:
-    """Return the final reads: every key that was written is read at every node."""
-    written = dict.fromkeys(
-        step.key
-        for call in reversed(tuple(calls))
-        if isinstance(call, Txn)
-        for step in call.micro
-        if isinstance(step, Write | Append) and step.key != ABORT_KEY
-    )
-    return read_all(Txn(STORE, (Read(key),)) for key in written)
-
-
-def _new_key(number: int) -> tuple[str, int]:
-    return f"k{number}", 0
+def after_writes(pool: KeyPool, completion: Completion) -> KeyPool:
+    """Return ``pool`` after the end of each write of a transaction."""
+    for step in steps_of(completion.call):
+        if type(step) is not Read:
+            pool = pool.after_completion(step.key, has_failed=type(completion.outcome) is Failed)
+    return pool

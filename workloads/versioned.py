@@ -16,10 +16,8 @@ from typing import Final
 from hearsay.checker.models.versioned_register import VersionedRegister
 from hearsay.histories.call import Call, Put, Read
 from hearsay.histories.formats.codecs.versions import VersionedRegisterCodec
-from hearsay.workloads.keyed import (
-    KeyState,
-    MixedWorkload,
-)
+from hearsay.workloads.generators.key_pool import KeyState
+from hearsay.workloads.keyed import MixedWorkload
 from hearsay.workloads.shapes import Shape, is_list
 
 VERSIONED: Final = Shape(

@@ -21,8 +21,8 @@ from typing import Final
 from hearsay.checker.by_workload.watch import WatchChecker
 from hearsay.histories.call import Call, Poll, Send, Txn
 from hearsay.histories.op import ProcessId
+from hearsay.workloads.generators.key_pool import KeyState
 from hearsay.workloads.kafka import LogsWorkload
-from hearsay.workloads.keyed import KeyState
 from hearsay.workloads.options import option
 
 

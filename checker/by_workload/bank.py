@@ -15,7 +15,8 @@ from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.common import ReadPairs, Tally, anomaly, snapshots
 from hearsay.checker.verdict import Anomaly, Verdict, conclude
 from hearsay.histories.abridging import UNABRIDGED_MAX
-from hearsay.histories.call import Ok, Transfer, Txn, Value, observes
+from hearsay.histories.call import Failed, Ok, Transfer, Txn, Value, observes
+from hearsay.histories.final_reads import final_indices
 from hearsay.histories.formatting import format_count
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key, describe_value, time_formatter_for
@@ -31,7 +32,8 @@ class BankChecker:
     Each must show one balance for each account, the same total, and no debts.
 
     A key is an account if any snapshot reads it or any acknowledged transfer involves it. A
-    snapshot that does not read all accounts is left out, as its sum says nothing.
+    snapshot that does not read all accounts is left out, as its sum says nothing.  In a run whose
+    accounts begin at 0, the final balances must also fit the transfers.
 
     Attributes:
         total: The sum of all balances, unless the history has initial balances of its own; ``None``
@@ -45,6 +47,7 @@ class BankChecker:
 
     def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  O(n) needs no budget.
         found: list[Anomaly] = []
+        wrong: list[Anomaly] = []
         tally = Tally("snapshots")
         accounts = 0
         total = None if history.initial.contents else self.total
@@ -56,13 +59,20 @@ class BankChecker:
             accounts += len(known)
             complete = [(op, read) for op, read in seen if known <= {key for key, _ in read}]
             tally.left_out["snapshots of only some accounts"] += len(seen) - len(complete)
+            if total == 0 and history.last_reads_from:
+                # A run creates its accounts one by one, and a stale snapshot may date from then.
+                finals = final_indices(part)
+                complete = [it for it in complete if it[0].index in finals or _is_complete(it[1])]
+                wrong += _wrong_balances(part, [it for it in complete if it[0].index in finals])
             observing = sum(observes(op.call, op.outcome) for op, _ in complete)
             if total is None:
                 tally.record_compared(observing)  # The first snapshot sets the total.
             else:
                 tally.used += observing
             found += self._check_balances(complete, total)
-        return conclude(found, tally.count_observations(history), format_count(accounts, "account"))
+        return conclude(
+            found or wrong, tally.count_observations(history), format_count(accounts, "account")
+        )
 
     def _check_balances(
         self, seen: list[tuple[Op, ReadPairs]], total: Fraction | int | None
@@ -103,6 +113,32 @@ def _accounts(part: History, seen: list[tuple[Op, ReadPairs]]) -> set[str]:
         if isinstance(op.call, Transfer) and isinstance(op.outcome, Ok):
             accounts |= {op.call.source, op.call.target}
     return accounts
+
+
+def _wrong_balances(part: History, finals: list[tuple[Op, ReadPairs]]) -> Iterator[Anomaly]:
+    """Report final balances that no choice among the transfers of unknown outcome explains."""
+    least, most = Counter[str](), Counter[str]()
+    for op in part.ops:
+        if isinstance(call := op.call, Transfer) and not isinstance(op.outcome, Failed):
+            least[call.source] -= call.amount
+            most[call.target] += call.amount
+            if isinstance(op.outcome, Ok):
+                most[call.source] -= call.amount
+                least[call.target] += call.amount
+    for op, pairs in finals:
+        for key, value in pairs:
+            if not least[key] <= (_amount(value) or 0) <= most[key]:
+                text = (
+                    f"process {op.process} saw the final balance {describe_value(value)} in"
+                    f" {describe_key(key)}, but its transfers give {least[key]} to {most[key]}"
+                )
+                yield Anomaly("wrong-balance", text, ops=[op], given="all transfers")
+
+
+def _is_complete(pairs: ReadPairs) -> bool:
+    """Return whether a snapshot has all accounts, or shows a transfer that came after them."""
+    balances = [value for _, value in pairs]
+    return None not in balances or any(balances)
 
 
 def _check_accounts(pairs: ReadPairs) -> tuple[str, str] | None:

@@ -2,7 +2,8 @@
 
 A log may show a message late, so a message that was never polled is no error by itself.  It is lost
 if a later message of the same log was polled, or if a consumer of that log polled after the last
-send of the history and got nothing.  ``committed_offsets.py`` has the rules for commits.
+send of the history and got nothing.  In a run, each node must also show it in the end.
+``committed_offsets.py`` has the rules for commits.
 
 Transactions that did not end well are checked as by Jepsen. Their polls show what is at an offset,
 but deliver nothing. One of unknown outcome has committed if any of its messages was delivered.
@@ -18,7 +19,7 @@ from typing import Final, Literal, NamedTuple
 
 from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.committed_offsets import CommittedOffsets
-from hearsay.checker.by_workload.common import anomaly
+from hearsay.checker.by_workload.common import anomaly, stuck_polls
 from hearsay.checker.by_workload.kafka_cycles import LogDependency, cycle_anomalies
 from hearsay.checker.by_workload.origins import OriginLabels, check_origin
 from hearsay.checker.verdict import Anomaly, Observations, Verdict, conclude, with_loss
@@ -89,7 +90,7 @@ class KafkaChecker:
         found = [violation for log in logs.values() for violation in log.anomalies()]
         is_late = _after_last_send(history, logs.values())
         lost = [violation for log in logs.values() for violation in log.lost_writes(is_late)]
-        found += lost
+        found += lost or stuck_polls(history, _SOURCE)
         found += cycle_anomalies(
             dep for log in logs.values() for dep in log.dependencies(atomic=self.atomic)
         )

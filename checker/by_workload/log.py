@@ -20,7 +20,7 @@ from hearsay.checker.by_workload.origins import OriginLabels, check_origin
 from hearsay.checker.causes import Cause
 from hearsay.checker.verdict import Anomaly, Inconclusive, Verdict, conclude, with_loss
 from hearsay.histories.call import Append, Failed, Ok, Poll, Read, Send, Txn, Value
-from hearsay.histories.final_reads import steps_of
+from hearsay.histories.final_reads import final_reads, steps_of
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key, describe_value
 from hearsay.histories.op import Op, precedes
@@ -36,8 +36,8 @@ class LogChecker:
     """Check that entries are not lost, duplicated, reordered, invented or torn from their batch.
 
     An entry that was acknowledged before another was sent must come first in the log. It is lost if
-    it is missing while the later entry is present. If no later entry was read either, the verdict
-    is inconclusive, because the log was not read to its end.
+    it is missing while the later entry is present, or from a node's final read in a run.  If
+    neither shows its fate, the verdict is inconclusive, because the log was not read to its end.
 
     A history of Kafka-style sends and polls is passed on to ``KafkaChecker(atomic=True)``.
 
@@ -60,7 +60,7 @@ class LogChecker:
             found += log.check_batches()
             tally.used += len(log.positions) + len(log.empty)
             lost, unproven = log.lost_or_reordered()
-            found += lost or log.lost_empty()
+            found += lost or list(log.lost_empty()) or log.missing_at_end(history)
             unread += unproven
             acknowledged += sum(isinstance(op.outcome, Ok) for op, _ in log.appends)
         undecided = None
@@ -276,6 +276,24 @@ class _Log:
             yield self._anomaly(
                 "lost-entry", (*preceding, read[-1], *self._reads_of(read[-1])), text
             )
+
+    def missing_at_end(self, history: History) -> Iterator[Anomaly]:
+        """Report the committed batches that the shortest of a run's final reads lacks."""
+        ends = {op.index: first + len(entries) for op, first, entries in self.reads}
+        finals = final_reads((op for op, _, _ in self.reads), history, are_marked=True)
+        if (read := min(finals, key=lambda op: ends[op.index], default=None)) is None:
+            return
+        # An entry that nobody has read lies beyond the prefix that was read without a gap.
+        end, unread = ends[read.index], self._prefix_length
+        for op, batch in self.appends:
+            positions = (self.positions.get(it, unread) for it in batch if it != EMPTY)
+            proof = op if isinstance(op.outcome, Ok) else next(self._reads_of(op), None)
+            if proof and precedes(proof, read) and max(positions, default=-1) >= end:
+                text = (
+                    f"the final read of {describe_key(self.key)} by process {read.process} lacks a"
+                    f" committed batch of process {op.process}"
+                )
+                yield self._anomaly("lost-entry", (op, proof, read), text)
 
     def _lost_anomaly(self, op: Op, later: Op) -> Anomaly:
         text = (

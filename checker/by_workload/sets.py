@@ -10,8 +10,9 @@ from typing import Final
 
 from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.common import Tally, anomaly, elements_of, identities_of
+from hearsay.checker.by_workload.losses import with_losses
 from hearsay.checker.by_workload.origins import OriginLabels, reads_without_origin
-from hearsay.checker.verdict import Anomaly, Verdict, conclude, with_loss
+from hearsay.checker.verdict import Anomaly, Invalid, Verdict, conclude, with_loss
 from hearsay.histories.call import Add, Contains, Failed, Ok, Read, Remove, Value
 from hearsay.histories.final_reads import final_reads, marks_final_reads
 from hearsay.histories.formatting import format_count, list_names, natural_key
@@ -58,7 +59,7 @@ class SetChecker:
                 elif element.acknowledged:
                     tally.left_out["elements added after the last read began"] += 1
         note = f"{recovered:,} recovered from adds of unknown outcome"
-        return _with_loss(conclude(found, tally.count_observations(history), note), lost)
+        return _with_loss(conclude(found, tally.count_observations(history), note), lost, history)
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,7 +93,7 @@ class SetFullChecker:
                 found += set_.duplicates()
             for element in set_.elements:
                 if set_.has_lost(element):
-                    found.append(set_.lost_anomaly(element))
+                    found.append(set_.lost_anomaly(element, may_lag=not self.linearizable))
                     continue
                 stale += [(set_, element, read) for read in set_.reads_missing(element)[:1]]
                 if not set_.finals and not self.linearizable:
@@ -105,7 +106,7 @@ class SetFullChecker:
             found = [set_.stale_anomaly(element, read) for set_, element, read in stale]
         tally.allowed["stale elements"] = len(stale)
         note = format_count(len(stale), "stale element")
-        return _with_loss(conclude(found, tally.count_observations(history), note), lost)
+        return _with_loss(conclude(found, tally.count_observations(history), note), lost, history)
 
 
 @dataclass(slots=True)
@@ -161,13 +162,16 @@ class _Set:
     def has_lost(self, element: _Element) -> bool:
         return self._proof_of_loss(element) is not None
 
-    def lost_anomaly(self, element: _Element) -> Anomaly:
-        """Return the anomaly of a lost element, with the first read since which it is missing."""
+    def lost_anomaly(self, element: _Element, *, may_lag: bool = False) -> Anomaly:
+        """Return the anomaly of a lost element, with the first read since which it is missing.
+
+        If reads ``may_lag``, only a final one proves anything.
+        """
         read = self._proof_of_loss(element)
         suffix = "and that was a final read"
         assert read is not None, "the element is not lost"
         last_seen = max(element.seen, default=-1)
-        if last_seen < read.index:
+        if last_seen < read.index and not may_lag:
             read = next(op for op in self.reads_missing(element) if op.index > last_seen)
             suffix = "and no later read has it"
         value = describe_value(element.value)
@@ -267,5 +271,7 @@ def _members(read: Op) -> tuple[Value, ...]:
     return elements_of(read.outcome.values[0])
 
 
-def _with_loss(verdict: Verdict, lost: list[bool]) -> Verdict:
+def _with_loss(verdict: Verdict, lost: list[bool], history: History) -> Verdict:
+    if not isinstance(verdict, Invalid):  # An addition of unknown outcome counts once it was read.
+        return with_losses(verdict, history)
     return with_loss(verdict, sum(lost), len(lost), "additions")

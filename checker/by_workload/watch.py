@@ -21,7 +21,7 @@ from typing import Final, TypeAlias
 
 from hearsay.base.units import Nanos
 from hearsay.checker.base import Budget
-from hearsay.checker.by_workload.common import anomaly
+from hearsay.checker.by_workload.common import anomaly, stuck_polls
 from hearsay.checker.verdict import Anomaly, Observations, Verdict, conclude, with_loss
 from hearsay.histories.call import Failed, Ok, Poll, Scalar, Send, Txn
 from hearsay.histories.history import History
@@ -110,9 +110,11 @@ class WatchChecker:
             for log in logs.values()
             for violation in log.lost_events(history.last_reads_from)
         ]
-        verdict = conclude(found + lost, observed)
+        verdict = conclude([*found, *(lost or stuck_polls(history, _SOURCE))], observed)
         acknowledged = sum(event.acknowledged is not None for event in events)
-        return with_loss(verdict, len(lost), acknowledged, "events")
+        return with_loss(
+            verdict, sum(it.kind == "lasting-loss" for it in lost), acknowledged, "events"
+        )
 
 
 @dataclass(slots=True)
@@ -148,14 +150,21 @@ class _Log:
                 pass
 
     def lost_events(self, last_reads_from: Nanos) -> Iterator[Anomaly]:
-        """Report acknowledged events that no watch saw, if a run's final watch got nothing."""
+        """Report committed events that no watch saw, if a run's final watch got nothing."""
         final = (watch for watch in self.watches if 0 < last_reads_from <= watch.op.invoked)
         empty = [watch for watch in final if not watch.seen]
-        if empty:
-            for event in self.events.values():
-                if event.first_watch is None and (write := event.acknowledged) is not None:
-                    text = f"{event} of {describe_key(self.key)} was acknowledged, but never shown"
-                    yield anomaly("lasting-loss", _SOURCE, (write, empty[-1].op), text)
+        shown = {
+            event.writes[0].index: event.first_watch
+            for event in self.events.values()
+            if event.first_watch and len(event.writes) == 1
+        }
+        for event in (it for it in self.events.values() if empty and it.first_watch is None):
+            if (write := event.acknowledged) is not None:
+                text = f"{event} of {describe_key(self.key)} was acknowledged, but never shown"
+                yield anomaly("lasting-loss", _SOURCE, (write, empty[-1].op), text)
+            elif event.writes and (watch := shown.get(event.writes[0].index)):
+                text = f"{event} of {self._name} was never shown, unlike another of its transaction"
+                yield self._anomaly("torn-transaction", (event.writes[0], watch), text)
 
     def _event(self, value: Scalar) -> _Event:
         return self.events.setdefault(value_key(value), _Event(value))

@@ -48,6 +48,7 @@ from hearsay.histories.cluster.event import Event, JournalHeader, without_calls
 from hearsay.histories.cluster.messages import MessageCounts
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.history import History
+from hearsay.histories.op import FOREVER
 
 if TYPE_CHECKING:
     from hearsay.workloads.base import Workload
@@ -119,13 +120,13 @@ def _answers(evidence: Evidence, history: History) -> Verdict:
 
 
 def _versions(evidence: Evidence, history: History) -> Verdict | None:
-    if not any(map(_forbids_stale_reads, evidence.checkers)):
+    if not any(map(forbids_stale_reads, evidence.checkers)):
         return None
     verdict = check_store_versions(history)
     return None if verdict is None else with_anomaly_times(verdict, history)
 
 
-def _forbids_stale_reads(checker: Checker) -> bool:
+def forbids_stale_reads(checker: Checker) -> bool:
     match checker:
         case LinearizabilityChecker():
             return True
@@ -185,7 +186,7 @@ _SHOWN_FIRST: Final = ("election", "clients")
 _PROGRESS_CHECKERS: Final = (FinalAnswersChecker, EchoChecker)
 """These checkers of workloads demand that calls are answered."""
 _MODEL_CHECKERS: Final = (LinearizabilityChecker, WeakerChecker, TransactionChecker)
-"""These check all calls.  Others compare the final reads with the calls that came before them."""
+"""These check all calls at once.  Others compare the final reads with the calls before them."""
 
 
 def run_checks(evidence: Evidence, budget: Budget, only: str | None = None) -> dict[str, Verdict]:
@@ -237,6 +238,11 @@ def run_checker(checker: Checker, history: History, budget: Budget) -> Verdict:
         until_end = history.through_final_reads()
         checked = history if isinstance(checker, _MODEL_CHECKERS) else until_end
         verdict = check_from_initial_state(checker, checked, budget)
+        if checked is not history and not isinstance(verdict, Invalid):
+            # The later answers are checked as those of a run that has no final reads.
+            endless = replace(history, last_reads_from=FOREVER, last_reads_until=FOREVER)
+            if isinstance(late := check_from_initial_state(checker, endless, budget), Invalid):
+                verdict = late
         verdict = with_final_reads(verdict, checker, until_end)
         verdict = with_final_order(verdict, checker, until_end, budget)
         return with_anomaly_times(with_guarantee(verdict, checker), history)

@@ -23,6 +23,7 @@ from hearsay.histories.cluster.event import (
 )
 from hearsay.histories.formatting import format_count, list_names
 from hearsay.histories.history import FaultWindow, History
+from hearsay.histories.notation import describe_call
 from hearsay.histories.op import Op
 from hearsay.histories.pairing import UNFINISHED
 from hearsay.histories.program_runs import RunProgram, is_call_of
@@ -100,6 +101,7 @@ def coverage_warnings(
         *WarningKind.MISSING_POLLS.of(note.text for note in notes if note.topic == "polls"),
         *WarningKind.STUCK_CLIENTS.of(note.text for note in notes if note.topic == "clients"),
         *WarningKind.FAILED_DEQUEUES.of(_failed_dequeues(history)),
+        *WarningKind.UNANSWERED_FINAL_CALLS.of(_unanswered_final_calls(history)),
     ]
 
 
@@ -146,6 +148,18 @@ def _failed_dequeues(history: History) -> Iterator[str]:
             "no dequeue found its queue empty, but some failed after all faults were over, so lost"
             " elements may go unnoticed; if a queue is empty, your client must return Ok() without"
             " a value, and not Failed(...)"
+        )
+
+
+def _unanswered_final_calls(history: History) -> Iterator[str]:
+    """Warn if some final calls were never answered; if none was, the verdict says so."""
+    finals = [op for op in history.through_final_reads() if op.invoked >= history.last_reads_from]
+    answered = {describe_call(op.call) for op in finals if isinstance(op.outcome, Ok)}
+    failed = tuple(op for op in finals if describe_call(op.call) not in answered)
+    if answered and failed:
+        yield (
+            f"some final calls were never answered, such as {describe_call(failed[0].call)}, so a"
+            f" loss may go unnoticed; most frequent reason: {reasons_of(History(failed))[0].text}"
         )
 
 

@@ -33,11 +33,14 @@ class FaultScheduler:
     Attributes:
         start: The start of the run, from which ``queue``, ``failover`` and the pacer count.  All
             other times are those of the driver's clock.
+        injection_steps: How often an ``Inject`` has been issued or confirmed.
+        undo_count: How often an ``Undo`` has been issued.
     """
 
     def __init__(self, faults: Sequence[FaultTime], options: DriverOptions, outbox: Outbox) -> None:
         self.start = Nanos(0)
         self.begins_faults = True
+        self.injection_steps = self.undo_count = 0
         nodes = [f"n{number}" for number in range(options.node_count)]
         self.failover = FailoverTracker(nodes, awaits_failover=options.awaits_failover)
         self._pacer: Pacer | None = None
@@ -106,6 +109,7 @@ class FaultScheduler:
         self._nemesis_step = None
 
     def record_injection(self, began: FaultBegan, next_op: int, *, in_background: bool) -> None:
+        self.injection_steps += 1
         fault = began.fault
         elapsed_ns = began.time - self.start
         self.failover.reset(elapsed_ns, next_op)
@@ -171,6 +175,8 @@ class FaultScheduler:
 
     def _start_nemesis_step(self, step: Inject | Undo | ExpediteUndo) -> None:
         self._nemesis_step = step
+        self.injection_steps += isinstance(step, Inject)
+        self.undo_count += isinstance(step, Undo)
         self._outbox.add(step)
 
     def _journal_miss(self, fault_index: int, reason: str, now: Nanos) -> None:

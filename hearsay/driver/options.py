@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from hearsay.base.units import SECOND, Nanos
+from hearsay.histories.history import History
 from hearsay.system_under_test.system import System
 
 RECOVERY_MAX: Final = Nanos(round(System.recovery_timeout_s * SECOND))
@@ -33,9 +34,11 @@ class DriverOptions:
         late_faults_keep_duration: True if a fault that begins late must still last as long as
             planned.
         serving_nodes_min: If not 0, no more nodes than this must serve after healing.
-        must_end_with_reads: Returns, at healing, whether no call may follow the final reads.
+        must_end_with_reads: True if no call may follow the final reads.
+        lacks_changes: Given only if reads may lag.  It returns whether the final reads of a history
+            lack a change, which may yet appear.
         has_final_check: True if the final calls are a check that fails unless the system has
-            recovered.  They then come last, do not serve as probes, and may take ``recovery_max``.
+            recovered.  They then do not serve as probes, and may take ``recovery_max``.
         is_burst: True if ``concurrency`` is a campaign's choice, to overwhelm the nodes.
     """
 
@@ -52,7 +55,8 @@ class DriverOptions:
     awaits_failover: bool = True
     late_faults_keep_duration: bool = False
     serving_nodes_min: int = 0
-    must_end_with_reads: Callable[[], bool] = lambda: False
+    must_end_with_reads: bool = False
+    lacks_changes: Callable[[History], bool] | None = None
     has_final_check: bool = False
     is_burst: bool = False
 

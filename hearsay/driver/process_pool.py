@@ -23,6 +23,7 @@ class ProcessPool:
         free: The processes without a call in flight; the one that is idle longest comes first.
         in_flight: The other processes, with their calls.
         calls: All calls so far, in the order of their operations.
+        events: Their invocations and completions, if ``lacks_changes`` needs them.
         first_node: The number of the node that worker 0 contacts.
     """
 
@@ -30,6 +31,7 @@ class ProcessPool:
         self.free: deque[ProcessId] = deque()
         self.in_flight = CallsInFlight()
         self.calls: list[Call] = []
+        self.events: list[Invoked | Completed] = []
         self.first_node = 0
         self._options = options
         self._outbox = outbox
@@ -46,6 +48,10 @@ class ProcessPool:
     def node_index(self, process: ProcessId) -> int:
         """Return the number of the node that ``process`` contacts."""
         return self._nodes[process % self._options.concurrency]
+
+    def free_by_node(self) -> dict[int, ProcessId]:
+        """Return the process that became free last at each node: its connection is the freshest."""
+        return {self.node_index(process): process for process in self.free}
 
     def all_busy_ns(self, now: Nanos) -> int:
         """Return for how long in total no process was free."""
@@ -89,7 +95,7 @@ class ProcessPool:
         deadline = max(due, Nanos(now + timeout_ns))
         self.in_flight.add(process, CallInFlight(op, call, self.node_index(process), due, deadline))
         self.calls.append(call)
-        self._outbox.journal(Invoked(time=now, op=op, process=process, call=call))
+        self._journal(Invoked(time=now, op=op, process=process, call=call))
         self._outbox.add(Dispatch(process, call))
 
     def complete(self, process: ProcessId, outcome: Outcome, now: Nanos) -> None:
@@ -97,7 +103,7 @@ class ProcessPool:
         op = self.in_flight.pop(process).op
         if not self.free:
             self._all_busy_ns += now - self._all_busy_since
-        self._outbox.journal(Completed(time=now, op=op, process=process, outcome=outcome))
+        self._journal(Completed(time=now, op=op, process=process, outcome=outcome))
         if _ends_process(outcome) or self._count_toward_reconnect(process):
             self._retire(process)
         else:
@@ -109,6 +115,11 @@ class ProcessPool:
         self.in_flight = CallsInFlight()
         for process, call in in_flight.items():
             self.in_flight.add(process, changed(call))
+
+    def _journal(self, event: Invoked | Completed) -> None:
+        self._outbox.journal(event)
+        if self._options.lacks_changes is not None:
+            self.events.append(event)
 
     def _count_toward_reconnect(self, process: ProcessId) -> bool:
         """Count a completed call; return whether its worker is now due to reconnect."""

@@ -8,20 +8,24 @@ from itertools import pairwise
 
 from msgspec.structs import replace
 
-from hearsay.analysis.workload_state import state_of
+from hearsay.analysis.checks import forbids_stale_reads
+from hearsay.analysis.lag import lacks_changes
+from hearsay.analysis.requested_checkers import checkers_of
 from hearsay.base.units import MS, Nanos
 from hearsay.checker.transactions.checker import TransactionChecker
 from hearsay.driver.driver import Driver
 from hearsay.driver.fault_queue import FaultTime
 from hearsay.driver.options import RECOVERY_MAX, DriverOptions
+from hearsay.driver.read_back import ReadBack
 from hearsay.histories.call import Call
 from hearsay.nemesis.schedule import Schedule, heal_at
 from hearsay.runs.options import RunOptions
 from hearsay.runs.record import Script
 from hearsay.runs.workload_file import client_options_of
 from hearsay.system_under_test.program_workload import Programs
-from hearsay.system_under_test.user_code.generator import generator_of
+from hearsay.system_under_test.user_code.generator import final_calls_of, generator_of
 from hearsay.workloads.base import Workload
+from hearsay.workloads.catalogue import is_stock
 from hearsay.workloads.client_options import TXN_BURST
 from hearsay.workloads.generators.base import (
     Calls,
@@ -63,7 +67,12 @@ def make_driver(
     has_final_reads = script is None or script.final_reads
     time_limit = Nanos(int(options.time_s * 1e9))
     rng = workload_rng or options.rng("workload")
-    state_before = state_of(workload)
+    # A user's checkers may compare the final reads with all calls, or with notes about them.
+    has_own_checkers = not is_stock(workload) and bool(workload.checkers)
+    checkers = checkers_of(options, workload)
+    # A quiet period takes the place of all further reads, which could repair what it is to show.
+    may_lag = not (workload.quiet_s or any(map(forbids_stale_reads, checkers)))
+    read_back = ReadBack(partial(final_calls_of, workload), has_own_checkers=has_own_checkers)
     return Driver(
         DriverOptions(
             concurrency=options.concurrency,
@@ -79,8 +88,8 @@ def make_driver(
             awaits_failover=options.automatic_failover,
             late_faults_keep_duration=options.fault_time is not None,
             serving_nodes_min=serving_nodes_min,
-            # A checker would compare the final reads with notes about calls that came after them.
-            must_end_with_reads=lambda: state_of(workload) != state_before,
+            must_end_with_reads=has_own_checkers,
+            lacks_changes=partial(lacks_changes, checkers) if may_lag else None,
             has_final_check=isinstance(workload, Programs),
             is_burst=is_burst,
         ),
@@ -89,6 +98,7 @@ def make_driver(
         else _random_generator(options, workload, rng, interleaves_transactions, first_read),
         partial(generator_of, workload, is_final=True) if has_final_reads else lambda _: Calls(()),
         fault_times(schedule),
+        None if script or workload.quiet_s else read_back,
     )
 
 

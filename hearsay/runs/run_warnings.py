@@ -19,6 +19,7 @@ class WarningKind(Enum):
     MISSING_POLLS = "missing polls"
     STUCK_CLIENTS = "stuck clients"
     FAILED_DEQUEUES = "failed dequeues"
+    UNANSWERED_FINAL_CALLS = "unanswered final calls"
     NO_FAILOVER = "no failover"
     NO_INVARIANT = "no invariant"
     TORN_JOURNAL = "torn journal"

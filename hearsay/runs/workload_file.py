@@ -184,6 +184,10 @@ def _validation_error(chosen: Any) -> str:
             own = set(dir(chosen)) - set(dir(Workload))
             for typo in get_close_matches(member, [each for each in own if each[0] != "_"], 1, 0.9):
                 return f".{typo} means nothing to Hearsay; did you mean {member}?"
+    if isinstance(state := chosen.checker_state, str) or not all(
+        hasattr(chosen, str(it)) for it in state or ()
+    ):
+        return f".checker_state is {state!r:.80}, not a tuple with names of its attributes"
     if model is None and not checkers:
         return " has neither a model nor checkers, so nothing would be checked"
     kinds: Collection[object] = shapes_of(chosen.answers)

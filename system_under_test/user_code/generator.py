@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from itertools import islice
 from typing import Any, Final, TypeVar
 
 from hearsay.base.user_errors import WatchdogThread, user_error_in, wrap_user_errors
+from hearsay.histories.call import Call
 from hearsay.histories.errors import UnsupportedValue
 from hearsay.histories.values import freeze_call
-from hearsay.workloads.base import Workload
+from hearsay.workloads.base import FINAL_CALLS_MAX, Workload
 from hearsay.workloads.catalogue import is_stock
 from hearsay.workloads.generators.base import (
     Calls,
@@ -43,6 +45,17 @@ def generator_of(workload: Workload, argument: object, *, is_final: bool = False
     method = (workload.final_calls if is_final else workload.calls) if is_inherited else make
     guard = _GuardedGenerator(f"the workload {workload.name}", method, WatchdogThread(), Calls(()))
     return guard.wrap(guard.call_user_code(make, argument))
+
+
+def final_calls_of(workload: Workload) -> Sequence[Call]:
+    """Return ``workload.final_calls()``; raise ``UserCodeFailed`` as ``generator_of`` does."""
+    method = workload.final_calls
+    if getattr(method, "__func__", None) is Workload.final_calls:
+        return ()
+    guard = _GuardedGenerator(f"the workload {workload.name}", method, WatchdogThread(), Calls(()))
+    return guard.call_user_code(
+        lambda count: [freeze_call(call) for call in islice(method(), count)], FINAL_CALLS_MAX
+    )
 
 
 @dataclass(frozen=True, slots=True)

@@ -149,7 +149,7 @@ def test_reads_in_transactions_count_as_reads() -> None:
         (
             VacuityChecker(concurrency_min=3),
             RUN,
-            "only 2 operations were in flight at the same time",
+            "only 2 answered operations were in flight at the same time",
         ),
     ],
 )

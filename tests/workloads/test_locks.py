@@ -44,7 +44,9 @@ class Locks:
 
 
 def played(hold_ms: int, lease_ms: int) -> list[SimulatedCall]:
-    generator = workload("lock", {"hold-ms": hold_ms}).generator(random.Random(1))
+    generator = workload("lock", {"hold-ms": hold_ms, "keepers-percent": 0}).generator(
+        random.Random(1)
+    )
     service = Locks(lease_ms * MS)
     done = simulate(generator, concurrency=10, answer=service.answer, calls_max=CALLS)
     return sorted(done, key=lambda one: one.invoked)

@@ -87,7 +87,8 @@ def test_keys_take_turns_and_none_is_crowded(seed: int) -> None:
     done = played(seed)
     calls = Counter(one.call.key for one in done)
     assert set(calls) <= {f"k{number}" for number in range(1_000 // 30 + 4)}
-    assert max(calls.values()) == 30
+    not_failed = Counter(one.call.key for one in done if not isinstance(one.outcome, Failed))
+    assert max(not_failed.values()) == 30
     assert sum(count < 30 for count in calls.values()) <= 4
     for key in calls:
         mine = [one for one in done if one.call.key == key]

@@ -37,7 +37,9 @@ class Context(Struct, frozen=True):
     talk to the same node if their numbers are equal modulo ``nodes``.  Worker 0 talks to the node
     ``first_node``: if there are fewer workers than nodes, they move on during the final calls.
     While ``keeps_keys``, the run tests whether the keys in use are served again after healing, so
-    they should not be replaced by new ones.
+    they should not be replaced by new ones.  Until then, the keys in ``spared`` should be left
+    alone, since they may show a loss.  ``has_fault`` says whether a fault is in force, and
+    ``fault_steps`` grows both just before and just after one is injected.
     """
 
     now: Nanos
@@ -46,6 +48,9 @@ class Context(Struct, frozen=True):
     nodes: int = 1
     first_node: int = 0
     keeps_keys: bool = False
+    spared: tuple[str, ...] = ()
+    has_fault: bool = False
+    fault_steps: int = 0
 
 
 class Invoke(Struct, frozen=True):

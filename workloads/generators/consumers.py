@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import Final
 
-from hearsay.histories.call import Commit, Failed, Indeterminate, ListCommitted, Ok, Poll, Txn
+from hearsay.histories.call import Commit, Indeterminate, ListCommitted, Ok, Poll, Txn
 from hearsay.histories.op import ProcessId
 from hearsay.workloads.generators.base import PENDING, Completion, Context, Generator, Invoke, Step
 from hearsay.workloads.generators.rng import RngState, next_random
@@ -49,7 +49,7 @@ class Consumers:
             case _, Indeterminate():
                 offsets.pop(process, None)
             case Txn(key=key, micro=(Poll(),)), Ok(values=((*_, int() as last, _),)):
-                in_use = {log.name for log in inner.keys}
+                in_use = {log.name for log in inner.pool.keys}
                 known = {**offsets.get(process, {}), key: last + 1}
                 offsets[process] = {log: at for log, at in known.items() if log in in_use}
             case _:
@@ -115,7 +115,7 @@ class CommittingConsumers:
         match step:
             case Invoke(call=Txn(key=log, micro=(Poll(),)) as poll):
                 # It is never made, so it must not count as in flight.
-                inner = inner.update(Completion(context.now, process, poll, Failed("replaced")))
+                inner = inner.update(Completion(context.now, process, poll, Ok(())))
                 number, rng_state = next_random(rng_state)
                 step = Invoke(process, self._consume(consumer, log, number))
             case _:
@@ -137,7 +137,7 @@ class CommittingConsumers:
 
     def _consume(self, consumer: _Consumer, log: str, number: int) -> Txn:
         """Return a poll, or the assignment of ``log`` and some others; ``number`` is random."""
-        in_use = [key.name for key in self.inner.keys]
+        in_use = [key.name for key in self.inner.pool.keys]
         number, turn = divmod(number, POLLS_PER_ASSIGNMENT)
         if turn and not consumer.positions.keys().isdisjoint(in_use):
             return Txn("", tuple(Poll(*position) for position in consumer.positions.items()))

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Iterable
+from collections.abc import Hashable, Iterable, Sequence
 from dataclasses import dataclass, replace
 from typing import Final, TypeVar
 
 from hearsay.base.units import Nanos
-from hearsay.histories.call import Call, Ok, Poll, Txn
+from hearsay.histories.call import ABORT_KEY, Call, Ok, Poll, Read, Scan, StockCall, Txn
 from hearsay.histories.op import FOREVER
 from hearsay.workloads.generators.base import (
     EXHAUSTED,
@@ -33,6 +33,10 @@ RECENT_KEYS: Final = 10
 FAILURES_MAX: Final = 10
 """A worker gives up after this many unanswered reads in a row: its node does not serve reads."""
 
+QUICK_TRIES: Final = 3
+"""A worker makes this many tries without a pause.  If its node answers none while others answer
+all reads, that node is taken for a follower, and is not waited for."""
+
 RETRY_DELAY: Final = Nanos(500_000_000)
 """The nanoseconds before a read is repeated."""
 
@@ -45,16 +49,37 @@ TRIES_MAX: Final = 3
 Item = TypeVar("Item")
 
 
-def read_all(reads: Iterable[Call], *, may_lag: bool = False) -> Generator:
+def reads_of(calls: Sequence[Call]) -> tuple[Call, ...]:
+    """Return reads that show each key that the stock ones among ``calls`` used, latest first.
+
+    Keys are read together if one transaction was the last to write them, or if transactions file
+    them under one group, as k0.0 and k0.1 under k0.  A transaction that scans is read by its scans.
+    """
+    reads: dict[Hashable, Call] = {}
+    groups: dict[str, set[str]] = {}
+    covered = {ABORT_KEY}
+    for call in reversed(calls):
+        if type(call) is not Txn:
+            if isinstance(call, StockCall):
+                reads[call.key] = Read(call.key)
+        elif scans := [step for step in call.micro if type(step) is Scan]:
+            reads |= {scan: Txn(call.key, (scan,)) for scan in scans}
+        elif call.key:
+            groups.setdefault(call.key, set()).update(step.key for step in call.micro)
+            reads[call.key] = Txn(call.key, tuple(map(Read, sorted(groups[call.key]))))
+        elif written := {it.key for it in call.micro if type(it) is not Read} - covered:
+            covered |= written
+            reads[call] = Txn(call.key, tuple(map(Read, sorted(written))))
+    return tuple(reads.values())
+
+
+def read_all(reads: Iterable[Call]) -> Generator:
     """Return a generator that makes each of ``reads``, latest key first, at every node.
 
     Reads on which nodes disagree are made again after a pause, so that a node's last answer is the
     one that lasts. A poll is continued until it delivers nothing.
-
-    Args:
-        may_lag: True if even nodes that agree may all be behind. All reads are then made twice.
     """
-    return _Round(sample_order(reads), is_repeated=may_lag)
+    return _Round(sample_order(reads))
 
 
 def read_once(reads: Iterable[Call]) -> Generator:
@@ -118,10 +143,12 @@ class _Reader:
         read, others, outcome = self.todo[0], self.todo[1:], completion.outcome
         if not isinstance(outcome, Ok):
             failures = self.failures + 1
-            todo = (*others, read) if failures < FAILURES_MAX else ()
-            return _Reader(
-                todo, Nanos(completion.time + RETRY_DELAY), failures=failures, answers=self.answers
-            )
+            # A log is polled on from where it stopped, or its end might never be reached.
+            todo = self.todo if self.next_poll else (*others, read)
+            todo = todo if failures < FAILURES_MAX else ()
+            pause = RETRY_DELAY if self.answers or failures >= QUICK_TRIES else 0
+            due = Nanos(completion.time + pause)
+            return _Reader(todo, due, self.next_poll, failures=failures, answers=self.answers)
         # The order within a collection is not compared: a set has none.
         observed: Hashable = tuple(
             frozenset(v) if isinstance(v, tuple) else v for v in outcome.values
@@ -145,7 +172,6 @@ class _Round:
     """
 
     reads: tuple[Call, ...]
-    is_repeated: bool = False
     number: int = 1
     due: Nanos = Nanos(0)  # noqa: RUF009  The default is an immutable int.
     readers: tuple[_Reader, ...] = ()
@@ -155,7 +181,7 @@ class _Round:
             return EXHAUSTED, self
         if not self.readers:
             return replace(self, readers=self._assign_reads(context)).next(context)
-        if not any(reader.todo for reader in self.readers):
+        if self._is_over(context.nodes):
             due = Nanos(context.now + RETRY_DELAY)
             return _Round(self._reads_to_repeat(), number=self.number + 1, due=due).next(context)
         until = FOREVER
@@ -176,6 +202,15 @@ class _Round:
         reader = self.readers[worker]
         return self._with(worker, reader.after(completion)) if reader.is_waiting else self
 
+    def _is_over(self, nodes: int) -> bool:
+        left = {worker: it for worker, it in enumerate(self.readers) if it.todo}
+        if any(it.is_waiting or it.failures < QUICK_TRIES for it in left.values()):
+            return False
+        if any(it.answers for worker in left for it in self.readers[worker % nodes :: nodes]):
+            return False
+        answered = {read for reader in self.readers for read, _ in reader.answers}
+        return not left or answered.issuperset(self.reads)
+
     def _assign_reads(self, context: Context) -> tuple[_Reader, ...]:
         """Split the reads among the workers at each node."""
         common = RECENT_KEYS if self.number == 1 else 0
@@ -195,10 +230,8 @@ class _Round:
         for reader in self.readers:
             for read, answer in reader.answers:
                 observed.setdefault(read, set()).add(answer)
-        return tuple(
-            read for read, answers in observed.items() if self.is_repeated or len(answers) > 1
-        )
+        return tuple(read for read, answers in observed.items() if len(answers) > 1)
 
     def _with(self, worker: int, reader: _Reader) -> _Round:
         readers = (*self.readers[:worker], reader, *self.readers[worker + 1 :])
-        return _Round(self.reads, self.is_repeated, self.number, self.due, readers)
+        return _Round(self.reads, self.number, self.due, readers)

@@ -12,6 +12,7 @@ from typing import Any, Final, assert_never
 
 from hearsay.base.errors import BadInput
 from hearsay.histories.call import (
+    ABORT_KEY,
     Acquire,
     Add,
     Append,
@@ -62,7 +63,6 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
 )
 from hearsay.system_under_test.gossip_raft.core.types import NOT_A_LIST
 from hearsay.workloads.phantom import keys_in_range
-from hearsay.workloads.transactional import ABORT_KEY
 
 STALE_READ_WORKLOADS: Final = frozenset({"broadcast", "kafka", "watch"})
 """The workloads that allow stale reads, which every node therefore answers by itself."""

@@ -100,7 +100,7 @@ def test_a_checker_gets_the_state_that_its_workload_had(
 ) -> None:
     events = FakeStore(lambda _: SERVES, Rows()).journal()
     state = state_after_calls(catalogue.workload(Rows(), options))
-    assert state.values == {"self.written": "60"}
+    assert state.values == {"written": "60"}
     fresh = Rows()
     result = checked(tmp_path, [*events, state], {"options": options}, workload=fresh)
     assert [it.kind for it in result.anomalies] == ["written"]
@@ -117,18 +117,6 @@ def test_a_second_run_of_one_object_records_its_state_too() -> None:
     assert state_after_calls(workload) == state_after_calls(workload)
 
 
-SENT: list[int] = []
-
-
-class InModule(Rows):
-    def calls(self, rng: random.Random) -> Iterator[Call]:
-        SENT.append(1)
-        return super().calls(rng)
-
-    def count(self) -> int:
-        return len(SENT)
-
-
 class NoLiteral(Rows):
     def __init__(self) -> None:
         super().__init__()
@@ -142,28 +130,16 @@ class NoLiteral(Rows):
         return self.sent["k"]
 
 
-class Ledger:
-    sent = 0
-
-
-class InClass(Rows):
-    def calls(self, rng: random.Random) -> Iterator[Call]:
-        Ledger.sent += 1
-        return super().calls(rng)
-
-    def count(self) -> int:
-        return Ledger.sent
-
-
-@pytest.mark.parametrize(
-    ("kind", "name"), [(InModule, "SENT"), (InClass, "Ledger.sent"), (NoLiteral, "self.sent")]
-)
-def test_a_check_is_refused_if_its_state_cannot_be_restored(kind: type[Rows], name: str) -> None:
-    used = kind()
-    state = state_after_calls(used)
-    assert list(state.values) == [name]
+def test_a_check_is_refused_if_its_state_cannot_be_restored() -> None:
+    state = state_after_calls(used := NoLiteral())
     assert with_recorded_state(used, [state]) is used
-    SENT.clear()
-    Ledger.sent = 0
-    with pytest.raises(BadInput, match=f"use {name}, which the run has changed"):
-        with_recorded_state(kind(), [state])
+    with pytest.raises(BadInput, match=r"has changed self\.sent .* checker_state"):
+        with_recorded_state(NoLiteral(), [state])
+
+
+def test_only_the_declared_state_is_needed() -> None:
+    class Declares(NoLiteral):
+        checker_state = ("written",)
+
+    assert state_after_calls(Declares()).values == {"written": "60"}
+    assert vars(with_recorded_state(Declares(), [state_after_calls(NoLiteral())]))["written"] == 60

@@ -22,6 +22,7 @@ from hearsay.histories.cluster.event import (
     Note,
 )
 from hearsay.histories.journal import JournalWriter
+from hearsay.histories.notation_parser import parse_history
 from hearsay.histories.op import ProcessId
 from hearsay.histories.pairing import pair_events
 from hearsay.runs.options import RunOptions
@@ -97,6 +98,15 @@ def test_dequeues_that_fail_at_an_empty_queue_get_a_hint(
     history = replace(pair_events(events), last_reads_from=Nanos(1))
     kinds = [it.kind for it in coverage_warnings(record, events, history)]
     assert (WarningKind.FAILED_DEQUEUES in kinds) == is_warned
+
+
+@pytest.mark.parametrize(("key", "is_warned"), [("a", False), ("b", True)])
+def test_a_final_call_that_is_never_answered_is_reported(key: str, *, is_warned: bool) -> None:
+    history = parse_history(f"0: read {key}: failed [3, 4]\n1: read a -> 1 [5, 6]")
+    events = [Note(time=Nanos(time), text="", topic="main-phase") for time in (0, 1)]
+    record = new_record(RunOptions(seed=1, system="x.py"), "hearsay run", (), 0)
+    warnings = coverage_warnings(record, events, replace(history, last_reads_from=Nanos(2)))
+    assert any(it.kind is WarningKind.UNANSWERED_FINAL_CALLS for it in warnings) == is_warned
 
 
 def test_a_missed_rate_is_reported(tmp_path: Path) -> None:

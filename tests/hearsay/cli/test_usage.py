@@ -214,6 +214,7 @@ def test_a_schedule_written_by_hand_is_what_happens(tmp_path: Path) -> None:
     file.write_text('[[fault]]\nat = 2\nlasts = 3\nkind = "kill"\ntarget = "leader"\n')
     done = hearsay_here(
         *("simulate", "--seeds", "1", "--schedule", file, "--keep", "--nodes", "3"),
+        *("--workload", "register"),
         *("--time", "8", "--rate", "30", "--jobs", "1", "--store", tmp_path / "runs"),
     )
     assert done.returncode == 0, done

@@ -15,18 +15,12 @@ from hearsay.checker.base import Budget
 from hearsay.checker.signature import signatures
 from hearsay.checker.verdict import Inconclusive, Verdict, combine
 from hearsay.histories.call import (
-    Append,
     Call,
-    CompareAndSet,
     Failed,
     Indeterminate,
-    Ok,
     Outcome,
-    Read,
-    Write,
 )
 from hearsay.histories.cluster.event import Completed, Event, JournalHeader
-from hearsay.histories.final_reads import steps_of
 from hearsay.histories.op import ProcessId
 from hearsay.histories.pairing import pair_events
 from hearsay.nemesis.faults.process import Kill
@@ -36,6 +30,7 @@ from hearsay.planning.driver_setup import make_driver
 from hearsay.runs.options import RunOptions
 from hearsay.runs.workload_file import workload_of
 from hearsay.workloads.base import Workload
+from tests.hearsay.driver.objects import execute
 from tests.hearsay.virtual_run import Run, instant
 
 FAULT_AT, HEALED_AT, RECOVERY_MAX = 2 * SECOND, 4 * SECOND, Nanos(12 * SECOND)
@@ -83,9 +78,7 @@ class FakeStore:
             nodes=3,
             concurrency=self.concurrency,
             time_s=HEALED_AT / SECOND,
-            rate_hz=40,
-            operation_timeout_ms=500,
-            **self.options,
+            **{"rate_hz": 40, "operation_timeout_ms": 500, **self.options},
         )
 
         self._workload = (
@@ -118,7 +111,8 @@ class FakeStore:
         events = [*self.journal(), *more]
         checkers = checkers_of(self._options, self._workload)
         evidence = Evidence(history=pair_events(events), events=events, checkers=checkers)
-        return run_checks(evidence, Budget(), only)
+        # Making a proof minimal would take longer than the run.
+        return run_checks(evidence, Budget(on_violation=lambda: lambda: True), only)
 
     def result(self, only: str | None = "liveness", more: Sequence[Event] = ()) -> str:
         """Return "valid", the cause of an inconclusive verdict, or the signatures."""
@@ -131,20 +125,4 @@ class FakeStore:
         node = self._nodes[process] = self.run.open[process]
         reply = self.behaviour(Request(call, node, process, now))
         if reply.delay is not None:
-            answers = (value for step in steps_of(call) for value in self._execute(step))
-            yield reply.delay, reply.outcome or Ok(*answers)
-
-    def _execute(self, step: object) -> Iterator[object]:
-        match step:
-            case Read(key):
-                yield self.data.get(key)
-            case Write(key, value):
-                self.data[key] = value
-            case Append(key, element):
-                self.data[key] = (*self.data.get(key, ()), element)
-            case CompareAndSet(key, expected, replacement):
-                yield (held := self.data.get(key))
-                if held == expected:
-                    self.data[key] = replacement
-            case _:  # Queues stay empty, and locks are always free.
-                pass
+            yield reply.delay, reply.outcome or execute(self.data, call)

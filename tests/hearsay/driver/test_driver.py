@@ -278,7 +278,11 @@ def test_the_end_of_a_run_keeps_its_order() -> None:
     assert recovery[0].time > probes[-1]
     first_success = next(e for e in run.completed if e.op == recovery[0].op)
     before, afterwards = run.times(AwaitSettled)
-    final = [event for event in recovery if event.time >= before]
+    final = [
+        event
+        for event in recovery
+        if before <= event.time <= pair_events(run.events).last_reads_until
+    ]
     assert first_success.time <= before < final[0].time == pair_events(run.events).last_reads_from
     assert sorted(event.process % 3 for event in final) == [0, 1, 2]
     assert afterwards >= max(event.time for event in run.completed)
@@ -336,7 +340,11 @@ def test_final_reads_without_end_are_cut_off_and_waited_for() -> None:
         "what was read is judged all the same"
     )
     assert settling == max(event.time for event in run.completed)
-    assert 5 * SECOND < settling - run.times(HealCluster)[0] < 7 * SECOND
+    assert (
+        5 * SECOND
+        < pair_events(run.events).last_reads_until - run.times(HealCluster)[0]
+        < 7 * SECOND
+    )
 
 
 def test_the_rate_is_that_of_all_clients_together() -> None:

@@ -35,6 +35,7 @@ from hearsay.histories.final_reads import steps_of
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER, ProcessId
 from hearsay.histories.pairing import pair_events
+from hearsay.system_under_test.program_workload import Programs
 from hearsay.workloads.base import Workload
 from tests.hearsay.driver.fake_store import (
     FAULT_AT,
@@ -50,6 +51,7 @@ from tests.hearsay.driver.fake_store import (
     Request,
 )
 from tests.interferences import interference
+from tests.tiers import deep_after
 
 NEVER = "liveness: never recovers: "
 Hits = Callable[[Request], bool]
@@ -151,6 +153,68 @@ def test_nodes_count_even_if_some_of_their_calls_failed_before_the_fault() -> No
         return REFUSES if is_hit else SERVES
 
     assert FakeStore(behave).result() == NEVER + "some nodes"
+
+
+@pytest.mark.parametrize(
+    ("at_first", "later", "breaks_at"),
+    [(REFUSES, HANGS, FAULT_AT), (REFUSES, REFUSES, HEALED_AT), (HANGS, HANGS, HEALED_AT)],
+)
+def test_a_node_that_was_slow_to_start_does_not_stand_in_for_a_broken_one(
+    at_first: Reply, later: Reply, breaks_at: int
+) -> None:
+    def starts_late(request: Request) -> Reply:
+        return at_first if request.node == 2 and request.now < FAULT_AT + 100 * MS else SERVES
+
+    store = FakeStore(lambda it: later if it.node == 1 and it.now > breaks_at else starts_late(it))
+    assert store.result() == NEVER + "some nodes"
+    assert FakeStore(starts_late).result() == "valid"
+
+
+@pytest.mark.parametrize("how", HOW)
+@pytest.mark.parametrize(
+    ("what", "share", "since", "until", "is_valid"),
+    [
+        ("all nodes", 0.5, FAULT_AT, FOREVER, False),
+        ("one node", 0.5, FAULT_AT, FOREVER, False),
+        ("changes", 0.8, HEALED_AT, FOREVER, False),
+        ("all nodes", 0.5, 0, FOREVER, True),
+        ("all nodes", 0.5, FAULT_AT, RECOVERY_MAX, True),
+        ("all nodes", 0.02, FAULT_AT, FOREVER, True),
+    ],
+)
+def test_a_system_that_was_steady_must_not_keep_failing_many_calls(
+    *, what: str, how: str, share: float, since: int, until: int, is_valid: bool
+) -> None:
+    rng, fails = random.Random(1), broken(what, how, since, until)
+    store = FakeStore(lambda it: fails(it) if rng.random() < share else SERVES)
+    assert (store.result() == "valid") == is_valid
+
+
+@pytest.mark.parametrize("workload", deep_after(1, ["register", "phantom", "append", "long-fork"]))
+def test_load_that_a_system_sheds_is_no_hang(workload: str) -> None:
+    busy_until = 0
+
+    def serves_one_small_call_at_a_time(request: Request) -> Reply:
+        nonlocal busy_until
+        if request.now < busy_until or (changes(request) and len(steps_of(request.call)) > 2):
+            return REFUSES
+        busy_until = request.now + 30 * MS
+        return Reply(30 * MS)
+
+    for seed in range(3):
+        busy_until = 0
+        store = FakeStore(serves_one_small_call_at_a_time, workload, seed, concurrency=10)
+        assert store.result() == "valid"
+
+
+def test_each_test_program_is_a_kind_of_call() -> None:
+    def behave(request: Request) -> Reply:
+        is_hit = request.now > FAULT_AT and request.node == 1 and request.call.key == "writer"
+        return HANGS_UP if is_hit else SERVES
+
+    programs = Programs({"writer": ["w"], "reader": ["r"]})
+    assert FakeStore(behave, programs).result() == NEVER + "some nodes"
+    assert FakeStore(lambda _: SERVES, programs).result() == "valid"
 
 
 def test_trouble_at_one_node_does_not_excuse_another() -> None:
@@ -314,6 +378,11 @@ def test_a_healthy_run_takes_little_longer_and_all_its_calls_are_checked(workloa
     assert early.isdisjoint(op.process for op in late)
 
 
+def test_the_final_reads_do_not_wait_for_followers_that_refuse() -> None:
+    history = pair_events(FakeStore(led_by(lambda _: 0, REFUSES), concurrency=10).journal())
+    assert history.last_reads_until - history.last_reads_from < 100 * MS
+
+
 def catching_up_after(changes_needed: int, behaviour: Behaviour) -> FakeStore:
     """Return a store with many keys, whose nodes agree only after some changes since healing."""
 
@@ -400,7 +469,7 @@ def test_a_users_checker_sees_the_final_calls_last(*, has_notes: bool) -> None:
     store = FakeStore(lambda _: SERVES, Counted(has_notes=has_notes))
     assert store.result(None) == "valid"
     history = pair_events(store.journal())
-    assert (history.through_final_reads() == history) == has_notes
+    assert history.through_final_reads() == history
     assert any(isinstance(op.call, Append) for op in history if op.invoked > HEALED_AT)
     store = FakeStore(lambda _: SERVES, Counted(has_notes=has_notes))
     store.run.at(HEALED_AT, store.data.clear)

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from itertools import count
+from typing import Any
 
 from hearsay.base.units import SECOND, Nanos
 from hearsay.histories.call import Call, Failed, Ok, Outcome, Poll, Read, Txn
@@ -62,6 +64,17 @@ def test_a_key_is_read_again_until_the_nodes_agree() -> None:
     assert [outcome for node, _, outcome in calls if node == 2][-1] == Ok((1, 2))
     for_ever = made(read_all(READS[:1]), lambda node, *_: Ok(node))
     assert len(calls) < len(for_ever) == WORKERS + (ROUNDS_MAX - 1) * NODES
+
+
+def test_a_poll_that_fails_is_repeated_where_it_stopped() -> None:
+    tries = count()
+
+    def fails_every_third(_node: int, call: Any, _now: Nanos) -> Outcome:
+        start = call.micro[0].start
+        return Ok((start, "message") if start < 5 else ()) if next(tries) % 3 else Failed("busy")
+
+    calls = made(read_all([Txn("log", (Poll("log", 0),))]), fails_every_third)
+    assert sum(outcome == Ok(()) for *_, outcome in calls) == WORKERS
 
 
 def test_a_log_is_polled_until_nothing_comes() -> None:

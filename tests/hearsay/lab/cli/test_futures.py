@@ -21,7 +21,7 @@ from hearsay.shrinking.bisection import Bisection
 from tests.commands import hearsay_here
 from tests.hearsay.stored import store_run
 
-BAD_SEED = 2
+BAD_SEED = 17
 """The seed of a future in which a node first learns of a new term from an answer."""
 
 

@@ -1,0 +1,187 @@
+"""Read back what was written shortly before a fault, before it is overwritten.
+
+For example, a store acknowledges k3 = 7, is killed, and comes back with k3 = 6.  If its next call
+on k3 is a write, no history can show the loss.  Two things prevent that:
+
+- When a fault begins or ends, the keys of the latest changes are *spared*.  Stock workloads go on
+  with new keys in their place, so that even the final reads show the loss.
+- When a fault ends, the keys of all recent changes are read at every node.  Until some node has
+  answered, a call that could overwrite such a key waits for one more try of its read.
+
+The other keys go on changing all the while, because a stale read needs fresh writes.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from itertools import chain
+from typing import Final
+
+from hearsay.base.units import MS, Nanos
+from hearsay.histories.call import (
+    Add,
+    Append,
+    Call,
+    Failed,
+    Indeterminate,
+    Ok,
+    Outcome,
+    Read,
+    Scan,
+    Send,
+    StockCall,
+    functions_of,
+    key_of,
+)
+from hearsay.histories.final_reads import steps_of
+from hearsay.histories.op import ProcessId
+from hearsay.histories.op_classes import OpClassifier
+from hearsay.workloads.generators.base import Invoke
+from hearsay.workloads.generators.final_reads import reads_of
+
+RECENT_CHANGES: Final = 20
+"""This many changes of each outcome are read back, which nearly always covers five keys in use."""
+SPARED_MAX: Final = 5
+"""This many spared keys are remembered: as many as most workloads have in use."""
+WAIT_MAX_NS: Final = 100 * MS
+"""A call waits no longer for a read, so that a node that hangs does not stop the workload."""
+
+
+class ReadBack:
+    """The reads that the faults of one run call for.  Nodes go by their numbers.
+
+    Attributes:
+        spared: The keys that were spared last.
+        in_flight: The node and the read of each process that is reading back.
+    """
+
+    def __init__(
+        self, final_calls: Callable[[], Sequence[Call]], *, has_own_checkers: bool
+    ) -> None:
+        self.spared: tuple[str, ...] = ()
+        self.in_flight: dict[ProcessId, tuple[int, Call]] = {}
+        self._final_calls = final_calls
+        self._has_own_checkers = has_own_checkers
+        self._classifier = OpClassifier()
+        self._answered: set[tuple[str, ...]] = set()
+        """The functions of the workload's own reads."""
+        self._changes: dict[type[Outcome], list[Call]] = {Failed: [], Indeterminate: [], Ok: []}
+        self._injected_op = self._newest_op = -1
+        self._newest: list[Call] = []
+        """The acknowledged change that began last, if there is one."""
+        self._unread: list[Call] = []
+        self._todo: list[tuple[int, Call]] = []
+        self._wait_until: Nanos | None = None
+
+    def record_call(self, op: int, call: Call, outcome: Outcome) -> None:
+        """Record the end of one of the workload's calls."""
+        service = self._classifier.classify(call, outcome)
+        if service == "reads" and type(outcome) is Ok:
+            self._answered.add(functions_of(call))
+        # A user's call may change something although its answer looks like that of a read.
+        if service == "changes" or not isinstance(call, StockCall):
+            recent = self._changes[type(outcome)]
+            recent.append(call)
+            if len(recent) > RECENT_CHANGES:  # A fault has interrupted the first that went wrong.
+                del recent[0 if type(outcome) is Ok else RECENT_CHANGES // 2]
+            if type(outcome) is Ok and op > self._newest_op:
+                self._newest_op, self._newest = op, [call]
+                if op < self._injected_op:  # Its answer was on the way when the fault began.
+                    self._spare(self._newest)
+
+    def record_read(self, process: ProcessId, outcome: Outcome) -> None:
+        node, read = self.in_flight.pop(process)
+        if type(outcome) is Ok:
+            self._unread = [it for it in self._unread if it != read]
+        else:
+            self._todo = [it for it in self._todo if it[0] != node]
+
+    def record_injection(self, next_op: int) -> None:
+        self._injected_op = next_op
+        # Any of these may have been the store's last.  More are not protected, or reads would tie
+        # up the clients of an isolated leader.
+        self._spare(latest := self._changes[Ok][-2:] + self._newest)
+        self._unread = list(dict.fromkeys(self._reads_for(latest) + self._unread))
+
+    def record_undo_began(self) -> None:
+        """Protect the recent changes already, since a node serves before its start is reported."""
+        interrupted = self._changes[Indeterminate][:1]
+        self._spare(self._newest + interrupted)
+        self._unread = self._recent_reads()
+
+    def record_undo(self, node_count: int) -> None:
+        self._unread = self._recent_reads()
+        self._todo = [(node, read) for read in self._unread for node in range(node_count)]
+        self._changes[Failed].clear()
+        self._changes[Indeterminate].clear()
+
+    @property
+    def has_work(self) -> bool:
+        return bool(self._unread or self._todo or self._wait_until)
+
+    def latest_reads(self) -> list[Call]:
+        """Return the stock reads that show the latest acknowledged changes."""
+        return self._stock_reads(self._changes[Ok])
+
+    def joint_reads(self) -> list[Call]:
+        """Return a read of all keys of each unknown transaction, which would show half of it."""
+        unknown = (call for call in self._changes[Indeterminate] if not call.key)
+        reads = (read for call in unknown for read in self._stock_reads([call]))
+        return list(dict.fromkeys(read for read in reads if len(steps_of(read)) > 1))
+
+    def take_reads(self, free: Mapping[int, ProcessId]) -> Iterator[Invoke]:
+        """Yield the reads that are due, one at a time at each node with a ``free`` process."""
+        for node, read in tuple(self._todo):
+            if node in free and all(node != busy for busy, _ in self.in_flight.values()):
+                self._todo.remove((node, read))
+                self.in_flight[free[node]] = node, read
+                yield Invoke(free[node], read)
+
+    def delays(self, call: Call, free: Mapping[int, ProcessId], now: Nanos) -> Nanos | None:
+        """Return until when ``call`` must wait for ``take_reads``; ``None`` if it is to be made."""
+        keys = _overwritten_keys(call)
+        reads = [read for read in self._unread if _shows_any(read, keys)]
+        if self._wait_until is None:
+            self._wait_until = Nanos(now + WAIT_MAX_NS)
+            urgent = [(node, read) for read in reads for node in free]
+            tries = dict.fromkeys(urgent + self._todo)
+            self._todo = [it for it in tries if it not in self.in_flight.values()]
+        tried = (read for _, read in (*self._todo, *self.in_flight.values()))
+        if now >= self._wait_until or not any(read in reads for read in tried):
+            self._wait_until = None
+        return self._wait_until
+
+    def _spare(self, changes: Sequence[Call]) -> None:
+        keys = (key for call in reversed(changes) for key in _overwritten_keys(call))
+        self.spared = tuple(dict.fromkeys((*keys, *self.spared)))[:SPARED_MAX]
+
+    def _recent_reads(self) -> list[Call]:
+        others = self._reads_for([*chain.from_iterable(self._changes.values())])
+        return list(dict.fromkeys(self.joint_reads() + others))
+
+    def _reads_for(self, changes: Sequence[Call]) -> list[Call]:
+        keys = [key_of(call) or key_of(step) for call in changes for step in steps_of(call)]
+        declared = [
+            call
+            for call in (self._final_calls() if changes else ())
+            if _shows_any(call, keys) and self._classifier.classify(call, Ok(None)) == "reads"
+            # A user's checker may take it for granted that such a call comes only at the end.
+            if functions_of(call) in self._answered or not self._has_own_checkers
+        ]
+        return declared or self._stock_reads(changes)
+
+    def _stock_reads(self, changes: Sequence[Call]) -> list[Call]:
+        return [read for read in reads_of(changes) if functions_of(read) in self._answered]
+
+
+def _overwritten_keys(call: Call) -> list[str]:
+    """Return the keys in which ``call`` could hide a loss; a group of keys goes by its own name."""
+    harmless = Read | Scan | Add | Append | Send
+    steps = (step for step in steps_of(call) if not isinstance(step, harmless))
+    return [key_of(call) or key_of(step) for step in steps]
+
+
+def _shows_any(read: Call, keys: Sequence[str]) -> bool:
+    """Return whether ``read`` is about one of ``keys``; a call without a key is about all."""
+    shown = {key_of(read) or key_of(step) for step in steps_of(read)}
+    return any(key in shown or not key or "" in shown for key in keys)
