@@ -55,6 +55,7 @@ nav:
       - images.md
       - clients.md
       - elsewhere.md
+      - workloads.md
       - faults.md
       - report.md
       - deterministic.md
