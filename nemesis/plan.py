@@ -17,6 +17,7 @@ from hearsay.nemesis.catalogue import Catalogue
 from hearsay.nemesis.errors import ImpossiblePlan
 from hearsay.nemesis.faults.clock import ClockFault
 from hearsay.nemesis.faults.network import Partition
+from hearsay.nemesis.faults.process import StopFault
 from hearsay.nemesis.follow_ups import add_follow_up
 from hearsay.nemesis.kinds import FaultSeries, FaultTemplate, steps_of
 from hearsay.nemesis.parameters import sample_parameters
@@ -140,7 +141,9 @@ def plan(
                 ).steps(round(scale * _FIRST_MS[0]) * MS, last_ns)
                 break
             follow_up = partial(add_follow_up, rng, catalogue=catalogue) if at_events else None
-            steps += _plan_paced(rng, interleaved, last_ns, follow_up, scale)
+            steps += _plan_paced(
+                rng, interleaved, last_ns, follow_up, scale, is_alone=len(nodes) == 1
+            )
         elif at_events:
             steps += _fill_with_follow_ups(
                 rng, windows, interleaved, catalogue, until_ns - timing.tail_ns
@@ -291,6 +294,8 @@ def _plan_paced(
     ]
     | None,
     scale: float,
+    *,
+    is_alone: bool,
 ) -> list[TimedFault]:
     """Schedule ``templates`` one after another until ``last_ns``; ``follow_up`` adds follow-ups."""
 
@@ -308,6 +313,10 @@ def _plan_paced(
         limits = (
             _BRIEF_MS if is_brief else _CLOCK_MS if isinstance(template, ClockFault) else default_ms
         )
+        gap_ms = _BRIEF_MS if is_brief else _GAP_MS
+        if is_alone and isinstance(template, StopFault):
+            # Nobody takes over from a single node, so it had better gather something to lose.
+            limits, gap_ms = gap_ms, limits
         first, *rest = steps_of(template, at_ns, min(sample_ns(limits), last_ns - at_ns))
         holds = not is_brief and not isinstance(template, FaultSeries)
         next_steps = [
@@ -317,8 +326,6 @@ def _plan_paced(
         if follow_up is not None:
             next_steps = [*chain(*follow_up(next_steps, next(templates), sample_ns(_EVENT_MS)))]
         steps += (step for step in next_steps if step.end_ns <= last_ns)
-        at_ns = max(step.end_ns for step in next_steps) + sample_ns(
-            _BRIEF_MS if is_brief else _GAP_MS
-        )
+        at_ns = max(step.end_ns for step in next_steps) + sample_ns(gap_ms)
         waits = not is_brief
     return steps

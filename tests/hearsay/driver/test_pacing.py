@@ -272,3 +272,10 @@ def test_a_burst_comes_from_all_clients_of_the_node_that_is_hit(
     run.run()
     calls = [it for it in run.events if isinstance(it, Invoked) and SECOND <= it.time < 2 * SECOND]
     assert sorted(it.process for it in calls) == sorted(callers)
+
+
+@pytest.mark.parametrize("count", [1, 3])
+def test_only_a_single_node_is_up_most_of_the_time(count: int) -> None:
+    nodes = [NodeId(f"n{number}") for number in range(count)]
+    schedule = plan(random.Random(1), ["kill"], nodes, Nanos(60 * SECOND), is_paced=True)
+    assert (sum(step.duration_ns for step in schedule.fault_steps) < 20 * SECOND) == (count == 1)
