@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from itertools import islice, product
 from typing import ClassVar, Final
@@ -14,7 +14,6 @@ from hearsay.checker.by_workload.monotonic import MonotonicChecker
 from hearsay.checker.by_workload.session_guarantees import SessionChecker
 from hearsay.checker.by_workload.total_queue import TotalQueueChecker
 from hearsay.checker.causes import Cause
-from hearsay.checker.initial_state import check_from_initial_state
 from hearsay.checker.linearizability.weaker.conditions import Condition, WeakerChecker
 from hearsay.checker.models.locks import ReentrantMutex
 from hearsay.checker.transactions.checker import TransactionChecker
@@ -41,10 +40,12 @@ class AnyInitialStateChecker:
     Attributes:
         checker: The checker to apply.
         functions: The names of the workload's calls and steps; see ``with_initial_state``.
+        run: Applies the checker to a history with an initial state, and checks its final reads.
     """
 
     checker: Checker
     functions: frozenset[str]
+    run: Callable[[Checker, History, Budget], Verdict]
     knows_initial_state: ClassVar = True
 
     @property
@@ -60,7 +61,7 @@ class AnyInitialStateChecker:
         for _ in range(_TRIES_MAX + len(search.candidates)):
             contents = {key: search.candidates[key].values[at] for key, at in search.chosen.items()}
             initialized = with_initial_state(history, contents, self.functions)
-            verdict = check_from_initial_state(checker, initialized, trial_budget)
+            verdict = self.run(checker, initialized, trial_budget)
             if isinstance(verdict, Valid) or not (isinstance(verdict, Invalid) or search.refuted):
                 return verdict
             if not isinstance(verdict, Invalid):

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, Final, TypeAlias
 
 import msgspec
 
+from hearsay.analysis.checks import run_checker
 from hearsay.base.errors import BadInput, BadOption
 from hearsay.base.loading import is_import_path, load
 from hearsay.base.spelling import not_one_of
@@ -153,7 +154,7 @@ class CheckSpec:
         from hearsay.checker.unknown_initial_state import AnyInitialStateChecker  # noqa: PLC0415  Slow.
 
         vocabulary = self.codec.vocabulary
-        return AnyInitialStateChecker(checker, vocabulary.functions | vocabulary.steps)
+        return AnyInitialStateChecker(checker, vocabulary.functions | vocabulary.steps, run_checker)
 
     def add_initial_state(self, history: History) -> History:
         """Return ``history`` with its initial state, or with a likely one if that is unknown.

@@ -146,6 +146,24 @@ def test_an_unknown_transaction_of_sql_is_atomic_and_inserts_only_new_rows(
     assert word_for(tmp_path, calls, workload="wr") == word
 
 
+@pytest.mark.parametrize(("seen", "word"), [(1, "valid"), (7, "invalid")])
+def test_an_unknown_initial_state_hides_no_loss(tmp_path: Path, seen: int, word: str) -> None:
+    calls = f"txn nil ok [[:w 1 1]]; txn nil :final? true ok [[:r 1 {seen}]]"
+    level = "serializable"
+    assert (
+        word_for(tmp_path, calls, workload="wr", consistency_model=level, initial="unknown") == word
+    )
+
+
+@pytest.mark.parametrize(("error", "word"), [("ErrVersion", "valid"), ("ErrNoKey", "invalid")])
+def test_a_put_must_not_miss_a_key_that_exists(error: str, word: str) -> None:
+    calls = [
+        {"f": "put", "value": ["a", 0], "start": 1, "end": 2},
+        {"f": "put", "value": ["b", 5], "start": 3, "end": 4, "error": error},
+    ]
+    assert check(calls, model="versioned-kv").word == word
+
+
 @pytest.mark.parametrize(("initial", "word"), [(5, "valid"), (4, "invalid")])
 def test_a_read_of_the_initial_value_does_not_confirm_an_insert(
     tmp_path: Path, initial: int, word: str

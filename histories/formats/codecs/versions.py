@@ -92,6 +92,8 @@ class VersionedRegisterCodec(ObjectCodec):
             if is_over(error) and (has_returned or completion.type != "info"):
                 return DecodedOp(call, Ok())
             mismatch = "errversion" if completion.type == "info" else "version"
+            if "nokey" in error and call.version:  # It has changed nothing, and found no key.
+                return DecodedOp(Read(call.key), Ok(None))
             if mismatch in error or "nokey" in error:
                 return DecodedOp(call, Ok(False))
             if completion.type != "ok":

@@ -158,9 +158,9 @@ def test_an_unknown_initial_state_is_checked_like_trying_them_all(
             with_initial_state(history, dict(zip(keys, values, strict=True)), functions)
             for values in product((None, *BEGINNINGS[name]), repeat=len(keys))
         ]
-        verdict = AnyInitialStateChecker(LinearizabilityChecker(model), functions).check(
-            history, Budget()
-        )
+        verdict = AnyInitialStateChecker(
+            LinearizabilityChecker(model), functions, run_checker
+        ).check(history, Budget())
         if any(is_linearizable(history.ops, begun_as(model, each)) for each in begun):
             assert not isinstance(verdict, Invalid), print_history(history)
         if isinstance(verdict, Inconclusive) and name not in NEVER_REFUTED:
@@ -168,7 +168,8 @@ def test_an_unknown_initial_state_is_checked_like_trying_them_all(
         if isinstance(verdict, Invalid):
             refuted += 1
             if isinstance(
-                AnyInitialStateChecker(sequential, functions).check(history, Budget()), Invalid
+                AnyInitialStateChecker(sequential, functions, run_checker).check(history, Budget()),
+                Invalid,
             ):
                 assert not any(
                     isinstance(sequential.check(each, Budget()), Valid) for each in begun
