@@ -12,6 +12,7 @@ import hashlib
 import pickle
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
+from inspect import getattr_static
 from typing import Final
 
 from hearsay.base.errors import BadInput
@@ -30,8 +31,9 @@ def state_of(workload: Workload) -> dict[str, str]:
         return {}
     names = workload.checker_state
     if names is None:
-        names = sorted(vars(workload).keys() - {it.attribute for it in options(workload)})
-    values = ((name, getattr(workload, name, _MISSING)) for name in names)
+        own = set(dir(workload)) - set(dir(Workload)) - {it.attribute for it in options(workload)}
+        names = sorted(it for it in own if not it.startswith("__"))
+    values = ((name, getattr_static(workload, name, _MISSING)) for name in names)
     return {name: _describe(value) for name, value in values if not _is_code(value)}
 
 
@@ -41,7 +43,8 @@ def changed_state(workload: Workload, before: Mapping[str, str]) -> dict[str, st
     return {
         name: text
         for name, text in state_of(workload).items()
-        if not text.startswith(_DIGEST) or (workload.checkers and text != before.get(name))
+        if text != before.get(name) or (name in vars(workload) and not text.startswith(_DIGEST))
+        if workload.checkers or not text.startswith(_DIGEST)
     }
 
 

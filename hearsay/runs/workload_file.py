@@ -187,7 +187,10 @@ def _validation_error(chosen: Any) -> str:
     if isinstance(state := chosen.checker_state, str) or not all(
         hasattr(chosen, str(it)) for it in state or ()
     ):
-        return f".checker_state is {state!r:.80}, not a tuple with names of its attributes"
+        return (
+            f".checker_state is {state!r:.80}, but must be a tuple that names attributes, each with"
+            " a first value in the class or in __init__"
+        )
     if model is None and not checkers:
         return " has neither a model nor checkers, so nothing would be checked"
     kinds: Collection[object] = shapes_of(chosen.answers)

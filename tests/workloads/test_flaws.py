@@ -15,8 +15,9 @@ from typing import Any, Final
 import pytest
 
 from hearsay.base.units import MS, SECOND
+from hearsay.checker.by_workload.common import elements_of
 from hearsay.checker.verdict import Anomaly, Invalid, combine
-from hearsay.histories.call import Call, Outcome, Read, Write
+from hearsay.histories.call import Call, Ok, Outcome, Read, Write
 from hearsay.histories.final_reads import steps_of
 from hearsay.histories.history import History
 from hearsay.histories.pairing import pair_events
@@ -173,6 +174,20 @@ def test_reads_may_lag_where_the_guarantee_allows_it(
     store = Lags(workload, seed=lag_ns, **options)
     store.lag_ns, store.lagging = lag_ns, lagging
     assert store.fake.result(None) == "valid"
+
+
+@pytest.mark.deep
+@pytest.mark.parametrize("workload", full_after(1, ["watch", "kafka"]))
+def test_a_poll_may_be_empty_by_chance(workload: str) -> None:
+    class Trickles(Store):
+        def serve(self, request: Request) -> Outcome | None:
+            outcome = super().serve(request)
+            if not (only_reads(request) and isinstance(outcome, Ok)):
+                return outcome
+            return Ok(() if self._rng.random() < 0.3 else elements_of(outcome.values[0])[:2])
+
+    options = {"events-max": 1} if workload == "watch" else {}
+    assert Trickles(workload, seed=1, workload_options=options).fake.result(None) == "valid"
 
 
 class GarblesLate(Garbles):

@@ -39,7 +39,8 @@ class Context(Struct, frozen=True):
     While ``keeps_keys``, the run tests whether the keys in use are served again after healing, so
     they should not be replaced by new ones.  Until then, the keys in ``spared`` should be left
     alone, since they may show a loss.  ``has_fault`` says whether a fault is in force, and
-    ``fault_steps`` grows both just before and just after one is injected.
+    ``fault_steps`` grows both just before and just after one is injected.  ``repeats_reads`` is
+    true if the final reads are made once more, because they were incomplete.
     """
 
     now: Nanos
@@ -51,6 +52,7 @@ class Context(Struct, frozen=True):
     spared: tuple[str, ...] = ()
     has_fault: bool = False
     fault_steps: int = 0
+    repeats_reads: bool = False
 
 
 class Invoke(Struct, frozen=True):

@@ -43,6 +43,11 @@ RETRY_DELAY: Final = Nanos(500_000_000)
 ROUNDS_MAX: Final = 20
 """The most rounds of reads. Lagging nodes thus get ten seconds to catch up, as in Maelstrom."""
 
+EMPTY_POLLS_MAX: Final = 10
+EMPTY_POLLS_NS: Final = 200_000_000
+"""A poll may be empty by chance.  So once a log is in doubt, it ends only after this many empty
+polls in a row, or after this long without a message."""
+
 TRIES_MAX: Final = 3
 """The most times that a single final call is made until it is answered."""
 
@@ -130,6 +135,7 @@ class _Reader:
         is_waiting: True while a call of this reader is in flight.
         failures: The number of unanswered calls since the last answered one.
         answers: Each finished read, with what it showed.
+        empty_polls: The times of the empty polls since the last message.
     """
 
     todo: tuple[Call, ...]
@@ -138,8 +144,9 @@ class _Reader:
     is_waiting: bool = False
     failures: int = 0
     answers: tuple[tuple[Call, Hashable], ...] = ()
+    empty_polls: tuple[Nanos, ...] = ()
 
-    def after(self, completion: Completion) -> _Reader:
+    def after(self, completion: Completion, *, is_repeated: bool) -> _Reader:
         read, others, outcome = self.todo[0], self.todo[1:], completion.outcome
         if not isinstance(outcome, Ok):
             failures = self.failures + 1
@@ -158,7 +165,10 @@ class _Reader:
                 next_poll = Txn(key, (Poll(log, last + 1),))
                 return _Reader(self.todo, self.due, next_poll, answers=self.answers)
             case Txn(micro=(Poll(start=end),)), _:
-                observed = end
+                observed, empty = end, (*self.empty_polls, completion.time)
+                is_brief = len(empty) < EMPTY_POLLS_MAX and empty[-1] - empty[0] < EMPTY_POLLS_NS
+                if is_repeated and is_brief:
+                    return replace(self, is_waiting=False, empty_polls=empty)
             case _:
                 pass
         return _Reader(others, self.due, answers=(*self.answers, (read, observed)))
@@ -172,6 +182,7 @@ class _Round:
     """
 
     reads: tuple[Call, ...]
+    is_repeated: bool = False
     number: int = 1
     due: Nanos = Nanos(0)  # noqa: RUF009  The default is an immutable int.
     readers: tuple[_Reader, ...] = ()
@@ -180,7 +191,9 @@ class _Round:
         if not self.reads:
             return EXHAUSTED, self
         if not self.readers:
-            return replace(self, readers=self._assign_reads(context)).next(context)
+            readers = self._assign_reads(context)
+            is_repeated = context.repeats_reads and self.number == 1
+            return replace(self, readers=readers, is_repeated=is_repeated).next(context)
         if self._is_over(context.nodes):
             due = Nanos(context.now + RETRY_DELAY)
             return _Round(self._reads_to_repeat(), number=self.number + 1, due=due).next(context)
@@ -200,7 +213,9 @@ class _Round:
             return self
         worker = completion.process % len(self.readers)
         reader = self.readers[worker]
-        return self._with(worker, reader.after(completion)) if reader.is_waiting else self
+        if not reader.is_waiting:
+            return self
+        return self._with(worker, reader.after(completion, is_repeated=self.is_repeated))
 
     def _is_over(self, nodes: int) -> bool:
         left = {worker: it for worker, it in enumerate(self.readers) if it.todo}
@@ -234,4 +249,4 @@ class _Round:
 
     def _with(self, worker: int, reader: _Reader) -> _Round:
         readers = (*self.readers[:worker], reader, *self.readers[worker + 1 :])
-        return _Round(self.reads, self.number, self.due, readers)
+        return _Round(self.reads, self.is_repeated, self.number, self.due, readers)

@@ -6,6 +6,7 @@ import random
 from collections import defaultdict
 from collections.abc import Iterator
 from pathlib import Path
+from typing import ClassVar
 
 import pytest
 from msgspec.structs import replace
@@ -143,3 +144,12 @@ def test_only_the_declared_state_is_needed() -> None:
 
     assert state_after_calls(Declares()).values == {"written": "60"}
     assert vars(with_recorded_state(Declares(), [state_after_calls(NoLiteral())]))["written"] == 60
+
+
+def test_a_list_in_the_class_is_state_too() -> None:
+    class Shared(Rows):
+        sent: ClassVar[list[int]] = []
+
+    before = state_of(workload := Shared())
+    workload.sent.append(7)
+    assert changed_state(workload, before) == {"sent": "[7]"}
