@@ -92,6 +92,8 @@ def _without_idle_inserts(op: Op, contents: Mapping[str, Value]) -> Op:
             if rest != writes:
                 call = Txn(store, tuple(rest or writes))
                 return replace_fields(op, call=call, outcome=Indeterminate(reason))
+        case _:
+            pass
     return op
 
 
