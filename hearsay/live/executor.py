@@ -295,10 +295,14 @@ class LiveRun:
         sent_ns = monotonic_ns()
         for process, call in calls.items():
             self._clients[process].send(call, partial(self._on_completion, process, call, sent_ns))
-            if self._system.names_nodes_of_calls and (node := self._clients[process].last_node):
-                self._driver.record_route(process, self._system.names.index(NodeId(node)))
+            self._record_route(process)
         for event in events:
             self.watcher.on_event(event)
+
+    def _record_route(self, process: ProcessId) -> None:
+        client = self._clients.get(process)
+        if self._system.names_nodes_of_calls and client and client.last_node:
+            self._driver.record_route(process, self._system.names.index(NodeId(client.last_node)))
 
     def _apply_and_wake(self, effects: tuple[Effect, ...]) -> None:
         self._apply_effects(effects)
@@ -336,6 +340,7 @@ class LiveRun:
         steps = len(call.micro) if type(call) is Txn else 1
         if type(outcome) is Ok and len(outcome.values) < steps and process in self._clients:
             self._system.disks.record_ack(NodeId(self._clients[process].last_node), sent_ns)
+        self._record_route(process)  # A new client knows its node only once it has connected.
         self._completions.append((at_ns, process, outcome))
         self._wakeup.set()
 
