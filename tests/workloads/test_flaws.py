@@ -144,11 +144,10 @@ def test_each_kind_of_evidence_is_collected(
     assert sum(catches(FLAWS[flaw], workload, 2, **options)) == 2
 
 
-@pytest.mark.deep
-@pytest.mark.parametrize("seeds", full_after(1, [range(1), range(1, 10)]))
+@pytest.mark.full
 @pytest.mark.parametrize("workload", WORKLOADS)
-def test_a_correct_store_is_valid(workload: str, seeds: range) -> None:
-    assert {Store(workload, seed).fake.result(None) for seed in seeds} == {"valid"}
+def test_a_correct_store_is_valid(workload: str) -> None:
+    assert {Store(workload, seed).fake.result(None) for seed in range(10)} == {"valid"}
 
 
 _EVENTUAL: Final = {"consistency": "eventual"}
@@ -167,7 +166,7 @@ MAY_LAG: Final[list[tuple[str, dict[str, Any]]]] = [
     ("lag_ns", "lagging"),
     full_after(1, product((300 * MS, 20 * MS, 2 * SECOND, 8 * SECOND), ((0, 1, 2), (1,)))),
 )
-@pytest.mark.parametrize(("workload", "options"), MAY_LAG)
+@pytest.mark.parametrize(("workload", "options"), full_after(5, MAY_LAG))
 def test_reads_may_lag_where_the_guarantee_allows_it(
     workload: str, options: dict[str, Any], lag_ns: int, lagging: tuple[int, ...]
 ) -> None:
@@ -203,7 +202,9 @@ class GarblesLate(Garbles):
 
 
 @pytest.mark.deep
-@pytest.mark.parametrize("workload", ["long-fork", "set-full", "kafka", "causal", "monotonic"])
+@pytest.mark.parametrize(
+    "workload", full_after(1, ["long-fork", "set-full", "kafka", "causal", "monotonic"])
+)
 def test_the_answers_after_the_final_reads_are_checked(workload: str) -> None:
     assert list(catches(GarblesLate, workload, 1)) == [True]
 

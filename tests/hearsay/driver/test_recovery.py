@@ -51,7 +51,7 @@ from tests.hearsay.driver.fake_store import (
     Request,
 )
 from tests.interferences import interference
-from tests.tiers import deep_after
+from tests.tiers import full_after
 
 NEVER = "liveness: never recovers: "
 Hits = Callable[[Request], bool]
@@ -170,7 +170,7 @@ def test_a_node_that_was_slow_to_start_does_not_stand_in_for_a_broken_one(
     assert FakeStore(starts_late).result() == "valid"
 
 
-@pytest.mark.parametrize("how", HOW)
+@pytest.mark.parametrize("how", full_after(1, HOW))
 @pytest.mark.parametrize(
     ("what", "share", "since", "until", "is_valid"),
     [
@@ -190,7 +190,7 @@ def test_a_system_that_was_steady_must_not_keep_failing_many_calls(
     assert (store.result() == "valid") == is_valid
 
 
-@pytest.mark.parametrize("workload", deep_after(1, ["register", "phantom", "append", "long-fork"]))
+@pytest.mark.parametrize("workload", full_after(1, ["phantom", "register", "append", "long-fork"]))
 def test_load_that_a_system_sheds_is_no_hang(workload: str) -> None:
     busy_until = 0
 
@@ -540,6 +540,19 @@ def test_what_never_worked_or_cannot_be_tried_is_inconclusive() -> None:
     assert FakeStore(broken("changes", "refuses", since=0)).result() == "not serving"
     assert FakeStore(broken("changes", "refuses"), Counted(calls_max=120)).result() == "not serving"
     assert FakeStore(lambda _: SERVES, Counted(calls_max=120)).result() == "valid"
+
+
+def test_a_rare_kind_of_call_that_failed_under_the_fault_is_waited_for() -> None:
+    class RarelySwaps(Workload):
+        model = "cas-register"
+
+        def calls(self, rng: random.Random) -> Iterator[Call]:
+            del rng
+            for it in count():
+                yield Write("k", it) if 120 < it < 330 else CompareAndSet(f"k{it}", None, 1)
+
+    store = FakeStore(broken("one kind", "refuses", until=HEALED_AT), RarelySwaps())
+    assert store.result() == "valid"
 
 
 def test_a_swap_that_can_never_succeed_again_is_not_demanded() -> None:
