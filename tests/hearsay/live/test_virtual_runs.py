@@ -41,6 +41,7 @@ from hearsay.histories.cluster.observation import Down, Leading, LogSize, ProxyP
 from hearsay.histories.journal import read_observations
 from hearsay.library.run import make_run
 from hearsay.library.run_result import RunResult
+from hearsay.live.executor import EARLY_CRASHES_MAX
 from hearsay.live.run import EarlyEnd
 from hearsay.live.run_loop import paused_ns, run_in_loop
 from hearsay.nemesis.disks.disks import Disks
@@ -251,6 +252,21 @@ def test_a_client_that_keeps_crashing_is_the_users_error(virtual: VirtualCluster
     crashed = [it.op for it in events_of(run, Completed) if it.node == "n2"]
     assert [it.op for it in events_of(run, Interference)] == crashed
     assert (run.exit_code, cause_of(run)) == (2, Cause.USER_ERROR)
+
+
+def test_a_client_is_not_blamed_for_crashing_after_its_node_has_died(
+    virtual: VirtualCluster,
+) -> None:
+    class Fragile(Store):
+        async def answer(self, node: str, call: Call) -> Outcome:
+            if not virtual.processes["n2"].running:
+                raise KeyError(node)
+            return await super().answer(node, call)
+
+    virtual.at(0.3, lambda: virtual.crash("n2"))
+    run = virtual.run(Fragile, time=3)
+    assert len(events_of(run, Interference)) > EARLY_CRASHES_MAX
+    assert (run.exit_code, notes_on(run, "user-error")) == (1, [])
 
 
 class AnsweringText(Store):
