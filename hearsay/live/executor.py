@@ -126,7 +126,7 @@ class LiveRun:
         self.is_signalled = False
         """Whether the first interrupt of the run came from a signal."""
         self._connect_hangs = 0
-        self._is_disturbed = False
+        self._has_injected = False
         self._early_crashes = 0
         self._has_warned = False
         self._next_shortage_check_ns = 0
@@ -281,7 +281,7 @@ class LiveRun:
                     calls.pop(process, None)
                     self._close_client(process)
                 case Inject() | Undo() | HealCluster() | ProbeConnectivity() | AwaitSettled():
-                    self._is_disturbed |= type(effect) is Inject
+                    self._has_injected |= type(effect) is Inject
                     self._steps.put_nowait(effect)
                 case ExpediteUndo():
                     self._system.nodes.skip_start_wait.set()
@@ -358,13 +358,13 @@ class LiveRun:
 
     def _count_early_crash(self, outcome: Outcome) -> None:
         """End the run if the client keeps crashing before any fault, since it cannot be valid."""
-        if isinstance(outcome, Ok) or outcome.code is not Code.CLIENT_CRASHED or self._is_disturbed:
+        if isinstance(outcome, Ok) or outcome.code is not Code.CLIENT_CRASHED or self._has_injected:
             return
         self._early_crashes += 1
         if self._early_crashes == EARLY_CRASHES_MAX:
             problem = f"{outcome.reason}; your client crashed in {EARLY_CRASHES_MAX} calls"
             # The report writes to the journal, so it must wait for the events of this batch.
-            asyncio.get_running_loop().call_soon(self._system.guarded.report_user_error, problem)
+            asyncio.get_running_loop().call_soon(self._system.guarded.report_crashes, problem)
 
     def _connect_hang_notes(self, completed: Completed) -> list[Note]:
         """Return a note, once, if the calls of all clients in a row have timed out connecting."""
@@ -459,7 +459,7 @@ class LiveRun:
         self, node: str, status: str, last_lines: tuple[str, ...], exit_status: int | str | None
     ) -> None:
         now = self._record_interference(NodeId(node))
-        self._is_disturbed = True  # A death explains crashes of clients, as a kill does.
+        self._system.guarded.has_node_died = True
         self._record_absent()
         self._apply_and_wake(
             self._driver.record_node_death(node, status, last_lines, now, exit_status=exit_status)

@@ -237,7 +237,7 @@ async def _prepare_main_phase(driver: Driver, live_system: LiveSystem) -> None:
 def _raise_user_error(live_system: LiveSystem, *, is_complete: bool) -> None:
     """Raise ``UserCodeFailed`` if the user's code has left the ended run nothing to check."""
     live_system.guarded.raise_user_error()
-    if is_complete and not live_system.nodes.crashed():  # A crash explains silence, and is a bug.
+    if is_complete and not live_system.guarded.has_node_died:  # A death explains silence.
         live_system.guarded.require_program_answer()
 
 

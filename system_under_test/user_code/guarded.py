@@ -63,6 +63,7 @@ class GuardedSystem:
         on_user_error: A callback that gets this description as soon as the bug is found.
         shapes: The shapes that the workload demands of answers.
         has_answered: True if any call of any client has ended with ``Ok``.
+        has_node_died: True once a node has died by itself, which explains a client's crashes.
         sent_kinds: The unusual kinds of values in calls so far, which answers may hold too.
         programs: The client programs of the run.
         connect_client: Makes a client; it is ``System.connect`` unless the workload has its own.
@@ -77,7 +78,7 @@ class GuardedSystem:
         self.clients_host: Final = clients_host
         self.user_error: str | None = None
         self.on_user_error: Callable[[str], None] | None = None
-        self.has_answered = False
+        self.has_answered = self.has_node_died = False
         self._is_error_fatal = False
         self.shapes: Answers = {}
         self.connect_client: Callable[..., Any] = system.connect
@@ -98,8 +99,7 @@ class GuardedSystem:
         if self._loop is None or self._watchdog is None:
             return
         self._watchdog.cancel()
-        if (problem := self._broken_client.problem(at_least=1)) is not None:
-            self.report_user_error(problem)
+        self.report_crashes(self._broken_client.problem(at_least=1))
         if (location := await self._loop.close()) is not None:
             self.report_user_error(
                 f"your code did not stop when the run ended; it is at {location}"
@@ -396,7 +396,12 @@ class GuardedSystem:
         """
         self.has_answered |= isinstance(outcome, Ok)
         self._broken_client.record_end(function, user_error)
-        if user_error is not None and (problem := self._broken_client.problem()) is not None:
+        if user_error is not None:
+            self.report_crashes(self._broken_client.problem())
+
+    def report_crashes(self, problem: str | None) -> None:
+        """Blame the user's code if its clients keep crashing, unless a node has died."""
+        if problem is not None and not self.has_node_died:
             self.report_user_error(problem)
 
     def report_user_error(self, problem: str) -> None:

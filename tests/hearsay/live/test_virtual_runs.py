@@ -269,6 +269,18 @@ def test_a_client_is_not_blamed_for_crashing_after_its_node_has_died(
     assert (run.exit_code, notes_on(run, "user-error")) == (1, [])
 
 
+def test_a_death_in_the_first_call_counts_although_every_call_crashes(
+    virtual: VirtualCluster,
+) -> None:
+    class Doomed(Store):
+        async def answer(self, node: str, call: Call) -> Outcome:
+            if virtual.processes[node].running:
+                virtual.crash(node)
+            raise KeyError(call)
+
+    assert virtual.run(Doomed).exit_code == 1
+
+
 class AnsweringText(Store):
     async def answer(self, node: str, call: Call) -> Outcome:
         outcome = await super().answer(node, call)
