@@ -62,6 +62,10 @@ class FaultScheduler:
         return self._pacer is not None
 
     @property
+    def is_injecting(self) -> bool:
+        return isinstance(self._nemesis_step, Inject)
+
+    @property
     def prolongs_run(self) -> bool:
         """Return whether the main phase must go on beyond its time limit."""
         return self._pacer is not None and self._pacer.prolongs_run

@@ -190,6 +190,13 @@ def test_a_system_that_was_steady_must_not_keep_failing_many_calls(
     assert (store.result() == "valid") == is_valid
 
 
+def test_calls_that_an_unconfirmed_fault_breaks_do_not_make_a_system_unsteady() -> None:
+    rng = random.Random(1)
+    store = FakeStore(lambda it: REFUSES if it.now > FAULT_AT and rng.random() < 0.5 else SERVES)
+    store.run.confirm_after = 300 * MS
+    assert store.result() == "not serving"
+
+
 @pytest.mark.parametrize("workload", full_after(1, ["phantom", "register", "append", "long-fork"]))
 def test_load_that_a_system_sheds_is_no_hang(workload: str) -> None:
     busy_until = 0
