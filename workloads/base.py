@@ -71,8 +71,8 @@ class Workload:
             after an anomaly, the search for the ``model`` gets only a few seconds.  They may use
             what the workload has noted in its attributes, but nothing else that a run changes.
         checker_state: The names of these attributes, such as ``("sold",)``; by default all that the
-            run changes.  The journal keeps them for later checks.  Such a check is
-            refused if one is not made of numbers, texts, tuples, lists, sets and dicts.
+            run changes.  The journal keeps them for later checks.  Such a check is refused if one
+            belongs to the class, or is not made of numbers, texts, tuples, lists, sets and dicts.
         answers: Maps a class of calls to the type of ``answer`` in ``Ok(answer)``, such as
             ``bool``, ``list[str]`` or ``int | None``; to ``None`` for ``Ok()``; or to a ``Shape``.
             An answer of another shape is an error of the client, and ends the run with exit code

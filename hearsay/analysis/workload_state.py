@@ -34,7 +34,12 @@ def state_of(workload: Workload) -> dict[str, str]:
         own = set(dir(workload)) - set(dir(Workload)) - {it.attribute for it in options(workload)}
         names = sorted(it for it in own if not it.startswith("__"))
     values = ((name, getattr_static(workload, name, _MISSING)) for name in names)
-    return {name: _describe(value) for name, value in values if not _is_code(value)}
+    # A checker may reach an attribute of the class without ``self``, so that cannot be restored.
+    return {
+        name: _describe(value) if name in vars(workload) else _digest(value)
+        for name, value in values
+        if not _is_code(value)
+    }
 
 
 def changed_state(workload: Workload, before: Mapping[str, str]) -> dict[str, str]:
@@ -43,7 +48,7 @@ def changed_state(workload: Workload, before: Mapping[str, str]) -> dict[str, st
     return {
         name: text
         for name, text in state_of(workload).items()
-        if text != before.get(name) or (name in vars(workload) and not text.startswith(_DIGEST))
+        if text != before.get(name) or not text.startswith(_DIGEST)
         if workload.checkers or not text.startswith(_DIGEST)
     }
 
@@ -66,8 +71,8 @@ def with_recorded_state(workload: Workload, events: Iterable[Event]) -> Workload
             raise BadInput(
                 f"the run has changed self.{name} of the workload {workload.name}, which Hearsay"
                 " cannot restore; if no checker uses it, list the attributes that they do use in"
-                " checker_state; otherwise make it of numbers, texts, lists, sets and dicts, and"
-                " repeat the run"
+                " checker_state; otherwise keep it in the object and not in its class, make it of"
+                " numbers, texts, lists, sets and dicts, and repeat the run"
             )
         object.__setattr__(workload, name, value)
     return workload
@@ -82,9 +87,13 @@ def _describe(value: object) -> str:
     with suppress(Exception):  # The user's ``repr`` and ``==`` may raise anything.
         if _parse(text := repr(value)) == value:
             return text
+    return _digest(value)
+
+
+def _digest(value: object) -> str:
     try:
         content = pickle.dumps(value)
-    except Exception:  # noqa: BLE001  Likewise.
+    except Exception:  # noqa: BLE001  The user's code may raise anything.
         content = repr(getattr(value, "__dict__", None) or value).encode()
     return _DIGEST + hashlib.blake2b(content, digest_size=8).hexdigest()
 

@@ -146,10 +146,14 @@ def test_only_the_declared_state_is_needed() -> None:
     assert vars(with_recorded_state(Declares(), [state_after_calls(NoLiteral())]))["written"] == 60
 
 
-def test_a_list_in_the_class_is_state_too() -> None:
+def test_state_in_the_class_is_noticed_but_cannot_be_restored() -> None:
     class Shared(Rows):
         sent: ClassVar[list[int]] = []
 
     before = state_of(workload := Shared())
     workload.sent.append(7)
-    assert changed_state(workload, before) == {"sent": "[7]"}
+    state = WorkloadState(time=Nanos(0), values=changed_state(workload, before))
+    assert with_recorded_state(workload, [state]) is workload
+    Shared.sent.clear()
+    with pytest.raises(BadInput, match=r"self\.sent .* not in its class"):
+        with_recorded_state(Shared(), [state])
