@@ -9,10 +9,10 @@ from typing import TypeAlias
 
 from hearsay.checker.base import count_by_outcome
 from hearsay.checker.verdict import Anomaly, Observations
-from hearsay.histories.call import Ok, Poll, Read, Txn, Value, answered_steps
+from hearsay.histories.call import Ok, Read, Txn, Value
 from hearsay.histories.history import History
-from hearsay.histories.notation import describe_key, describe_value
-from hearsay.histories.op import Op, precedes
+from hearsay.histories.notation import describe_value
+from hearsay.histories.op import Op
 from hearsay.histories.values import are_ints, fast_value_key, strict_equal
 
 
@@ -110,30 +110,6 @@ def snapshots(history: History, tally: Tally) -> Iterator[tuple[Op, ReadPairs]]:
                 yield op, ((key, op.outcome.values[0]),)
             case _:
                 pass
-
-
-def stuck_polls(history: History, source: str) -> Iterator[Anomaly]:
-    """Report the nodes whose last poll of a log in a run got nothing, although more was polled."""
-    furthest: dict[str, tuple[int, Op]] = {}
-    stuck: dict[tuple[str, object], tuple[int, Op, Op]] = {}
-    for op in history.ops if history.last_reads_from else ():
-        for step, answer in answered_steps(op.call, op.outcome):
-            if type(step) is not Poll or type(op.outcome) is not Ok:
-                continue
-            stuck.pop(reader := (step.key, op.node or op.process), None)
-            offset, other = furthest.get(step.key, (-1, op))
-            match answer:
-                case (*_, int() as last, _):
-                    furthest[step.key] = (last, op) if last > offset else (offset, other)
-                case _ if op.invoked >= history.last_reads_from and step.start is not None:
-                    if step.start <= offset and precedes(other, op):
-                        stuck[reader] = offset, other, op
-    for (key, _), (offset, other, poll) in stuck.items():
-        text = (
-            f"process {other.process} had polled offset {offset} of {describe_key(key)}, but the"
-            f" final poll at {poll.node or 'some node'} did not get that far"
-        )
-        yield anomaly("lasting-loss", source, (other, poll), text)
 
 
 def values_by_key(seen: ReadPairs, tally: Tally) -> dict[str, Value] | None:

@@ -19,7 +19,8 @@ from typing import Final, Literal, NamedTuple
 
 from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.committed_offsets import CommittedOffsets
-from hearsay.checker.by_workload.common import anomaly, stuck_polls
+from hearsay.checker.by_workload.common import anomaly
+from hearsay.checker.by_workload.final_polls import FinalPolls
 from hearsay.checker.by_workload.kafka_cycles import LogDependency, cycle_anomalies
 from hearsay.checker.by_workload.origins import OriginLabels, check_origin
 from hearsay.checker.verdict import Anomaly, Observations, Verdict, conclude, with_loss
@@ -90,7 +91,7 @@ class KafkaChecker:
         found = [violation for log in logs.values() for violation in log.anomalies()]
         is_late = _after_last_send(history, logs.values())
         lost = [violation for log in logs.values() for violation in log.lost_writes(is_late)]
-        found += lost or stuck_polls(history, _SOURCE)
+        found += lost or FinalPolls(history).stuck_nodes(_SOURCE)
         found += cycle_anomalies(
             dep for log in logs.values() for dep in log.dependencies(atomic=self.atomic)
         )

@@ -21,7 +21,8 @@ from typing import Final, TypeAlias
 
 from hearsay.base.units import Nanos
 from hearsay.checker.base import Budget
-from hearsay.checker.by_workload.common import anomaly, stuck_polls
+from hearsay.checker.by_workload.common import anomaly
+from hearsay.checker.by_workload.final_polls import FinalPolls
 from hearsay.checker.verdict import Anomaly, Observations, Verdict, conclude, with_loss
 from hearsay.histories.call import Failed, Ok, Poll, Scalar, Send, Txn
 from hearsay.histories.history import History
@@ -110,7 +111,7 @@ class WatchChecker:
             for log in logs.values()
             for violation in log.lost_events(history.last_reads_from)
         ]
-        verdict = conclude([*found, *(lost or stuck_polls(history, _SOURCE))], observed)
+        verdict = conclude([*found, *(lost or FinalPolls(history).stuck_nodes(_SOURCE))], observed)
         acknowledged = sum(event.acknowledged is not None for event in events)
         return with_loss(
             verdict, sum(it.kind == "lasting-loss" for it in lost), acknowledged, "events"

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
 from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias, TypeVar
 
-from hearsay.analysis.final_reads import with_final_order, with_final_reads
+from hearsay.analysis.final_reads import with_doubtful_polls, with_final_order, with_final_reads
 from hearsay.analysis.guarantees import with_guarantee
 from hearsay.analysis.metrics import metrics_of
 from hearsay.analysis.refusals import lead_with_refusals
@@ -238,6 +238,7 @@ def run_checker(checker: Checker, history: History, budget: Budget) -> Verdict:
         until_end = history.through_final_reads()
         checked = history if isinstance(checker, _MODEL_CHECKERS) else until_end
         verdict = check_from_initial_state(checker, checked, budget)
+        verdict = with_doubtful_polls(verdict, checker, until_end, budget)
         if checked is not history and not isinstance(verdict, Invalid):
             # The later answers are checked as those of a run that has no final reads.
             endless = replace(history, last_reads_from=FOREVER, last_reads_until=FOREVER)

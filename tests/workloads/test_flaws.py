@@ -33,6 +33,7 @@ from tests.workloads.flawed_stores import (
     Garbles,
     Lags,
     LosesLastWrite,
+    StaleReplica,
     Store,
     only_reads,
 )
@@ -177,16 +178,29 @@ def test_reads_may_lag_where_the_guarantee_allows_it(
 
 @pytest.mark.deep
 @pytest.mark.parametrize("workload", full_after(1, ["watch", "kafka"]))
-def test_a_poll_may_be_empty_by_chance(workload: str) -> None:
-    class Trickles(Store):
+@pytest.mark.parametrize(
+    ("flaw", "share", "result"),
+    full_after(
+        1,
+        [
+            (Store, 0.9, "incomplete evidence"),
+            (Store, 0.3, "valid"),
+            (StaleReplica, 0.3, "lasting-loss"),
+        ],
+    ),
+)
+def test_a_poll_may_be_empty_by_chance(
+    workload: str, flaw: type[Store], share: float, result: str
+) -> None:
+    class Trickles(flaw):  # type: ignore[valid-type, misc]
         def serve(self, request: Request) -> Outcome | None:
-            outcome = super().serve(request)
+            outcome: Outcome | None = super().serve(request)
             if not (only_reads(request) and isinstance(outcome, Ok)):
                 return outcome
-            return Ok(() if self._rng.random() < 0.3 else elements_of(outcome.values[0])[:2])
+            return Ok(() if self._rng.random() < share else elements_of(outcome.values[0])[:2])
 
     options = {"events-max": 1} if workload == "watch" else {}
-    assert Trickles(workload, seed=1, workload_options=options).fake.result(None) == "valid"
+    assert result in Trickles(workload, seed=1, workload_options=options).fake.result(None)
 
 
 class GarblesLate(Garbles):

@@ -192,8 +192,7 @@ class _Round:
             return EXHAUSTED, self
         if not self.readers:
             readers = self._assign_reads(context)
-            is_repeated = context.repeats_reads and self.number == 1
-            return replace(self, readers=readers, is_repeated=is_repeated).next(context)
+            return replace(self, readers=readers, is_repeated=context.repeats_reads).next(context)
         if self._is_over(context.nodes):
             due = Nanos(context.now + RETRY_DELAY)
             return _Round(self._reads_to_repeat(), number=self.number + 1, due=due).next(context)
