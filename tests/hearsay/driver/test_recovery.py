@@ -197,6 +197,13 @@ def test_calls_that_an_unconfirmed_fault_breaks_do_not_make_a_system_unsteady() 
     assert store.result() == "not serving"
 
 
+def test_a_workload_without_reads_does_not_wait_for_them_to_become_steady() -> None:
+    rng = random.Random(1)
+    store = FakeStore(lambda it: SERVES if changes(it) or rng.random() < 0.8 else REFUSES, "insert")
+    assert store.result() == "valid"
+    assert store.run.now < HEALED_AT + RECOVERY_MAX
+
+
 @pytest.mark.parametrize("workload", full_after(1, ["phantom", "register", "append", "long-fork"]))
 def test_load_that_a_system_sheds_is_no_hang(workload: str) -> None:
     busy_until = 0
