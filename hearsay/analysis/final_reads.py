@@ -7,13 +7,11 @@ from typing import Final
 
 from hearsay.checker.base import Budget, Checker
 from hearsay.checker.by_workload.final_polls import FinalPolls
-from hearsay.checker.by_workload.kafka import KafkaChecker
-from hearsay.checker.by_workload.log import LogChecker
 from hearsay.checker.by_workload.losses import WriteOrder, with_losses, with_unread_keys
 from hearsay.checker.by_workload.total_queue import TotalQueueChecker
-from hearsay.checker.by_workload.watch import WatchChecker
 from hearsay.checker.causes import Cause
 from hearsay.checker.consistency_models import canonical_model_name, implied_by
+from hearsay.checker.function_checker import FunctionChecker
 from hearsay.checker.initial_state import check_from_initial_state
 from hearsay.checker.linearizability.check import LinearizabilityChecker
 from hearsay.checker.linearizability.weaker.conditions import Condition, WeakerChecker
@@ -71,11 +69,9 @@ def with_doubtful_polls(
     verdict: Verdict, checker: Checker, history: History, budget: Budget
 ) -> Verdict:
     """Withdraw a violation that rests on final polls which may have been empty by chance."""
-    if not (
-        isinstance(verdict, Invalid)
-        and isinstance(checker, KafkaChecker | LogChecker | WatchChecker)
-        and (doubtful := FinalPolls(history).empty_by_chance())
-    ):
+    if not isinstance(verdict, Invalid) or isinstance(checker, FunctionChecker):
+        return verdict
+    if not (doubtful := FinalPolls(history).empty_by_chance()):
         return verdict
     trusted = history.only(op.index for op in history.ops if op.index not in doubtful)
     if isinstance(verdict := check_from_initial_state(checker, trusted, budget), Invalid):
