@@ -184,7 +184,7 @@ def test_a_simulated_run_takes_a_schedule_and_its_command_repeats_it(tmp_path: P
         workload="list-append",
         nodes=3,
         time=3,
-        seed=1,
+        seed=3,
         store=tmp_path,
     )
     assert (run.word, run.faults) == ("invalid", ("kill",))

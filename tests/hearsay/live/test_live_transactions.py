@@ -15,6 +15,7 @@ from tests.commands import hearsay_here
 
 pytestmark = pytest.mark.live
 
+# A fault is skipped if the one before is undone only after its end, so each has seconds to spare.
 FAULTS = """
 [[fault]]
 at = 0.5
@@ -23,20 +24,20 @@ kind = "calls:drop-reply"
 target = "leader"
 
 [[fault]]
-at = 2
-lasts = 0.5
+at = 2.5
+lasts = 2
 kind = "connections:half-open"
 target = "leader"
 
 [[fault]]
-at = 3
-lasts = 1
+at = 5.5
+lasts = 2
 kind = "partition:isolate"
 target = "leader"
 
 [[fault]]
-at = 4.5
-lasts = 0.5
+at = 8.5
+lasts = 2
 kind = "kill"
 target = "leader"
 """
@@ -47,7 +48,7 @@ def test_transactions_are_strict_serializable_whatever_happens_to_the_leader(
     tmp_path: Path,
 ) -> None:
     (tmp_path / "faults.toml").write_text(FAULTS)
-    faults = ("--schedule", tmp_path / "faults.toml", "--time", "6", "--seed", "0")
+    faults = ("--schedule", tmp_path / "faults.toml", "--time", "11", "--seed", "0")
     store = tmp_path / "runs"
     done = hearsay_here("run", "--workload", "append", *faults, "--store", store)
     assert done.returncode == 0, done
