@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from itertools import combinations, product
 from typing import Final
 
 from hearsay.histories.call import Failed, Ok
+from hearsay.histories.final_reads import steps_of
 from hearsay.histories.notation import describe_value
+from hearsay.histories.op import Op
 from tests.checker.statements import (
     Facts,
     Step,
@@ -182,6 +184,15 @@ def _in_session(facts: Facts, process: str, key: str, text: str) -> bool:
     return is_true and str(other.session) == process == str(one.process) and one.index < other.index
 
 
+def _witnesses(facts: Facts, writes: Sequence[Op]) -> Iterator[Op]:
+    """Yield the operations of the proof that read a value which only one of ``writes`` wrote."""
+    for write, op in product(writes, facts.evidence):
+        for key in {step.key for step in steps_of(write.call)}:
+            seen = {each for it in facts.reads([op], key) for each in elements(it)}
+            if any(list(facts.writers(key, value)) == [write] for value in seen):
+                yield op
+
+
 def _missed_write(facts: Facts, *groups: str) -> bool:
     """Check a lost write by its operations: the write, the read, and the older value's write."""
     key, writer, value, reader, absent, older = groups
@@ -204,7 +215,10 @@ def _missed_write(facts: Facts, *groups: str) -> bool:
     return (
         is_missed
         and f"process {read.process}" == (writer if reader == "the same process" else reader)
-        and any(isinstance(op.outcome, Ok) and op.completed <= read.invoked for op in writes)
+        and any(
+            isinstance(op.outcome, Ok) and op.completed <= read.invoked
+            for op in (*writes, *_witnesses(facts, writes))
+        )
     )
 
 
@@ -223,6 +237,18 @@ MISSED_WRITE_CLAIMS: Final = (
         lambda f, who, value, key, acknowledged, reader, absent, older, answered: (
             _missed_write(f, key, who, value, reader, absent, older)
             and any(is_at(op.completed, acknowledged) for op in f.ops(who))
+            and is_at(f.history.op(f.anomaly.culprit).completed, answered)
+        ),
+    ),
+    claim(
+        r"^<who> \w+ <value> to <key>, in a call whose effect <who> saw at <time>,"
+        rf" but {_LATER_READ} at <time>, in a call that began afterwards$",
+        lambda f, who, value, key, witness, seen, reader, absent, older, answered: (
+            _missed_write(f, key, who, value, reader, absent, older)
+            and any(
+                op in f.ops(witness) and is_at(op.completed, seen)
+                for op in _witnesses(f, f.ops(who))
+            )
             and is_at(f.history.op(f.anomaly.culprit).completed, answered)
         ),
     ),
