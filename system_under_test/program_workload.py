@@ -7,8 +7,8 @@ import os
 import random
 import shlex
 import subprocess
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import replace
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Final, TypeAlias
 
@@ -27,7 +27,16 @@ from hearsay.system_under_test.program_client import clients_directory, prepare_
 from hearsay.system_under_test.program_pool import ProgramError
 from hearsay.system_under_test.settings import require_positive
 from hearsay.workloads.base import Workload
-from hearsay.workloads.generators.base import Calls, Generator
+from hearsay.workloads.generators.base import (
+    PENDING,
+    Calls,
+    Completion,
+    Context,
+    Generator,
+    Invoke,
+    Step,
+)
+from hearsay.workloads.generators.rng import RngState, next_random, rng_state_from
 
 _Fixed: TypeAlias = Sequence[object] | Command
 TestCommand: TypeAlias = _Fixed | Callable[[Node, Sequence[Node]], _Fixed]
@@ -96,10 +105,8 @@ class Programs(Workload):
     def checkers(self) -> Sequence[Checker]:
         return (ProgramsChecker(has_final=self.final is not None),)
 
-    def calls(self, rng: random.Random) -> Iterator[Call]:
-        while True:  # Each round has every program, so that even a short run tries them all.
-            for name in rng.sample(list(self.repeated), len(self.repeated)):
-                yield RunProgram(name, rng.getrandbits(_SEED_BITS))
+    def generator(self, rng: random.Random) -> Generator:
+        return _Rounds(tuple(self.repeated), {}, rng_state_from(rng))
 
     def final_generator(self, calls: Sequence[Call]) -> Generator:
         # The driver asks again if it has fewer clients than nodes, to make final calls at each.
@@ -111,6 +118,32 @@ class Programs(Workload):
     def connect(self, node: Node, nodes: Sequence[Node]) -> ProgramRunner:
         """Return the client of this workload; Hearsay uses it in place of the system's own."""
         return ProgramRunner(self, node, nodes)
+
+
+@dataclass(frozen=True, slots=True)
+class _Rounds:
+    """Each node gets all programs in a random order, again and again; ``left`` has those to come.
+
+    So even a short time before the first fault shows which programs a node can serve.
+    """
+
+    names: tuple[str, ...]
+    left: Mapping[int, tuple[str, ...]]
+    rng_state: RngState
+
+    def next(self, context: Context) -> tuple[Step, Generator]:
+        if not context.free:
+            return PENDING, self
+        node = context.free[0] % context.concurrency % context.nodes
+        number, rng_state = next_random(self.rng_state)
+        choice, seed = divmod(number, 2**_SEED_BITS)
+        names = list(self.left.get(node) or self.names)
+        step = Invoke(context.free[0], RunProgram(names.pop(choice % len(names)), seed))
+        return step, _Rounds(self.names, {**self.left, node: tuple(names)}, rng_state)
+
+    def update(self, completion: Completion) -> Generator:
+        del completion
+        return self
 
 
 class ProgramRunner:

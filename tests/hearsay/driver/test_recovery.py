@@ -221,13 +221,17 @@ def test_load_that_a_system_sheds_is_no_hang(workload: str) -> None:
         assert store.result() == "valid"
 
 
-def test_each_test_program_is_a_kind_of_call() -> None:
+@pytest.mark.parametrize("seed", range(3))
+def test_each_test_program_is_a_kind_of_call(seed: int) -> None:
     def behave(request: Request) -> Reply:
         is_hit = request.now > FAULT_AT and request.node == 1 and request.call.key == "writer"
         return HANGS_UP if is_hit else SERVES
 
     programs = Programs({"writer": ["w"], "reader": ["r"]})
-    assert FakeStore(behave, programs).result() == NEVER + "some nodes"
+    # At this rate, each node gets only about three calls before the fault.
+    assert (
+        FakeStore(behave, programs, seed, options={"rate_hz": 5}).result() == NEVER + "some nodes"
+    )
     assert FakeStore(lambda _: SERVES, programs).result() == "valid"
 
 
