@@ -23,7 +23,7 @@ from hearsay.base.operating_system import cpu_count, idle_seconds
 from hearsay.base.wall_clock import monotonic_seconds
 from hearsay.runs.limits import parse_seeds
 from hearsay.runs.system_table import BUILT_IN
-from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
+from hearsay.system_under_test.gossip_raft.runtime.planted_bugs import BUGS
 from tests.commands import command
 from tests.databases import record
 from tests.databases.measure import pages
@@ -55,7 +55,7 @@ class Bug(NamedTuple):
 
 def bugs_named(name: str) -> list[Bug]:
     """Return a planted bug, or the findings with this name or system."""
-    if name in CATALOGUE:
+    if name in BUGS:
         return [Bug(name, f"--system {BUILT_IN} --bug {name}")]
     if not (findings := [it for it in record.read().findings([name]) if it.campaign]):
         raise typer.BadParameter(f"{name!r} is no planted bug, and no finding with a campaign")
@@ -123,7 +123,7 @@ def main(
             print(f"{row}  {store}", flush=True)
             results[bug.name].append((not result.is_found, result.seconds))
     if write:
-        for name in results.keys() - CATALOGUE.keys():
+        for name in results.keys() - BUGS.keys():
             is_missed, seconds = sorted(results[name])[len(results[name]) // 2]
             record.write(name, Search(is_found=not is_missed, seconds=seconds))
         pages()

@@ -23,12 +23,12 @@ from hearsay.checker.raft.invariants import check_invariants
 from hearsay.checker.raft.polls import record_polls
 from hearsay.checker.verdict import Invalid, Valid, Verdict
 from hearsay.histories.cluster.poll import NodePoll, StatusPoll
-from hearsay.lab.exploration.explorers import plan_for_mutant
 from hearsay.lab.simulated.audits import AUDITS
 from hearsay.lab.simulated.checks import trace_checks
 from hearsay.lab.simulated.plan import Plan
 from hearsay.lab.simulated.run import SimulationResult, simulate
-from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
+from tests.zoo.catalogue import CATALOGUE, zoo_installed
+from tests.zoo.guided_swarm import plan_for_mutant
 
 LEVELS: Final = ("clients", "status", "log", "events")
 
@@ -65,7 +65,8 @@ def zoo(runs: Annotated[int, typer.Option(help="Number of runs for each bug.")] 
     console, found = Console(), []
     for name, mutant in CATALOGUE.items():
         plans = (plan_for_mutant(seed, mutant, guided=True) for seed in range(runs))
-        found.append({level for plan in plans for level in levels_that_object(plan)})
+        with zoo_installed():
+            found.append({level for plan in plans for level in levels_that_object(plan)})
         console.print(f"{name}: {', '.join(sorted(found[-1], key=LEVELS.index)) or 'missed'}")
     table = Table("level", f"bugs of {len(found)}, alone", "with the levels above")
     for k, level in enumerate(LEVELS):

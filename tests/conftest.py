@@ -104,6 +104,15 @@ def _state_home(tmp_path_factory: pytest.TempPathFactory) -> None:
     os.environ["XDG_STATE_HOME"] = str(tmp_path_factory.mktemp("state"))
 
 
+@pytest.fixture(scope="module")
+def zoo() -> Iterator[None]:
+    """Let the simulated runs of this process name every bug of the zoo."""
+    from tests.zoo.catalogue import zoo_installed  # noqa: PLC0415  It loads gRPC.
+
+    with zoo_installed():
+        yield
+
+
 @pytest.fixture(params=SIDES)
 def both_ways(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
     """Run a test twice: with all size thresholds forced low, and forced high."""

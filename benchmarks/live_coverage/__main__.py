@@ -40,7 +40,7 @@ def main() -> int:
                 {it: data.lines(it) or () for it in data.measured_files()}
             )
     core, runtime = (sorted(map(str, (CLUSTER / it).rglob("*.py"))) for it in ("core", "runtime"))
-    runtime.remove(str(CLUSTER / "runtime" / "mutants.py"))
+    runtime.remove(str(CLUSTER / "runtime" / "planted_bugs.py"))
     every = [*map(str, CLUSTER.glob("*.py")), *core, *runtime]
     measured.report(every, show_missing=True, skip_empty=True)
     for name, files in (("core/", core), ("runtime/", runtime), ("gossip_raft/", every)):

@@ -51,7 +51,7 @@ class Simulator(Protocol):
         """Shrink a failed run, live or simulated, and store the result; or say why not."""
 
     def run_mutant(self, bug: str, seed: int, check_seconds: float) -> Mapping[str, Verdict]:
-        """Return the verdicts on a run with a planted ``bug``, under faults likely to show it."""
+        """Return the verdicts on a random run with a planted ``bug``."""
 
 
 def has_simulator(task: Task) -> bool:

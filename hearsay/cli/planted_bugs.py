@@ -36,5 +36,8 @@ def describe_missed_bug(bug: str, where: str = "this run") -> str:
 
     ``where`` names the runs that missed it, such as "any of these runs".
     """
-    needs = bugs_of(BUILT_IN)[bug].needs
-    return f"The planted bug {bug} was not detected in {where}. It needs {needs}."
+    needs = bugs_of(BUILT_IN)[bug].docstring_part("Needs")
+    return (
+        f"The planted bug {bug} was not detected in {where}. It needs {needs};"
+        f" 'hearsay simulate --bug {bug}' tries many runs."
+    )

@@ -16,7 +16,7 @@ from hearsay.checker.base import Budget
 from hearsay.checker.signature import signatures
 from hearsay.checker.verdict import Verdict
 from hearsay.histories.cluster.event import FaultBegan
-from hearsay.lab.exploration.explorers import explorer_of, plan_for_mutant
+from hearsay.lab.exploration.explorers import explorer_of
 from hearsay.lab.exploration.swarm import sample_plan
 from hearsay.lab.shrinking.from_live_run import plan_from_live_run, reseeded_plans
 from hearsay.lab.shrinking.regression import (
@@ -32,7 +32,6 @@ from hearsay.library.run_result import RunResult
 from hearsay.runs.options import GivenOptions
 from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.runs.user_objects import UserObjects
-from hearsay.system_under_test.gossip_raft.runtime.mutants import ZOO
 
 SIMILAR_RUNS_MAX: Final = 10
 """To be shrunk, a live failure must be reproduced in simulation; this limits the attempts."""
@@ -79,9 +78,7 @@ class RaftSimulator(Simulator):
         return "the run did not fail in the same way when repeated, so it is not deterministic"
 
     def run_mutant(self, bug: str, seed: int, check_seconds: float) -> Mapping[str, Verdict]:
-        return simulate(plan_for_mutant(seed, ZOO[bug], guided=True)).verdicts(
-            _budget(check_seconds)
-        )
+        return simulate(sample_plan(seed, {"bug": bug})).verdicts(_budget(check_seconds))
 
 
 def run_seed(store: RunStore, given: GivenOptions, objects: UserObjects, seed: int) -> RunResult:
@@ -92,7 +89,7 @@ def run_seed(store: RunStore, given: GivenOptions, objects: UserObjects, seed: i
 
 
 def _plan(task: Task) -> Plan:
-    return explorer_of(task.explore)(task.seed, task.given_options, ())
+    return explorer_of(task.explore)(task.seed, task.given_options)
 
 
 def _similar_plans(settings: WorkerSettings, job: ShrinkJob) -> Iterator[Plan]:

@@ -56,7 +56,7 @@ class RunSummary:
         description: The same without the word for the verdict.
         found: "checker: kind" for each kind of anomaly.
         system: The system that was tested; empty for the built-in cluster.
-        bug: The bug of the zoo that its nodes had; empty for correct nodes.
+        bug: The planted bug that its nodes had; empty for correct nodes.
         campaign: The campaign that it belongs to, or empty.
         size: The disk space that its files took when the row was made, in bytes.
     """

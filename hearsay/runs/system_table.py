@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 from pkgutil import resolve_name
-from typing import Final
+from typing import Final, Protocol
 
 from hearsay.base.errors import BadOption
 
@@ -85,7 +85,7 @@ SYSTEMS: Final[Mapping[str, SystemEntry]] = {
         shrinker="hearsay.lab.cli.shrink:shrink_simulated",
         replay="hearsay.lab.cli.replay:replay_simulated",
         future="hearsay.lab.cli.replay:simulate_future",
-        bugs="hearsay.lab.cluster.bugs:BUGS",
+        bugs="hearsay.system_under_test.gossip_raft.runtime.planted_bugs:BUGS",
         commands="hearsay.lab.cli.commands:app",
         needs_proxies=True,
         nodes_max=9,
@@ -94,12 +94,13 @@ SYSTEMS: Final[Mapping[str, SystemEntry]] = {
 """The systems by their names for ``--system``."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Bug:
+class Bug(Protocol):
     """A bug that can be planted in a system: what it does, and what it needs to show."""
 
-    summary: str
-    needs: str
+    @property
+    def summary(self) -> str: ...
+
+    def docstring_part(self, part: str) -> str: ...
 
 
 def check_nodes(system: str, node_count: int) -> None:

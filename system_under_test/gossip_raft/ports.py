@@ -15,22 +15,6 @@ from hearsay.system_under_test.gossip_raft.core.ready import Persist
 from hearsay.system_under_test.gossip_raft.core.types import DurableState
 
 
-class DamagedStorage(Exception):
-    """The state on disk fails its checksums, so the node may have lost votes or entries.
-
-    Attributes:
-        intact_state: The state that was read before the damaged part.
-    """
-
-    def __init__(self, problem: str, intact_state: DurableState) -> None:
-        super().__init__(problem)
-        self.intact_state = intact_state
-
-
-class SyncFailed(Exception):
-    """A write or its sync failed. The data may be on disk or not, and a retry proves nothing."""
-
-
 class Clock(Protocol):
     """The monotonic clock of one node."""
 
@@ -56,7 +40,7 @@ class Storage(Protocol):
         """Return the durable state.
 
         Raises:
-            DamagedStorage: Data that was durable is damaged, so the node must not start (PROTOCOL
+            StorageError: Data that was durable is damaged, so the node must not start (PROTOCOL
                 rule 12).
         """
 
@@ -65,11 +49,7 @@ class Storage(Protocol):
 
         The host does not call this again before ``on_durable`` was called. After an error
         ``on_durable`` is never called and the node stops, because a failed fsync must not be
-        retried.
-
-        Raises:
-            SyncFailed: The write failed during this call. A failure after it returns is reported by
-                the implementation, for example to an error callback.
+        retried. The implementation reports the error, for example to a callback.
         """
 
 

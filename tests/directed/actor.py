@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import random
 from collections.abc import Callable
+from contextlib import AbstractContextManager, nullcontext
 from dataclasses import replace
 from functools import partial
 from typing import Final, Protocol
@@ -31,9 +32,10 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     LogIndex,
 )
 from hearsay.system_under_test.gossip_raft.host import Host
-from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
-from hearsay.system_under_test.gossip_raft.ports import DamagedStorage, Storage, SyncFailed
+from hearsay.system_under_test.gossip_raft.ports import Storage
 from tests.directed import describe
+from tests.directed.disk_errors import DamagedStorage, SyncFailed
+from tests.zoo.catalogue import CATALOGUE
 
 CHATTER: Final = (Heartbeat, HeartbeatReply, UpdatePositionReply)
 SELF_EVIDENT: Final = (
@@ -102,7 +104,7 @@ class Actor:
         rules = self.env.rules() if mutant is None else mutant.rules()
         config = replace(self.env.config, id=self.node)
         rng = random.Random(f"{self.node} {incarnation}")
-        storage: Storage = self if mutant is None else mutant.storage(self)
+        storage: Storage = self if mutant is None else mutant.storage_on(self)
         self.host = Host(
             lambda durable, now: Node(config, durable, rng, now, rules),
             clock=self,
@@ -132,12 +134,18 @@ class Actor:
         """Finish the pending write, and any further writes that its completion triggers."""
         while self._writing is not None:
             (persist, durable), self._writing = self._writing, None
-            self._write(persist, durable)
+            with self._planted():
+                self._write(persist, durable)
+
+    def _planted(self) -> AbstractContextManager[None]:
+        """Return the context of one step; a patch must not outlast it and reach other nodes."""
+        return nullcontext() if self.mutant is None else CATALOGUE[self.mutant].planted()
 
     def _obey(self, act: Callable[[], None]) -> None:
         """Run ``act``, a step of the node; stop the node if its disk proves damaged or failing."""
         try:
-            act()
+            with self._planted():
+                act()
         except (DamagedStorage, MalformedImage, SyncFailed) as error:
             self.host = None
             self.env.print_line(f"  stops: {error}")

@@ -78,7 +78,6 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     Session,
     Term,
 )
-from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from tests.directed import describe
 from tests.directed.actor import CHATTER, Actor
 from tests.directed.claims import broken_claim
@@ -90,6 +89,7 @@ from tests.directed.transcript import (
     Stanza,
     TranscriptError,
 )
+from tests.zoo.catalogue import CATALOGUE
 
 DELIVERIES_MAX: Final = 2_000
 """After this many deliveries, ``stabilize`` assumes that the messages will never stop."""

@@ -22,7 +22,6 @@ from hearsay.histories.formatting import format_count
 from hearsay.report.text import COLOURS
 from hearsay.runs.limits import unknown_bug_message
 from hearsay.runs.verdict_file import exit_code_of, verdict_message
-from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from tests.explore.macro_step import MacroStep
 from tests.explore.schedule import (
     Stage,
@@ -31,6 +30,7 @@ from tests.explore.schedule import (
     parse_schedule,
 )
 from tests.explore.search import Explored, Scope, Search
+from tests.zoo.catalogue import CATALOGUE
 
 NODES: Final = 3
 

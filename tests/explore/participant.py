@@ -35,7 +35,6 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     Term,
 )
 from hearsay.system_under_test.gossip_raft.host import Host
-from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant
 from hearsay.system_under_test.gossip_raft.ports import Storage
 from tests.directed.checking import ASSERTION
 from tests.explore.rest import (
@@ -48,6 +47,7 @@ from tests.explore.rest import (
     number_of,
     request_for,
 )
+from tests.zoo.mutant import Mutant
 
 MOMENT: Final = Nanos(MS)
 """The time by which a node's clock advances per event.
@@ -94,7 +94,7 @@ class NodeTemplate:
         all_options = tuple(replace(OPTIONS, id=member, members=members) for member in members)
         if mutant is None:
             return cls(all_options, Rules(), lambda storage: storage)
-        return cls(all_options, mutant.rules(), mutant.storage)
+        return cls(all_options, mutant.rules(), mutant.storage_on)
 
 
 class Participant:

@@ -8,7 +8,7 @@ from itertools import combinations
 from typing import Final, NamedTuple, TypeAlias
 
 from hearsay.checker.raft.violations import Invariant
-from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant
+from hearsay.system_under_test.gossip_raft.runtime.planted_bugs import CORRECT
 from tests.directed.checking import LINEARIZABILITY
 from tests.explore.census import (
     CensusNode,
@@ -25,6 +25,7 @@ from tests.explore.macro_step import (
 )
 from tests.explore.participant import NodeTemplate
 from tests.explore.rest import Log, Number, Rest
+from tests.zoo.mutant import Mutant
 
 STATES_PER_LOOK: Final = 50
 """The number of states that are expanded between two checks of the budget."""
@@ -107,6 +108,10 @@ class Search:
         early. ``notify`` is called with the progress whenever all states of one depth have been
         expanded.
         """
+        with (self._scope.mutant or CORRECT).planted():
+            return self._run(is_over, notify)
+
+    def _run(self, is_over: Callable[[int], bool], notify: Callable[[Explored], None]) -> Explored:
         frontier, steps = list(self.before), 0
         while frontier:
             reached = []

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from tests.explore.schedule import Stage
 from tests.explore.search import Explored, Scope, Search
+from tests.zoo.catalogue import CATALOGUE
 
 
 def explored(scope: Scope, *, states_max: int = 100_000) -> Explored:

@@ -159,7 +159,7 @@ def test_a_live_run_that_is_not_valid_fails_and_is_kept_where_it_is_wanted(
 ) -> None:
     suite.makepyfile("""
         def test_it(hearsay_live):
-            hearsay_live(workload="append", bug="read-skew", faults="none", rate=200, time=2)
+            hearsay_live(workload="register", bug="stale-read", faults="none", rate=200, time=2)
 
         def test_run_may_be_invalid(hearsay_live):
             judged = hearsay_live.judge(time=0.1, faults="none", rate=1)
@@ -168,7 +168,7 @@ def test_a_live_run_that_is_not_valid_fails_and_is_kept_where_it_is_wanted(
     done = suite.runpytest_subprocess("--hearsay-store", "kept")
     done.assert_outcomes(passed=1, failed=1)
     done.stdout.fnmatch_lines(["*NotValid: Invalid: *"])
-    done.stdout.fnmatch_lines(["* repeat  hearsay run *--bug read-skew*"])
+    done.stdout.fnmatch_lines(["* repeat  hearsay run *--bug stale-read*"])
     verdicts = {run.verdict for run in search_runs(suite.path / "kept")}
     assert {"invalid", "inconclusive"} <= verdicts
     assert (suite.path / "kept" / "latest-failed" / "run.json").is_file()

@@ -18,9 +18,9 @@ pytestmark = pytest.mark.deep
     [
         ("read-skew", {"G-single"}),
         ("read-committed", {"lost-update", "write-skew"}),
-        ("append-lost-in-batch", {"incompatible-order"}),
     ],
 )
+@pytest.mark.usefixtures("zoo")
 def test_a_wrong_executor_is_caught_by_name(bug: str, names: set[str]) -> None:
     found: set[str] = set()
     for seed in range(5):

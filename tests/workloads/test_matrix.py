@@ -20,7 +20,6 @@ from hearsay.checker.causes import Cause
 from hearsay.checker.verdict import Inconclusive, Invalid, Valid, Verdict, combine
 from hearsay.histories.cluster.event import FaultBegan
 from hearsay.lab.faults import SIMULATED_FAULTS
-from hearsay.lab.simulated.mutants import CORRECT
 from hearsay.lab.simulated.plan import Plan
 from hearsay.lab.simulated.run import SimulationResult, simulate
 from hearsay.nemesis.kinds import variants_of
@@ -29,12 +28,13 @@ from hearsay.runs.options import RunOptions
 from hearsay.runs.parsing import validate_options
 from hearsay.runs.verdict_file import exit_code_of
 from hearsay.runs.workload_file import workload_of
-from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
+from hearsay.system_under_test.gossip_raft.runtime.planted_bugs import CORRECT
 from hearsay.system_under_test.gossip_raft.simulation.cluster import ClusterOptions
 from hearsay.workloads.catalogue import WORKLOADS, all_checkers
 from hearsay.workloads.options import Setting
 from tests.hearsay.stored import store_run
 from tests.tiers import full_after
+from tests.zoo.catalogue import CATALOGUE
 
 pytestmark = pytest.mark.deep
 
@@ -86,7 +86,7 @@ CONTROLS: Final = {
     "wr": Control(bug="applies-by-clock", seen="future-read"),
     "mini": Control(bug="minority-commit", seen="lost-update"),
     "long-fork": Control(bug="minority-commit", seen="long-fork"),
-    "bank": Control(bug="first-command-only", seen="missing-balance"),
+    "bank": Control(bug="minority-commit", seen="missing-balance"),
     "total-queue": Control(bug="minority-commit", seen="lost-element"),
     "causal-reverse": Control(bug="applies-by-clock", seen="causal-reverse"),
     "sequential": Control(bug="says-executed", seen="missing-predecessor"),
@@ -214,6 +214,7 @@ def failing_run(workload: str) -> SimulationResult | None:
 
 
 @pytest.mark.parametrize("workload", CONTROLS)
+@pytest.mark.usefixtures("zoo")
 def test_a_workload_finds_its_bug_by_itself(workload: str, monkeypatch: pytest.MonkeyPatch) -> None:
     # Some bugs keep the cluster from ever settling, so shorten the wait.
     monkeypatch.setattr("hearsay.lab.simulated.plan.Plan.settle_max", 5 * SECOND)
@@ -230,6 +231,7 @@ def test_a_workload_finds_its_bug_by_itself(workload: str, monkeypatch: pytest.M
 
 
 @pytest.mark.parametrize("workload", full_after(3, CONTROLS))
+@pytest.mark.usefixtures("zoo")
 def test_that_run_passes_without_the_bug_and_files_get_the_same_verdicts(
     workload: str, tmp_path: Path
 ) -> None:

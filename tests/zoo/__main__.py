@@ -12,6 +12,7 @@ from hearsay.cli.help import OUTPUT
 from hearsay.cli.main import main
 from hearsay.cli.options import EPILOG, JobsOption, StoreOption, duration_option
 from hearsay.runs.options import DEFAULT_STORE
+from tests.zoo.catalogue import zoo_installed
 from tests.zoo.command import STRATEGIES, ZooOptions, run_zoo
 
 app = typer.Typer(rich_markup_mode=None, add_completion=False)
@@ -22,7 +23,7 @@ def zoo(
     bugs: Annotated[
         list[str] | None,
         typer.Argument(
-            help="Bugs to hunt ('hearsay run --bug list' names them); default: all.",
+            help="Bugs to hunt (tests/zoo/mutants/ has them); default: all.",
             metavar="BUG",
         ),
     ] = None,
@@ -89,7 +90,8 @@ def zoo(
         shrink_seconds=shrink_budget,
         live=live,
     )
-    raise typer.Exit(run_zoo(chosen, store))
+    with zoo_installed():
+        raise typer.Exit(run_zoo(chosen, store))
 
 
 install_command_classes(app)

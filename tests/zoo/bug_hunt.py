@@ -12,13 +12,14 @@ from statistics import median
 from typing import Final
 
 from hearsay.checker.base import Budget
-from hearsay.lab.exploration.explorers import Explorer, plan_for_mutant
+from hearsay.lab.exploration.explorers import Explorer
 from hearsay.lab.exploration.swarm import sample_plan
-from hearsay.lab.simulated.mutants import CORRECT as NO_MUTANT
 from hearsay.lab.simulated.plan import Plan
 from hearsay.lab.simulated.run import simulate
 from hearsay.runs.verdict_file import anomaly_labels
-from hearsay.system_under_test.gossip_raft.runtime.mutants import ZOO
+from hearsay.system_under_test.gossip_raft.runtime.planted_bugs import CORRECT as NO_MUTANT
+from tests.zoo.catalogue import ZOO
+from tests.zoo.guided_swarm import plan_for_mutant
 
 CORRECT: Final = "correct"
 """Used instead of a bug's name for the control group, whose nodes are correct."""

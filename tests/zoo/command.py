@@ -30,8 +30,6 @@ from hearsay.lab.shrinking.regression import (
 )
 from hearsay.runs.limits import unknown_bug_message
 from hearsay.runs.pool import imap_unordered
-from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
-from hearsay.system_under_test.gossip_raft.runtime.mutants import ZOO
 from tests.directed.checking import check_schedule
 from tests.zoo.bug_hunt import (
     CORRECT,
@@ -41,6 +39,7 @@ from tests.zoo.bug_hunt import (
     hunt,
     rows_of,
 )
+from tests.zoo.catalogue import CATALOGUE, ZOO
 from tests.zoo.live import hunt_live
 
 SHRUNK: Final = Path(__file__).parent / "shrunk"

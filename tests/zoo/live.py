@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import nullcontext
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -15,10 +16,11 @@ from hearsay.library.run import make_run
 from hearsay.planning.resolve import resolve
 from hearsay.runs.store import RunStore
 from hearsay.runs.verdict_file import anomaly_labels
-from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
-from hearsay.system_under_test.gossip_raft.runtime.mutants import RUNTIME_CATALOGUE
 from tests.zoo.bug_hunt import CORRECT
+from tests.zoo.catalogue import CATALOGUE
 from tests.zoo.live_bug_hunt import options_for_runtime_bug, options_of_live_run, why_not_live
+from tests.zoo.mutants.runtime import RUNTIME_CATALOGUE
+from tests.zoo.process import planted_live
 
 RUN_SECONDS = 10.0
 
@@ -44,7 +46,8 @@ def hunt_live(
     """
     rows: list[LiveRow] = []
     for bug in bugs:
-        rows.append(row := _hunted(bug, runs_max, store))
+        with nullcontext() if bug == CORRECT else planted_live(bug):
+            rows.append(row := _hunted(bug, runs_max, store))
         console.print(f"{bug}: {_describe(row)}")
     console.print(_table(rows))
     correct = any(row.found for row in rows if row.bug == CORRECT)

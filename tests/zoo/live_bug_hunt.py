@@ -7,17 +7,17 @@ from typing import Final
 
 from msgspec import structs
 
-from hearsay.lab.exploration.guided_swarm import (
+from hearsay.runs.options import RunOptions
+from hearsay.system_under_test.gossip_raft.core.messages import Consistency
+from tests.zoo.guided_swarm import (
     FAULTS_FOR,
     LOW_RATE_HZ,
     OPTIONS_FOR,
     OVERLAPPING_FAULTS_MAX,
     WORKLOADS_FOR,
 )
-from hearsay.runs.options import RunOptions
-from hearsay.system_under_test.gossip_raft.core.messages import Consistency
-from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant, Need
-from hearsay.system_under_test.gossip_raft.runtime.mutants import RUNTIME_CATALOGUE
+from tests.zoo.mutant import Mutant, Need
+from tests.zoo.mutants.runtime import RUNTIME_CATALOGUE
 
 NOT_LIVE: Final[Mapping[Need, str]] = {
     Need.FAULT_FREE_PERIOD: (

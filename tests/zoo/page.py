@@ -6,8 +6,8 @@ from collections.abc import Mapping
 from types import MappingProxyType
 from typing import Final
 
-from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
-from hearsay.system_under_test.gossip_raft.runtime.mutants import RUNTIME_CATALOGUE, ZOO
+from tests.zoo.catalogue import CATALOGUE, ZOO
+from tests.zoo.mutants.runtime import RUNTIME_CATALOGUE
 
 ELSEWHERE: Final[Mapping[str, str]] = MappingProxyType(
     {
@@ -28,11 +28,15 @@ ELSEWHERE: Final[Mapping[str, str]] = MappingProxyType(
         "R27": "Bug: nodes disagree on when a client's session expires. (A session is the record by"
         " which nodes recognize a repeated request.) Ruled out: our sessions never expire. The"
         " price is that the session table grows with the number of clients.",
+        "R30": "Bug: a refused transaction leaves writes behind. The flaw 'refused' in"
+        " tests/workloads/test_flaws.py shows that the workloads catch this.",
+        "R31": "Bug: some writes of one request are lost. The flaw 'torn' in"
+        " tests/workloads/test_flaws.py shows that the workloads catch this.",
     }
 )
-"""Known bugs that have no mutant, because our node cannot have them.
+"""Known bugs that have no mutant, because our node cannot have them or another test has them.
 
-Each text states the bug, and then what prevents it.
+Each text states the bug, and then what prevents or tests it.
 """
 
 MISSED: Final[Mapping[str, str]] = MappingProxyType(
@@ -54,12 +58,15 @@ _PAGE = """\
 The zoo has {all} *mutants*: nodes of [the built-in cluster](cluster.md), each with a deliberate
 bug. They show that Hearsay would notice such bugs. Many were seen in real systems, in papers, or in
 an earlier implementation of the protocol; their docstrings in
-`system_under_test/gossip_raft/mutants/` say where. The correct node contains no code for them: a
-mutant overrides one of [the protocol](protocol.md)'s rules, wraps the node's storage, or replaces a
-part of [the runtime](#bugs-of-the-runtime) by a subclass.
+`tests/zoo/mutants/` say where. The correct node contains no code for them: a mutant overrides one
+of [the protocol](protocol.md)'s rules, replaces the storage or another part of
+[the runtime](#bugs-of-the-runtime) by a subclass, or patches the source of a method while it runs.
+
+A dozen of the bugs come with Hearsay, for `--bug` and for the self-test of a campaign. The others
+need a checkout.
 
 ```sh
-hearsay run --bug list                   # all bugs
+hearsay run --bug list                   # the bugs that come with Hearsay
 nox -s zoo -- stale-read --hunts 1       # how many random runs it takes to catch this one
 ```
 
@@ -80,7 +87,7 @@ show.
 These bugs are in the codec, the log file, the snapshot files, the client and the gateway. Random
 simulated runs find them all; they have no hand-written schedules, which run no such code.
 
-| bug | what goes wrong | options of a live run that shows it |
+| bug | what goes wrong | options of its run with `--live` |
 |---|---|---|
 {runtime}
 

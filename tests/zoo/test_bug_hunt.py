@@ -6,9 +6,7 @@ import pytest
 
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Anomaly, Invalid, Observations, Valid
-from hearsay.lab.exploration.explorers import plan_for_mutant
 from hearsay.runs.verdict_file import anomaly_labels
-from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from tests.zoo.bug_hunt import (
     CORRECT,
     Hunt,
@@ -17,6 +15,8 @@ from tests.zoo.bug_hunt import (
     hunt,
     rows_of,
 )
+from tests.zoo.catalogue import CATALOGUE
+from tests.zoo.guided_swarm import plan_for_mutant
 
 pytestmark = pytest.mark.deep
 

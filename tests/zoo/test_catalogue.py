@@ -8,20 +8,16 @@ from pathlib import Path
 import pytest
 
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
-from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
+from hearsay.system_under_test.gossip_raft.runtime.disk.storage import FileStorage
+from hearsay.system_under_test.gossip_raft.runtime.planted_bugs import BUGS
 from tests.golden_files import GoldenFiles
+from tests.zoo.catalogue import CATALOGUE
 from tests.zoo.page import ELSEWHERE, MISSED, zoo_page
 
 PAGE = Path(__file__).parents[2] / "docs" / "zoo.md"
 HUNTS = PAGE.with_suffix(".json")
-OFFERED = {
-    "stale-read",
-    "unconfirmed-read",
-    "minority-commit",
-    "forgets-vote",
-    "counts-any-term",
-    "no-dedup",
-}
+OFFERED = dict(BUGS)
+"""The bugs of ``--bug``, before a fixture adds the others."""
 NEVER_GIVEN = {"S22", "S29", "S30"}
 KNOWN = {
     *(f"S{number:02}" for number in range(1, 34)),
@@ -31,8 +27,9 @@ KNOWN = {
 } - NEVER_GIVEN
 
 
-def test_the_bugs_that_live_campaigns_offer_are_there() -> None:
-    assert set(CATALOGUE) >= OFFERED
+def test_the_bugs_that_the_product_offers_are_there() -> None:
+    for name, bug in OFFERED.items():
+        assert CATALOGUE[name].parts == bug.parts
 
 
 def test_every_known_bug_is_in_the_zoo_or_has_a_reason_why_not() -> None:
@@ -54,7 +51,7 @@ def test_every_bug_is_described(name: str) -> None:
 
 @pytest.mark.parametrize("name", CATALOGUE)
 def test_every_bug_is_wrong_in_something(name: str) -> None:
-    # A mutant whose rules override nothing and whose storage is not wrapped would be correct.
+    # A mutant whose rules override nothing and whose storage is the real one would be correct.
     mutant = CATALOGUE[name]
     rules = type(mutant.rules())
     overridden = {
@@ -64,8 +61,8 @@ def test_every_bug_is_wrong_in_something(name: str) -> None:
         for method in vars(kind)
         if not method.startswith("_")
     }
-    assert overridden <= set(dir(Rules)) | {"WAITING_MAX"}
-    assert overridden or mutant.storage is not type(mutant).__dataclass_fields__["storage"].default
+    assert overridden <= set(dir(Rules)) | {"patches"}
+    assert overridden or mutant.storage is not FileStorage
 
 
 def test_the_page_says_what_the_catalogue_does(golden: GoldenFiles) -> None:

@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from tests.directed.checking import CheckedEnv, check_schedule
 from tests.directed.transcript import replay
 from tests.golden_files import GoldenFiles
+from tests.zoo.catalogue import CATALOGUE
 from tests.zoo.command import TRANSCRIPTS
 
 

@@ -7,11 +7,11 @@ from __future__ import annotations
 
 import pytest
 
-from hearsay.lab.exploration.guided_swarm import LOW_RATE_HZ, OVERLAPPING_FAULTS_MAX
 from hearsay.planning.resolve import resolve
-from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
-from hearsay.system_under_test.gossip_raft.runtime.mutants import RUNTIME_CATALOGUE
+from tests.zoo.catalogue import CATALOGUE
+from tests.zoo.guided_swarm import LOW_RATE_HZ, OVERLAPPING_FAULTS_MAX
 from tests.zoo.live_bug_hunt import options_for_runtime_bug, options_of_live_run, why_not_live
+from tests.zoo.mutants.runtime import RUNTIME_CATALOGUE
 
 
 @pytest.mark.deep

@@ -58,7 +58,6 @@ from hearsay.system_under_test.gossip_raft.runtime.disk.snapshot_file import is_
 from hearsay.system_under_test.gossip_raft.runtime.disk.write_ahead_log import (
     last_record_offset,
 )
-from hearsay.system_under_test.gossip_raft.runtime.mutants import parts_with
 from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections, GrpcClient
 from hearsay.system_under_test.gossip_raft.runtime.wire.redirect_cache import RedirectCache
 from hearsay.system_under_test.node import Node
@@ -128,7 +127,7 @@ class GossipRaft(Tuning, Replicated, Reconfigurable):
     clock_cut = CLOCK_CUT
     clock_failover = CLOCK_FAILOVER
 
-    bug: str = option("", "the bug of the zoo that the nodes have; --bug sets it")
+    bug: str = option("", "the planted bug that the nodes have; --bug sets it")
     reads: Literal["linearizable", "local", "lease", "mixed"] = "linearizable"
     retries: Literal["none", "exactly-once"] = "none"
     gateway: bool = option(
@@ -217,7 +216,6 @@ class GossipRaft(Tuning, Replicated, Reconfigurable):
             *("--timeout", str(self._options.operation_timeout_ms / 1000)),
             *("--ack-port", str(node.port(ACK_PORT))),
             *("--ack-address", node.address_of(node.name, ACK_PORT)),
-            *(("--bug", self.bug) if self.bug else ()),
         ]
 
     async def setup(self, nodes: Sequence[Node]) -> None:
@@ -243,7 +241,7 @@ class GossipRaft(Tuning, Replicated, Reconfigurable):
         if has_own_connections or self._connections is None or self._connections.has_closed_user:
             routes = {**node.peers, node.name: _address(node)}
             addresses = {NodeId(member): routes[member] for member in node.members}
-            self._connections = parts_with(self.bug).connections(addresses, self._cluster)
+            self._connections = Connections(addresses, self._cluster)
         session = GrpcClient(
             ClientId(f"p{node.process}"),
             self._connections,

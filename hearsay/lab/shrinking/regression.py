@@ -22,7 +22,6 @@ from hearsay.checker.signature import Signature, by_signature
 from hearsay.checker.verdict import Invalid
 from hearsay.lab.shrinking.shrink import BudgetExhausted, Shrinker, describe_steps, failures_in
 from hearsay.lab.shrinking.simpler_plans import calls_of, faults_of, script_of, with_faults
-from hearsay.lab.simulated.mutants import CORRECT
 from hearsay.lab.simulated.plan import Plan
 from hearsay.lab.simulated.run import simulate
 from hearsay.lab.simulated.store import write_run
@@ -32,6 +31,7 @@ from hearsay.runs.options import RunOptions
 from hearsay.runs.provenance import new_record
 from hearsay.runs.record import SCHEMA_VERSION, Script
 from hearsay.runs.store import RunStore
+from hearsay.system_under_test.gossip_raft.runtime.planted_bugs import CORRECT
 from hearsay.system_under_test.gossip_raft.simulation.cluster import ClusterOptions
 from hearsay.workloads.generators.scripted import ScriptedCall
 

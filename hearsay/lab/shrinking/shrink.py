@@ -29,7 +29,6 @@ from hearsay.histories.cluster.event import FaultBegan
 from hearsay.histories.notation import describe_call
 from hearsay.lab.shrinking import simpler_plans as simpler
 from hearsay.lab.simulated.audits import AUDITS
-from hearsay.lab.simulated.mutants import CORRECT
 from hearsay.lab.simulated.plan import Plan
 from hearsay.lab.simulated.run import SimulationResult, simulate
 from hearsay.nemesis.schedule import TIME_MAX_NS, TimedFault
@@ -40,6 +39,7 @@ from hearsay.shrinking.simplification import (
     simpler_faults,
     without_triggers,
 )
+from hearsay.system_under_test.gossip_raft.runtime.planted_bugs import CORRECT
 from hearsay.workloads.generators.scripted import ScriptedCall, script_of
 
 Item = TypeVar("Item")

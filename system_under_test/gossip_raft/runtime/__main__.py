@@ -14,10 +14,9 @@ from hearsay.base.names import NodeId
 from hearsay.system_under_test.gossip_raft.runtime.configuration import load_configuration
 from hearsay.system_under_test.gossip_raft.runtime.disk.storage import DataDirectory
 from hearsay.system_under_test.gossip_raft.runtime.errors import ConfigurationError
-from hearsay.system_under_test.gossip_raft.runtime.mutants import ZOO, parts_with
-from hearsay.system_under_test.gossip_raft.runtime.server import Environment, NodeServer
+from hearsay.system_under_test.gossip_raft.runtime.planted_bugs import BUGS, CORRECT
+from hearsay.system_under_test.gossip_raft.runtime.server import NodeServer
 from hearsay.system_under_test.gossip_raft.runtime.server_log import log_to, print_role_changes
-from hearsay.system_under_test.gossip_raft.runtime.wire.rpc import GrpcTransport
 from hearsay.system_under_test.processes.errors import ChildExitCode, LiveError
 from hearsay.system_under_test.processes.parent import (
     PARENT_HELP,
@@ -52,14 +51,12 @@ async def _serve(arguments: argparse.Namespace) -> ChildExitCode:
     fields = {"node": node, "pid": os.getpid(), "seed": seed, "bug": arguments.bug}
     log.info("starting", extra={"fields": fields})
     rng = random.Random(f"{seed}/{node}")
-    parts = parts_with(arguments.bug)
     server = NodeServer(
         configuration,
         config,
         directory,
         rng,
-        environment=Environment(transport=GrpcTransport(parts.codec)),
-        parts=parts,
+        parts=BUGS.get(arguments.bug, CORRECT).parts,
         rebuild_incarnation=arguments.rebuild,
     )
 
@@ -94,7 +91,7 @@ def _parser() -> argparse.ArgumentParser:
     parser.add_argument("--configuration", type=Path, required=True, metavar="FILE")
     parser.add_argument("--node", required=True, metavar="NAME")
     parser.add_argument("--data", type=Path, required=True, metavar="DIR")
-    parser.add_argument("--bug", choices=ZOO, help="run a node with this bug of the zoo")
+    parser.add_argument("--bug", choices=BUGS, help="run a node with this planted bug")
     parser.add_argument("--seed", type=int, help="seed of the election timeouts; default: random")
     parser.add_argument(
         "--rebuild",

@@ -33,7 +33,7 @@ class NodeSpec:
         peers: The addresses under which it reaches the other nodes, for instance those of proxies.
         directory: The directory of its data, trace, log and configuration file.
         timing, topology: The sections "timing" and "topology" of its configuration file.
-        bug: The name of the mutant to run, if any.
+        bug: The value of its option ``--bug``, if any.
         seed: Seed of its election timeouts; ``None`` samples one from the OS.
         members: The initial members of the cluster; ``None`` for this node and all its peers.
         gateway: The address of a gateway that shares its configuration file, if there is one.
@@ -195,11 +195,8 @@ class GatewayProcess:
         log: Path,
         on_death: Callable[[UnexpectedExit], None],
         timeout_s: float = 5.0,
-        bug: str | None = None,
     ) -> None:
         arguments = ["--configuration", str(configuration.resolve()), "--timeout", str(timeout_s)]
-        if bug is not None:
-            arguments += ["--bug", bug]
         self._process = ChildProcess("gateway", GATEWAY_MODULE, arguments, log, on_death)
 
     async def start(self) -> str:

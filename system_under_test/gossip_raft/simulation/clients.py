@@ -40,7 +40,7 @@ from hearsay.system_under_test.gossip_raft.runtime.wire.admin_client import (
     ADMIN_CLIENT_ID,
     AdminClient,
 )
-from hearsay.system_under_test.gossip_raft.runtime.wire.client import GrpcClient
+from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections, GrpcClient
 from hearsay.system_under_test.gossip_raft.simulation.audits.clients import ClientAuditor
 from hearsay.system_under_test.gossip_raft.simulation.clock import SimulatedClock
 from hearsay.system_under_test.gossip_raft.simulation.loop import new_loop
@@ -90,7 +90,7 @@ class Clients:
             if through_gateway:
                 gateway = self._started_gateway(timeouts)
                 return SimulatedClient(self, name, gateway, timeouts, may_resend=True)
-            connections = world.parts.connections(
+            connections = Connections(
                 world.configuration.addresses, world.configuration.cluster, self._transport(name)
             )
             client = GrpcClient(name, connections, contact, timeouts, policy=policy)
@@ -120,7 +120,7 @@ class Clients:
     def _started_gateway(self, timeouts: SessionTimeouts) -> GatewayService:
         if self._gateway is None:
             world = self._world
-            self._gateway = world.parts.gateway(
+            self._gateway = GatewayService(
                 world.configuration,
                 timeouts,
                 self._transport(GATEWAY_ADDRESS),

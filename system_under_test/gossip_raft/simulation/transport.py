@@ -254,11 +254,10 @@ class RoundTrips:
     kinds pass unchanged.
     """
 
-    def __init__(self, cluster: str, codec: type[Codec], *, encodes_all: bool) -> None:
+    def __init__(self, cluster: str, *, encodes_all: bool) -> None:
         self._encodes_all = encodes_all
         self._counts: Counter[type] = Counter()
         self._cluster = cluster
-        self._codec = codec
         self._codecs: dict[str, Codec] = {}
         """Each sender and target has a codec of its own, since codecs keep caches."""
 
@@ -272,7 +271,7 @@ class RoundTrips:
 
     def _codec_of(self, name: str) -> Codec:
         if name not in self._codecs:
-            self._codecs[name] = self._codec(self._cluster)
+            self._codecs[name] = Codec(self._cluster)
         return self._codecs[name]
 
 

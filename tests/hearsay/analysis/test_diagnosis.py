@@ -317,6 +317,7 @@ def test_writes_on_both_sides_of_a_partition_are_counted(
 
 
 @pytest.mark.full
+@pytest.mark.usefixtures("zoo")
 def test_each_bug_of_the_zoo_keeps_its_headline_and_diagnosis(
     tmp_path: Path, golden: GoldenFiles
 ) -> None:
@@ -350,6 +351,7 @@ def test_each_bug_of_the_zoo_keeps_its_headline_and_diagnosis(
         ],
     ),
 )
+@pytest.mark.usefixtures("zoo")
 def test_planted_bugs_are_diagnosed(
     tmp_path: Path, bug: str, seed: int, time_s: float, message: str
 ) -> None:
@@ -367,6 +369,7 @@ def test_planted_bugs_are_diagnosed(
     [("unchecked-pull", RULE_REPORT_MISMATCH), ("first-index-is-none", RULE_SEND_ENTRIES)],
     ids=["who told of the commit", "how the pulls failed"],
 )
+@pytest.mark.usefixtures("zoo")
 def test_nodes_record_what_it_takes_to_blame_a_source(tmp_path: Path, bug: str, rule: str) -> None:
     simulated = without_audits(simulate(read_regression(SHRUNK / f"{bug}.json").plan))
     verdict = analyze_simulated(RunStore(tmp_path), simulated, "", check_seconds=60).overall

@@ -11,11 +11,10 @@ from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Invalid, Valid
 from hearsay.lab.exploration.swarm import sample_plan
 from hearsay.lab.faults import SIMULATED_FAULTS
-from hearsay.lab.simulated.mutants import CORRECT
 from hearsay.lab.simulated.run import SimulationResult, simulate
 from hearsay.nemesis.plan import FaultTiming
 from hearsay.planning.faults import plan_faults
-from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant
+from hearsay.system_under_test.gossip_raft.runtime.planted_bugs import CORRECT, PlantedBug
 
 RESTLESS: Final = FaultTiming(
     first_ns=SECOND,
@@ -37,7 +36,7 @@ class Campaign:
     reads: str | None = None
     node: Mapping[str, int | str | None] = field(default_factory=dict)
 
-    def run(self, seed: int, mutant: Mutant = CORRECT) -> SimulationResult:
+    def run(self, seed: int, mutant: PlantedBug = CORRECT) -> SimulationResult:
         given = {
             "workload": self.workload,
             "nodes": self.nodes,

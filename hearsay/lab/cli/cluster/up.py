@@ -31,7 +31,7 @@ from hearsay.system_under_test.gossip_raft.runtime.configuration import (
 )
 from hearsay.system_under_test.gossip_raft.runtime.disk.storage import IDENTITY
 from hearsay.system_under_test.gossip_raft.runtime.errors import ConfigurationError
-from hearsay.system_under_test.gossip_raft.runtime.mutants import ZOO
+from hearsay.system_under_test.gossip_raft.runtime.planted_bugs import BUGS
 from hearsay.system_under_test.processes.child import UnexpectedExit
 from hearsay.system_under_test.processes.ports import ReservedPort
 
@@ -54,8 +54,8 @@ def up(
         EnvironmentFailure: A port is taken, or a process does not start.
     """
     require_linux()
-    if bug is not None and bug not in ZOO:
-        raise BadOption("--bug", unknown_bug_message(bug, ZOO))
+    if bug is not None and bug not in BUGS:
+        raise BadOption("--bug", unknown_bug_message(bug, BUGS))
     with wrap_os_errors(data), as_command_errors(), ExitStack() as reserved:
         data.mkdir(parents=True, exist_ok=True)
         if configuration is not None:
@@ -173,7 +173,7 @@ async def _serve(
         for node in nodes
     ]
     cluster = ClusterProcesses(config.cluster, specs, on_death, console.print)
-    gateway = GatewayProcess(config.file, data / "gateway.log", on_death, bug=bug)
+    gateway = GatewayProcess(config.file, data / "gateway.log", on_death)
     loop = asyncio.get_running_loop()
     for number in (signal.SIGINT, signal.SIGTERM):
         loop.add_signal_handler(number, stop.set)

@@ -65,7 +65,6 @@ class Gossip:
         self._rounds: deque[tuple[RequestId, Nanos, Term | None]] = deque()
         self._timeout = state.config.election_timeout_min_ns
         self._is_plain = state.config.heartbeats is HeartbeatMode.PLAIN
-        self._duplicate_proves_alive = state.rules.duplicate_proves_alive()
         self._order_members()
         state.membership_callbacks.append(self._on_membership_change)
 
@@ -144,22 +143,20 @@ class Gossip:
         the count only if we hold that version of the record. A sign of life from a leader must
         reach the election logic, so the leader's record is then appended to ``changed``.
         """
-        digests, counts_duplicates = self._digests, self._duplicate_proves_alive
+        digests = self._digests
         for theirs in digest:
             node = theirs.node
             ours = digests.get(node)
-            if ours is None or (ours is theirs and not counts_duplicates) or node == self._state.id:
+            if ours is None or ours is theirs or node == self._state.id:
                 continue
             if ours.counter != theirs.counter or ours.incarnation != theirs.incarnation:
                 continue
-            if theirs.beat > ours.beat or counts_duplicates:
-                digests[node] = theirs if theirs.beat >= ours.beat else ours
+            if theirs.beat > ours.beat:  # A repeated count is no sign of life (PROTOCOL D8.3).
+                digests[node] = theirs
                 if node != source:
                     self.failure_detector.mark_alive(node)
                 record = self.records[node]
-                # The node claims to lead, or it is our leader and has not said otherwise.
-                is_leader = node in (record.leader, self._state.leader)
-                if is_leader and not any(new is record for _, new in changed):
+                if record.leader == node and not any(new is record for _, new in changed):
                     changed.append((record, record))
 
     def on_heartbeat(self, message: Message, heartbeat: Heartbeat) -> None:

@@ -35,14 +35,12 @@ class PendingPull:
         term: The puller's term.
         deadline: The time by which we must answer. It starts as the end of the allowed wait, and
             moves earlier when our commit point gets ahead of the puller's.
-        matched: True if both logs had the same end when the pull arrived.
     """
 
     request: RequestId
     body: PullEntries
     term: Term
     deadline: Nanos
-    matched: bool
 
 
 class PullServer:
@@ -67,8 +65,7 @@ class PullServer:
         """Hold a pull until we have something new to send. It replaces the sender's older pull."""
         wait = min(request.wait, self._state.config.pull_wait_ns)  # Cap the sender's wait.
         deadline = Nanos(self._state.now + wait)
-        matched = request.last == self._state.log.last
-        pull = PendingPull(message.request, request, message.term, deadline, matched)
+        pull = PendingPull(message.request, request, message.term, deadline)
         self._pending[NodeId(message.source)] = pull
         self._last_checked = None
         self.has_pending = True
@@ -123,8 +120,9 @@ class PullServer:
             assert snapshot is not None, "the log is compacted, but there is no snapshot"
             return PullTooOld(log.last, snapshot.position)
         found = log.find_position(request.last.index)
-        if not rules.log_matches(request.last, found, matched=pull.matched):
+        if not rules.log_matches(request.last, found):
             return PullMismatch(log.last, log.term_ends, log.base)
-        limits = rules.batch_limits(request.entries_max, self._state.config.batch_bytes_max)
-        entries = log.batch_after(request.last.index, *limits)
+        entries = log.batch_after(
+            request.last.index, request.entries_max, self._state.config.batch_bytes_max
+        )
         return PulledEntries(request.last, entries, log.last, self._state.advertised_commit)

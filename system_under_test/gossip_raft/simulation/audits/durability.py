@@ -183,7 +183,7 @@ class DurabilityAudit:
             directory, owner, lambda _: None, SimulatedClock(auditor.scheduler), files=files
         )
         try:
-            found = auditor.parts.wrap_storage(storage).load()
+            found = storage.load()
         except StorageError as error:
             raise Broken(audit, f"{when} it could not start: {error}") from error
         if found not in auditor.on_disk[node]:

@@ -199,8 +199,8 @@ class _ObservedNode(Node):
         super().on_persisted()
         self._auditor.audit(self._auditor.after_persisted)
 
-    def apply(self, entry: Entry, *, is_stopping: bool = False) -> None:
-        super().apply(entry, is_stopping=is_stopping)
+    def apply(self, entry: Entry) -> None:
+        super().apply(entry)
         self._auditor.audit(self._auditor.after_apply, entry)
 
     def take_ready(self) -> Ready:

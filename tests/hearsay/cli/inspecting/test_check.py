@@ -220,7 +220,7 @@ def test_explain_takes_files_and_says_where_times_are_none(tmp_path: Path) -> No
 NEVER_NEEDED = (
     *("numba", "scipy", "networkx", "hypothesis", "grpc", "rich.progress"),
     *("hearsay.analysis.stored_run", "hearsay.nemesis", "hearsay.workloads.bank"),
-    "hearsay.system_under_test.gossip_raft.mutants",
+    "hearsay.system_under_test.gossip_raft.runtime.planted_bugs",
 )
 NOT_FOR_OBJECTS = (
     *("numpy", "hearsay.system_under_test.gossip_raft"),

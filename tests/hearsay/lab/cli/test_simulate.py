@@ -16,7 +16,7 @@ from hearsay.runs.store import RunStore
 from tests.commands import command, hearsay, hearsay_here
 from tests.processes import ROOT, TIMEOUT_S
 
-FAILING: Final = ("--workload", "append", "--bug", "read-skew", "--time", "3")
+FAILING: Final = ("--workload", "register", "--bug", "stale-read", "--time", "3")
 """Options with which a run fails quickly, whatever its seed."""
 
 

@@ -14,7 +14,6 @@ from hearsay.checker.liveness import check_liveness
 from hearsay.checker.verdict import Invalid
 from hearsay.histories.cluster.event import Settled, Wait
 from hearsay.lab.cluster.settling import pending_waits, unsettled_reason
-from hearsay.lab.exploration.explorers import plan_for_mutant
 from hearsay.lab.exploration.swarm import sample_plan
 from hearsay.lab.simulated.run import simulate
 from hearsay.system_under_test.gossip_raft.core.messages import GossipRecord, Status
@@ -24,9 +23,10 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     Position,
     Term,
 )
-from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from tests.system_under_test.gossip_raft.records import at, record
 from tests.tiers import full_after
+from tests.zoo.catalogue import CATALOGUE
+from tests.zoo.guided_swarm import plan_for_mutant
 
 pytestmark = pytest.mark.deep
 
@@ -185,6 +185,7 @@ def test_removed_nodes_learners_and_lost_disks_are_reported() -> None:
         ],
     ),
 )
+@pytest.mark.usefixtures("zoo")
 def test_a_bug_that_keeps_a_cluster_from_rest_is_explained(bug: str, message: str) -> None:
     for seed in range(40):
         plan = plan_for_mutant(seed, CATALOGUE[bug], guided=seed % 2 == 0)

@@ -39,7 +39,7 @@ def test_correct_nodes_bear_priorities_and_a_stored_run_can_be_run_again(
 def test_a_seed_chooses_only_faults_that_are_possible_with_the_given_nodes(
     explorer: str, nodes: int
 ) -> None:
-    plans = [explorer_of(explorer)(seed, {"nodes": nodes}, ()) for seed in range(len(PAIRED))]
+    plans = [explorer_of(explorer)(seed, {"nodes": nodes}) for seed in range(len(PAIRED))]
     assert {plan.options.nodes for plan in plans} == {nodes}
     assert any(plan.options.faults for plan in plans)
 

@@ -20,7 +20,6 @@ from hearsay.histories.op import ProcessId
 from hearsay.histories.pairing import pair_events
 from hearsay.lab.cluster.requests import outcome_of, request_of
 from hearsay.lab.cluster.settling import unsettled_reason
-from hearsay.lab.simulated.mutants import CORRECT
 from hearsay.nemesis.controls import Controls
 from hearsay.nemesis.errors import NemesisError
 from hearsay.nemesis.fault import Fault
@@ -31,8 +30,7 @@ from hearsay.system_under_test.gossip_raft.core.client_session import (
     SessionTimeouts,
 )
 from hearsay.system_under_test.gossip_raft.core.types import ClientId
-from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant
-from hearsay.system_under_test.gossip_raft.runtime.mutants import parts_of
+from hearsay.system_under_test.gossip_raft.runtime.planted_bugs import CORRECT, PlantedBug
 from hearsay.system_under_test.gossip_raft.simulation.clients import SimulatedClient
 from hearsay.system_under_test.gossip_raft.simulation.cluster import (
     ClusterOptions,
@@ -55,7 +53,7 @@ class ClusterMachine(RuleBasedStateMachine):
     2. When everything is healed, the nodes come to agree, and what clients saw is linearizable.
     """
 
-    nodes: ClassVar[Mutant] = CORRECT
+    nodes: ClassVar[PlantedBug] = CORRECT
     steps: ClassVar[list[str]] = []
     """The steps of the latest example; after a failure, that is the smallest failing one."""
 
@@ -159,7 +157,7 @@ class ClusterMachine(RuleBasedStateMachine):
         self.cluster = cluster = SimulatedCluster(
             cluster_options,
             lambda name: derive_rng(seed, "world", name),
-            parts=parts_of(self.nodes),
+            parts=self.nodes.parts,
         )
         cluster.on_death = lambda node, status, _: self.deaths.append(f"{node}: {status}")
         for worker in range(WORKERS):

@@ -18,7 +18,7 @@ from hearsay.histories.journal import encode_event
 from hearsay.lab.exploration.swarm import sample_plan
 from hearsay.lab.simulated.run import SimulationResult, simulate
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
-from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant
+from hearsay.system_under_test.gossip_raft.runtime.planted_bugs import PlantedBug
 
 SEEDS = 2
 
@@ -48,7 +48,7 @@ def lines(simulated: SimulationResult) -> Iterator[bytes]:
 
 def digest(planted: str) -> str:
     """Return a hash of a few simulated runs whose nodes use the class ``PLANTED[planted]``."""
-    mutant = Mutant(name=planted, summary="", breaks=(), rules=PLANTED[planted])
+    mutant = PlantedBug(name=planted, summary="", rules=PLANTED[planted])
     message = blake2b()
     for seed in range(SEEDS if planted == "nothing" else 1):
         for line in lines(simulate(sample_plan(seed, {"time_s": 5.0}), mutant)):

@@ -21,10 +21,10 @@ from hearsay.histories.cluster.event import Completed, FaultBegan, FaultEnded
 from hearsay.histories.cluster.trace import Booted, NodeEvent, SnapshotInstalled
 from hearsay.lab.simulated.run import SimulationResult
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
-from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
-from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant
+from hearsay.system_under_test.gossip_raft.runtime.planted_bugs import PlantedBug
 from tests.system_under_test.gossip_raft.campaign import COMPACTING, Campaign
 from tests.system_under_test.gossip_raft.watched import QUICK
+from tests.zoo.catalogue import CATALOGUE
 
 SEEDS_PER_BUG: Final = 40
 
@@ -60,7 +60,7 @@ class NeverLapses(Rules):
         return Nanos(10 * follower_lease)
 
 
-NEVER_LAPSES: Final = Mutant(name="never-lapses", summary="", breaks=(), rules=NeverLapses)
+NEVER_LAPSES: Final = PlantedBug(name="never-lapses", summary="", rules=NeverLapses)
 
 
 def events_of(runs: Sequence[SimulationResult], kind: type[NodeEvent]) -> list[NodeEvent]:
@@ -150,10 +150,10 @@ def test_every_topology_survives_loss(node: dict[str, int | str | None], depth: 
         (CATALOGUE["changes-before-own-commit"], CHURNING, "one membership change at a time"),
         (CATALOGUE["removed-still-counted"], replace(CHURNING, nodes=4), "commit rule"),
     ],
-    ids=lambda of: of.name if isinstance(of, Mutant) else "",
+    ids=lambda of: of.name if isinstance(of, PlantedBug) else "",
 )
 def test_a_bug_is_found_by_its_symptom_within_a_few_seeds(
-    mutant: Mutant, campaign: Campaign, symptom: str
+    mutant: PlantedBug, campaign: Campaign, symptom: str
 ) -> None:
     # The other bugs of the zoo have directed schedules: see tests/zoo/transcripts.
     for seed in range(SEEDS_PER_BUG):

@@ -11,7 +11,7 @@ from hearsay.lab.simulated.run import simulate
 from hearsay.runs.options import GivenOptions
 from hearsay.system_under_test.gossip_raft.core.messages import Consistency
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
-from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant
+from hearsay.system_under_test.gossip_raft.runtime.planted_bugs import PlantedBug
 
 
 class SharesLease(Rules):
@@ -37,7 +37,7 @@ class SharesLease(Rules):
 def test_only_checked_reads_that_use_the_lease_are_stale(
     reads: str, rules: type[Rules], is_stale: bool
 ) -> None:
-    mutant = Mutant(name="test", summary="", breaks=(), rules=rules)
+    mutant = PlantedBug(name="test", summary="", rules=rules)
     given: GivenOptions = {
         "workload": "register",
         "nodes": 3,

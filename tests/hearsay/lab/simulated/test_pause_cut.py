@@ -9,7 +9,7 @@ from hearsay.checker.verdict import Invalid, Valid
 from hearsay.lab.exploration.swarm import sample_plan
 from hearsay.lab.simulated.run import simulate
 from hearsay.runs.options import GivenOptions
-from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
+from tests.zoo.catalogue import CATALOGUE
 
 
 @pytest.mark.full

@@ -21,7 +21,7 @@ from hearsay.nemesis.kinds import variants_of
 from hearsay.runs.provenance import new_record
 from hearsay.runs.store import RunStore
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
-from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant
+from hearsay.system_under_test.gossip_raft.runtime.planted_bugs import PlantedBug
 from tests.hearsay.lab.simulated.determinism import PLANTED, lines
 from tests.hearsay.stored import store_run
 from tests.processes import python
@@ -33,7 +33,7 @@ class NobodyLeads(Rules):
         return False
 
 
-NOBODY_LEADS = Mutant(name="nobody-leads", summary="", breaks=(), rules=NobodyLeads)
+NOBODY_LEADS = PlantedBug(name="nobody-leads", summary="", rules=NobodyLeads)
 
 
 @pytest.mark.full

@@ -13,11 +13,11 @@ from hearsay.base.units import MS
 from hearsay.nemesis.fault import Fault
 from hearsay.nemesis.faults.network import Isolate
 from hearsay.nemesis.target import Leader
-from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from hearsay.system_under_test.gossip_raft.simulation.cluster import ClusterOptions
 from tests.hearsay.lab.simulated.cluster_machine import NAMED, ClusterMachine
 from tests.nemesis.any_fault import faults
 from tests.system_under_test.gossip_raft.simulation.strategies import cluster_options
+from tests.zoo.catalogue import CATALOGUE
 
 STEPS_MAX: Final = 12
 FAULT_FREE: Final = ClusterOptions(

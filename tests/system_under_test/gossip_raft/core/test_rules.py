@@ -18,7 +18,6 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
     GossipRecord,
     Heartbeat,
     HeartbeatReply,
-    Lost,
     Message,
     RequestVote,
     Vote,
@@ -141,8 +140,8 @@ def test_a_log_is_cut_only_for_a_higher_last_term() -> None:
 
 
 def test_entries_are_taken_only_where_the_log_ends() -> None:
-    assert RULES.accepts_pulled_entries(at(1, 2), at(1, 2), Term(1), Term(1))
-    assert not RULES.accepts_pulled_entries(at(1, 2), at(1, 1), Term(1), Term(1))
+    assert RULES.accepts_pulled_entries(at(1, 2), at(1, 2))
+    assert not RULES.accepts_pulled_entries(at(1, 2), at(1, 1))
 
 
 def chosen(
@@ -306,19 +305,7 @@ def test_a_snapshot_is_installed_only_if_it_moves_the_commit_point_forward() -> 
     assert not RULES.installs_snapshot(at(2, 2), LogIndex(3))
 
 
-def test_a_snapshot_stands_where_the_state_machine_does() -> None:
-    assert RULES.compaction_point(LogIndex(3), LogIndex(7)) == 3
-
-
 # --- smaller decisions -------------------------------------------------------------
-
-
-def test_only_a_higher_term_is_adopted_and_it_ends_every_leadership() -> None:
-    message = Message("b", "a", RequestId(1), Term(5), (), Heartbeat())
-    assert RULES.adopts_term(message, Term(5), Term(4))
-    assert not RULES.adopts_term(message, Term(5), Term(5))
-    assert not RULES.adopts_term(message, Term(4), Term(5))
-    assert RULES.steps_down(message, is_leader=True)
 
 
 def test_an_answer_belongs_to_the_election_that_requested_it() -> None:
@@ -332,31 +319,15 @@ def test_an_election_time_out_is_drawn_between_its_limits() -> None:
     assert sampled == set(range(10, 21))
 
 
-def test_silence_is_minded_in_every_term() -> None:
-    assert RULES.campaigns_on_timeout(Term(0))
-    assert RULES.campaigns_on_timeout(Term(7))
-
-
 def test_a_leader_needs_a_majority_in_touch() -> None:
     assert RULES.has_active_quorum(3, 5)
     assert not RULES.has_active_quorum(2, 5)
 
 
-def test_a_record_repeated_is_no_sign_of_life() -> None:
-    assert not RULES.duplicate_proves_alive()
-
-
 def test_entries_are_given_only_after_the_very_entry_that_is_requested() -> None:
-    assert RULES.log_matches(at(1, 2), at(1, 2), matched=False)
-    assert not RULES.log_matches(at(1, 2), at(2, 2), matched=True)
-    assert not RULES.log_matches(at(1, 2), None, matched=True)
-
-
-def test_a_client_waits_for_the_very_entry_and_hears_nothing_definite_when_leadership_ends() -> (
-    None
-):
-    assert RULES.waiter_key(at(2, 3)) != RULES.waiter_key(at(1, 3))
-    assert isinstance(RULES.answer_on_step_down(at(2, 3)), Lost)
+    assert RULES.log_matches(at(1, 2), at(1, 2))
+    assert not RULES.log_matches(at(1, 2), at(2, 2))
+    assert not RULES.log_matches(at(1, 2), None)
 
 
 def test_an_answer_confirms_only_in_the_leaders_own_term() -> None:
@@ -365,27 +336,9 @@ def test_an_answer_confirms_only_in_the_leaders_own_term() -> None:
     assert not RULES.is_confirmation(answer, Term(1))
 
 
-def test_a_leader_has_stepped_down_when_its_own_record_says_so() -> None:
-    own_word = structs.replace(record(A), leader=A)
-    assert not RULES.has_stepped_down(own_word)
-    assert RULES.has_stepped_down(structs.replace(own_word, leader=None))
-    assert RULES.has_stepped_down(structs.replace(own_word, leader=B))
-
-
-def test_everything_is_saved_before_any_message_leaves() -> None:
-    requests = RequestVote(Term(2), at(1, 1), pre_vote=False)
-    assert RULES.persists_before_send([Heartbeat(), requests])
-    assert RULES.persists_before_send([])
-
-
 def test_a_pull_is_answered_when_either_log_or_term_differs() -> None:
-    assert not RULES.ends_long_poll(at(1, 2), at(1, 2), Term(1), Term(1))
-    assert RULES.ends_long_poll(at(1, 2), at(1, 3), Term(1), Term(1))
-    assert RULES.ends_long_poll(at(1, 2), at(1, 1), Term(1), Term(1))
-    assert RULES.ends_long_poll(at(1, 2), at(2, 2), Term(1), Term(1))
+    assert not RULES.ends_long_poll(at(1, 2), at(1, 2))
+    assert RULES.ends_long_poll(at(1, 2), at(1, 3))
+    assert RULES.ends_long_poll(at(1, 2), at(1, 1))
+    assert RULES.ends_long_poll(at(1, 2), at(2, 2))
     assert RULES.ends_long_poll(at(1, 2), at(1, 2), Term(1), Term(2))
-
-
-def test_a_read_waits_for_all_that_is_committed_and_ends_with_the_leadership() -> None:
-    assert RULES.read_index(LogIndex(5), applied=LogIndex(3)) == 5
-    assert RULES.drops_reads_on_step_down()

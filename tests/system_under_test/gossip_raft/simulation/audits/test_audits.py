@@ -28,6 +28,7 @@ from hearsay.system_under_test.gossip_raft.core.leadership.election import Elect
 from hearsay.system_under_test.gossip_raft.core.leadership.quorum import Quorum
 from hearsay.system_under_test.gossip_raft.core.leadership.transfer import LeadershipTransfer
 from hearsay.system_under_test.gossip_raft.core.log.log import Log
+from hearsay.system_under_test.gossip_raft.core.node import Node
 from hearsay.system_under_test.gossip_raft.core.replication.puller import Puller
 from hearsay.system_under_test.gossip_raft.core.replication.recovery import Recovery
 from hearsay.system_under_test.gossip_raft.core.requests.reads import Reads
@@ -81,12 +82,14 @@ MISTAKES: Final = {
     Audit.DISK_ERRORS: Mistake(
         FileStorage._on_write_done, "if error is not None", "if False", "disk:fail-sync"
     ),
-    Audit.TERMS: Mistake(Rules.adopts_term, "seen_term > term", "seen_term > term + 1"),
+    Audit.TERMS: Mistake(
+        Node._handle_envelope, "seen_term > state.term", "seen_term > state.term + 1"
+    ),
     Audit.VOTES: Mistake(Rules.log_is_up_to_date, "candidate_last >= own_last", "True"),
-    Audit.CAMPAIGNS: Mistake(Rules.needs_pre_vote, "not is_transfer", "False"),
+    Audit.CAMPAIGNS: Mistake(Elections.tick, "_begin_pre_vote", "_begin_election"),
     Audit.ELECTED: Mistake(Elections._tally_votes, "state.propose(session=None, commands=())", ""),
     Audit.PROMISES: Mistake(Rules.may_have_granted_lease, "incarnation > 1", "False", "kill:loop"),
-    Audit.ELECTION_TIMER: Mistake(Rules.campaigns_on_timeout, "del term", "return term == 0"),
+    Audit.ELECTION_TIMER: Mistake(Elections.tick, "self._is_voter()", "state.term == 0"),
     Audit.CHECK_QUORUM: Mistake(Quorum.tick, "contact >= since", "True"),
     Audit.PULLS: Mistake(Rules.log_matches, "puller_last == found", "found is not None"),
     Audit.PULLING: Mistake(
@@ -99,7 +102,9 @@ MISTAKES: Final = {
     Audit.COMMIT_POINT: Mistake(
         Puller.on_pulled_entries, "pulled.commit.index", "pulled.last.index"
     ),
-    Audit.SNAPSHOTS: Mistake(Rules.membership_in_snapshot, "return current", "return Membership()"),
+    Audit.SNAPSHOTS: Mistake(
+        NodeState.take_snapshot, "self.memberships.at(position.index)", "Membership()"
+    ),
     Audit.SAME_STATE: Mistake(
         StateMachine.apply, "session.sequence, position", "id(self), position"
     ),
@@ -122,9 +127,9 @@ MISTAKES: Final = {
     Audit.LEASE: Mistake(
         LeadershipTransfer.advance, "self._lease.release()", "pass", "membership:transfer"
     ),
-    Audit.ANSWERS: Mistake(Rules.answer_on_step_down, "return Lost(", "return Unavailable("),
+    Audit.ANSWERS: Mistake(Writes._on_step_down, "Lost(", "Unavailable("),
     Audit.REFUSALS: Mistake(Writes.on_applied, "self._waiter_count -= len(waiters)", "pass"),
-    Audit.NO_REQUEST_WAITS: Mistake(Rules.drops_reads_on_step_down, "return True", "return False"),
+    Audit.NO_REQUEST_WAITS: Mistake(Reads._on_step_down, "in self.waiting", "in ()"),
     Audit.SESSIONS: Mistake(ClientSession.begin, "self._sequence += 1", "self._sequence = 1"),
     Audit.OUTCOMES: Mistake(ClientSession._give_up, " or operation.in_doubt", ""),
     Audit.CODEC: Mistake(Codec._fill_envelope, "envelope.hears = message.hears", "pass"),

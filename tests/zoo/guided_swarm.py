@@ -9,33 +9,34 @@ from __future__ import annotations
 
 import random
 from collections.abc import Collection
-from dataclasses import dataclass, replace
-from typing import Final, TypeAlias
+from dataclasses import replace
+from functools import partial
+from typing import Final
 
 from msgspec import structs
 
-from hearsay.base.units import MS, PPM, SECOND
-from hearsay.lab.cluster.tuning import ENTRIES_BYTES_MAX, sample_setting
+from hearsay.base.seeds import derive_rng
+from hearsay.base.units import MS, SECOND
+from hearsay.lab.exploration.draft import (
+    COMPACTION_SETTINGS,
+    PlanDraft,
+    sample_byte_limits,
+    sample_compaction,
+    with_large_drift_bound,
+)
+from hearsay.lab.exploration.explorers import Explorer
+from hearsay.lab.exploration.swarm import sample_plan
+from hearsay.lab.simulated.plan import Plan
 from hearsay.nemesis.plan import FaultTiming
-from hearsay.runs.options import RunOptions
+from hearsay.runs.options import GivenOptions
 from hearsay.runs.system_table import BUILT_IN, SYSTEMS
 from hearsay.system_under_test.gossip_raft.core.messages import Consistency
-from hearsay.system_under_test.gossip_raft.mutants.mutant import Need
-from hearsay.system_under_test.gossip_raft.runtime.limits import Limits
-from hearsay.system_under_test.gossip_raft.simulation.churn import ChurnOptions
-from hearsay.system_under_test.gossip_raft.simulation.cluster import (
-    SETTLE_MAX_NS,
-    SIMULATED_LIMITS,
-    ClockOptions,
-)
 from hearsay.system_under_test.gossip_raft.simulation.disk import DiskOptions
 from hearsay.system_under_test.gossip_raft.simulation.network import NetworkOptions
 from hearsay.system_under_test.gossip_raft.simulation.route import LinkNoise
 from hearsay.workloads.options import Setting
-
-NodeSettings: TypeAlias = dict[str, int | str | None]
-"""Fields of ``NodeConfig`` that differ from its defaults."""
-
+from tests.zoo.catalogue import CATALOGUE
+from tests.zoo.mutant import Mutant, Need
 
 FAULTS_FOR: Final[dict[Need, tuple[str, ...]]] = {
     Need.ELECTION: ("kill", "partition"),
@@ -66,8 +67,6 @@ also stays visible for longer, since it takes a new write to overwrite it.
 """
 OVERLAPPING_FAULTS_MAX: Final = 3
 """The limit on simultaneous faults when a bug needs overlapping faults."""
-COMPACTION_SETTINGS: Final = ("snapshot_entries_max", "log_keep", "snapshot_chunk_bytes")
-"""The names of the node settings that the function ``sample_compaction`` chooses at random."""
 WORKLOADS_FOR: Final[dict[Need, tuple[str, ...]]] = {
     Need.TRANSACTIONS: ("append",),
     Need.BATCHES: ("bank",),
@@ -88,31 +87,33 @@ OPTIONS_FOR: Final[dict[Need, dict[str, Setting]]] = {
 """Maps each trigger of bugs (``Need``) to the workload and client options that bring it about."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class PlanDraft:
-    """The settings of a simulated run as sampled from its seed, before its faults are planned.
+def plan_for_mutant(
+    seed: int, mutant: Mutant | None, *, guided: bool, explorer: Explorer = sample_plan
+) -> Plan:
+    """Sample a plan from ``seed`` for nodes with the bug ``mutant`` (``None``: correct nodes).
 
-    Attributes:
-        rare_event_probability: The probability of something unusual, such as a long delay, for each
-            message and each start of a node.
-        forwarding: True if clients let any node forward their writes to the leader.
-        encodes, limits, churn, settle_max_ns: See ``ClusterOptions``.
-        concurrent_faults: The number of faults that may be active at the same time.
+    If ``guided`` is true, the plan favours the circumstances that trigger the bug. For correct
+    nodes, the seed picks a bug of the zoo whose triggers are used instead. Explorers other than
+    ``sample_plan`` choose their own circumstances, and only get enough nodes.
     """
+    suspected = list(CATALOGUE.values())[seed % len(CATALOGUE)] if mutant is None else mutant
+    bug = None if mutant is None else mutant.name
+    if guided and suspected.needs:
+        nodes = None if suspected.nodes_min <= 3 else suspected.nodes_min
+        given = {"bug": bug, "nodes": nodes}
+        return (
+            guided_plan(seed, given, suspected.needs)
+            if explorer is sample_plan
+            else explorer(seed, given)
+        )
+    nodes = None if suspected.nodes_min <= 3 else suspected.nodes_min + seed % 3
+    return explorer(seed, {"bug": bug, "nodes": nodes})
 
-    options: RunOptions
-    node: NodeSettings
-    network: NetworkOptions
-    disk: DiskOptions
-    clock: ClockOptions
-    pace: FaultTiming
-    rare_event_probability: float
-    forwarding: bool
-    concurrent_faults: int
-    encodes: bool
-    limits: Limits = SIMULATED_LIMITS
-    churn: ChurnOptions | None = None
-    settle_max_ns: int = SETTLE_MAX_NS
+
+def guided_plan(seed: int, given: GivenOptions, needs: Collection[Need]) -> Plan:
+    """Sample a plan like ``sample_plan``, but make ``needs`` likely."""
+    rng = derive_rng(seed, "suspicion")
+    return sample_plan(seed, given, adjust=partial(bias_toward_triggers, rng, needs))
 
 
 def bias_toward_triggers(
@@ -301,32 +302,3 @@ def _with_reliable_io(rng: random.Random, draft: PlanDraft) -> PlanDraft:
         rare_event_probability=0.0,
         concurrent_faults=1,
     )
-
-
-def with_large_drift_bound(draft: PlanDraft) -> PlanDraft:
-    """Set the nodes' limit on clock drift to 90%, and let clocks drift up to that limit.
-
-    A correct leader shortens its lease by 90% to be safe. One that shortens it too little then
-    keeps answering reads long after its lease should have ended.
-    """
-    bound_ppm = 900_000
-    # Two clocks that drift at this rate in opposite directions are just within the limit.
-    drift_ppm = bound_ppm * PPM // (2 * PPM + bound_ppm)
-    return replace(
-        draft,
-        node=draft.node | {"clock_drift_max_ppm": bound_ppm},
-        clock=ClockOptions(drift_max_ppm=drift_ppm),
-    )
-
-
-def sample_compaction(rng: random.Random) -> NodeSettings:
-    """Pick random snapshot settings that make nodes compact their logs all the time."""
-    return {name: sample_setting(rng, name) for name in COMPACTION_SETTINGS}
-
-
-def sample_byte_limits(rng: random.Random) -> NodeSettings:
-    """Pick byte limits for batches and uncommitted entries, so low that busy nodes hit them."""
-    return {
-        "batch_bytes_max": ENTRIES_BYTES_MAX,
-        "uncommitted_bytes_max": sample_setting(rng, "uncommitted_bytes_max"),
-    }

@@ -1,17 +1,19 @@
-"""The zoo's bugs of the runtime, and the parts of a cluster that has any bug of the zoo.
+"""The zoo's bugs of the runtime.
 
 Each of these bugs is a subclass of one part of the runtime. Their docstrings have the same parts as
-those in ``gossip_raft.mutants``.
+those of the other mutants.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 from types import MappingProxyType
 from typing import Final
+from unittest import mock
 
 from msgspec import structs
 
@@ -23,16 +25,13 @@ from hearsay.system_under_test.gossip_raft.core.client_session import (
 )
 from hearsay.system_under_test.gossip_raft.core.messages import Message, PulledEntries, ReadKeys
 from hearsay.system_under_test.gossip_raft.core.types import DurableState
-from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
-from hearsay.system_under_test.gossip_raft.mutants.durability import BelievesFailedSync
-from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant, Need
 from hearsay.system_under_test.gossip_raft.runtime.disk.snapshot_file import is_snapshot
 from hearsay.system_under_test.gossip_raft.runtime.disk.storage import FileStorage
 from hearsay.system_under_test.gossip_raft.runtime.errors import NotConnected
 from hearsay.system_under_test.gossip_raft.runtime.gateway.service import GatewayService
-from hearsay.system_under_test.gossip_raft.runtime.parts import Parts
 from hearsay.system_under_test.gossip_raft.runtime.wire.client import CONNECT_TIMEOUT_S, Connections
 from hearsay.system_under_test.gossip_raft.runtime.wire.codec import Codec, WireMessage
+from tests.zoo.mutant import Mutant, Need
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -40,15 +39,25 @@ class RuntimeMutant(Mutant):
     """One planted bug of the runtime.
 
     Attributes:
-        parts: The parts of a cluster that has the bug.
+        substitute: A wrong subclass of a part other than the storage.
+        modules: The modules that get ``substitute`` in the place of its base class.
         faults, workload, settings: The options of a live run that is likely to show the bug;
             ``settings`` are those of ``--set``.
     """
 
-    parts: Parts
+    substitute: type | None = None
+    modules: tuple[str, ...] = ()
     faults: tuple[str, ...]
     workload: str = "register"
     settings: Mapping[str, str] = field(default_factory=dict)
+
+    @contextmanager
+    def planted(self) -> Iterator[None]:
+        with ExitStack() as undo:
+            if (wrong := self.substitute) is not None:
+                for module in self.modules:
+                    undo.enter_context(mock.patch(f"{module}.{wrong.__bases__[0].__name__}", wrong))
+            yield
 
     @property
     def arguments(self) -> str:
@@ -56,18 +65,6 @@ class RuntimeMutant(Mutant):
         settings = "".join(f" --set {name}={value}" for name, value in self.settings.items())
         faults = ",".join(self.faults)
         return f"--nodes {self.nodes_min} --workload {self.workload} --faults {faults}{settings}"
-
-
-def parts_with(bug: str | None) -> Parts:
-    """Return the parts of a cluster that has ``bug``, a key of ``ZOO``, or no bug."""
-    return parts_of(ZOO[bug]) if bug else Parts()
-
-
-def parts_of(mutant: Mutant) -> Parts:
-    if isinstance(mutant, RuntimeMutant):
-        return mutant.parts
-    storage = IgnoresFailedSync if mutant.storage is BelievesFailedSync else FileStorage
-    return Parts(rules=mutant.rules, wrap_storage=mutant.storage, storage=storage)
 
 
 class SwapsPositions(Codec):
@@ -102,17 +99,6 @@ class ForgetsOffset(FileStorage):
         if has_run:
             self._end_offset = 0
         return state
-
-
-class IgnoresFailedSync(FileStorage):
-    """``BelievesFailedSync`` on files: a wrapper never learns that one of their syncs failed."""
-
-    def _append(self, record: bytes) -> None:
-        try:
-            super()._append(record)
-        except OSError:
-            self._files.sync(self._wal_fd)
-            self._end_offset += len(record)
 
 
 class SnapshotNotSynced(FileStorage):
@@ -200,6 +186,7 @@ class RetriesAsNew(GatewayService):
         return outcome
 
 
+_RAFT: Final = "hearsay.system_under_test.gossip_raft"
 _MUTANTS: Final = (
     RuntimeMutant(
         name="codec-swaps-positions",
@@ -207,7 +194,8 @@ _MUTANTS: Final = (
         breaks=("state-machine safety",),
         needs=(Need.PARTITION,),
         nodes_min=5,
-        parts=Parts(codec=SwapsPositions),
+        substitute=SwapsPositions,
+        modules=(f"{_RAFT}.runtime.wire.rpc", f"{_RAFT}.simulation.transport"),
         faults=("partition:halves",),
     ),
     RuntimeMutant(
@@ -215,7 +203,7 @@ _MUTANTS: Final = (
         summary="Records that are written after a restart have wrong checksums.",
         breaks=("durability",),
         needs=(Need.CRASH,),
-        parts=Parts(storage=ForgetsOffset),
+        storage=ForgetsOffset,
         faults=("kill:loop",),
     ),
     RuntimeMutant(
@@ -223,7 +211,7 @@ _MUTANTS: Final = (
         summary="A snapshot file is renamed into place without a sync.",
         breaks=("durability",),
         needs=(Need.COMPACTION, Need.POWER_LOSS),
-        parts=Parts(storage=SnapshotNotSynced),
+        storage=SnapshotNotSynced,
         faults=("power",),
     ),
     RuntimeMutant(
@@ -231,7 +219,7 @@ _MUTANTS: Final = (
         summary="The part of a record that a full disk has taken stays in the log.",
         breaks=("durability",),
         needs=(Need.FULL_DISK,),
-        parts=Parts(storage=LeavesPartialRecord),
+        storage=LeavesPartialRecord,
         faults=("disk:quota",),
     ),
     RuntimeMutant(
@@ -239,7 +227,7 @@ _MUTANTS: Final = (
         summary="A write that found the disk full is not tried again.",
         breaks=("liveness",),
         needs=(Need.FULL_DISK, Need.COMPACTION),
-        parts=Parts(storage=DropsRetry),
+        storage=DropsRetry,
         faults=("disk:quota",),
     ),
     RuntimeMutant(
@@ -247,7 +235,8 @@ _MUTANTS: Final = (
         summary="A client counts a request whose answer is late as never sent.",
         breaks=("linearizability",),
         needs=(Need.PARTITION, Need.PAUSE),
-        parts=Parts(connections=SlowMeansUnsent),
+        substitute=SlowMeansUnsent,
+        modules=("hearsay.lab.cluster.system", f"{_RAFT}.simulation.clients"),
         faults=("calls:drop-reply",),
     ),
     RuntimeMutant(
@@ -255,7 +244,8 @@ _MUTANTS: Final = (
         summary="The gateway repeats a write that timed out, in a new session.",
         breaks=("exactly once",),
         needs=(Need.GATEWAY, Need.PARTITION),
-        parts=Parts(gateway=RetriesAsNew),
+        substitute=RetriesAsNew,
+        modules=(f"{_RAFT}.runtime.gateway.gateway", f"{_RAFT}.simulation.clients"),
         faults=("partition:one-way",),
         workload="log",
         settings={"gateway": "true"},
@@ -264,5 +254,3 @@ _MUTANTS: Final = (
 RUNTIME_CATALOGUE: Final[Mapping[str, RuntimeMutant]] = MappingProxyType(
     {mutant.name: mutant for mutant in _MUTANTS}
 )
-ZOO: Final[Mapping[str, Mutant]] = MappingProxyType({**CATALOGUE, **RUNTIME_CATALOGUE})
-"""All planted bugs, by their names for ``--bug``."""

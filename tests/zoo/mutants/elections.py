@@ -6,14 +6,16 @@ import random
 
 from hearsay.base.names import NodeId
 from hearsay.base.units import Nanos
+from hearsay.system_under_test.gossip_raft.core.gossip.gossip import Gossip
+from hearsay.system_under_test.gossip_raft.core.leadership.election import Elections
 from hearsay.system_under_test.gossip_raft.core.messages import (
     GossipRecord,
-    Heartbeat,
     Message,
-    PeerReply,
-    RequestVote,
     Vote,
 )
+from hearsay.system_under_test.gossip_raft.core.node import Node
+from hearsay.system_under_test.gossip_raft.core.requests.reads import Reads
+from hearsay.system_under_test.gossip_raft.core.requests.writes import Writes
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
 from hearsay.system_under_test.gossip_raft.core.types import (
     InvariantViolation,
@@ -21,7 +23,14 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     RequestId,
     Term,
 )
-from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant, Need
+from hearsay.system_under_test.gossip_raft.runtime.planted_bugs import (
+    BUGS,
+    ComparesLogsByIndex,
+    IgnoresTermsOfAnswers,
+    VotesTwice,
+)
+from tests.zoo.mutant import Mutant, Need
+from tests.zoo.patch import Patch, Patched
 
 
 class VotesForAnyLog(Rules):
@@ -39,21 +48,12 @@ class VotesForAnyLog(Rules):
         return True
 
 
-class ComparesLogsByIndex(Rules):
-    """The node treats the longer log as the newer one.
-
-    Mechanism: only the last indexes are compared, not the last terms, so a long tail that was never
-        committed beats a short committed log.
-    Seen: as a deliberate bug in a model-checking study of the protocol.
-    Needs: a deposed leader with a longer tail, and an election.
-    Revealed by: leader completeness.
-    """
-
-    def log_is_up_to_date(self, candidate_last: Position, own_last: Position) -> bool:
-        return candidate_last.index >= own_last.index
+def _announced_term(message: Message) -> Term | None:
+    own = (r for r in message.gossip if r.node == message.source and r.leader == r.node)
+    return next((record.term for record in own), None)
 
 
-class AcceptsLowerTerms(Rules):
+class AcceptsLowerTerms(Patched):
     """The node follows anyone who claims to lead, even in a term that is over.
 
     Mechanism: the term of every claim is adopted, even if it is lower than the node's own.
@@ -66,36 +66,15 @@ class AcceptsLowerTerms(Rules):
         announced = _announced_term(message)
         return super().highest_term_seen(message) if announced is None else announced
 
-    def adopts_term(self, message: Message, seen_term: Term, term: Term) -> bool:
-        if _announced_term(message) is not None:
-            return seen_term != term
-        return super().adopts_term(message, seen_term, term)
-
-
-def _announced_term(message: Message) -> Term | None:
-    own = (r for r in message.gossip if r.node == message.source and r.leader == r.node)
-    return next((record.term for record in own), None)
-
-
-class VotesTwice(Rules):
-    """The node votes for every candidate of its term.
-
-    Mechanism: it ignores that it has already voted, even for itself.
-    Seen: the original implementation of gossip-Raft, where a candidate did not record its own vote.
-    Needs: two candidates in one term.
-    Revealed by: two votes, and two leaders, in one term.
-    """
-
-    def grants_vote(
-        self,
-        request: RequestVote,
-        candidate: NodeId,
-        term: Term,
-        vote: NodeId | None,
-        last: Position,
-    ) -> bool:
-        del candidate, vote
-        return request.term == term and self.log_is_up_to_date(request.last, last)
+    patches = (
+        Patch(
+            Node,
+            "_handle_envelope",
+            "seen_term > state.term",
+            "seen_term > state.term or _announced_term(message) not in (None, state.term)",
+            uses=(_announced_term,),
+        ),
+    )
 
 
 class CountsStaleVotes(Rules):
@@ -118,7 +97,7 @@ class CountsStaleVotes(Rules):
         return vote.granted
 
 
-class KeepsLeading(Rules):
+class KeepsLeading(Patched):
     """The leader goes on leading after it has voted for another candidate.
 
     Mechanism: it adopts the new term and keeps its role, so it appends entries in a term in which
@@ -128,11 +107,18 @@ class KeepsLeading(Rules):
     Revealed by: log matching; commits by a node that was not elected in the term.
     """
 
-    def steps_down(self, message: Message, *, is_leader: bool) -> bool:
-        return not (is_leader and isinstance(message.body, RequestVote))
+    patches = (
+        Patch(
+            Node,
+            "_handle_envelope",
+            "Role.FOLLOWER",
+            "state.role if state.is_leader and type(message.body) is RequestVote"
+            " else Role.FOLLOWER",
+        ),
+    )
 
 
-class HeartbeatSkipsRole(Rules):
+class HeartbeatSkipsRole(Patched):
     """The leader takes the higher term of a heartbeat, and goes on leading in that term.
 
     Mechanism: heartbeats are answered outside the main loop, so that a slow disk delays no answer.
@@ -145,31 +131,17 @@ class HeartbeatSkipsRole(Rules):
         the term.
     """
 
-    def steps_down(self, message: Message, *, is_leader: bool) -> bool:
-        return not (is_leader and isinstance(message.body, Heartbeat))
+    patches = (
+        Patch(
+            Node,
+            "_handle_envelope",
+            "Role.FOLLOWER",
+            "state.role if state.is_leader and type(message.body) is Heartbeat else Role.FOLLOWER",
+        ),
+    )
 
 
-class IgnoresTermsOfAnswers(Rules):
-    """The leader ignores the terms of answers.
-
-    Mechanism: a deposed leader takes any answer to its heartbeats as confirmation that it still
-        leads, even if the sender is in a later term by now.
-    Seen: the original implementation of gossip-Raft.
-    Needs: a deposed leader that gets answers to its own requests, but no requests from other nodes.
-    Revealed by: stale reads.
-    """
-
-    def highest_term_seen(self, message: Message) -> Term:
-        if isinstance(message.body, PeerReply):
-            return Term(0)
-        return super().highest_term_seen(message)
-
-    def is_confirmation(self, answer: Message, term: Term) -> bool:
-        del answer, term
-        return True
-
-
-class NeverElectsAgain(Rules):
+class NeverElectsAgain(Patched):
     """The nodes elect a leader once, at the beginning, and never again.
 
     Mechanism: nobody watches the leader after the first election.
@@ -178,8 +150,9 @@ class NeverElectsAgain(Rules):
     Revealed by: a cluster that stays without a leader.
     """
 
-    def campaigns_on_timeout(self, term: Term) -> bool:
-        return term == 0
+    patches = (
+        Patch(Elections, "tick", "self._is_voter()", "self._is_voter() and state.term == 0"),
+    )
 
 
 class WaitsForAll(Rules):
@@ -196,7 +169,13 @@ class WaitsForAll(Rules):
         return votes == voter_count
 
 
-class CrashesWithoutLeader(Rules):
+def _known(leader: NodeId | None) -> NodeId:
+    if leader is None:
+        raise InvariantViolation("cannot redirect the client: no leader is known")
+    return leader
+
+
+class CrashesWithoutLeader(Patched):
     """The node crashes on a client's request while it knows no leader.
 
     Mechanism: the code that names the leader to the client assumes that there is one.
@@ -205,10 +184,16 @@ class CrashesWithoutLeader(Rules):
     Revealed by: the node stops.
     """
 
-    def leader_hint(self, leader: NodeId | None) -> NodeId | None:
-        if leader is None:
-            raise InvariantViolation("cannot redirect the client: no leader is known")
-        return leader
+    patches = (
+        Patch(Reads, "on_read", "state.leader", "_known(state.leader)", uses=(_known,)),
+        Patch(
+            Writes,
+            "_forward_or_redirect",
+            "self._state.leader",
+            "_known(self._state.leader)",
+            uses=(_known,),
+        ),
+    )
 
 
 class QuorumOffByOne(Rules):
@@ -226,7 +211,7 @@ class QuorumOffByOne(Rules):
         return max(1, voter_count // 2)
 
 
-class BelievesOldNews(Rules):
+class BelievesOldNews(Patched):
     """The node mistakes a repeated old gossip record for a sign of life.
 
     Mechanism: every mention of the leader postpones the election, not only a newer record, so nodes
@@ -235,8 +220,16 @@ class BelievesOldNews(Rules):
     Revealed by: a cluster that stays without a leader.
     """
 
-    def duplicate_proves_alive(self) -> bool:
-        return True
+    patches = (
+        Patch(Gossip, "_merge_digests", " or ours is theirs", ""),
+        Patch(Gossip, "_merge_digests", "theirs.beat > ours.beat", "True"),
+        Patch(
+            Gossip,
+            "_merge_digests",
+            "] = theirs",
+            "] = theirs if theirs.beat >= ours.beat else ours",
+        ),
+    )
 
 
 class WaitsForFormerLeader(Rules):
@@ -267,7 +260,7 @@ class NoCheckQuorum(Rules):
         return True
 
 
-class NoPreVote(Rules):
+class NoPreVote(Patched):
     """The node raises its term and campaigns as soon as its timeout is over.
 
     Mechanism: nothing asks first whether the election could be won, so a node that was cut off
@@ -277,12 +270,10 @@ class NoPreVote(Rules):
     Revealed by: needless elections.
     """
 
-    def needs_pre_vote(self, *, is_transfer: bool) -> bool:
-        del is_transfer
-        return False
+    patches = (Patch(Elections, "tick", "_begin_pre_vote", "_begin_election"),)
 
 
-class AnyRequestPostpones(Rules):
+class AnyRequestPostpones(Patched):
     """The node restarts its election timeout for every vote request, even if it refuses the vote.
 
     Mechanism: the request itself is taken for a sign that somebody will lead.
@@ -290,9 +281,15 @@ class AnyRequestPostpones(Rules):
     Revealed by: a cluster that stays without a leader.
     """
 
-    def vote_request_resets_timer(self, *, granted: bool) -> bool:
-        del granted
-        return True
+    # The patch moves the call out of both conditions.
+    patches = (
+        Patch(
+            Elections,
+            "on_request_vote",
+            "        self._reset_election_timer()",
+            "self._reset_election_timer()",
+        ),
+    )
 
 
 class SameTimeout(Rules):
@@ -327,7 +324,7 @@ MUTANTS = (
     Mutant(
         name="index-only-vote",
         catalogue_ids=("M08",),
-        summary="A node treats the longer of two logs as the newer one, whatever its last term.",
+        summary=BUGS["index-only-vote"].summary,
         breaks=("leader completeness", "durability"),
         needs=(
             Need.ELECTION,
@@ -349,7 +346,7 @@ MUTANTS = (
     Mutant(
         name="votes-twice",
         catalogue_ids=("S08",),
-        summary="A node votes for every candidate in a term, even after voting for itself.",
+        summary=BUGS["votes-twice"].summary,
         breaks=("one vote a term", "election safety"),
         needs=(Need.ELECTION,),
         revealed_by=(
@@ -402,7 +399,7 @@ MUTANTS = (
     Mutant(
         name="answers-without-term",
         catalogue_ids=("S11",),
-        summary="A leader takes answers from nodes in a later term as proof that it still leads.",
+        summary=BUGS["answers-without-term"].summary,
         breaks=("linearizability",),
         needs=(
             Need.READS,

@@ -5,51 +5,28 @@ from __future__ import annotations
 from msgspec import structs
 
 from hearsay.base.units import Nanos
+from hearsay.system_under_test.gossip_raft.core.leadership.lease import Lease
 from hearsay.system_under_test.gossip_raft.core.messages import (
-    Consistency,
-    Lost,
     PutEntries,
-    Results,
-    Unavailable,
 )
+from hearsay.system_under_test.gossip_raft.core.requests.reads import Reads
+from hearsay.system_under_test.gossip_raft.core.requests.writes import Writes
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
 from hearsay.system_under_test.gossip_raft.core.types import (
     ClientId,
     Executed,
-    LogIndex,
     Position,
     Session,
     Term,
 )
-from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant, Need
-
-
-class ServesStaleReads(Rules):
-    """Every node answers linearizable reads from what it happens to have applied.
-
-    Mechanism: a local read is labeled as a linearizable one.
-    Needs: nothing, but a partition or a lagging follower makes stale reads frequent.
-    Revealed by: stale reads.
-    """
-
-    def is_local_read(self, consistency: Consistency) -> bool:
-        del consistency
-        return True
-
-
-class ReadsUnconfirmed(Rules):
-    """The leader answers reads without asking whether it still leads.
-
-    Mechanism: the heartbeat round of ReadIndex is missing.
-    Seen: etcd and Consul: Jepsen 2014.
-    Needs: a leader that is cut off while another is elected, and a client that still reaches the
-        old leader. The window is short, because a leader that hears from no majority steps down.
-    Revealed by: stale reads.
-    """
-
-    def confirms_leadership(self, confirmations: int, voter_count: int) -> bool:
-        del confirmations, voter_count
-        return True
+from hearsay.system_under_test.gossip_raft.runtime.planted_bugs import (
+    BUGS,
+    ForgetsSessions,
+    ReadsUnconfirmed,
+    ServesStaleReads,
+)
+from tests.zoo.mutant import Mutant, Need
+from tests.zoo.patch import Patch, Patched
 
 
 class LeaseIgnoresDrift(Rules):
@@ -66,19 +43,6 @@ class LeaseIgnoresDrift(Rules):
     def lease_duration(self, follower_lease: Nanos, clock_drift_max_ppm: int) -> Nanos:
         del clock_drift_max_ppm
         return follower_lease
-
-
-class ForgetsSessions(Rules):
-    """The node treats every request as a new one.
-
-    Mechanism: requests have no identity, so each retry is appended and applied again.
-    Needs: a lost or late reply, so that the client tries again.
-    Revealed by: elements appended twice; overwritten values that reappear.
-    """
-
-    def is_duplicate(self, sequence: int, last_sequence: int) -> bool:
-        del sequence, last_sequence
-        return False
 
 
 class UnboundedQueue(Rules):
@@ -99,7 +63,7 @@ class UnboundedQueue(Rules):
         return True
 
 
-class ReportsNotExecuted(Rules):
+class ReportsNotExecuted(Patched):
     """A deposed leader tells clients that their requests were not executed.
 
     Mechanism: an outcome that nobody knows is reported as a definite failure.
@@ -108,12 +72,17 @@ class ReportsNotExecuted(Rules):
     Revealed by: writes that were refused but can be read.
     """
 
-    def answer_on_step_down(self, position: Position) -> Lost | Results | Unavailable | None:
-        del position
-        return Unavailable("leadership ended, not executed")
+    patches = (
+        Patch(
+            Writes,
+            "_on_step_down",
+            'Lost("leadership ended before the entry was committed")',
+            'Unavailable("leadership ended, not executed")',
+        ),
+    )
 
 
-class ReportsExecuted(Rules):
+class ReportsExecuted(Patched):
     """A deposed leader tells clients that their requests were executed.
 
     Mechanism: when leadership ends, every waiting client gets a success answer.
@@ -121,11 +90,24 @@ class ReportsExecuted(Rules):
     Revealed by: lost writes; acknowledged entries that nobody committed.
     """
 
-    def answer_on_step_down(self, position: Position) -> Lost | Results | Unavailable | None:
-        return Results(position, (Executed(),))
+    patches = (
+        Patch(
+            Writes,
+            "_on_step_down",
+            "waiters in self._waiters.values()",
+            "position, waiters in self._waiters.items()",
+        ),
+        Patch(
+            Writes,
+            "_on_step_down",
+            'Lost("leadership ended before the entry was committed")',
+            "Results(position, (Executed(),))",
+            uses=(Executed,),
+        ),
+    )
 
 
-class AnswersByIndex(Rules):
+class AnswersByIndex(Patched):
     """The node answers a request as soon as any entry is applied at the request's index.
 
     Mechanism: requests under way are remembered by index, and kept when leadership ends. (As Raft's
@@ -134,12 +116,11 @@ class AnswersByIndex(Rules):
     Revealed by: answers by nodes that no longer lead; lost writes.
     """
 
-    def waiter_key(self, position: Position) -> Position:
-        return Position(Term(0), position.index)
-
-    def answer_on_step_down(self, position: Position) -> Lost | Results | Unavailable | None:
-        del position
-        return None
+    patches = (
+        Patch(Writes, "on_put", "setdefault(status,", "setdefault(status.index,"),
+        Patch(Writes, "on_applied", "pop(position,", "pop(position.index,"),
+        Patch(Writes, "__init__", "state.step_down_callbacks.append(self._on_step_down)", ""),
+    )
 
 
 class ReadsBeforeOwnCommit(Rules):
@@ -157,7 +138,7 @@ class ReadsBeforeOwnCommit(Rules):
         return True
 
 
-class ReadsWhatIsApplied(Rules):
+class ReadsWhatIsApplied(Patched):
     """A new leader answers reads before it has applied all committed entries.
 
     Mechanism: it waits until an entry of its term is committed, as it must, but then reads at the
@@ -168,12 +149,10 @@ class ReadsWhatIsApplied(Rules):
     Revealed by: stale reads.
     """
 
-    def read_index(self, commit: LogIndex, applied: LogIndex) -> LogIndex:
-        del commit
-        return applied
+    patches = (Patch(Reads, "_assign_read_index", "state.commit_index", "state.applied_index"),)
 
 
-class ReadsOutliveLeadership(Rules):
+class ReadsOutliveLeadership(Patched):
     """A deposed leader resumes a read that it had begun, once it leads again.
 
     Mechanism: the node accepts a read and notes its commit index, unaware that another leader has
@@ -184,11 +163,18 @@ class ReadsOutliveLeadership(Rules):
     Revealed by: stale reads.
     """
 
-    def drops_reads_on_step_down(self) -> bool:
-        return False
+    patches = (
+        Patch(Reads, "_on_step_down", "in self.waiting", "in ()"),
+        Patch(Reads, "_on_step_down", "self.waiting.clear()", ""),
+    )
 
 
-class ForwardsAsNew(Rules):
+def _as_new(put: PutEntries) -> PutEntries:
+    session = Session(ClientId(f"{put.session.client}, forwarded"), put.session.sequence)
+    return structs.replace(put, session=session)
+
+
+class ForwardsAsNew(Patched):
     """The follower forwards a request under a new client name, which defeats deduplication.
 
     Mechanism: the forwarded request has a session of its own, so the client's next try is not
@@ -197,12 +183,18 @@ class ForwardsAsNew(Rules):
     Revealed by: elements appended twice.
     """
 
-    def request_to_forward(self, put: PutEntries) -> PutEntries:
-        session = Session(ClientId(f"{put.session.client}, forwarded"), put.session.sequence)
-        return structs.replace(put, session=session)
+    patches = (
+        Patch(
+            Writes,
+            "_forward_or_redirect",
+            "(leader, put)",
+            "(leader, _as_new(put))",
+            uses=(_as_new,),
+        ),
+    )
 
 
-class LeaseAfterSleep(Rules):
+class LeaseAfterSleep(Patched):
     """The leader checks its lease by the time of its last tick.
 
     Mechanism: after a pause, the process answers a read before it looks at the clock again.
@@ -212,16 +204,14 @@ class LeaseAfterSleep(Rules):
     Revealed by: stale reads.
     """
 
-    def lease_check_time(self, now: Nanos, last_tick_at: Nanos) -> Nanos:
-        del now
-        return last_tick_at
+    patches = (Patch(Lease, "is_held", "state.now", "state.last_tick_at"),)
 
 
 MUTANTS = (
     Mutant(
         name="stale-read",
         catalogue_ids=("R24",),
-        summary="Every node answers linearizable reads from its own state, which may be stale.",
+        summary=BUGS["stale-read"].summary,
         breaks=("linearizability",),
         revealed_by=("linearizability",),
         rules=ServesStaleReads,
@@ -229,7 +219,7 @@ MUTANTS = (
     Mutant(
         name="unconfirmed-read",
         catalogue_ids=("M18",),
-        summary="The leader answers reads without confirming that it still leads.",
+        summary=BUGS["unconfirmed-read"].summary,
         breaks=("linearizability",),
         needs=(
             Need.READS,
@@ -258,7 +248,7 @@ MUTANTS = (
     Mutant(
         name="no-dedup",
         catalogue_ids=("S20",),
-        summary="A leader appends and applies a repeated request again.",
+        summary=BUGS["no-dedup"].summary,
         breaks=("exactly once", "linearizability"),
         needs=(
             Need.LOSS,

@@ -20,11 +20,10 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     Snapshot,
     Term,
 )
-from hearsay.system_under_test.gossip_raft.mutants import durability
-from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant
-from hearsay.system_under_test.gossip_raft.ports import Storage
-from hearsay.system_under_test.gossip_raft.runtime.disk.storage import DataDirectory, FileStorage
+from hearsay.system_under_test.gossip_raft.runtime.disk.storage import DataDirectory
 from tests.system_under_test.gossip_raft.records import entry
+from tests.zoo.mutant import Mutant
+from tests.zoo.mutants import durability
 
 VOTED = HardState(term=Term(2), vote=NodeId("n1"))
 SNAPSHOT = Snapshot(Position(Term(1), LogIndex(1)), 7, Membership((NodeId("n0"),)), b"image")
@@ -49,10 +48,9 @@ FOUND = {
 class Opened:
     def __init__(self, path: Path, mutant: Mutant) -> None:
         self._directory = DataDirectory(path)
-        self._files = FileStorage(
+        self.storage = mutant.storage(
             self._directory, Owner("test", NodeId("n0")), lambda error: pytest.fail(str(error))
         )
-        self.storage: Storage = mutant.storage(self._files)
 
     async def persist(self, persist: Persist) -> None:
         durable = asyncio.Event()
@@ -61,7 +59,7 @@ class Opened:
             await durable.wait()
 
     def close(self) -> None:
-        self._files.close()
+        self.storage.close()
         self._directory.close()
 
 

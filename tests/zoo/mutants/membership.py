@@ -5,8 +5,10 @@ from __future__ import annotations
 from hearsay.base.names import NodeId
 from hearsay.system_under_test.gossip_raft.core.messages import GossipRecord
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
+from hearsay.system_under_test.gossip_raft.core.state import NodeState
 from hearsay.system_under_test.gossip_raft.core.types import LogIndex, Membership, Position, Term
-from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant, Need
+from tests.zoo.mutant import Mutant, Need
+from tests.zoo.patch import Patch, Patched
 
 
 class ChangesBeforeOwnCommit(Rules):
@@ -52,7 +54,7 @@ class CountsTheRemoved(Rules):
         return True
 
 
-class StartsWithOldMembership(Rules):
+class StartsWithOldMembership(Patched):
     """The node restarts with the membership as of its stored commit point, which may be stale.
 
     Mechanism: a change of the membership takes effect when it is committed, but the commit point is
@@ -63,9 +65,9 @@ class StartsWithOldMembership(Rules):
     Revealed by: leader completeness; lost writes.
     """
 
-    def membership_at_start(self, newest: Membership, committed: Membership) -> Membership:
-        del newest
-        return committed
+    patches = (
+        Patch(NodeState, "__init__", "memberships.current", "memberships.at(self.commit_index)"),
+    )
 
 
 class TransfersTooEarly(Rules):

@@ -10,9 +10,13 @@ from msgspec import structs
 from hearsay.base.names import NodeId
 from hearsay.base.units import Nanos
 from hearsay.system_under_test.gossip_raft.core.messages import GossipRecord
+from hearsay.system_under_test.gossip_raft.core.replication.pull_server import (
+    PendingPull,
+    PullServer,
+)
+from hearsay.system_under_test.gossip_raft.core.replication.puller import Puller
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
 from hearsay.system_under_test.gossip_raft.core.types import (
-    NEVER,
     ClientId,
     Entry,
     LogIndex,
@@ -21,7 +25,8 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     Session,
     Term,
 )
-from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant, Need
+from tests.zoo.mutant import Mutant, Need
+from tests.zoo.patch import Patch, Patched
 
 
 class MergesByField(Rules):
@@ -58,7 +63,7 @@ class TruncatesOnMismatch(Rules):
         return True
 
 
-class LeaderRollsBack(TruncatesOnMismatch):
+class LeaderRollsBack(TruncatesOnMismatch, Patched):
     """The leader pulls entries and truncates its own log.
 
     Mechanism: the node sent a pull while it was a follower. The answer arrives after its election,
@@ -69,9 +74,7 @@ class LeaderRollsBack(TruncatesOnMismatch):
         "leader append-only").
     """
 
-    def may_pull(self, *, is_follower: bool) -> bool:
-        del is_follower
-        return True
+    patches = (Patch(Puller, "_may_pull", "self._state.role is Role.FOLLOWER", "True"),)
 
 
 class IgnoresIncarnation(Rules):
@@ -97,8 +100,8 @@ class PullsUnchecked(Rules):
     Revealed by: log matching; state-machine safety.
     """
 
-    def log_matches(self, puller_last: Position, found: Position | None, *, matched: bool) -> bool:
-        del puller_last, matched
+    def log_matches(self, puller_last: Position, found: Position | None) -> bool:
+        del puller_last
         return found is not None
 
 
@@ -116,7 +119,11 @@ class NeverRollsBack(Rules):
         return False
 
 
-class TakesLastTwice(Rules):
+def _with_last_twice(entries: tuple[Entry, ...]) -> tuple[Entry, ...]:
+    return (*entries, *(replace(last, index=LogIndex(last.index + 1)) for last in entries[-1:]))
+
+
+class TakesLastTwice(Patched):
     """The follower appends the last entry of every batch twice.
 
     Mechanism: an off-by-one error in slicing the pulled entries: the end index is included.
@@ -125,11 +132,15 @@ class TakesLastTwice(Rules):
     Revealed by: log matching; a write executed twice.
     """
 
-    def entries_to_append(self, entries: tuple[Entry, ...]) -> tuple[Entry, ...]:
-        if not entries:
-            return ()
-        last = entries[-1]
-        return (*entries, replace(last, index=LogIndex(last.index + 1)))
+    patches = (
+        Patch(
+            Puller,
+            "on_pulled_entries",
+            "in pulled.entries",
+            "in _with_last_twice(pulled.entries)",
+            uses=(_with_last_twice,),
+        ),
+    )
 
 
 class FirstIndexIsNone(Rules):
@@ -142,12 +153,17 @@ class FirstIndexIsNone(Rules):
     Revealed by: nodes that never converge.
     """
 
-    def log_matches(self, puller_last: Position, found: Position | None, *, matched: bool) -> bool:
+    def log_matches(self, puller_last: Position, found: Position | None) -> bool:
         number = puller_last.index - 1
-        return bool(number) and super().log_matches(puller_last, found, matched=matched)
+        return bool(number) and super().log_matches(puller_last, found)
 
 
-class RewrapsEmpty(Rules):
+def _rewrapped(entry: Entry) -> Entry:
+    is_empty = entry.commands == (Raw("{}"),)
+    return replace(entry, session=Session(ClientId("anew"), entry.index)) if is_empty else entry
+
+
+class RewrapsEmpty(Patched):
     """The follower gives a pulled entry a new session if the client wrote an empty JSON object.
 
     Mechanism: a client's object is wrapped in an entry with a session (client and sequence number).
@@ -158,16 +174,18 @@ class RewrapsEmpty(Rules):
     Revealed by: log matching.
     """
 
-    def entries_to_append(self, entries: tuple[Entry, ...]) -> tuple[Entry, ...]:
-        return tuple(
-            replace(entry, session=Session(ClientId("anew"), entry.index))
-            if entry.commands == (Raw("{}"),)
-            else entry
-            for entry in entries
-        )
+    patches = (
+        Patch(
+            Puller,
+            "on_pulled_entries",
+            "append(entry)",
+            "append(_rewrapped(entry))",
+            uses=(_rewrapped,),
+        ),
+    )
 
 
-class UnlimitedBatches(Rules):
+class UnlimitedBatches(Patched):
     """The sync source answers a pull with all entries that the puller lacks.
 
     Mechanism: batches have no limit, so a long backlog outgrows the largest message, again and
@@ -177,12 +195,21 @@ class UnlimitedBatches(Rules):
     Revealed by: a node that never converges.
     """
 
-    def batch_limits(self, entries_max: int, bytes_max: int) -> tuple[int, int]:
-        del entries_max, bytes_max
-        return 2**40, 2**60
+    patches = (
+        Patch(
+            PullServer,
+            "_build_answer",
+            "request.entries_max, self._state.config.batch_bytes_max",
+            "2**40, 2**60",
+        ),
+    )
 
 
-class TrustsOldMatch(Rules):
+class _MatchedPull(PendingPull):
+    """A pull that arrived when both logs had the same end."""
+
+
+class TrustsOldMatch(Patched):
     """The sync source answers a waiting pull without checking that the two logs still match.
 
     Mechanism: a leader holds back a follower's pull until there are more entries. Meanwhile it is
@@ -200,8 +227,21 @@ class TrustsOldMatch(Rules):
         del puller_term, term
         return last.index > puller_last.index
 
-    def log_matches(self, puller_last: Position, found: Position | None, *, matched: bool) -> bool:
-        return matched or super().log_matches(puller_last, found, matched=matched)
+    patches = (
+        Patch(
+            PullServer,
+            "on_pull",
+            "PendingPull(",
+            "(_MatchedPull if request.last == self._state.log.last else PendingPull)(",
+            uses=(_MatchedPull,),
+        ),
+        Patch(
+            PullServer,
+            "_build_answer",
+            "if not rules.log_matches",
+            "if type(pull) is PendingPull and not rules.log_matches",
+        ),
+    )
 
 
 class TakesNothingForMatch(Rules):
@@ -215,11 +255,11 @@ class TakesNothingForMatch(Rules):
     Revealed by: the commit rule; state-machine safety.
     """
 
-    def log_matches(self, puller_last: Position, found: Position | None, *, matched: bool) -> bool:
-        return found is None or super().log_matches(puller_last, found, matched=matched)
+    def log_matches(self, puller_last: Position, found: Position | None) -> bool:
+        return found is None or super().log_matches(puller_last, found)
 
 
-class WaitsForEver(Rules):
+class WaitsForEver(Patched):
     """The follower waits for the answer to its pull for as long as it takes.
 
     Mechanism: the pull has no deadline, and no other pull begins before it ends. So the node stops
@@ -229,16 +269,14 @@ class WaitsForEver(Rules):
     Revealed by: nodes that never converge.
     """
 
-    def pull_timeout(self, timeout: Nanos) -> Nanos:
-        del timeout
-        return NEVER
+    patches = (Patch(Puller, "__init__", "state.config.request_timeout_ns", "NEVER"),)
 
     def pull_retry_timeout(self, estimate: Nanos | None, minimum: Nanos, maximum: Nanos) -> Nanos:
         del estimate, minimum
         return maximum
 
 
-class PullsInCircles(Rules):
+class PullsInCircles(Patched):
     """The node pulls from nodes that are not ahead of it, even from those that pull from it.
 
     Mechanism: nodes that lost the leader choose each other, and see no reason to change.
@@ -247,9 +285,7 @@ class PullsInCircles(Rules):
     Revealed by: nodes that never converge.
     """
 
-    def may_pull_from(self, *, pulls_from_us: bool) -> bool:
-        del pulls_from_us
-        return True
+    patches = (Patch(Puller, "_may_chain", "self._gossip.pulls_from_us(peer)", "False"),)
 
     def choose_sync_source(
         self,

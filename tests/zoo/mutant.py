@@ -1,14 +1,19 @@
-"""The description of a planted bug: a wrong protocol rule or wrong storage, and what it breaks."""
+"""The description of a bug of the zoo: what it needs, and what it breaks."""
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable
+from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from enum import Enum
+from functools import cache
 
-from hearsay.system_under_test.gossip_raft.core.rules import Rules
+from hearsay.system_under_test.gossip_raft.core.ready import Persist
+from hearsay.system_under_test.gossip_raft.core.types import DurableState
 from hearsay.system_under_test.gossip_raft.ports import Storage
+from hearsay.system_under_test.gossip_raft.runtime.disk.storage import FileStorage
+from hearsay.system_under_test.gossip_raft.runtime.planted_bugs import PlantedBug
+from tests.zoo.patch import Patch, applied
 
 
 class Need(Enum):
@@ -51,17 +56,11 @@ class Need(Enum):
     OVERLAPPING_FAULTS = "several faults at once"
 
 
-def _unwrapped_storage(storage: Storage) -> Storage:
-    return storage
-
-
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Mutant:
+class Mutant(PlantedBug):
     """One planted bug of the zoo.
 
     Attributes:
-        name: Its name in ``--bug`` and in transcripts.
-        summary: The behavior of the wrong node, in one sentence.
         breaks: The names of the properties that the bug violates.
         catalogue_ids: Its numbers in the catalogue of known bugs; the package's docstring explains
             them.
@@ -72,27 +71,40 @@ class Mutant:
             invariant (such as "one vote a term"), "linearizability", "claim" (an assertion written
             in the schedule), or "in-node assertion" (a node stopped itself).
         found_by_random_runs: True if random runs find it in a reasonable time.
-        rules: Creates the ``Rules``, the object that makes the node's protocol decisions.
-        storage: Wraps the storage that the ``Host`` is given.
     """
 
-    name: str
-    summary: str
     breaks: tuple[str, ...]
     catalogue_ids: tuple[str, ...] = ()
     needs: tuple[Need, ...] = ()
     nodes_min: int = 3
     revealed_by: tuple[str, ...] = ()
     found_by_random_runs: bool = True
-    rules: Callable[[], Rules] = Rules
-    storage: Callable[[Storage], Storage] = _unwrapped_storage
 
-    def docstring_part(self, part: str) -> str:
-        """Return what the bug's class docstring says after ``part`` and a colon, or "".
+    @property
+    def patches(self) -> tuple[Patch, ...]:
+        return getattr(self.rules, "patches", ())
 
-        The parts are ``Mechanism``, ``Seen`` (if a source is known), ``Needs`` and ``Revealed by``.
-        """
-        docs = (kind.__doc__ or "" for kind in (self.rules, self.storage))
-        docstring = " ".join(next((doc for doc in docs if "Mechanism: " in doc), "").split())
-        _, _, after = docstring.partition(f"{part}: ")
-        return re.split(r" (?:Mechanism|Seen|Needs|Revealed by): ", after)[0].rstrip(".")
+    def planted(self) -> AbstractContextManager[None]:
+        return applied(self.patches)
+
+    def storage_on(self, disk: Storage) -> Storage:
+        """Return this mutant's storage, with a scripted ``disk`` in the place of the files."""
+        storage: type = self.storage
+        return disk if storage is FileStorage else _without_files(storage)(disk)
+
+
+class _ScriptedStorage(FileStorage):
+    def __init__(self, disk: Storage) -> None:
+        self._disk = disk
+
+    def load(self) -> DurableState:
+        return self._disk.load()
+
+    def persist(self, persist: Persist, on_durable: Callable[[], None]) -> None:
+        self._disk.persist(persist, on_durable)
+
+
+@cache
+def _without_files(storage: type) -> Callable[[Storage], Storage]:
+    """Return a subclass of ``storage`` in which ``super()`` leads to ``_ScriptedStorage``."""
+    return type(storage.__name__, (storage, _ScriptedStorage), {})

@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from types import MappingProxyType
 from typing import Final
+from unittest import mock
 
-from hearsay.system_under_test.gossip_raft.mutants import (
+from hearsay.system_under_test.gossip_raft.runtime.planted_bugs import BUGS
+from tests.zoo.mutant import Mutant
+from tests.zoo.mutants import (
     commitment,
     durability,
     elections,
@@ -17,7 +21,7 @@ from hearsay.system_under_test.gossip_raft.mutants import (
     transactions,
     votes,
 )
-from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant
+from tests.zoo.mutants.runtime import RUNTIME_CATALOGUE
 
 CATALOGUE: Final[Mapping[str, Mutant]] = MappingProxyType(
     {
@@ -35,3 +39,13 @@ CATALOGUE: Final[Mapping[str, Mutant]] = MappingProxyType(
         )
     }
 )
+"""The bugs of the node and its storage, each of which has a directed schedule."""
+
+ZOO: Final[Mapping[str, Mutant]] = MappingProxyType({**CATALOGUE, **RUNTIME_CATALOGUE})
+
+
+@contextmanager
+def zoo_installed() -> Iterator[None]:
+    """Let the option ``bug`` name every bug of the zoo, in this process and its forks."""
+    with mock.patch.dict(BUGS, ZOO):
+        yield

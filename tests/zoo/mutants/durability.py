@@ -1,90 +1,55 @@
-"""Planted bugs in what survives a crash: faulty wrappers around the real storage.
+"""Planted bugs in what survives a crash: faulty subclasses of the real storage.
 
-Each acts between the host and its disk, so it works on real files and on simulated ones.
+Each overrides ``load`` or ``persist``, so it also works on the disk of a directed schedule.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import replace
+from functools import partial
+from typing import Any
 
 from hearsay.base.names import NodeId
 from hearsay.system_under_test.gossip_raft.core.messages import RequestVote
 from hearsay.system_under_test.gossip_raft.core.ready import Persist
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
 from hearsay.system_under_test.gossip_raft.core.types import DurableState, LogIndex, Position, Term
-from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant, Need
-from hearsay.system_under_test.gossip_raft.ports import DamagedStorage, Storage, SyncFailed
+from hearsay.system_under_test.gossip_raft.runtime.disk.storage import FileStorage
+from hearsay.system_under_test.gossip_raft.runtime.planted_bugs import (
+    BUGS,
+    ForgetsTheWipe,
+    ForgetsVote,
+    NothingOnDisk,
+)
+from tests.directed.disk_errors import DamagedStorage, SyncFailed
+from tests.zoo.mutant import Mutant, Need
 
 
-class _StorageWrapper:
-    """A wrapper that passes every call on to the real storage."""
-
-    def __init__(self, storage: Storage) -> None:
-        self._storage = storage
-
-    def load(self) -> DurableState:
-        return self._storage.load()
-
-    def persist(self, persist: Persist, on_durable: Callable[[], None]) -> None:
-        self._storage.persist(persist, on_durable)
-
-
-class _QueuedStorage(_StorageWrapper):
+class _QueuedStorage(FileStorage):
     """Storage that queues overlapping writes, and passes them on one by one."""
 
-    def __init__(self, storage: Storage) -> None:
-        super().__init__(storage)
+    def __init__(self, *arguments: Any, **options: Any) -> None:
+        super().__init__(*arguments, **options)
         self._queue: list[tuple[Persist, Callable[[], None]]] = []
-        self._writing = False
+        self._is_passing_on = False
 
-    def _write(self, persist: Persist, on_durable: Callable[[], None] = lambda: None) -> None:
+    def _enqueue(self, persist: Persist, on_durable: Callable[[], None] = lambda: None) -> None:
         self._queue.append((persist, on_durable))
-        if not self._writing:
+        if not self._is_passing_on:
             self._write_next()
 
     def _write_next(self) -> None:
         if self._queue:
-            self._writing = True
+            self._is_passing_on = True
             persist, on_durable = self._queue.pop(0)
-            self._storage.persist(persist, lambda: self._on_written(on_durable))
+            super().persist(persist, lambda: self._on_written(on_durable))
 
     def _on_written(self, on_durable: Callable[[], None]) -> None:
-        self._writing = False
+        self._is_passing_on = False
         on_durable()
-        if not self._writing:
+        if not self._is_passing_on:
             self._write_next()
-
-
-class ForgetsVote(_StorageWrapper):
-    """The node loses its term and vote at every start; the log survives.
-
-    Mechanism: term and vote are kept in memory only.
-    Seen: model checking; PySyncObj pull request 202.
-    Needs: a node that is killed and restarted around an election.
-    Revealed by: a term that goes back; two votes in a term, and so two leaders in a term.
-    """
-
-    def load(self) -> DurableState:
-        state = self._storage.load()
-        return replace(state, hard=replace(state.hard, term=Term(0), vote=None))
-
-
-class NothingOnDisk(_StorageWrapper):
-    """The node keeps term, vote and log in memory only.
-
-    Mechanism: nothing is ever written.
-    Seen: the original implementation of gossip-Raft.
-    Needs: a node that is killed and restarted.
-    Revealed by: a log that lost durable entries; lost writes.
-    """
-
-    def load(self) -> DurableState:
-        return DurableState()
-
-    def persist(self, persist: Persist, on_durable: Callable[[], None]) -> None:
-        del persist
-        on_durable()
 
 
 class ReportsBeforeSync(_QueuedStorage):
@@ -98,9 +63,9 @@ class ReportsBeforeSync(_QueuedStorage):
     def persist(self, persist: Persist, on_durable: Callable[[], None]) -> None:
         if persist.entries:
             on_durable()
-            self._write(persist)
+            self._enqueue(persist)
         else:
-            self._write(persist, on_durable)
+            self._enqueue(persist, on_durable)
 
 
 class VotesBeforeSync(_QueuedStorage):
@@ -113,13 +78,13 @@ class VotesBeforeSync(_QueuedStorage):
 
     def persist(self, persist: Persist, on_durable: Callable[[], None]) -> None:
         if persist.entries:
-            self._write(persist, on_durable)
+            self._enqueue(persist, on_durable)
         else:
             on_durable()
-            self._write(persist)
+            self._enqueue(persist)
 
 
-class SkipsSync(_StorageWrapper):
+class SkipsSync(FileStorage):
     """The node acknowledges writes without a sync, so the last few are in memory only.
 
     Mechanism: in real systems, the operating system usually flushes such writes later, so only a
@@ -132,8 +97,8 @@ class SkipsSync(_StorageWrapper):
 
     WAITING_MAX = 8
 
-    def __init__(self, storage: Storage) -> None:
-        super().__init__(storage)
+    def __init__(self, *arguments: Any, **options: Any) -> None:
+        super().__init__(*arguments, **options)
         self._waiting: list[Persist] = []
 
     def persist(self, persist: Persist, on_durable: Callable[[], None]) -> None:
@@ -145,12 +110,12 @@ class SkipsSync(_StorageWrapper):
 
     def _flush(self, on_durable: Callable[[], None]) -> None:
         if self._waiting:
-            self._storage.persist(self._waiting.pop(0), lambda: self._flush(on_durable))
+            super().persist(self._waiting.pop(0), lambda: self._flush(on_durable))
         else:
             on_durable()
 
 
-class BelievesFailedSync(_StorageWrapper):
+class BelievesFailedSync(FileStorage):
     """The node goes on after a failed sync as if it had succeeded.
 
     Mechanism: the sync is repeated and succeeds, because the kernel has forgotten the pages that it
@@ -161,12 +126,20 @@ class BelievesFailedSync(_StorageWrapper):
 
     def persist(self, persist: Persist, on_durable: Callable[[], None]) -> None:
         try:
-            self._storage.persist(persist, on_durable)
+            super().persist(persist, on_durable)
         except SyncFailed:
             on_durable()
 
+    def _append(self, record: bytes) -> None:
+        # Real files report a failed sync here, and scripted disks in ``persist``.
+        try:
+            super()._append(record)
+        except OSError:
+            self._files.sync(self._wal_fd)
+            self._end_offset += len(record)
 
-class TruncationNotSynced(_StorageWrapper):
+
+class TruncationNotSynced(FileStorage):
     """The node truncates its log on disk only together with the next entries that it writes.
 
     Mechanism: the truncation is noted in memory, while the old tail is still on disk.
@@ -174,8 +147,8 @@ class TruncationNotSynced(_StorageWrapper):
     Revealed by: truncated entries that are back after a restart.
     """
 
-    def __init__(self, storage: Storage) -> None:
-        super().__init__(storage)
+    def __init__(self, *arguments: Any, **options: Any) -> None:
+        super().__init__(*arguments, **options)
         self._truncate_from: LogIndex | None = None
 
     def persist(self, persist: Persist, on_durable: Callable[[], None]) -> None:
@@ -186,10 +159,10 @@ class TruncationNotSynced(_StorageWrapper):
             self._truncate_from = None
         else:
             start = None
-        self._storage.persist(replace(persist, truncate_from=start), on_durable)
+        super().persist(replace(persist, truncate_from=start), on_durable)
 
 
-class TornTailAccepted(_StorageWrapper):
+class TornTailAccepted(FileStorage):
     """The node treats a partly written record as a whole one.
 
     Mechanism: a write is not atomic, and no checksum reveals that (Pillai et al., OSDI 2014). This
@@ -201,17 +174,15 @@ class TornTailAccepted(_StorageWrapper):
 
     def persist(self, persist: Persist, on_durable: Callable[[], None]) -> None:
         if not persist.entries or not persist.entries[-1].commands:
-            self._storage.persist(persist, on_durable)
+            super().persist(persist, on_durable)
             return
         last = persist.entries[-1]
         torn = (*persist.entries[:-1], replace(last, commands=()))
         rest = Persist(persist.hard, last.index, (last,))
-        self._storage.persist(
-            replace(persist, entries=torn), lambda: self._storage.persist(rest, on_durable)
-        )
+        super().persist(replace(persist, entries=torn), partial(super().persist, rest, on_durable))
 
 
-class SnapshotInPlace(_StorageWrapper):
+class SnapshotInPlace(FileStorage):
     """The node overwrites its previous snapshot in place.
 
     Mechanism: there is no second file and no rename, so for a while the disk has half of the new
@@ -222,32 +193,15 @@ class SnapshotInPlace(_StorageWrapper):
 
     def persist(self, persist: Persist, on_durable: Callable[[], None]) -> None:
         if persist.snapshot is None:
-            self._storage.persist(persist, on_durable)
+            super().persist(persist, on_durable)
             return
         image = persist.snapshot.image
         half = replace(persist.snapshot, image=image[: len(image) // 2])
         rest = Persist(persist.hard, None, (), persist.snapshot)
-        self._storage.persist(
-            replace(persist, snapshot=half), lambda: self._storage.persist(rest, on_durable)
-        )
+        super().persist(replace(persist, snapshot=half), partial(super().persist, rest, on_durable))
 
 
-class ForgetsTheWipe(_StorageWrapper):
-    """The node does not notice that its disk was lost.
-
-    Mechanism: nothing distinguishes a wiped node from one that never held anything, so it votes
-        again in terms in which it had voted, and counts towards quorums.
-    Seen: the original implementation of gossip-Raft.
-    Needs: a wiped disk.
-    Revealed by: leader completeness; lost writes.
-    """
-
-    def load(self) -> DurableState:
-        state = self._storage.load()
-        return replace(state, hard=replace(state.hard, recovering=False))
-
-
-class VotesInTwoSteps(_StorageWrapper):
+class VotesInTwoSteps(FileStorage):
     """The node writes its vote in two steps: first the term, then the candidate.
 
     Mechanism: a crash between the steps leaves the new term on disk with the vote of the old term.
@@ -259,24 +213,24 @@ class VotesInTwoSteps(_StorageWrapper):
     Revealed by: leader completeness; lost writes.
     """
 
-    def __init__(self, storage: Storage) -> None:
-        super().__init__(storage)
+    def __init__(self, *arguments: Any, **options: Any) -> None:
+        super().__init__(*arguments, **options)
         self._vote: NodeId | None = None
 
     def load(self) -> DurableState:
-        state = self._storage.load()
+        state = super().load()
         self._vote = state.hard.vote
         return state
 
     def persist(self, persist: Persist, on_durable: Callable[[], None]) -> None:
         before, vote = self._vote, persist.hard.vote
         if vote in {None, before}:
-            self._storage.persist(persist, on_durable)
+            super().persist(persist, on_durable)
             return
         self._vote = vote
         first = replace(persist, hard=replace(persist.hard, vote=before))
         rest = Persist(persist.hard, None, ())
-        self._storage.persist(first, lambda: self._storage.persist(rest, on_durable))
+        super().persist(first, partial(super().persist, rest, on_durable))
 
 
 class GrantsRepetitions(Rules):
@@ -338,7 +292,7 @@ MUTANTS = (
     Mutant(
         name="forgets-vote",
         catalogue_ids=("M11",),
-        summary="A node forgets its term and its vote when it crashes.",
+        summary=BUGS["forgets-vote"].summary,
         breaks=("election safety", "durability"),
         needs=(
             Need.CRASH,
@@ -354,7 +308,7 @@ MUTANTS = (
     Mutant(
         name="nothing-on-disk",
         catalogue_ids=("S02",),
-        summary="A node keeps its term, vote and log in memory only.",
+        summary=BUGS["nothing-on-disk"].summary,
         breaks=("durability", "leader completeness"),
         needs=(Need.CRASH,),
         revealed_by=(
@@ -517,7 +471,7 @@ MUTANTS = (
     Mutant(
         name="forgets-the-wipe",
         catalogue_ids=("S32",),
-        summary="A node that lost its disk votes and joins quorums as if it had lost nothing.",
+        summary=BUGS["forgets-the-wipe"].summary,
         breaks=("leader completeness", "durability"),
         needs=(Need.WIPED_DISK,),
         revealed_by=(

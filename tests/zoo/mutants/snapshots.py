@@ -2,20 +2,47 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-
-from hearsay.system_under_test.gossip_raft.core.log.image import SessionAnswer
+from hearsay.system_under_test.gossip_raft.core.log.digest import log_digest
+from hearsay.system_under_test.gossip_raft.core.node import Node
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
+from hearsay.system_under_test.gossip_raft.core.state import NodeState
+from hearsay.system_under_test.gossip_raft.core.state_machine import StateMachine
 from hearsay.system_under_test.gossip_raft.core.types import (
-    ClientId,
     LogIndex,
-    Membership,
     Position,
 )
-from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant, Need
+from tests.zoo.mutant import Mutant, Need
+from tests.zoo.patch import Patch, Patched
 
 
-class LabelsOneAhead(Rules):
+def _snapshot_at(index: str) -> tuple[Patch, ...]:
+    """Return patches that label snapshots with ``index``, in which {0} is the node's state."""
+    return (
+        Patch(Node, "_advance", "state.applied_index != self._last_snapshot_check", "True"),
+        Patch(Node, "_snapshot_is_due", "state.applied_index", index.format("state")),
+        Patch(
+            NodeState,
+            "take_snapshot",
+            "self.log.position_at(self.applied_index), self.applied_digest",
+            f"_label(self, {index.format('self')})",
+            uses=(_label,),
+        ),
+        # The node still keeps the entries that it has not applied.
+        Patch(
+            NodeState,
+            "_replace_snapshot",
+            "if base >",
+            "if (base := min(base, self.applied_index)) >",
+        ),
+    )
+
+
+def _label(state: NodeState, index: int) -> tuple[Position, int]:
+    rest = state.log.entries_after(state.applied_index, index - state.applied_index)
+    return state.log.position_at(index), log_digest(rest, state.applied_digest)
+
+
+class LabelsOneAhead(Patched):
     """The node labels a snapshot with the index after the last entry in it.
 
     Mechanism: the last applied index is confused with the next index to apply.
@@ -24,11 +51,10 @@ class LabelsOneAhead(Rules):
         node never applied.
     """
 
-    def compaction_point(self, applied: LogIndex, last: LogIndex) -> LogIndex:
-        return LogIndex(min(applied + 1, last))
+    patches = _snapshot_at("min({0}.applied_index + 1, {0}.log.last.index)")
 
 
-class CompactsBeyondCommit(Rules):
+class CompactsBeyondCommit(Patched):
     """The node compacts all of its log, committed or not.
 
     Mechanism: the node compacts up to its last entry instead of its last applied entry.
@@ -37,12 +63,10 @@ class CompactsBeyondCommit(Rules):
         restart.
     """
 
-    def compaction_point(self, applied: LogIndex, last: LogIndex) -> LogIndex:
-        del applied
-        return last
+    patches = _snapshot_at("{0}.log.last.index")
 
 
-class LeavesOutSessions(Rules):
+class LeavesOutSessions(Patched):
     """The node takes snapshots without the table of sessions.
 
     Mechanism: only keys and values are treated as state.
@@ -51,11 +75,7 @@ class LeavesOutSessions(Rules):
     Revealed by: a request that takes effect twice; states that differ between nodes.
     """
 
-    def answers_in_snapshot(
-        self, answers: Mapping[ClientId, SessionAnswer]
-    ) -> Mapping[ClientId, SessionAnswer]:
-        del answers
-        return {}
+    patches = (Patch(StateMachine, "image", "self._answers", "{}"),)
 
 
 class InstallsOlder(Rules):
@@ -72,7 +92,7 @@ class InstallsOlder(Rules):
         return True
 
 
-class LeavesOutMembership(Rules):
+class LeavesOutMembership(Patched):
     """The node takes snapshots without the membership.
 
     Mechanism: after a restart the members are those of the configuration file again, because the
@@ -82,14 +102,17 @@ class LeavesOutMembership(Rules):
     Revealed by: nodes that disagree on who the voters are; two quorums without a common node.
     """
 
-    def membership_in_snapshot(
-        self, current: Membership, previous: Membership, initial: Membership
-    ) -> Membership:
-        del current, previous
-        return initial
+    patches = (
+        Patch(
+            NodeState,
+            "take_snapshot",
+            "self.memberships.at(position.index)",
+            "Membership(self.config.members)",
+        ),
+    )
 
 
-class LeavesOutLastChange(Rules):
+class LeavesOutLastChange(Patched):
     """The node stores the old membership in a snapshot whose last entry is a membership change.
 
     Mechanism: the snapshot is taken as soon as an entry is applied, and the membership that the
@@ -99,11 +122,7 @@ class LeavesOutLastChange(Rules):
     Revealed by: nodes that disagree on who the voters are; two quorums without a common node.
     """
 
-    def membership_in_snapshot(
-        self, current: Membership, previous: Membership, initial: Membership
-    ) -> Membership:
-        del current, initial
-        return previous
+    patches = (Patch(NodeState, "take_snapshot", ".at(position.index)", ".at(position.index - 1)"),)
 
 
 class KeepsConflictingLog(Rules):
@@ -123,7 +142,7 @@ class KeepsConflictingLog(Rules):
         return found is not None
 
 
-class KeepsUncommittedMembership(Rules):
+class KeepsUncommittedMembership(Patched):
     """The node keeps an uncommitted membership change after a snapshot has replaced its log.
 
     Mechanism: the uncommitted entry has a higher index than the entry that set the snapshot's
@@ -133,13 +152,18 @@ class KeepsUncommittedMembership(Rules):
     Revealed by: nodes that disagree on who the voters are; two quorums without a common node.
     """
 
-    def membership_after_snapshot(
-        self, stored: Membership, own: Membership, *, is_committed: bool
-    ) -> Membership:
-        return stored if is_committed else own
+    patches = (
+        Patch(
+            NodeState,
+            "install_snapshot",
+            "reset(snapshot.membership",
+            "reset(snapshot.membership if self.memberships.current_index <= self.commit_index\n"
+            " else self.memberships.current",
+        ),
+    )
 
 
-class AppliesTwice(Rules):
+class AppliesTwice(Patched):
     """The node labels a snapshot with an index that is one too low.
 
     Mechanism: the applied index is saved before the last entry is applied, so that entry is applied
@@ -149,9 +173,7 @@ class AppliesTwice(Rules):
     Revealed by: a snapshot that differs from the result of replaying the log.
     """
 
-    def compaction_point(self, applied: LogIndex, last: LogIndex) -> LogIndex:
-        del last
-        return LogIndex(max(applied - 1, 0))
+    patches = _snapshot_at("max({0}.applied_index - 1, 0)")
 
 
 MUTANTS = (

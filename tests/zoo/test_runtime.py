@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from pathlib import Path
+from typing import TypeVar
 
 import pytest
 
@@ -30,44 +31,45 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     Snapshot,
     Term,
 )
-from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
 from hearsay.system_under_test.gossip_raft.runtime.configuration import FILE_NAME, Configuration
 from hearsay.system_under_test.gossip_raft.runtime.disk.file_ops import FileOps
 from hearsay.system_under_test.gossip_raft.runtime.disk.storage import DataDirectory, FileStorage
 from hearsay.system_under_test.gossip_raft.runtime.errors import CorruptLog, NoAnswer, NotConnected
-from hearsay.system_under_test.gossip_raft.runtime.mutants import RUNTIME_CATALOGUE, parts_with
-from hearsay.system_under_test.gossip_raft.runtime.parts import Parts
+from hearsay.system_under_test.gossip_raft.runtime.gateway.service import GatewayService
+from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections
+from hearsay.system_under_test.gossip_raft.runtime.wire.codec import Codec
 from tests.system_under_test.gossip_raft.records import entry
 from tests.system_under_test.gossip_raft.runtime.failing_files import CrashingFiles
 from tests.system_under_test.gossip_raft.runtime.wire.test_client import REQUEST, FakeNode
+from tests.zoo.catalogue import CATALOGUE
+from tests.zoo.mutants.runtime import RUNTIME_CATALOGUE
+
+Part = TypeVar("Part")
 
 N0 = NodeId("n0")
 FIRST = Position(Term(1), LogIndex(1))
 
 
-def replaced_parts(bug: str | None) -> list[object]:
-    parts, correct = parts_with(bug), Parts()
-    names = ("codec", "storage", "connections", "gateway")
-    return [getattr(parts, it) for it in names if getattr(parts, it) is not getattr(correct, it)]
+def part_with(bug: str | None, correct: type[Part]) -> type[Part]:
+    if bug is None:
+        return correct
+    wrong = RUNTIME_CATALOGUE[bug].substitute or RUNTIME_CATALOGUE[bug].storage
+    assert issubclass(wrong, correct)
+    return wrong
 
 
 @pytest.mark.parametrize("bug", RUNTIME_CATALOGUE)
-def test_a_bug_is_described_and_replaces_exactly_one_part(bug: str) -> None:
+def test_a_bug_is_described(bug: str) -> None:
     assert bug not in CATALOGUE
     assert RUNTIME_CATALOGUE[bug].summary.endswith(".")
-    (part,) = replaced_parts(bug)
+    part = part_with(bug, object)
     for heading in ("Mechanism: ", "Needs: ", "Revealed by: "):
         assert heading in (part.__doc__ or "")
 
 
-@pytest.mark.parametrize("bug", [None, "stale-read"])
-def test_other_runs_have_the_correct_parts(bug: str | None) -> None:
-    assert replaced_parts(bug) == []
-
-
 @pytest.mark.parametrize(("bug", "commit"), [(None, ORIGIN), ("codec-swaps-positions", FIRST)])
 def test_the_commit_point_that_a_puller_hears(bug: str | None, commit: Position) -> None:
-    codec = parts_with(bug).codec("test")
+    codec = part_with(bug, Codec)("test")
     pulled = PulledEntries(ORIGIN, (entry(1, 1),), last=FIRST, commit=ORIGIN)
     heard = codec.decode(codec.encode(Message("n0", "n1", RequestId(1), Term(1), (), pulled))).body
     assert isinstance(heard, PulledEntries)
@@ -109,7 +111,7 @@ async def test_the_error_of_a_request_that_a_node_got_but_does_not_answer(
     bug: str | None, error: type[Exception]
 ) -> None:
     async with FakeNode(None, silent=True).serving() as node:
-        connections = parts_with(bug).connections({N0: node.address}, "test")
+        connections = part_with(bug, Connections)({N0: node.address}, "test")
         assert await connections._peer(N0).wait_connected(timeout_s=30)
         with pytest.raises(error):
             await connections.request(REQUEST, 1.0)
@@ -126,7 +128,7 @@ async def test_the_number_of_sessions_that_send_a_write_which_gets_no_answer(
     async with FakeNode(None).serving() as node:
         configuration = Configuration(tmp_path / FILE_NAME, "test", {N0: node.address})
         timeouts = SessionTimeouts(operation=Nanos(SECOND))
-        gateway = parts_with(bug).gateway(configuration, timeouts)
+        gateway = part_with(bug, GatewayService)(configuration, timeouts)
         assert await gateway._connections._peer(N0).wait_connected(timeout_s=30)
         assert isinstance(await gateway.execute(Execute((Raw("{}"),))), CallTimedOut)
         await gateway.close()
@@ -139,7 +141,7 @@ async def test_the_number_of_sessions_that_send_a_write_which_gets_no_answer(
 @contextmanager
 def storage_in(path: Path, bug: str | None, files: FileOps = FileOps()) -> Iterator[FileStorage]:
     with closing(DataDirectory(path)) as directory:
-        storage = parts_with(bug).storage(
+        storage = part_with(bug, FileStorage)(
             directory, Owner("test", N0), lambda error: pytest.fail(str(error)), files=files
         )
         with closing(storage):

@@ -6,54 +6,21 @@ from collections.abc import Sequence
 
 from hearsay.system_under_test.gossip_raft.core.messages import (
     GossipRecord,
-    Message,
-    PullEntries,
-    UpdatePosition,
 )
+from hearsay.system_under_test.gossip_raft.core.replication.puller import Puller
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
-from hearsay.system_under_test.gossip_raft.core.types import Entry, LogIndex, Position, Term
-from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant, Need
+from hearsay.system_under_test.gossip_raft.core.types import LogIndex, Position, Term
+from hearsay.system_under_test.gossip_raft.runtime.planted_bugs import (
+    BUGS,
+    CommitsAlone,
+    CommitsOldTerms,
+    CountsAnyTerm,
+)
+from tests.zoo.mutant import Mutant, Need
+from tests.zoo.patch import Patch, Patched
 
 
-class CommitsAlone(Rules):
-    """The leader commits what it holds itself, without waiting for a majority.
-
-    Mechanism: an entry counts as committed once any one node holds it, even if that is the leader.
-        This is the extreme form of a quorum that is too small.
-    Seen: the original implementation of gossip-Raft.
-    Needs: a leader that is killed or cut off after an acknowledgement, and comes back.
-    Revealed by: lost writes; a committed entry truncated; two entries committed at one index.
-    """
-
-    def commit_point_from_positions(
-        self, positions: Sequence[Position], voter_count: int
-    ) -> Position | None:
-        del voter_count
-        return max(positions, default=None)
-
-
-class CountsAnyTerm(Rules):
-    """The leader counts nodes toward a commit without checking which term they are in.
-
-    Mechanism: nodes report their last log position to the leader, but without their current term.
-        So a deposed leader does not step down, and counts acknowledgements from nodes that have
-        already voted in a newer term. (A leader that merges a gossip record before it adopts the
-        record's term has the same bug for a moment.)
-    Seen: MongoDB SERVER-22136, the original implementation of gossip-Raft.
-    Needs: a new leader cut off from a voter that still reaches the old leader.
-    Revealed by: leader completeness; a committed entry truncated; lost writes.
-    """
-
-    def highest_term_seen(self, message: Message) -> Term:
-        if isinstance(message.body, PullEntries | UpdatePosition):
-            return Term(0)
-        return message.term
-
-    def counts_toward_commit(self, record: GossipRecord, term: Term) -> bool:
-        return record.last.term == term
-
-
-class GuardsSourceInstead(CountsAnyTerm):
+class GuardsSourceInstead(CountsAnyTerm, Patched):
     """The node refuses entries from a sync source in a lower term: a failed fix of CountsAnyTerm.
 
     Mechanism: as in CountsAnyTerm, nodes report their log positions to the leader without their
@@ -64,27 +31,14 @@ class GuardsSourceInstead(CountsAnyTerm):
     Revealed by: the same as CountsAnyTerm.
     """
 
-    def accepts_pulled_entries(
-        self, own_last: Position, previous: Position, source_term: Term, term: Term
-    ) -> bool:
-        return previous == own_last and source_term >= term
-
-
-class CommitsOldTerms(Rules):
-    """The leader commits entries of earlier terms by counting replicas.
-
-    Mechanism: this is Figure 8 of the Raft paper.
-    Needs: frequent changes of leaders, and batches so small that a follower gets the old entries
-        without the new leader's no-op.
-    Revealed by: leader completeness; a committed entry truncated.
-    """
-
-    def counts_toward_commit(self, record: GossipRecord, term: Term) -> bool:
-        return record.term == term
-
-    def may_commit(self, entry: Entry, term: Term) -> bool:
-        del entry, term
-        return True
+    patches = (
+        Patch(
+            Puller,
+            "on_pulled_entries",
+            "if not state.rules.accepts_pulled",
+            "if message.term < state.term or not state.rules.accepts_pulled",
+        ),
+    )
 
 
 class BelievesAnyCommitPoint(Rules):
@@ -192,7 +146,7 @@ MUTANTS = (
     Mutant(
         name="minority-commit",
         catalogue_ids=("S03",),
-        summary="The leader commits and acknowledges without a majority.",
+        summary=BUGS["minority-commit"].summary,
         breaks=("durability", "linearizability", "state-machine safety"),
         needs=(Need.PARTITION,),
         revealed_by=(
@@ -208,7 +162,7 @@ MUTANTS = (
     Mutant(
         name="counts-any-term",
         catalogue_ids=("S06", "M01", "M23"),
-        summary="The leader counts a node toward a commit even if that node is in a later term.",
+        summary=BUGS["counts-any-term"].summary,
         breaks=("leader completeness",),
         needs=(
             Need.ELECTION,
@@ -244,7 +198,7 @@ MUTANTS = (
     Mutant(
         name="old-term-commit",
         catalogue_ids=("S05",),
-        summary="The leader commits an earlier term's entry once a majority has it (Raft 5.4.2).",
+        summary=BUGS["old-term-commit"].summary,
         breaks=("leader completeness",),
         needs=(
             Need.PARTITION,

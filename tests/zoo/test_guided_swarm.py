@@ -8,8 +8,6 @@ import pytest
 
 from hearsay.base.units import PPM, Nanos
 from hearsay.checker.base import Budget
-from hearsay.lab.exploration.explorers import plan_for_mutant
-from hearsay.lab.exploration.guided_swarm import FAULTS_FOR, LOW_RATE_HZ, OVERLAPPING_FAULTS_MAX
 from hearsay.lab.exploration.swarm import sample_plan
 from hearsay.lab.simulated.guarantees import guarantees_of
 from hearsay.lab.simulated.plan import Plan
@@ -17,10 +15,17 @@ from hearsay.nemesis.fault import kind_of
 from hearsay.nemesis.faults.clock import ClockRate
 from hearsay.nemesis.schedule import Schedule, TimedFault, encode, heal_at
 from hearsay.nemesis.target import Leader
-from hearsay.system_under_test.gossip_raft.mutants.catalogue import CATALOGUE
-from hearsay.system_under_test.gossip_raft.mutants.mutant import Need
 from tests.tiers import full_after
 from tests.zoo.bug_hunt import CORRECT, HuntBudget, hunt
+from tests.zoo.catalogue import CATALOGUE
+from tests.zoo.guided_swarm import (
+    FAULTS_FOR,
+    LOW_RATE_HZ,
+    OVERLAPPING_FAULTS_MAX,
+    guided_plan,
+    plan_for_mutant,
+)
+from tests.zoo.mutant import Need
 
 pytestmark = pytest.mark.deep
 
@@ -28,7 +33,7 @@ SEEDS = range(12)
 
 
 def plans(*needs: Need) -> list[Plan]:
-    return [sample_plan(seed, {}, needs) for seed in SEEDS]
+    return [guided_plan(seed, {}, needs) for seed in SEEDS]
 
 
 @pytest.mark.parametrize("need", FAULTS_FOR, ids=lambda need: need.name)
@@ -99,7 +104,6 @@ def test_requests_are_few_and_faults_overlap_where_that_is_needed() -> None:
             ("unbounded-queue", "backlog: unbounded backlog"),
             ("believes-failed-sync", "audits: disk errors are heeded"),
             ("forwards-as-new", "linearizable: nonlinearizable"),
-            ("partial-transaction", "transactions: G1a"),
         ],
     ),
 )

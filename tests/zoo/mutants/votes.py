@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-
 from hearsay.base.names import NodeId
-from hearsay.system_under_test.gossip_raft.core.messages import Body, GossipRecord, RequestVote
+from hearsay.system_under_test.gossip_raft.core.gossip.gossip import Gossip
+from hearsay.system_under_test.gossip_raft.core.leadership.election import Elections
+from hearsay.system_under_test.gossip_raft.core.messages import RequestVote
+from hearsay.system_under_test.gossip_raft.core.node import Node
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
 from hearsay.system_under_test.gossip_raft.core.types import Position, RequestId, Term
-from hearsay.system_under_test.gossip_raft.mutants.mutant import Mutant, Need
+from tests.zoo.mutant import Mutant, Need
+from tests.zoo.patch import Patch, Patched
 
 
-class AsksBeforeSync(Rules):
+class AsksBeforeSync(Patched):
     """The candidate asks for votes before its new term and its last log entry are on disk.
 
     Mechanism: the candidate sends its requests, crashes, and loses both the term and the entry.
@@ -24,8 +26,15 @@ class AsksBeforeSync(Rules):
         entries.
     """
 
-    def persists_before_send(self, bodies: Iterable[Body]) -> bool:
-        return not any(isinstance(body, RequestVote) for body in bodies)
+    patches = (
+        Patch(
+            Node,
+            "take_ready",
+            "persist = state.take_persist()",
+            "asks = any(isinstance(body, RequestVote) for _, _, body in outbox.sends)\n"
+            "        persist = None if asks else state.take_persist()",
+        ),
+    )
 
     def is_current_election(self, request: RequestId, first: RequestId) -> bool:
         del request, first
@@ -56,7 +65,7 @@ class TakesAdoptionForVote(Rules):
         return request.term == term and vote in {None, candidate}
 
 
-class ForgetsVoteForLeader(Rules):
+class ForgetsVoteForLeader(Patched):
     """The node forgets whom it voted for as soon as it knows the leader.
 
     Mechanism: the vote is treated as election state, and cleared once there is a leader. A request
@@ -68,11 +77,12 @@ class ForgetsVoteForLeader(Rules):
         it gives up.
     """
 
-    def current_vote(self, vote: NodeId | None, leader: NodeId | None) -> NodeId | None:
-        return vote if leader is None else None
+    patches = (
+        Patch(Elections, "on_request_vote", "state.vote,", "None if state.leader else state.vote,"),
+    )
 
 
-class RefusesFormerLeader(Rules):
+class RefusesFormerLeader(Patched):
     """The followers do not notice that their leader has stepped down, and refuse all votes.
 
     Mechanism: a follower forgets its leader only for another leader or a new term. The followers
@@ -83,9 +93,20 @@ class RefusesFormerLeader(Rules):
     Revealed by: no leader.
     """
 
-    def has_stepped_down(self, record: GossipRecord) -> bool:
-        del record
-        return False
+    patches = (
+        Patch(
+            Elections,
+            "on_gossip_record",
+            "if state.rules.claims",
+            "if (record.node, record.term) == (state.leader, state.term) or state.rules.claims",
+        ),
+        Patch(
+            Gossip,
+            "_merge_digests",
+            "record.leader == node",
+            "node in (record.leader, self._state.leader)",
+        ),
+    )
 
 
 MUTANTS = (
