@@ -155,7 +155,6 @@ GUARDS: Final[dict[str, dict[str, tuple[str, ...]]]] = {
         "state, sessions, membership, position": (
             "golden/membership_by_snapshot",
             "mutants/snapshot-index-ahead",
-            "test_a_snapshot_stands_where_the_state_machine_does",
         ),
         "installed atomically": (
             "test_a_crash_at_any_file_operation_leaves_all_of_a_persist_or_nothing",

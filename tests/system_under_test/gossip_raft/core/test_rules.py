@@ -337,8 +337,8 @@ def test_an_answer_confirms_only_in_the_leaders_own_term() -> None:
 
 
 def test_a_pull_is_answered_when_either_log_or_term_differs() -> None:
-    assert not RULES.ends_long_poll(at(1, 2), at(1, 2))
-    assert RULES.ends_long_poll(at(1, 2), at(1, 3))
-    assert RULES.ends_long_poll(at(1, 2), at(1, 1))
-    assert RULES.ends_long_poll(at(1, 2), at(2, 2))
+    assert not RULES.ends_long_poll(at(1, 2), at(1, 2), Term(1), Term(1))
+    assert RULES.ends_long_poll(at(1, 2), at(1, 3), Term(1), Term(1))
+    assert RULES.ends_long_poll(at(1, 2), at(1, 1), Term(1), Term(1))
+    assert RULES.ends_long_poll(at(1, 2), at(2, 2), Term(1), Term(1))
     assert RULES.ends_long_poll(at(1, 2), at(1, 2), Term(1), Term(2))
