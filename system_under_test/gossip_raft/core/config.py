@@ -41,7 +41,10 @@ class HeartbeatMode(Enum):
 
 
 class ReplicationShape(Enum):
-    """The sources that nodes may pull from: any node (``CHAINED``), or the leader (``STAR``)."""
+    """The sources that nodes may pull from: any node (``CHAINED``), or the leader (``STAR``).
+
+    A node that knows no leader may always pull from any node.
+    """
 
     CHAINED = "chained"
     STAR = "star"

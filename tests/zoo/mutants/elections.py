@@ -151,7 +151,12 @@ class NeverElectsAgain(Patched):
     """
 
     patches = (
-        Patch(Elections, "tick", "self._is_voter()", "self._is_voter() and state.term == 0"),
+        Patch(
+            Elections,
+            "tick",
+            "self._begin_pre_vote()",
+            "self._reset_election_timer() if state.term else self._begin_pre_vote()",
+        ),
     )
 
 

@@ -62,6 +62,12 @@ class TruncatesOnMismatch(Rules):
         del own_last, source_last
         return True
 
+    def is_dead_branch(
+        self, common: Position, commit: LogIndex, source_last: Position, term: Term
+    ) -> bool:
+        del common, commit, source_last, term
+        return False
+
 
 class LeaderRollsBack(TruncatesOnMismatch, Patched):
     """The leader pulls entries and truncates its own log.

@@ -186,7 +186,8 @@ class Gossip:
         self.wake_at = Nanos(state.now + state.config.heartbeat_interval_ns)
         if self._is_plain:
             # A node that lost its disk must hear from everybody, so it asks everybody (D8.6).
-            peers = state.peers if state.is_leader or state.recovering else ()
+            # So does one without a leader, which may have to find a sync source (D6).
+            peers = state.peers if state.leader in (state.id, None) or state.recovering else ()
         else:
             peers = self._next_targets()
             peers += tuple(peer for peer in silent if peer not in peers)
