@@ -1,14 +1,15 @@
 """An administrator who keeps changing a simulated cluster, whatever faults are under way.
 
 The nemesis makes one change at a time and waits for it, so its changes are few, and hardly ever
-meet a rollback, a snapshot or a restart. These changes are so frequent that they meet everything,
-and harmless: a learner that never runs joins and leaves again, and leadership is handed over.
+meet a rollback, a snapshot or a restart. These changes are so frequent that they meet everything.
+By default they are harmless: a learner that never runs joins and leaves again, and leadership is
+handed over.
 """
 
 from __future__ import annotations
 
 import random
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
 
@@ -34,14 +35,18 @@ _FIRST_REQUEST: Final = 2**32
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ChurnOptions:
-    """Until ``until_ns``, each node that leads gets a request about every ``interval_ns``."""
+    """Until ``until_ns``, each node that leads gets a request about every ``interval_ns``.
+
+    With ``changes_voters``, the cluster's own nodes leave and join instead of that learner.
+    """
 
     interval_ns: int
     until_ns: int
+    changes_voters: bool = False
 
 
 class Churn:
-    """Sends the requests, and waits for no answer. In the end it removes the learner for good."""
+    """Sends the requests, and waits for no answer. In the end it restores the membership."""
 
     def __init__(
         self,
@@ -49,6 +54,8 @@ class Churn:
         switchboard: Switchboard,
         rng: random.Random,
         options: ChurnOptions,
+        *,
+        nodes: Sequence[NodeId],
         statuses: Callable[[], Mapping[NodeId, Status]],
     ) -> None:
         self._scheduler = scheduler
@@ -56,6 +63,7 @@ class Churn:
         self._rng = rng
         self._options = options
         self._statuses = statuses
+        self._nodes = nodes
         self._last_request = _FIRST_REQUEST
         self._plan_next()
 
@@ -74,9 +82,16 @@ class Churn:
         self._plan_next()
 
     def _choose(self, leader: Status) -> AdminRequest | None:
-        is_over = self._scheduler.now >= self._options.until_ns
-        if not is_over and self._rng.random() < TRANSFER_SHARE:
-            return TransferLeadership(self._rng.choice((None, *leader.membership.members)))
-        if SPARE in leader.membership.members:
-            return RemoveServer(SPARE)
-        return None if is_over else AddServer(SPARE, address_of(SPARE))
+        rng, members = self._rng, leader.membership.members
+        if self._scheduler.now >= self._options.until_ns:
+            changing = sorted(set(members).symmetric_difference(self._nodes))
+        elif rng.random() < TRANSFER_SHARE:
+            return TransferLeadership(rng.choice((None, *members)))
+        else:
+            changing = [rng.choice(self._nodes) if self._options.changes_voters else SPARE]
+        for node in changing:
+            if node in members:
+                return RemoveServer(node)
+            if node == SPARE or self._options.changes_voters:  # Else the nemesis has removed it.
+                return AddServer(node, address_of(node))
+        return None

@@ -31,7 +31,6 @@ from hearsay.system_under_test.gossip_raft.simulation.files import (
     os_error,
 )
 
-DATA_DIRECTORY: Final = Path("data")
 ROOM_MAX_BYTES: Final = 200
 """A disk that fills up still has room for up to this many bytes, so that a write ends midway."""
 
@@ -70,7 +69,7 @@ class SimulatedDisk:
         """The active conditions, each with the value of ``_affected`` when it was imposed."""
         self._affected = 0
         """The number of operations that were slowed or failed so far."""
-        self._fails_next_sync = False
+        self._fails_a_sync = False
 
     def sample_sync_ns(self) -> int:
         options, sample = self._options, self.rng.random
@@ -87,7 +86,7 @@ class SimulatedDisk:
 
     def impose(self, condition: DiskCondition) -> None:
         self._conditions.append((condition, self._affected))
-        self._fails_next_sync |= isinstance(condition, FailingSync)
+        self._fails_a_sync |= isinstance(condition, FailingSync)
         if isinstance(condition, Full):
             self.room_bytes = self.rng.randrange(ROOM_MAX_BYTES)
 
@@ -97,7 +96,7 @@ class SimulatedDisk:
         if imposed is None:
             return 0
         self._conditions.remove(imposed)
-        self._fails_next_sync &= self._has(FailingSync())
+        self._fails_a_sync &= self._has(FailingSync())
         if not (self._has(Full()) or self._has(Full(reclaims=True))):
             self.room_bytes = None
         return self._affected - imposed[1]
@@ -113,8 +112,9 @@ class SimulatedDisk:
 
     def check_sync(self, file: File) -> None:
         """Raise ``OSError`` if this sync fails; its data are then on disk, or never will be."""
-        if self._fails_next_sync:
-            self._fails_next_sync = False
+        # If it were always the next sync, it would never be that of a directory.
+        if self._fails_a_sync and self.rng.random() < 0.5:
+            self._fails_a_sync = False
             if self.rng.random() < 0.3:
                 file.sync()
             file.fail_sync()
@@ -182,7 +182,7 @@ class SimulatedDisk:
 
 
 class FaultyFiles(MemoryFiles):
-    """The file operations of one process on a disk that may fail. Each change is a crash point.
+    """The system calls of one process on a disk that may fail. Each change is a crash point.
 
     ``survives`` is called at each crash point, and returns whether the process is still alive.
     ``on_change`` gets the name of each file that was written, renamed to or removed, and whether
@@ -206,72 +206,66 @@ class FaultyFiles(MemoryFiles):
         self._on_change = on_change
         self._names: dict[File, str] = {}
 
-    def open(self, path: Path, flags: int) -> int:
-        self._begin(CrashMoment.ANY)
-        if flags & os.O_CREAT and not self.exists(path):
+    def open(self, path: Path, flags: int, mode: int) -> int:
+        if flags & os.O_ACCMODE != os.O_RDONLY:
+            self._begin(CrashMoment.ANY)
+        if flags & os.O_CREAT and path.name not in self.directory.files:
             self._allocate(1, 1)
-        fd = super().open(path, flags)
-        self._names[self.opened(fd)] = path.name
+        fd = super().open(path, flags, mode)
+        self._names[self.opened(fd).file] = path.name
         return fd
 
-    def write(self, fd: int, data: memoryview) -> int:
+    def pwrite(self, fd: int, data: memoryview, offset: int) -> int:
         self._begin(CrashMoment.BEFORE_WRITE)
-        size_bytes = len(data)
+        opened, size_bytes = self.opened(fd), len(data)
         if self._disk.rng.random() < 0.02:  # POSIX lets any write end early.
             size_bytes = (size_bytes + 1) // 2
-        written_bytes = super().write(fd, data[: self._allocate(1, size_bytes)])
-        self._on_change(self._names[self.opened(fd)], False)
+        if opened.flags & os.O_APPEND or offset + size_bytes > len(opened.file.data):
+            size_bytes = self._allocate(1, size_bytes)
+        super().pwrite(fd, data[:size_bytes], offset)
+        self._on_change(self._names[opened.file], False)
         self._reach(CrashMoment.AFTER_WRITE)
-        return written_bytes
+        return size_bytes
 
-    def overwrite(self, path: Path, offset: int, data: bytes) -> None:
-        self._begin(CrashMoment.BEFORE_WRITE)
-        super().overwrite(path, offset, data)
-
-    def sync(self, fd: int) -> None:
+    def fsync(self, fd: int) -> None:
         self._reach(CrashMoment.BEFORE_SYNC)
-        file = self.opened(fd)
         try:
-            self._disk.check_sync(file)
+            self._disk.check_sync(self.opened(fd).file)
         except OSError:
             self.has_failed = True
             raise
-        file.sync()
+        super().fsync(fd)
         self._reach(CrashMoment.AFTER_SYNC)
 
-    def truncate(self, fd: int, size_bytes: int) -> None:
+    def ftruncate(self, fd: int, size_bytes: int) -> None:
         self._begin(CrashMoment.ANY)
-        self._disk.free(max(0, len(self.opened(fd).data) - size_bytes))
-        super().truncate(fd, size_bytes)
+        self._disk.free(max(0, len(self.opened(fd).file.data) - size_bytes))
+        super().ftruncate(fd, size_bytes)
 
-    def reserve(self, fd: int, size_bytes: int) -> None:
+    def posix_fallocate(self, fd: int, offset: int, size_bytes: int) -> None:
         self._begin(CrashMoment.ANY)
-        missing_bytes = max(0, size_bytes - self.opened(fd).reserved_bytes)
+        missing_bytes = max(0, offset + size_bytes - self.opened(fd).file.reserved_bytes)
         self._allocate(missing_bytes, missing_bytes)
-        super().reserve(fd, size_bytes)
+        super().posix_fallocate(fd, offset, size_bytes)
         self.lacks_space = False
 
-    def rename(self, source: Path, target: Path) -> None:
+    def replace(self, source: Path, target: Path) -> None:
         self._begin(CrashMoment.BEFORE_RENAME)
-        super().rename(source, target)
-        self._names[self.directory.files[target.name]] = target.name
+        super().replace(source, target)
+        self._names[self.stat(target)] = target.name
         self._on_change(target.name, True)
         self._reach(CrashMoment.AFTER_RENAME)
 
-    def remove(self, path: Path) -> None:
+    def unlink(self, path: Path) -> None:
         self._begin(CrashMoment.ANY)
-        if (file := self.directory.files.get(path.name)) is not None:
-            self._disk.free(len(file.data) + file.reserved_bytes)
-            super().remove(path)
-            self._on_change(path.name, True)
+        file = self.stat(path)
+        self._disk.free(len(file.data) + file.reserved_bytes)
+        super().unlink(path)
+        self._on_change(path.name, True)
 
     def link(self, source: Path, target: Path) -> None:
         self._begin(CrashMoment.ANY)
         super().link(source, target)
-
-    def sync_directory(self, path: Path) -> None:
-        self._reach(CrashMoment.BEFORE_SYNC)
-        super().sync_directory(path)
 
     def _reach(self, moment: CrashMoment) -> None:
         if not self._survives(moment):

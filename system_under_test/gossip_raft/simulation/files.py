@@ -6,11 +6,20 @@ import errno
 import os
 import random
 from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from itertools import count
 from pathlib import Path
 from typing import Final, NamedTuple
 
 from hearsay.nemesis.conditions import Tearing
 from hearsay.system_under_test.gossip_raft.runtime.disk.file_ops import FileOps
+
+DATA_DIRECTORY: Final = Path("data")
+_DIRECTORIES: Final = (DATA_DIRECTORY, DATA_DIRECTORY.parent)
+_FIRST_FD: Final = 2**30
+"""No real file has such a descriptor, so a node that passes one to the real ``os`` does no harm."""
+OPEN_FILES_MAX: Final = 32
+"""A node needs about four. A real limit is far higher, but this one shows a leak within a run."""
 
 SECTOR_BYTES: Final = 32
 """Far less than a real sector, so that even a small record can lose a part in its middle."""
@@ -38,6 +47,7 @@ class File:
         return self.data == self._on_disk
 
     def write(self, offset: int, data: bytes | memoryview) -> None:
+        self.data += bytes(max(0, offset - len(self.data)))
         self.data[offset : offset + len(data)] = data
         self._dirty.append((offset, offset + len(data)))
 
@@ -124,86 +134,102 @@ class Directory:
         return Directory({name: file.after_power_loss(rng, torn) for name, file in files.items()})
 
 
-class MemoryFiles(FileOps):
-    """The file operations of one process on a ``Directory``. Every write goes to the file's end."""
+@dataclass(slots=True)
+class OpenFile:
+    file: File
+    path: Path
+    flags: int
+    offset: int = 0
+
+
+class MemoryFiles:
+    """The ``SystemCalls`` of one process, whose ``DATA_DIRECTORY`` is ``directory``."""
 
     def __init__(self, directory: Directory) -> None:
         self.directory: Final = directory
-        self._open: dict[int, File] = {}
-        self._last_fd = 0
+        self._open: dict[int, OpenFile] = {}
+        self._fds = count(_FIRST_FD)
 
-    def lock(self, directory: Path) -> int:
-        del directory  # A simulated machine runs one process at a time.
-        return self._new_fd(File())
+    def file_ops(self) -> FileOps:
+        """Return the real file operations, on these system calls."""
+        return FileOps(self, flock=lambda *_: None)  # A machine runs one process at a time.
 
-    def exists(self, path: Path) -> bool:
-        return path.name in self.directory.files
+    def stat(self, path: Path) -> File:
+        if path in _DIRECTORIES:
+            return File()
+        if path.name not in self.directory.files:
+            raise os_error(errno.ENOENT)
+        return self.directory.files[path.name]
 
-    def list_directory(self, path: Path) -> list[Path]:
-        return [path / name for name in sorted(self.directory.files)]
+    def makedirs(self, _path: Path) -> None:
+        raise os_error(errno.EEXIST)
 
-    def read(self, path: Path) -> bytes:
-        return bytes(self._named(path).data)
+    def listdir(self, _path: Path) -> list[str]:
+        return list(self.directory.files)
 
-    def open(self, path: Path, flags: int) -> int:
-        if flags & os.O_CREAT and not self.exists(path):
+    def open(self, path: Path, flags: int, _mode: int) -> int:
+        if len(self._open) >= OPEN_FILES_MAX:
+            raise os_error(errno.EMFILE)
+        if flags & os.O_CREAT and path.name not in self.directory.files:
             self.directory.change(NameChange(File(), None, path.name))
-        file = self._named(path)
+        elif flags & os.O_EXCL:
+            raise os_error(errno.EEXIST)
+        file, fd = self.stat(path), next(self._fds)
         if flags & os.O_TRUNC:
             file.truncate(0)
-        return self._new_fd(file)
+        self._open[fd] = OpenFile(file, path, flags)
+        return fd
+
+    def read(self, fd: int, size_bytes: int) -> bytes:
+        opened = self.opened(fd)
+        data = bytes(opened.file.data[opened.offset : opened.offset + size_bytes])
+        opened.offset += len(data)
+        return data
 
     def write(self, fd: int, data: memoryview) -> int:
-        file = self.opened(fd)
-        file.write(len(file.data), data)
+        opened = self.opened(fd)
+        size_bytes = self.pwrite(fd, data, opened.offset)
+        opened.offset += size_bytes
+        return size_bytes
+
+    def pwrite(self, fd: int, data: memoryview, offset: int) -> int:
+        opened = self.opened(fd)
+        # Linux ignores the offset if the file was opened for appending.
+        opened.file.write(len(opened.file.data) if opened.flags & os.O_APPEND else offset, data)
         return len(data)
 
-    def overwrite(self, path: Path, offset: int, data: bytes) -> None:
-        self._named(path).write(offset, data)
+    def fsync(self, fd: int) -> None:
+        opened = self.opened(fd)
+        (self.directory if opened.path == DATA_DIRECTORY else opened.file).sync()
 
-    def sync(self, fd: int) -> None:
-        self.opened(fd).sync()
+    def fdatasync(self, fd: int) -> None:
+        self.fsync(fd)
 
-    def truncate(self, fd: int, size_bytes: int) -> None:
-        self.opened(fd).truncate(size_bytes)
+    def ftruncate(self, fd: int, size_bytes: int) -> None:
+        self.opened(fd).file.truncate(size_bytes)
 
-    def reserve(self, fd: int, size_bytes: int) -> None:
-        self.opened(fd).reserved_bytes = size_bytes
+    def posix_fallocate(self, fd: int, offset: int, size_bytes: int) -> None:
+        self.opened(fd).file.reserved_bytes = offset + size_bytes
 
     def close(self, fd: int) -> None:
         self.opened(fd)
         del self._open[fd]
 
-    def rename(self, source: Path, target: Path) -> None:
-        self.directory.change(NameChange(self._named(source), source.name, target.name))
+    def replace(self, source: Path, target: Path) -> None:
+        self.directory.change(NameChange(self.stat(source), source.name, target.name))
 
-    def remove(self, path: Path) -> None:
-        if self.exists(path):
-            self.directory.change(NameChange(self._named(path), path.name, None))
+    def unlink(self, path: Path) -> None:
+        self.directory.change(NameChange(self.stat(path), path.name, None))
 
     def link(self, source: Path, target: Path) -> None:
-        if self.exists(target):
+        if target.name in self.directory.files:
             raise os_error(errno.EEXIST)
-        self.directory.change(NameChange(self._named(source), None, target.name))
+        self.directory.change(NameChange(self.stat(source), None, target.name))
 
-    def sync_directory(self, path: Path) -> None:
-        del path
-        self.directory.sync()
-
-    def opened(self, fd: int) -> File:
+    def opened(self, fd: int) -> OpenFile:
         if fd not in self._open:
             raise os_error(errno.EBADF)
         return self._open[fd]
-
-    def _named(self, path: Path) -> File:
-        if not self.exists(path):
-            raise os_error(errno.ENOENT)
-        return self.directory.files[path.name]
-
-    def _new_fd(self, file: File) -> int:
-        self._last_fd += 1
-        self._open[self._last_fd] = file
-        return self._last_fd
 
 
 def os_error(number: int) -> OSError:

@@ -13,6 +13,7 @@ from hearsay.system_under_test.gossip_raft.core.log.image import Image
 from hearsay.system_under_test.gossip_raft.core.messages import GossipRecord, Message
 from hearsay.system_under_test.gossip_raft.core.types import (
     ORIGIN,
+    ClientId,
     DurableState,
     Entry,
     Membership,
@@ -54,6 +55,7 @@ class Auditor:
         logs: Every log that a leader has had, by its last position. Together they form a tree.
         committed: The position of each entry that a leader has committed, by its index.
         applied_index: The highest index that any node has applied.
+        sequences: The highest sequence number of each client, up to that index.
         states: The state machine at some of the indexes, as the first node to get there had it.
         snapshots: Every snapshot that was taken.
         latest_records: The last gossip record that each node has sent about itself.
@@ -77,6 +79,7 @@ class Auditor:
         self.logs: Final = {ORIGIN: LogPrefix(None, ORIGIN, Membership(tuple(nodes)), 0)}
         self.committed: Final = [ORIGIN]
         self.applied_index = 0
+        self.sequences: Final[dict[ClientId, int]] = {}
         self.states: Final[dict[int, Image]] = {}
         self.snapshots: Final[dict[Position, Snapshot]] = {}
         self.latest_records: Final[dict[str, GossipRecord]] = {}

@@ -111,14 +111,19 @@ class Audit(Enum):
     SNAPSHOTS = (
         "a snapshot is the state at its position",
         "rule 11, D11",
-        "a snapshot must hold the state and membership at a committed position, and installing"
-        " it must lose nothing",
+        "a snapshot must hold the state and membership at a committed position, and sending"
+        " and installing it must lose nothing",
     )
     SAME_STATE = (
         "same index, same state",
         "rule 10, rule 11",
         "nodes that have applied the same index must have the same values, sessions and raw"
         " entries",
+    )
+    SESSIONS_ARE_KEPT = (
+        "no session is forgotten",
+        "rule 10, D11",
+        "the state must have the newest write of every client that has ever written",
     )
     MEMBERSHIP = (
         "the log defines the membership",

@@ -30,11 +30,14 @@ from hearsay.system_under_test.gossip_raft.simulation.audits.differences import 
 from hearsay.system_under_test.gossip_raft.simulation.audits.node_audit import NodeView
 from hearsay.system_under_test.gossip_raft.simulation.clock import SimulatedClock
 from hearsay.system_under_test.gossip_raft.simulation.disk import (
-    DATA_DIRECTORY,
     FaultyFiles,
     SimulatedDisk,
 )
-from hearsay.system_under_test.gossip_raft.simulation.files import MemoryFiles, NameChange
+from hearsay.system_under_test.gossip_raft.simulation.files import (
+    DATA_DIRECTORY,
+    MemoryFiles,
+    NameChange,
+)
 from hearsay.system_under_test.gossip_raft.simulation.loop import SimulatedLoop
 
 _STORED: Final = (
@@ -176,7 +179,8 @@ class DurabilityAudit:
     ) -> None:
         """Load a copy of the files, as a power loss would leave them, with the real storage."""
         auditor, node = self._auditor, self._config.id
-        files = MemoryFiles(self._files.directory.after_power_loss(self._rng, torn, survives))
+        left = self._files.directory.after_power_loss(self._rng, torn, survives)
+        files = MemoryFiles(left).file_ops()
         directory = DataDirectory(DATA_DIRECTORY, files)
         owner = Owner(auditor.cluster, node)
         storage = auditor.parts.storage(

@@ -87,12 +87,22 @@ class ReplicationAudit(NodeAudit):
                     f"sent {target} a snapshot up to {entry_at(body.position)}, which is neither"
                     " the one that was asked for nor its newest",
                 )
+            offset = asked.offset if body.position == asked.position else 0
+            image = self.auditor.snapshots[body.position].image
+            if (body.offset, body.chunk) != (offset, image[offset : offset + len(body.chunk)]):
+                raise Broken(
+                    Audit.SNAPSHOTS,
+                    f"sent {target} a chunk at offset {body.offset:,}, but {target} needs the bytes"
+                    f" of the snapshot from {offset:,} on",
+                )
         elif type(body) is PullMismatch and body.last != log.last:
             raise Broken(Audit.PULLS, f"told {target} that its log ends with {entry_at(body.last)}")
 
     def on_applied(self, entry: Entry) -> None:
         auditor = self.auditor
-        auditor.applied_index = max(auditor.applied_index, entry.index)
+        if entry.index > auditor.applied_index:
+            auditor.applied_index = entry.index
+            self._check_sessions(entry)
         if entry.index % STATE_INTERVAL == 0:
             self._check_state()
 
@@ -250,6 +260,20 @@ class ReplicationAudit(NodeAudit):
             problem = difference(first, snapshot, "snapshot")
             raise Broken(Audit.SNAPSHOTS, f"{has} that differs from an earlier one: {problem}")
         self._check_state()
+
+    def _check_sessions(self, entry: Entry) -> None:
+        """Compare the sessions with the log, since all nodes would forget the same ones."""
+        sequences, machine = self.auditor.sequences, self.view.node.machine
+        if (session := entry.session) is not None:
+            sequences[session.client] = max(session.sequence, sequences.get(session.client, 0))
+        for client, sequence in sequences.items() if entry.index % STATE_INTERVAL == 0 else ():
+            answer = machine.cached_answer(client)
+            if answer is None or answer.sequence != sequence:
+                raise Broken(
+                    Audit.SESSIONS_ARE_KEPT,
+                    f"has forgotten request {sequence} of {client} at index {entry.index}, and"
+                    " would execute a retry of it again",
+                )
 
     def _check_state(self) -> None:
         index, contents = self.state.applied_index, self.view.node.machine.contents

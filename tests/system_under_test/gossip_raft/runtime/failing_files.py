@@ -37,6 +37,7 @@ class CrashingFiles(FileOps):
     """
 
     def __init__(self, at: int, *, power_loss: bool) -> None:
+        super().__init__()
         self.operations = 0
         self._at = at
         self._power_loss = power_loss
@@ -96,7 +97,7 @@ class CrashingFiles(FileOps):
 
     def _lose_what_is_not_synced(self) -> None:
         for inode, path in self._paths.items():
-            if path.exists() and path.stat().st_ino == inode:
+            if path.is_file() and path.stat().st_ino == inode:
                 os.truncate(path, min(self._synced[inode], path.stat().st_size))
         for path, before in reversed(self._names):
             if before is None:
@@ -113,6 +114,7 @@ class SmallDisk(FileOps):
     """A disk with ``room`` bytes left; writes and reservations use them, deletions free them."""
 
     def __init__(self, room: int) -> None:
+        super().__init__()
         self.room = room
         self.sync_error: int | None = None
         self.syncs = 0

@@ -6,6 +6,7 @@ import errno
 import os
 import random
 from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -57,49 +58,58 @@ def test_they_behave_like_real_files(tmp_path: Path) -> None:
         files.close(put(files, one, b"old"))
         files.close(files.open(one, APPEND | os.O_TRUNC))
         files.remove(three)
+        fd = files.open(two, os.O_RDWR)
+        files.write(fd, memoryview(b"ijk"))
+        files.truncate(fd, 1)
+        files.write(fd, memoryview(b"after a hole"))
+        files.close(fd)
+        with pytest.raises(FileExistsError):
+            files.open(two, APPEND | os.O_EXCL)
         with pytest.raises(FileNotFoundError):
             files.read(three)
         return [(path, files.read(path)) for path in files.list_directory(tmp_path)]
 
-    assert use(MemoryFiles(Directory())) == use(FileOps())
+    assert use(MemoryFiles(Directory()).file_ops()) == use(FileOps())
 
 
 def test_a_name_survives_for_certain_only_once_its_directory_is_synced() -> None:
-    files = MemoryFiles(Directory())
+    files = MemoryFiles(directory := Directory()).file_ops()
     put(files, HERE / "log", b"a")
-    assert outcomes(files.directory) == {(), (("log", b"a"),)}
+    files.sync_directory(HERE.parent)
+    assert outcomes(directory) == {(), (("log", b"a"),)}
     files.sync_directory(HERE)
-    assert outcomes(files.directory) == {(("log", b"a"),)}
+    assert outcomes(directory) == {(("log", b"a"),)}
 
 
 def test_a_rename_is_atomic_but_does_not_sync_the_contents() -> None:
-    files = MemoryFiles(Directory())
+    files = MemoryFiles(directory := Directory()).file_ops()
     put(files, HERE / "log", b"old")
     files.sync_directory(HERE)
     put(files, HERE / "new", b"new", sync=False)
     files.rename(HERE / "new", HERE / "log")
-    assert {dict(left)["log"] for left in outcomes(files.directory, torn=False)} == {b"old", b""}
+    assert {dict(left)["log"] for left in outcomes(directory, torn=False)} == {b"old", b""}
 
 
 def test_unsynced_data_survive_whole_in_part_or_with_holes() -> None:
-    files = MemoryFiles(Directory())
+    files = MemoryFiles(directory := Directory()).file_ops()
     put(files, HERE / "log", b"a")
     files.sync_directory(HERE)
     put(files, HERE / "log", b"b" * 100, sync=False)
-    left = {dict(each)["log"] for each in outcomes(files.directory)}
+    left = {dict(each)["log"] for each in outcomes(directory)}
     assert all(data.startswith(b"a") for data in left)
     assert b"a" + b"b" * 100 in left
     assert any(1 < len(data) < 101 and b"\0" not in data for data in left)
     assert any(b"\0b" in data for data in left)
-    assert outcomes(files.directory, torn=False) == {(("log", b"a"),)}
+    assert outcomes(directory, torn=False) == {(("log", b"a"),)}
 
 
-def faulty(seed: int = 0) -> tuple[SimulatedDisk, FaultyFiles]:
+def faulty(seed: int = 0) -> tuple[SimulatedDisk, FaultyFiles, FileOps]:
     disk = SimulatedDisk(random.Random(seed), DiskOptions())
-    files = FaultyFiles(disk, lambda _: True, lambda *_: None)
+    calls = FaultyFiles(disk, lambda _: True, lambda *_: None)
+    files = calls.file_ops()
     put(files, HERE / "log", b"a")
     files.sync_directory(HERE)
-    return disk, files
+    return disk, calls, files
 
 
 def error_of(action: Callable[[], object]) -> int | None:
@@ -110,19 +120,21 @@ def error_of(action: Callable[[], object]) -> int | None:
 
 def test_a_second_sync_does_not_write_what_a_failed_one_has_lost() -> None:
     left = set()
-    for seed in range(10):
-        disk, files = faulty(seed)
+    for seed in range(30):
+        disk, calls, files = faulty(seed)
         disk.impose(FailingSync())
-        assert error_of(lambda: put(files, HERE / "log", b"b")) == errno.EIO  # noqa: B023
-        put(files, HERE / "log", b"c")
-        assert (files.read(HERE / "log"), files.has_failed) == (b"abc", True)
-        left |= outcomes(disk.directory)
+        with suppress(OSError):
+            put(files, HERE / "log", b"b")
+        if calls.has_failed:
+            put(files, HERE / "log", b"c")
+            assert files.read(HERE / "log") == b"abc"
+            left |= outcomes(disk.directory)
     assert left == {(("log", b"abc"),), (("log", b"a\0c"),)}
 
 
 @pytest.mark.parametrize("reclaims", [False, True])
 def test_a_full_disk_takes_a_part_of_a_write(reclaims: bool) -> None:
-    disk, files = faulty()
+    disk, calls, files = faulty()
     put(files, HERE / "spare", bytes(1_000))
     disk.impose(Full(reclaims))
     assert error_of(lambda: put(files, HERE / "log", bytes(ROOM_MAX_BYTES))) == errno.ENOSPC
@@ -131,11 +143,11 @@ def test_a_full_disk_takes_a_part_of_a_write(reclaims: bool) -> None:
     assert disk.room_bytes == (1_000 if reclaims else 0)
     assert disk.lift(Full(reclaims)) == 1
     put(files, HERE / "log", bytes(ROOM_MAX_BYTES))
-    assert not files.has_failed
+    assert not calls.has_failed
 
 
 def test_a_read_only_disk_refuses_every_change() -> None:
-    disk, files = faulty()
+    disk, _, files = faulty()
     disk.impose(ReadOnly())
     assert error_of(lambda: put(files, HERE / "log", b"b")) == errno.EROFS
     assert error_of(lambda: files.remove(HERE / "log")) == errno.EROFS

@@ -31,12 +31,14 @@ from hearsay.system_under_test.gossip_raft.core.log.log import Log
 from hearsay.system_under_test.gossip_raft.core.node import Node
 from hearsay.system_under_test.gossip_raft.core.replication.puller import Puller
 from hearsay.system_under_test.gossip_raft.core.replication.recovery import Recovery
+from hearsay.system_under_test.gossip_raft.core.replication.snapshot_transfer import SnapshotSource
 from hearsay.system_under_test.gossip_raft.core.requests.reads import Reads
 from hearsay.system_under_test.gossip_raft.core.requests.writes import Writes
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
 from hearsay.system_under_test.gossip_raft.core.state import NodeState
 from hearsay.system_under_test.gossip_raft.core.state_machine import StateMachine
 from hearsay.system_under_test.gossip_raft.host import Host
+from hearsay.system_under_test.gossip_raft.runtime.disk.file_ops import FileOps
 from hearsay.system_under_test.gossip_raft.runtime.disk.storage import FileStorage
 from hearsay.system_under_test.gossip_raft.runtime.wire.codec import Codec
 from hearsay.system_under_test.gossip_raft.runtime.wire.network import GrpcNetwork
@@ -108,6 +110,11 @@ MISTAKES: Final = {
     Audit.SAME_STATE: Mistake(
         StateMachine.apply, "session.sequence, position", "id(self), position"
     ),
+    Audit.SESSIONS_ARE_KEPT: Mistake(
+        StateMachine.apply,
+        "self._answers[session.client] = answer",
+        "self._answers = {session.client: answer}",
+    ),
     Audit.MEMBERSHIP: Mistake(NodeState.truncate, "self._on_membership_change()", "pass"),
     Audit.TRANSFER: Mistake(Rules.may_transfer_to, "record.last == last", "True", "transfer-cut"),
     Audit.GOSSIP_IS_TRUE: Mistake(Gossip.refresh_own_record, "self._counter += 1", "pass"),
@@ -136,12 +143,25 @@ MISTAKES: Final = {
     Audit.CALLS: Mistake(GrpcNetwork._end_call, "self._in_flight[address] -= 1", "pass"),
     Audit.TIMERS: Mistake(Host._drain_inbox, "node.tick(now)", "node.tick(now + 1_000_000)"),
 }
+FURTHER_MISTAKES: Final = (
+    (Audit.FILES_HOLD_WRITES, Mistake(FileOps.sync_directory, "(path,", "(path.parent,")),
+    (
+        Audit.DISK_ERRORS,
+        Mistake(FileOps.sync, "self._os", "with suppress(OSError): self._os", "disk:fail-sync"),
+    ),
+    (Audit.SNAPSHOTS, Mistake(SnapshotSource.chunk_for, "else 0", "else 1")),
+)
 
 
 @pytest.mark.deep
-@pytest.mark.parametrize("audit", Audit, ids=lambda audit: audit.name.lower())
-def test_an_audit_names_its_mistake(audit: Audit, monkeypatch: pytest.MonkeyPatch) -> None:
-    mistake = MISTAKES[audit]
+@pytest.mark.parametrize(
+    ("audit", "mistake"),
+    [*((audit, MISTAKES[audit]) for audit in Audit), *FURTHER_MISTAKES],
+    ids=lambda it: it.name.lower() if isinstance(it, Audit) else it.method.__name__,
+)
+def test_an_audit_names_its_mistake(
+    audit: Audit, mistake: Mistake, monkeypatch: pytest.MonkeyPatch
+) -> None:
     mistake.plant(monkeypatch)
     found = set()
     for seed in range(40):
