@@ -43,7 +43,8 @@ def test_hunts_and_directed_schedules_are_counted() -> None:
     [
         (
             ("--explore", "luck"),
-            "--explore: 'luck' is not one of random, pct, alone, pairs, long",
+            "--explore: 'luck' is not one of random, pct, alone, pairs, long, aged, branches,"
+            " resizes",
         ),
         (("--explore", "pct", "--live"), "--explore: pct needs simulated runs; omit --live"),
     ],

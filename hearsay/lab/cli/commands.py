@@ -24,7 +24,8 @@ ExploreOption = Annotated[
     str,
     typer.Option(
         help="How to choose the runs: random; pct (random priorities for messages); or alone,"
-        " pairs or long, which try the faults systematically.",
+        " pairs or long, which try the faults systematically; or aged, branches or resizes, for"
+        " long logs, diverged logs and changing voters.",
         autocompletion=completer_for("lab.exploration.explorers:EXPLORERS"),
         metavar="STRATEGY",
     ),

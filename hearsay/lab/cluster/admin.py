@@ -8,8 +8,15 @@ from collections.abc import Mapping, Sequence
 from typing import Final
 
 from hearsay.base.names import NodeId
+from hearsay.base.units import SECOND, Nanos
 from hearsay.lab.cluster.settling import is_recovering
 from hearsay.nemesis.evidence import Evidence
+from hearsay.system_under_test.gossip_raft.core.client_session import (
+    CallAnswered,
+    Execute,
+    SessionTimeouts,
+)
+from hearsay.system_under_test.gossip_raft.core.config import PAYLOAD_BYTES_MAX
 from hearsay.system_under_test.gossip_raft.core.log.membership import (
     non_members,
     quorum_loss_reason,
@@ -21,13 +28,15 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
     Results,
     Status,
 )
-from hearsay.system_under_test.gossip_raft.core.types import RequestId, Term
+from hearsay.system_under_test.gossip_raft.core.types import ClientId, Delete, Put, RequestId, Term
 from hearsay.system_under_test.gossip_raft.runtime.errors import CodecError, NoAnswer, NotConnected
 from hearsay.system_under_test.gossip_raft.runtime.wire.admin_client import AdminClient
-from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections
+from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections, GrpcClient
 
 STATUS_TIMEOUT_S: Final = 0.5
 ADMINISTRATION_TIMEOUT_S: Final = 5.0
+HUGE_REQUEST_TIMEOUT: Final = Nanos(3 * SECOND)
+"""The request must end within the time that Hearsay gives to ``System.unsettled``."""
 
 
 class ClusterAdmin:
@@ -74,6 +83,26 @@ class ClusterAdmin:
         if isinstance(answer, Results):
             return Evidence(success, effect=True)
         return Evidence(answer.reason, effect=False)
+
+    async def send_huge_request(self) -> str | None:
+        """Make a write of nearly the largest size that nodes accept; return why it failed, if so.
+
+        No workload's calls come near the limits of gRPC's messages. The write leaves no value.
+        """
+        commands = (Put("largest", "x" * (PAYLOAD_BYTES_MAX - 1_000)), Delete("largest"))
+        client = GrpcClient(
+            ClientId(f"harness-{next(self._requests)}"),
+            Connections(self._addresses, self._cluster),
+            min(self._addresses),
+            SessionTimeouts(attempt=HUGE_REQUEST_TIMEOUT, operation=HUGE_REQUEST_TIMEOUT),
+        )
+        try:
+            outcome = await client.call(Execute(commands))
+        finally:
+            await client.close()
+        if isinstance(outcome, CallAnswered):
+            return None
+        return f"a write of {PAYLOAD_BYTES_MAX // 2**20} MiB does not succeed: {outcome.reason}"
 
     async def disconnect(self, *nodes: NodeId) -> None:
         """Close the connections to ``nodes``; new ones are made when they are needed."""

@@ -219,6 +219,8 @@ def _format_position(position: Position) -> str:
 
 def disconnected_reason(nodes: tuple[NodeId, ...], statuses: Mapping[NodeId, Status]) -> str | None:
     """Describe the first node that gave no status or cannot hear a peer, or return ``None``."""
+    if unsettled_reason(nodes, statuses) is None:
+        return None  # With plain heartbeats, followers never hear each other.
     for node in nodes:
         status = statuses.get(node)
         if status is None:

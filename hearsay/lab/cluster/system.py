@@ -134,6 +134,9 @@ class GossipRaft(Tuning, Replicated, Reconfigurable):
         False,
         "run a gateway beside each node, for the workload log and for reads of one key over HTTP",
     )
+    huge_request: bool = option(
+        False, "after the faults, require that a write of the largest allowed size succeeds"
+    )
     founders: int = option(
         0, "number of nodes that form the cluster, to which the others are added; 0 means all"
     )
@@ -173,6 +176,7 @@ class GossipRaft(Tuning, Replicated, Reconfigurable):
         )
         self._redirects = RedirectCache() if is_busy else None
         self._exit_stack = AsyncExitStack()
+        self._awaits_huge_request = self.huge_request
         return self
 
     # --- life cycle ------------------------------------------------------------
@@ -280,6 +284,11 @@ class GossipRaft(Tuning, Replicated, Reconfigurable):
             for node in nodes:
                 if (problem := await gateway_problem(node)) is not None:
                     return Settling(reason=problem, disconnected=problem)
+        # This method is also called before the run, when no client has connected yet.
+        if self._awaits_huge_request and self._connections is not None:
+            problem = await self.control.send_huge_request()
+            self._awaits_huge_request = problem is not None
+            return Settling(reason=problem or "the largest write has not reached all nodes yet")
         return Settling(summary=describe_settled(statuses[names[0]]))
 
     # --- membership ------------------------------------------------------------

@@ -17,7 +17,7 @@ from hearsay.histories.call import Indeterminate, Ok, Transfer
 from hearsay.histories.op import ProcessId
 from hearsay.lab.cluster.system import system
 from hearsay.lab.exploration.ordered import VARIANTS, alone
-from hearsay.nemesis.kinds import with_variants
+from hearsay.nemesis.kinds import variants_of, with_variants
 from hearsay.nemesis.supported import catalogue_of
 from hearsay.workloads.catalogue import WORKLOADS
 from hearsay.workloads.generators.base import Completion, Context, Invoke
@@ -103,9 +103,16 @@ def test_live_runs_have_over_a_third_of_each_session_and_short_ones_fail_fast(na
 def test_the_default_campaign_tries_every_variant_alone_and_strikes_at_events_at_once() -> None:
     spec = spec_of("campaign")
     tasks = [task for task in tasks_of(spec, 1234, choices_of(spec)) if not task.is_probe]
-    alone_faults = [alone(it.seed, {}).options.faults for it in tasks if it.explore == "alone"]
-    assert sorted(alone_faults) == sorted((variant,) for variant in VARIANTS)
-    assert next(task for task in tasks if task.live).given_options["at_events"]
+    alone_faults = [
+        kind for it in tasks if it.explore == "alone" for kind in alone(it.seed, {}).options.faults
+    ]
+    assert sorted(alone_faults) == sorted(VARIANTS)
+    (fixed,) = (it.given_options["faults"] for it in tasks if it.live and not it.is_random)
+    pooled = {
+        kind for it in choices_of(spec) for kind in it.values["faults"] if not variants_of(kind)
+    }
+    assert pooled - {"none"} <= {*VARIANTS, *fixed}
+    assert next(task for task in tasks if task.is_random).given_options["at_events"]
 
 
 @pytest.mark.full

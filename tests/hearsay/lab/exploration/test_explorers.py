@@ -9,7 +9,7 @@ import pytest
 from hearsay.base.errors import BadInput
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Invalid
-from hearsay.lab.exploration.explorers import explorer_of, with_priorities
+from hearsay.lab.exploration.explorers import EXPLORERS, explorer_of, with_priorities
 from hearsay.lab.exploration.ordered import PAIRED
 from hearsay.lab.exploration.swarm import sample_plan
 from hearsay.lab.simulated.plan import read_plan
@@ -34,14 +34,16 @@ def test_correct_nodes_bear_priorities_and_a_stored_run_can_be_run_again(
 
 
 @pytest.mark.deep
-@pytest.mark.parametrize("explorer", ["random", "alone", "pairs", "long"])
+@pytest.mark.parametrize("explorer", EXPLORERS)
 @pytest.mark.parametrize("nodes", [1, 2, 3])
 def test_a_seed_chooses_only_faults_that_are_possible_with_the_given_nodes(
     explorer: str, nodes: int
 ) -> None:
-    plans = [explorer_of(explorer)(seed, {"nodes": nodes}) for seed in range(len(PAIRED))]
+    seeds = range(len(PAIRED) if explorer in ("random", "alone", "pairs") else 10)
+    plans = [explorer_of(explorer)(seed, {"nodes": nodes}) for seed in seeds]
     assert {plan.options.nodes for plan in plans} == {nodes}
-    assert any(plan.options.faults for plan in plans)
+    needs_links = (explorer, nodes) == ("branches", 1)
+    assert any(plan.options.faults for plan in plans) or needs_links
 
 
 def test_a_stored_run_with_broken_simulation_options_is_bad_input(tmp_path: Path) -> None:
