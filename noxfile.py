@@ -283,7 +283,7 @@ def lock(session: nox.Session) -> None:
 
 @nox.session
 def zoo(session: nox.Session) -> None:
-    """Search for every planted bug; fail if one that is usually found is missed."""
+    """Search for every planted bug; with ``-- --renew``, renew shrunk runs and golden files."""
     session.run(PYTHON, "-m", "tests.zoo", *session.posargs)
 
 

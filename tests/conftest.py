@@ -78,6 +78,8 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     for item in items:
         if {"histories", "depth"} & set(getattr(item, "fixturenames", ())):
             item.add_marker("hypothesis")
+        if "golden" in getattr(item, "fixturenames", ()):
+            item.add_marker("golden")
 
 
 def pytest_collection_finish(session: pytest.Session) -> None:

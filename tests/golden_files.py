@@ -38,6 +38,7 @@ class GoldenFiles:
         pytest.fail(
             f"{path} differs from what the test makes now:\n{difference}\n"
             f"If the new text is right, store it: pytest --rewrite {self.test}\n"
+            "After a change to the built-in cluster, renew all such files: nox -s zoo -- --renew\n"
             "Then read the change: git diff",
             pytrace=False,
         )

@@ -8,7 +8,7 @@ from itertools import islice
 from pathlib import Path
 from typing import Final
 
-from hearsay.base.wall_clock import cpu_deadline_after, deadline_after
+from hearsay.base.wall_clock import deadline_after
 from hearsay.campaign.jobs import ShrinkJob, WorkerSettings
 from hearsay.campaign.simulator import ShrunkRun, Simulator
 from hearsay.campaign.task import Task
@@ -24,6 +24,7 @@ from hearsay.lab.shrinking.regression import (
     shrink_to_regression,
     store_regression,
 )
+from hearsay.lab.shrinking.shrink import describe_steps
 from hearsay.lab.simulated.plan import Plan
 from hearsay.lab.simulated.run import simulate
 from hearsay.lab.simulated.store import analyze_simulated
@@ -63,16 +64,17 @@ class RaftSimulator(Simulator):
 
     def shrink(self, settings: WorkerSettings, job: ShrinkJob) -> ShrunkRun | str:
         make_budget = partial(_budget, settings.budget.check_seconds)
-        is_cpu_spent = cpu_deadline_after(settings.budget.shrink_seconds)
         is_late = (
             deadline_after(job.seconds_left) if job.seconds_left is not None else lambda: False
         )
         for plan in _similar_plans(settings, job):
             if job.signature in signatures(simulate(plan).verdicts(make_budget())):
                 found = shrink_to_regression(
-                    plan, make_budget, lambda: is_cpu_spent() or is_late(), job.signature
+                    plan, make_budget, settings.budget.shrink_seconds, is_late, job.signature
                 )
-                return _store(settings, job, found) if found else "no smaller run was found in time"
+                if found is None:
+                    return "no smaller run was found in time"
+                return _store(settings, job, *found)
         if job.task.live:
             return f"none of {SIMILAR_RUNS_MAX} similar simulated runs failed in the same way"
         return "the run did not fail in the same way when repeated, so it is not deterministic"
@@ -100,10 +102,13 @@ def _similar_plans(settings: WorkerSettings, job: ShrinkJob) -> Iterator[Plan]:
     return islice(reseeded_plans(plan_from_live_run(run, run.read_record())), SIMILAR_RUNS_MAX)
 
 
-def _store(settings: WorkerSettings, job: ShrinkJob, regression: Regression) -> ShrunkRun:
+def _store(
+    settings: WorkerSettings, job: ShrinkJob, plan: Plan, regression: Regression
+) -> ShrunkRun:
     """Store the shrunk run together with its regression test."""
     result = store_regression(
         RunStore(Path(settings.store)),
+        plan,
         regression,
         f"hearsay shrink {job.run.rpartition('/')[2]}",
         _budget(settings.budget.check_seconds),
@@ -111,7 +116,7 @@ def _store(settings: WorkerSettings, job: ShrinkJob, regression: Regression) -> 
     )
     assert result.directory is not None
     fault_kinds = tuple(event.kind for event in result.events if isinstance(event, FaultBegan))
-    return ShrunkRun(result.directory, fault_kinds, regression.story)
+    return ShrunkRun(result.directory, fault_kinds, describe_steps(plan))
 
 
 def _budget(seconds: float) -> Budget:

@@ -13,21 +13,18 @@ from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.histories.cluster.event import FaultBegan
 from hearsay.nemesis.fault import Fault
 from hearsay.nemesis.faults.network import (
-    Halves,
-    Isolate,
-    LeaderSide,
-    OneWay,
     Partition,
-    Shun,
 )
 from hearsay.nemesis.faults.process import Pause
 from hearsay.nemesis.schedule import Schedule, TimedFault, heal_at
-from hearsay.nemesis.target import All, AnyNode, Follower, Leader, Minority, Named, Target, Victim
+from hearsay.nemesis.target import All, Named, Target
 from hearsay.shrinking.simplification import (
     as_kill,
+    has_random_target,
     pin_targets,
     retarget,
     simpler_faults,
+    target_leader,
     without_triggers,
 )
 
@@ -153,7 +150,7 @@ def _keep_faults(
     random_targets = {
         index: event
         for index, event in began.items()
-        if _has_random_target(steps[index].fault, event)
+        if has_random_target(steps[index].fault, event)
     }
     targeted = {index: event for index, event in began.items() if not _hits_all(steps[index].fault)}
 
@@ -165,7 +162,7 @@ def _keep_faults(
         return replace(failed, steps=tuple(chosen), time_ns=max(time_ns, end_ns))
 
     yield _close_gaps(truncate(pin_targets(steps, random_targets)), IDLE_NS)
-    yield _close_gaps(truncate([_target_leader(step) for step in steps]), IDLE_NS)
+    yield _close_gaps(truncate([target_leader(step) for step in steps]), IDLE_NS)
     yield truncate(pin_targets(steps, random_targets))
     yield truncate(without_triggers(pin_targets(steps, targeted), began))
 
@@ -257,34 +254,6 @@ def _needs_no_replicas(candidate: Candidate) -> bool:
     """Return whether no fault counts on other nodes to keep what its own nodes lose."""
     faults = (step.fault for step in candidate.steps)
     return all(isinstance(fault, Partition | Pause) or _hits_all(fault) for fault in faults)
-
-
-def _target_leader(step: TimedFault) -> TimedFault:
-    """Aim a fault at the leader if chance or a name chose its node: another may lead next time."""
-    fault = step.fault
-    target = getattr(step.fault, "target", None)
-    if isinstance(fault, Halves) and fault.leader_side is not LeaderSide.MAJORITY:
-        return structs.replace(step, fault=Isolate(Leader(), how=fault.how))
-    if isinstance(target, AnyNode | Minority) or (
-        isinstance(target, Named) and len(target.nodes) == 1
-    ):
-        return structs.replace(step, fault=retarget(fault, lambda _: Leader()))
-    return step
-
-
-def _has_random_target(fault: Fault, began: FaultBegan) -> bool:
-    """Return whether chance chose the nodes, as it also does for a role that no node has."""
-    if isinstance(fault, Halves):
-        return fault.leader_side is LeaderSide.ANY or began.leader is None
-    if isinstance(fault, OneWay | Shun) and began.leader is None:
-        return True
-    match getattr(fault, "target", None):
-        case Leader():
-            return began.leader not in began.nodes
-        case Follower():
-            return began.leader is None
-        case target:
-            return isinstance(target, AnyNode | Minority | Victim)
 
 
 def _hits_all(fault: Fault) -> bool:

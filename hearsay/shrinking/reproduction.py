@@ -26,7 +26,7 @@ from hearsay.shrinking.candidate import Candidate
 from hearsay.shrinking.search import TrialCounts
 
 RUNS_MAX: Final = 30
-"""The test makes at most this many runs."""
+"""The test asks for at most this many valid runs."""
 _MISS_PROBABILITY: Final = 0.01
 """The accepted chance that the test passes although the bug is there."""
 
@@ -74,6 +74,12 @@ def schedule_file(candidate: Candidate, anomaly: str, command: str) -> str:
     return f"{head}\n{toml_schedule.write(candidate.schedule)}"
 
 
+def runs_needed(counts: TrialCounts) -> int:
+    """Return how many runs a test must make to find a bug that showed as often as in ``counts``."""
+    rate = max(counts.failures, 0.5) / (counts.completed + 2)
+    return math.ceil(math.log(_MISS_PROBABILITY) / math.log(1 - rate))
+
+
 def pytest_file(
     options: RunOptions,
     candidate: Candidate,
@@ -98,8 +104,7 @@ def pytest_file(
     )
     if any(map(os.path.exists, (*relative, *modules))):
         folder = Path.cwd()
-    rate = max(counts.failures, 0.5) / (counts.completed + 2)
-    runs = min(RUNS_MAX, math.ceil(math.log(_MISS_PROBABILITY) / math.log(1 - rate)))
+    runs = min(RUNS_MAX, runs_needed(counts))
     given = dict(_run_kwargs(options, folder))
     keywords = "".join(
         f"    {name}={_python_expression(value, folder)},\n" for name, value in given.items()
@@ -111,13 +116,13 @@ def pytest_file(
         toml_schedule.write(candidate.schedule).replace("\\", "\\\\").replace('"""', r"\"" * 3)
     )
     name = re.sub(r"[^a-z0-9]+", "_", anomaly.lower().partition(": ")[2])[:60].strip("_")
-    loop, machine = "for _ in range(RUNS):", ""
+    loop, machine = "for _ in range(2 * RUNS):", ""
     if options.deterministic:
         settings = asdict(machine_settings(options.machine, options.seed))
         seed = settings.pop("seed")
         loop = (
             "# The first seed replays the run that failed; but a change to the system changes that"
-            f" run.\n    for seed in range({seed}, {seed} + RUNS):"
+            f" run.\n    for seed in range({seed}, {seed} + 2 * RUNS):"
             f"\n        machine = dict({_literal(settings)}, seed=seed)"
         )
         machine = "machine=machine, "
@@ -147,13 +152,16 @@ def test_no_{name}_anomaly(tmp_path, monkeypatch):
     monkeypatch.chdir(project())
     schedule = tmp_path / "schedule.toml"
     schedule.write_text(SCHEDULE, encoding="utf-8")
-    runs = []
+    inconclusive, valid = None, 0
     {loop}
         run = hearsay.run(schedule=schedule, store=tmp_path, {machine}**OPTIONS)
-        assert SIGNATURE not in run.signatures, run
+        assert SIGNATURE not in run.signatures, str(run)
         assert not run.anomalies, f"it fails in another way now: {{run}}"
-        runs.append(run)
-    assert any(runs), f"no run was conclusive, so {{SIGNATURE}} may still be there: {{runs[-1]}}"
+        if not run:
+            inconclusive = run
+        elif (valid := valid + 1) == RUNS:
+            return
+    raise AssertionError(f"too few runs were valid to rule out {{SIGNATURE}}: {{inconclusive}}")
 '''
 
 

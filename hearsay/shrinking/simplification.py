@@ -19,13 +19,15 @@ from hearsay.nemesis.faults.membership import RemoveNode, ReplaceNode
 from hearsay.nemesis.faults.network import (
     Halves,
     Isolate,
+    LeaderSide,
     LossyLinks,
     OneWay,
+    Shun,
     SlowLinks,
 )
 from hearsay.nemesis.faults.process import CrashAt, Kill
 from hearsay.nemesis.schedule import TimedFault
-from hearsay.nemesis.target import Named, Target
+from hearsay.nemesis.target import AnyNode, Follower, Leader, Minority, Named, Target, Victim
 
 
 def simpler_calls(call: StockCall) -> Iterator[StockCall]:
@@ -84,6 +86,34 @@ def _pin_target(fault: Fault, began: FaultBegan) -> Fault:
             return OneWay(*(Named(tuple(it)) for it in ends), how=how) if began.cuts else fault
         case _:
             return retarget(fault, lambda _: hit)
+
+
+def target_leader(step: TimedFault) -> TimedFault:
+    """Aim a fault at the leader if chance or a name chose its node: another may lead next time."""
+    fault = step.fault
+    target = getattr(step.fault, "target", None)
+    if isinstance(fault, Halves) and fault.leader_side is not LeaderSide.MAJORITY:
+        return structs.replace(step, fault=Isolate(Leader(), how=fault.how))
+    if isinstance(target, AnyNode | Minority) or (
+        isinstance(target, Named) and len(target.nodes) == 1
+    ):
+        return structs.replace(step, fault=retarget(fault, lambda _: Leader()))
+    return step
+
+
+def has_random_target(fault: Fault, began: FaultBegan) -> bool:
+    """Return whether chance chose the nodes, as it also does for a role that no node has."""
+    if isinstance(fault, Halves):
+        return fault.leader_side is LeaderSide.ANY or began.leader is None
+    if isinstance(fault, OneWay | Shun) and began.leader is None:
+        return True
+    match getattr(fault, "target", None):
+        case Leader():
+            return began.leader not in began.nodes
+        case Follower():
+            return began.leader is None
+        case target:
+            return isinstance(target, AnyNode | Minority | Victim)
 
 
 def retarget(fault: Fault, map_target: Callable[[Target], Target]) -> Fault:

@@ -7,9 +7,8 @@ import pytest
 from benchmarks.levels import LEVELS, levels_that_object, polled, run_check
 from hearsay.checker.verdict import Valid
 from hearsay.lab.exploration.swarm import sample_plan
-from hearsay.lab.shrinking.regression import read_regression
 from hearsay.lab.simulated.run import simulate
-from tests.zoo.command import SHRUNK
+from tests.zoo.renewal import failing_plan
 
 
 @pytest.mark.deep
@@ -23,4 +22,4 @@ def test_correct_nodes_are_valid_and_undisturbed(seed: int) -> None:
 
 @pytest.mark.full
 def test_every_level_finds_two_leaders_of_one_term() -> None:
-    assert levels_that_object(read_regression(SHRUNK / "votes-twice.json").plan) == set(LEVELS)
+    assert levels_that_object(failing_plan("votes-twice")) == set(LEVELS)

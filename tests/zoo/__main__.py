@@ -53,20 +53,21 @@ def zoo(
             rich_help_panel=OUTPUT,
         ),
     ] = None,
-    golden: Annotated[
-        Path | None,
+    renew: Annotated[
+        bool,
         typer.Option(
-            help="Shrink the runs that caught a bug, and write them to this directory.",
-            metavar="DIR",
+            "--renew",
+            help="Measure nothing, but renew the stale shrunk runs and all golden files.",
             rich_help_panel=OUTPUT,
         ),
-    ] = None,
+    ] = False,
     shrink_budget: Annotated[
         float,
         duration_option(
-            help="Stop shrinking a run after this much CPU time.", rich_help_panel=OUTPUT
+            help="Stop replaying or shrinking a run after this much CPU time.",
+            rich_help_panel=OUTPUT,
         ),
-    ] = 20.0,
+    ] = 40.0,
     live: Annotated[
         bool,
         typer.Option("--live", help="Hunt in live clusters; --hunts then limits the runs per bug."),
@@ -86,7 +87,7 @@ def zoo(
         jobs=jobs,
         explore=explore,
         json=json,
-        golden=golden,
+        renew=renew,
         shrink_seconds=shrink_budget,
         live=live,
     )

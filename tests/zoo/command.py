@@ -18,15 +18,13 @@ from hearsay.base.errors import BadInput, EnvironmentFailure
 from hearsay.base.exit_codes import ExitCode
 from hearsay.base.files import wrap_os_errors
 from hearsay.base.operating_system import cpu_count
-from hearsay.base.wall_clock import cpu_deadline_after, cpu_seconds
+from hearsay.base.wall_clock import cpu_seconds
 from hearsay.cli.terminal import Terminal
 from hearsay.histories.formatting import format_count
 from hearsay.lab.cli.shrink import trial_budget
 from hearsay.lab.exploration.explorers import explorer_of
 from hearsay.lab.shrinking.regression import (
     read_regression,
-    shrink_to_regression,
-    write_regression,
 )
 from hearsay.runs.limits import unknown_bug_message
 from hearsay.runs.pool import imap_unordered
@@ -41,18 +39,13 @@ from tests.zoo.bug_hunt import (
 )
 from tests.zoo.catalogue import CATALOGUE, ZOO
 from tests.zoo.live import hunt_live
-
-SHRUNK: Final = Path(__file__).parent / "shrunk"
-"""The directory of shrunk runs, one file for each bug."""
+from tests.zoo.renewal import SHRUNK, Renewal, renew_shrunk_run, rewrite_golden_files
 
 TRANSCRIPTS: Final = Path(__file__).parent / "transcripts"
 """The directory of directed schedules, one file for each bug."""
 
 STRATEGIES: Final = "random,pairs"
 """The default of ``--explore``. Each of the two finds bugs that the other misses."""
-
-STEPS_WANTED: Final = 12
-"""Stop shrinking a bug's runs once one has at most this many steps (operations plus faults)."""
 
 Item = TypeVar("Item")
 Result = TypeVar("Result")
@@ -69,7 +62,7 @@ class ZooOptions:
     jobs: int
     explore: str
     json: Path | None
-    golden: Path | None
+    renew: bool
     shrink_seconds: float
     live: bool = False
 
@@ -82,6 +75,8 @@ class ZooOptions:
             explorer_of(name)
         if self.explore != STRATEGIES and self.live:
             raise BadInput(f"--explore: {self.explore} needs simulated runs; omit --live")
+        if self.renew and (self.live or self.json is not None or CORRECT in self.bugs):
+            raise BadInput(f"--renew: it cannot be combined with --live, --json or {CORRECT!r}")
 
 
 def run_zoo(chosen: ZooOptions, store: Path) -> ExitCode:
@@ -92,6 +87,8 @@ def run_zoo(chosen: ZooOptions, store: Path) -> ExitCode:
     """
     chosen.check()
     console = Terminal()
+    if chosen.renew:
+        return _renew(chosen, console)
     bugs = chosen.bugs or (*ZOO, CORRECT)
     if chosen.live:
         live, code = hunt_live(bugs, chosen.hunts, store, console)
@@ -103,11 +100,8 @@ def run_zoo(chosen: ZooOptions, store: Path) -> ExitCode:
     budget = HuntBudget(runs_max=chosen.runs, seconds_max=chosen.seconds)
     hunts = _spread(console, "hunting", partial(_hunt, budget, chosen.explore), items, jobs)
     rows = rows_of(hunts)
-    if chosen.golden is not None:
-        caught = [row for row in rows if row.bug != CORRECT and row.caught]
-        _spread(console, "shrinking", partial(_shrink, chosen), caught, min(jobs, len(caught)))
     directed = {row.bug: _follow(row.bug) for row in rows if row.bug in CATALOGUE}
-    console.print(_table(rows, read_steps(chosen.golden or SHRUNK), directed))
+    console.print(_table(rows, read_steps(SHRUNK), directed))
     _print_totals(console, rows, directed)
     if chosen.json is not None:
         _write(chosen.json, [_plain(row, directed.get(row.bug)) for row in rows])
@@ -153,23 +147,23 @@ def _hunt(budget: HuntBudget, explore: str, item: tuple[str, int]) -> Hunt:
     return hunt(bug, number, budget, cpu_seconds, trial_budget, explorers=explorers)
 
 
-def _shrink(chosen: ZooOptions, row: HuntSummary) -> None:
-    """Shrink the runs that caught a bug, and save the shortest in the ``--golden`` directory.
+def _renew(chosen: ZooOptions, console: Console) -> ExitCode:
+    bugs = chosen.bugs or tuple(read_steps(SHRUNK))
+    jobs = chosen.jobs or cpu_count()
+    is_complete = True
+    for bug, renewal in imap_unordered(partial(_renew_run, chosen), bugs, jobs):
+        if renewal is not Renewal.CURRENT:
+            console.print(f"The shrunk run of {bug} {renewal.value}.")
+        is_complete &= renewal is not Renewal.LOST
+    is_complete &= rewrite_golden_files(jobs)
+    console.print("Now read the changes: git diff")
+    return ExitCode.VALID if is_complete else ExitCode.INVALID
 
-    If a run is already saved there and still fails, only a run with fewer steps replaces it.
-    """
-    assert chosen.golden is not None
-    path = chosen.golden / f"{row.bug}.json"
-    stored = read_regression(path) if path.exists() else None
-    steps = stored.steps if stored is not None and stored.fails() else None
-    for one in row.hunts:
-        if one.plan is not None and (steps is None or steps > STEPS_WANTED):
-            made = shrink_to_regression(
-                one.plan, trial_budget, cpu_deadline_after(chosen.shrink_seconds)
-            )
-            if made is not None and (steps is None or made.steps < steps):
-                write_regression(path, made)
-                steps = made.steps
+
+def _renew_run(chosen: ZooOptions, bug: str) -> Renewal:
+    budget = HuntBudget(runs_max=chosen.runs, seconds_max=chosen.seconds)
+    plans = (_hunt(budget, chosen.explore, (bug, number)).plan for number in range(chosen.hunts))
+    return renew_shrunk_run(SHRUNK / f"{bug}.json", filter(None, plans), chosen.shrink_seconds)
 
 
 def _table(

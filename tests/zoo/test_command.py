@@ -1,5 +1,6 @@
 from __future__ import annotations
 
+import math
 import subprocess
 import sys
 from pathlib import Path
@@ -9,7 +10,7 @@ import pytest
 
 from hearsay.lab.shrinking.regression import read_regression, write_regression
 from tests.processes import ROOT, TIMEOUT_S
-from tests.zoo.command import SHRUNK
+from tests.zoo.renewal import SHRUNK, Renewal, failing_plan, renew_shrunk_run
 
 pytestmark = pytest.mark.deep
 
@@ -23,13 +24,16 @@ def zoo(*arguments: str | Path) -> subprocess.CompletedProcess[str]:
 
 
 @pytest.mark.full
-def test_a_stored_run_that_fails_no_more_is_replaced_however_short(tmp_path: Path) -> None:
+def test_only_a_stored_run_that_fails_no_more_is_replaced(tmp_path: Path) -> None:
     path = tmp_path / "stale-read.json"
-    write_regression(path, msgspec.structs.replace(read_regression(SHRUNK / path.name), calls=()))
-    assert not read_regression(path).fails()
-    # Allow almost no time for shrinking, so that the machine's speed does not matter.
-    zoo("stale-read", "--hunts", "1", "--shrink-budget", "0.01", "--golden", tmp_path)
-    assert read_regression(path).fails()
+    stale = msgspec.structs.replace(read_regression(SHRUNK / path.name), calls=(), seeds=2)
+    write_regression(path, stale)
+    assert renew_shrunk_run(path, (), math.inf) is Renewal.LOST
+    assert renew_shrunk_run(path, [failing_plan("stale-read")], math.inf) is Renewal.REPLACED
+    renewed = read_regression(path)
+    assert renewed.fails()
+    assert renew_shrunk_run(path, (), math.inf) is Renewal.CURRENT
+    assert read_regression(path) == renewed
 
 
 def test_hunts_and_directed_schedules_are_counted() -> None:

@@ -1,6 +1,6 @@
 """Every mutant's shrunk run fails with the bug switched on, and passes with it off.
 
-``nox -s zoo -- --golden tests/zoo/shrunk`` writes these runs.
+``nox -s zoo -- --renew`` writes these runs.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from hearsay.lab.shrinking.regression import encode, read_regression
 from hearsay.lab.shrinking.shrink import describe_steps
 from tests.golden_files import GoldenFiles
 from tests.tiers import deep_after, full_after
-from tests.zoo.command import SHRUNK
+from tests.zoo.renewal import SHRUNK, failing_plan
 
 FILES = tuple(sorted(SHRUNK.glob("*.json"), key=lambda path: (path.stat().st_size, path)))
 """The shortest runs come first."""
@@ -29,12 +29,13 @@ def in_tiers(quick: int, deep: int) -> list[object]:
 def test_a_shrunk_run_fails_with_its_bug(path: Path) -> None:
     regression = read_regression(path)
     assert regression.options.bug == path.stem
-    assert regression.fails()
+    failing_plan(path.stem)
 
 
 @pytest.mark.parametrize("path", in_tiers(5, 25), ids=[path.stem for path in FILES])
-def test_a_shrunk_run_passes_without_its_bug(path: Path) -> None:
-    assert not read_regression(path).fails_on_correct_nodes()
+def test_a_shrunk_run_passes_without_its_bug(path: Path, tmp_path: Path) -> None:
+    # One seed is enough here, since campaigns test correct nodes with many.
+    replace(read_regression(path), seeds=1).assert_fixed(tmp_path)
 
 
 @pytest.mark.parametrize("path", FILES, ids=[path.stem for path in FILES])

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Final
 
 from rich.console import Console
@@ -20,6 +21,9 @@ from hearsay.histories.formatting import format_count
 from hearsay.lab.cli.simulate import CHECK_SECONDS
 from hearsay.lab.shrinking.from_live_run import plan_from_live_run, reseeded_plans
 from hearsay.lab.shrinking.regression import (
+    MEASURING_SHARE,
+    SEEDS_MAX,
+    lasting_regression,
     regression_of,
     store_regression,
 )
@@ -44,7 +48,7 @@ def shrink_simulated(
     """
     record = original.read_record()
     seconds = options.seconds or DEFAULT_BUDGET_S
-    is_out_of_time = cpu_deadline_after(seconds)
+    is_out_of_time = cpu_deadline_after(seconds * (1 - MEASURING_SHARE))
     if not record.is_simulated:
         # Live trials may need the other half of the time.
         with console.status("looking for a simulated run that fails in the same way"):
@@ -79,10 +83,16 @@ def shrink_simulated(
         console.print(f"  {line}")
     if end_reason:
         console.print(f"A smaller run may exist, because {end_reason}.", style="yellow")
+    with suppress(KeyboardInterrupt), console.status("trying other seeds for the test"):
+        regression = lasting_regression(shrinker, cpu_deadline_after(seconds * MEASURING_SHARE))
+    if regression.seeds == SEEDS_MAX:
+        warning = "Hardly any other seed fails, so the test may miss the bug once the code changes."
+        console.print(warning, style="yellow")
     console.print()
     anomaly = () if options.anomaly is None else ("--anomaly", options.anomaly)
     budget = Budget(deadline=deadline_after(CHECK_SECONDS))
-    result = store_regression(runs, regression, original.command("shrink", *anomaly), budget)
+    command = original.command("shrink", *anomaly)
+    result = store_regression(runs, shrinker.best, regression, command, budget)
     assert result.directory is not None
     return print_run_summary(
         result, console, [f"test    {short_path(result.directory.regression_test)}"]

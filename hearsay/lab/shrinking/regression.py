@@ -1,39 +1,70 @@
 """Store a shrunk run as a regression test: a small file that people can read and tests can run.
 
 Each step (a call or a fault) is one line.  The file determines the run completely, so the run stays
-the same when workloads change or plans are sampled differently.
+the same when workloads change or plans are sampled differently. A change to the nodes does change
+the run, so the test replays it under several seeds (see ``variations``).
 """
 
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from contextlib import suppress
+from itertools import islice
 from pathlib import Path
 from typing import Any, Final
 
 import msgspec
 from msgspec import Struct
+from msgspec.structs import replace
 
 from hearsay.base.errors import BadInput
 from hearsay.base.files import read_json, wrap_os_errors
+from hearsay.base.wall_clock import cpu_deadline_after
 from hearsay.checker.base import Budget
+from hearsay.checker.causes import RULES, Cause, Tolerance
 from hearsay.checker.signature import Signature, by_signature
-from hearsay.checker.verdict import Invalid
-from hearsay.lab.shrinking.shrink import BudgetExhausted, Shrinker, describe_steps, failures_in
-from hearsay.lab.shrinking.simpler_plans import calls_of, faults_of, script_of, with_faults
+from hearsay.checker.verdict import Inconclusive, Valid, Verdict
+from hearsay.histories.call import Ok
+from hearsay.histories.history import History
+from hearsay.lab.shrinking.shrink import (
+    BudgetExhausted,
+    Shrinker,
+    count_steps,
+    describe_steps,
+    failures_in,
+)
+from hearsay.lab.shrinking.simpler_plans import (
+    calls_of,
+    faults_of,
+    script_of,
+    with_faults,
+    without_bug,
+)
+from hearsay.lab.shrinking.variations import Election, first_election, variations
+from hearsay.lab.simulated.audits import AUDITS
 from hearsay.lab.simulated.plan import Plan
 from hearsay.lab.simulated.run import simulate
-from hearsay.lab.simulated.store import write_run
+from hearsay.lab.simulated.store import analyze_simulated, write_run
+from hearsay.library.progress import CHECK_SECONDS
 from hearsay.library.run_result import RunResult, analyze_run
-from hearsay.nemesis.schedule import Schedule, TimedFault, heal_at
+from hearsay.nemesis.schedule import TIME_MAX_NS, Schedule, TimedFault, heal_at
 from hearsay.runs.options import RunOptions
 from hearsay.runs.provenance import new_record
 from hearsay.runs.record import SCHEMA_VERSION, Script
 from hearsay.runs.store import RunStore
-from hearsay.system_under_test.gossip_raft.runtime.planted_bugs import CORRECT
+from hearsay.shrinking.reproduction import runs_needed
+from hearsay.shrinking.search import TrialCounts
 from hearsay.system_under_test.gossip_raft.simulation.cluster import ClusterOptions
 from hearsay.workloads.generators.scripted import ScriptedCall
+
+SEEDS_MIN: Final = 20
+SEEDS_MAX: Final = 200
+TRIALS_MAX: Final = 40
+FAILURES_WANTED: Final = 4
+"""To measure how often a plan fails, it gets ``TRIALS_MAX`` seeds, or until this many fail."""
+MEASURING_SHARE: Final = 0.25
+"""The share of the budget for shrinking that is kept for this measurement."""
 
 
 class Regression(Struct, frozen=True, kw_only=True):
@@ -42,6 +73,8 @@ class Regression(Struct, frozen=True, kw_only=True):
     Attributes:
         checker, kind, symptom: The signature of the failure.
         story: A description of the calls and faults, for human readers only.
+        seeds: The number of replays that it takes to be fairly sure that the bug is gone.
+        election: The first election, to which the nodes and times of the steps are relative.
     """
 
     schema_version: int = SCHEMA_VERSION
@@ -49,6 +82,8 @@ class Regression(Struct, frozen=True, kw_only=True):
     kind: str
     symptom: str = ""
     story: tuple[str, ...]
+    seeds: int = SEEDS_MIN
+    election: Election | None = None
     options: RunOptions = msgspec.field(name="config")
     world: ClusterOptions
     final_reads: bool
@@ -74,14 +109,54 @@ class Regression(Struct, frozen=True, kw_only=True):
         plan = Plan(options=self.options, schedule=no_faults, simulation=self.world, script=script)
         return with_faults(plan, self.faults)
 
-    def fails(self) -> bool:
-        """Run the plan, and return whether it still shows the failure."""
-        verdict = simulate(self.plan).verdict_of(self.checker, Budget())
+    def replays(self) -> Iterator[Plan]:
+        """Yield one plan for each of the seeds."""
+        return islice(variations(self.plan, self.election), self.seeds)
+
+    def shows_in(self, plan: Plan) -> bool:
+        """Run ``plan``, and return whether it shows the failure."""
+        simulated = simulate(plan, audit_until_ns=TIME_MAX_NS if self.checker == AUDITS else None)
+        verdict = simulated.verdict_of(self.checker, Budget())
         return self.failure in by_signature({self.checker: verdict})
 
-    def fails_on_correct_nodes(self) -> bool:
-        """Run the plan on correct nodes, and return whether any checker finds a violation."""
-        return isinstance(simulate(self.plan, CORRECT).verdict(Budget()), Invalid)
+    def fails(self) -> bool:
+        """Return whether some replay still shows the failure, with the planted bug if any."""
+        return any(map(self.shows_in, self.replays()))
+
+    def assert_fixed(self, store: Path) -> None:
+        """Make all replays, without a planted bug.
+
+        Raises:
+            AssertionError: A replay is invalid or could not be checked, or most replays tested
+                nothing. The message has the verdict on such a run, which is kept in ``store``.
+        """
+        untested = 0
+        for plan in self.replays():
+            simulated = simulate(without_bug(plan))
+            verdicts = simulated.verdicts(Budget())
+            if not _has_tested(verdicts.get(self.checker), simulated.history()):
+                untested += 1
+            if 2 * untested > self.seeds or not all(map(_is_tolerable, verdicts.values())):
+                run = analyze_simulated(
+                    RunStore(store), simulated, "", check_seconds=CHECK_SECONDS, keep_valid=True
+                )
+                raise AssertionError(f"The replay of '{self.failure}' did not pass.\n{run}")
+
+
+def _has_tested(verdict: Verdict | None, history: History) -> bool:
+    """Return whether the check that once failed, whose ``verdict`` this is, had its chance."""
+    if isinstance(verdict, Inconclusive) and verdict.cause is Cause.NOTHING_TO_CHECK:
+        # The right answer may be that nothing is stored.
+        return any(isinstance(op.outcome, Ok) for op in history.ops)
+    return isinstance(verdict, Valid)
+
+
+def _is_tolerable(verdict: Verdict) -> bool:
+    # A shrunk run has too few calls for most checks, and does not repeat those that failed.
+    if isinstance(verdict, Inconclusive):
+        cause = verdict.cause
+        return cause is Cause.NOT_SERVING or RULES[cause].tolerance is not Tolerance.NEVER
+    return isinstance(verdict, Valid)
 
 
 def regression_of(plan: Plan, failure: Signature) -> Regression:
@@ -92,6 +167,7 @@ def regression_of(plan: Plan, failure: Signature) -> Regression:
         kind=failure.kind,
         symptom=failure.symptom,
         story=describe_steps(plan),
+        election=first_election(plan),
         options=plan.options,
         world=plan.simulation,
         final_reads=script.final_reads,
@@ -101,36 +177,74 @@ def regression_of(plan: Plan, failure: Signature) -> Regression:
     )
 
 
+def lasting_regression(shrinker: Shrinker, is_out_of_time: Callable[[], bool]) -> Regression:
+    """Return the test of the smallest plan of ``shrinker`` that also fails with other seeds.
+
+    The very smallest may rely on the luck of its seed, where a larger one has many chances. If no
+    plan does better in time, the smallest gets ``SEEDS_MAX`` seeds.
+    """
+    failure, steps_min = shrinker.failure, 0
+    for plan in (shrinker.best, *reversed(shrinker.trail)):
+        if count_steps(plan) >= steps_min:
+            regression = regression_of(plan, failure)
+            if (seeds := _seeds_needed(regression, is_out_of_time)) < SEEDS_MAX:
+                return replace(regression, seeds=seeds)
+            steps_min = 4 * (regression.steps + 1)  # A plan of a similar size would do no better.
+    return replace(regression_of(shrinker.best, failure), seeds=SEEDS_MAX)
+
+
+def _seeds_needed(regression: Regression, is_out_of_time: Callable[[], bool]) -> int:
+    outcomes: list[bool] = []
+    for plan in islice(variations(regression.plan, regression.election), 1, 1 + TRIALS_MAX):
+        if sum(outcomes) == FAILURES_WANTED or is_out_of_time():
+            break
+        outcomes.append(regression.shows_in(plan))
+    counts = TrialCounts(failures=sum(outcomes), passes=outcomes.count(False))
+    # Twice as many, because so few trials give only a rough rate, which a change may lower, too.
+    return max(SEEDS_MIN, 2 * runs_needed(counts)) if counts.failures else SEEDS_MAX
+
+
 def shrink_to_regression(
     plan: Plan,
     make_budget: Callable[[], Budget],
-    is_out_of_time: Callable[[], bool],
+    seconds: float,
+    is_late: Callable[[], bool] = lambda: False,
     signature: str = "",
-) -> Regression | None:
-    """Shrink a failing ``plan``, and return the smallest failing plan found as a regression test.
+) -> tuple[Plan, Regression] | None:
+    """Shrink a failing ``plan``, and return the smallest failing plan found, and its test.
 
     Shrinking first replaces the workload by a fixed list of the calls that it made. If the plan
     then no longer fails, return ``None``. ``make_budget()`` returns the checkers' budget for one
-    run. Shrinking stops early once ``is_out_of_time()`` is true.  It keeps ``signature``, or any of
-    the plan's.
+    run. Shrinking stops after ``seconds`` of CPU time, or once ``is_late()`` is true. It keeps
+    ``signature``, or any of the plan's.
     """
+    is_spent = cpu_deadline_after(seconds)
+    must_measure = cpu_deadline_after(seconds * (1 - MEASURING_SHARE))
     found = failures_in(simulate(plan).verdicts(make_budget()))
     failures = [failure for failure in found if signature in ("", str(failure))]
     shrinker = Shrinker(
-        plan, failures, make_budget=make_budget, should_continue=lambda _: not is_out_of_time()
+        plan,
+        failures,
+        make_budget=make_budget,
+        should_continue=lambda _: not (must_measure() or is_late()),
     )
     with suppress(BudgetExhausted, BadInput):
         shrinker.search()
     if shrinker.best.script is None:
         return None
-    return regression_of(shrinker.best, shrinker.failure)
+    return shrinker.best, lasting_regression(shrinker, lambda: is_spent() or is_late())
 
 
 def store_regression(
-    runs: RunStore, regression: Regression, command: str, budget: Budget, *, campaign: str = ""
+    runs: RunStore,
+    plan: Plan,
+    regression: Regression,
+    command: str,
+    budget: Budget,
+    *,
+    campaign: str = "",
 ) -> RunResult:
     """Store the shrunk run with its regression test, and check it; ``command`` has shrunk it."""
-    plan = regression.plan
     arguments = () if campaign else tuple(sys.argv[1:])
     record = new_record(
         plan.options,
@@ -193,8 +307,8 @@ from hearsay.lab.shrinking.regression import read_regression
 REGRESSION = read_regression(Path(__file__).with_name("{json_name}"))
 
 
-def test_{name.replace("-", "_")}() -> None:
-{expected}    assert not REGRESSION.fails_on_correct_nodes()
+def test_{name.replace("-", "_")}(tmp_path: Path) -> None:
+{expected}    REGRESSION.assert_fixed(tmp_path)
 '''
 
 

@@ -34,9 +34,11 @@ from hearsay.lab.simulated.run import SimulationResult, simulate
 from hearsay.nemesis.schedule import TIME_MAX_NS, TimedFault
 from hearsay.shrinking.simplification import (
     as_kill,
+    has_random_target,
     pin_targets,
     simpler_calls,
     simpler_faults,
+    target_leader,
     without_triggers,
 )
 from hearsay.system_under_test.gossip_raft.runtime.planted_bugs import CORRECT
@@ -91,7 +93,10 @@ class BudgetExhausted(Exception):
 
 
 class Shrinker:
-    """A search for smaller plans that fail.  ``best`` is always the smallest one found so far."""
+    """A search for smaller plans that fail.
+
+    ``best`` is always the smallest one found so far, and ``trail`` has all that were the best.
+    """
 
     def __init__(
         self,
@@ -113,6 +118,7 @@ class Shrinker:
             on_run: Called after each run.
         """
         self.best = plan
+        self.trail: list[Plan] = []
         # An audit fails at the mistake itself, so whatever else has failed comes later.
         self.failures = tuple(it for it in failures if it.checker == AUDITS) or tuple(failures)
         self.runs = 0
@@ -132,6 +138,7 @@ class Shrinker:
             self._cache[key] = self._reproduces(plan)
         if self._cache[key]:
             self.best = plan
+            self.trail.append(plan)
         return self._cache[key]
 
     def fails_with_some_seed(self, plan: Plan) -> bool:
@@ -210,7 +217,7 @@ class Shrinker:
                 ("dropping faults", self._drop_faults),
                 ("replacing faults by kills", self._prefer_kills),
                 ("making clocks, disks and network less random", self._reduce_randomness),
-                ("aiming faults at specific nodes", self._pin_targets),
+                ("aiming faults", self._aim_faults),
                 ("dropping settings", self._drop_settings),
                 ("dropping clients", self._drop_workers),
                 ("shortening times", self._shorten_gaps),
@@ -304,16 +311,17 @@ class Shrinker:
             began = {e.fault: e for e in self._run(self.best).events if isinstance(e, FaultBegan)}
             self.fails(simpler.with_faults(self.best, without_triggers(faults, began)))
 
-    def _pin_targets(self) -> None:
-        faults = simpler.faults_of(self.best)
-        simulated = self._run(self.best)
-        began = {e.fault: e for e in simulated.events if isinstance(e, FaultBegan)}
-        if self.fails(simpler.with_faults(self.best, pin_targets(faults, began))):
-            return
-        if len(faults) <= FEW_STEPS // 3:
-            for index, event in began.items():
-                one = pin_targets(simpler.faults_of(self.best), {index: event})
-                self.fails(simpler.with_faults(self.best, one))
+    def _aim_faults(self) -> None:
+        """Leave no target to chance. A role is better than a name, since it suits every seed."""
+        injections = [it for it in self._run(self.best).events if isinstance(it, FaultBegan)]
+        # The last one comes first, because aiming a fault changes the random targets after it.
+        for began in reversed(injections):
+            faults = list(simpler.faults_of(self.best))
+            if has_random_target(faults[began.fault].fault, began):
+                faults = list(pin_targets(faults, {began.fault: began}))
+            if began.nodes == (began.leader,):
+                faults[began.fault] = target_leader(faults[began.fault])
+            self._differs_and_fails(simpler.with_faults(self.best, faults))
 
     def _drop_faults(self) -> None:
         self._ddmin(simpler.faults_of, simpler.with_faults)

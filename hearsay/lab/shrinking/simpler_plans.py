@@ -102,6 +102,10 @@ def with_seed(plan: Plan, seed: int) -> Plan:
     return dataclasses.replace(plan, options=replace(plan.options, seed=seed, branches={}))
 
 
+def without_bug(plan: Plan) -> Plan:
+    return dataclasses.replace(plan, options=replace(plan.options, bug=None))
+
+
 def _with_simulation(plan: Plan, **changes: Any) -> Plan:
     return dataclasses.replace(plan, simulation=dataclasses.replace(plan.simulation, **changes))
 
@@ -202,22 +206,37 @@ def shorten_gap(plan: Plan, index: int, gap_ns: int) -> Plan:
 
 def with_nodes(plan: Plan, node_count: int) -> Plan:
     """Return the plan with fewer nodes.  Faults aimed at a node that is gone hit another one."""
-
-    def renamed(target: Target) -> Target:
-        if not isinstance(target, Named):
-            return target
-        nodes_left = dict.fromkeys(
-            names.NodeId(f"n{int(name[1:]) % node_count}") for name in target.nodes
-        )
-        return Named(tuple(nodes_left))
-
-    def moved(step: TimedFault) -> TimedFault:
-        step = replace(step, fault=retarget(step.fault, renamed))
-        return step if step.when is None else replace(step, when=replace(step.when, nodes=()))
-
     options = replace(plan.options, nodes=node_count)
     fewer = dataclasses.replace(_with_simulation(plan, nodes=node_count), options=options)
-    return with_faults(fewer, map(moved, faults_of(plan)))
+    return _renumber_targets(fewer, lambda node: node % node_count)
+
+
+def rotate_nodes(plan: Plan, offset: int) -> Plan:
+    """Give the faults and the calls of each node to the node whose number is ``offset`` higher."""
+    node_count = plan.options.nodes
+
+    def rotated(number: int) -> int:
+        # This also suits a worker, which contacts the node of its number modulo ``node_count``.
+        return number - number % node_count + (number + offset) % node_count
+
+    calls = [dataclasses.replace(call, worker=rotated(call.worker)) for call in calls_of(plan)]
+    concurrency = max([plan.options.concurrency, *(call.worker + 1 for call in calls)])
+    wider = dataclasses.replace(plan, options=replace(plan.options, concurrency=concurrency))
+    return _renumber_targets(with_calls(wider, calls), rotated)
+
+
+def _renumber_targets(plan: Plan, new_number: Callable[[int], int]) -> Plan:
+    def renamed(nodes: Iterable[str]) -> tuple[names.NodeId, ...]:
+        return tuple(dict.fromkeys(names.NodeId(f"n{new_number(int(it[1:]))}") for it in nodes))
+
+    def aimed(target: Target) -> Target:
+        return Named(renamed(target.nodes)) if isinstance(target, Named) else target
+
+    def moved(step: TimedFault) -> TimedFault:
+        when = None if step.when is None else replace(step.when, nodes=renamed(step.when.nodes))
+        return replace(step, fault=retarget(step.fault, aimed), when=when)
+
+    return with_faults(plan, map(moved, faults_of(plan)))
 
 
 def fewer_workers(plan: Plan) -> Iterator[Plan]:

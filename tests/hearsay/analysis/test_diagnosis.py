@@ -34,7 +34,7 @@ from tests.fake_system import cuts_in
 from tests.golden_files import GoldenFiles
 from tests.hearsay.stored import without_audits
 from tests.tiers import deep_after
-from tests.zoo.command import SHRUNK
+from tests.zoo.renewal import SHRUNK, failing_plan
 
 HISTORY = parse_history("0: write x 1 [0, 10]\n0: write x 2 [20, 30]\n1: read x -> 1 [40, 50]")
 STALE = Anomaly(
@@ -324,7 +324,7 @@ def test_each_bug_of_the_zoo_keeps_its_headline_and_diagnosis(
     lines = []
     for path in sorted(SHRUNK.glob("*.json")):
         regression = read_regression(path)
-        simulated = simulate(regression.plan)
+        simulated = simulate(failing_plan(path.stem))
         if regression.checker != AUDITS:  # An audit would come first, and hide the diagnosis.
             simulated = without_audits(simulated)
         verdict = analyze_simulated(RunStore(tmp_path), simulated, "", check_seconds=600).overall
@@ -371,7 +371,7 @@ def test_planted_bugs_are_diagnosed(
 )
 @pytest.mark.usefixtures("zoo")
 def test_nodes_record_what_it_takes_to_blame_a_source(tmp_path: Path, bug: str, rule: str) -> None:
-    simulated = without_audits(simulate(read_regression(SHRUNK / f"{bug}.json").plan))
+    simulated = without_audits(simulate(failing_plan(bug)))
     verdict = analyze_simulated(RunStore(tmp_path), simulated, "", check_seconds=60).overall
     assert isinstance(verdict, Invalid)
     assert verdict.anomalies[0].rule == rule

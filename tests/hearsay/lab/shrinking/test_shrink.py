@@ -5,7 +5,6 @@ from __future__ import annotations
 from functools import cache
 from pathlib import Path
 
-import msgspec
 import pytest
 from msgspec.structs import replace
 
@@ -59,7 +58,7 @@ from hearsay.shrinking.simplification import simpler_faults, without_triggers
 from hearsay.system_under_test.gossip_raft.simulation.cluster import ClusterOptions
 from hearsay.workloads.generators.scripted import ScriptedCall, script_of
 from tests.hearsay.stored import store_run, without_audits
-from tests.zoo.command import SHRUNK
+from tests.zoo.renewal import SHRUNK, failing_plan
 
 
 @cache
@@ -80,7 +79,7 @@ def planted() -> SimulationResult:
 @cache
 def padded() -> SimulationResult:
     """Add twelve irrelevant writes to the shrunk run of ``forgets-vote``, and simulate it."""
-    plan = read_regression(SHRUNK / "forgets-vote.json").plan
+    plan = failing_plan("forgets-vote")
     more = (call(50 + 40 * number, number % 3, Write("k9", number)) for number in range(12))
     calls = sorted((*calls_of(plan), *more), key=lambda one: one.at_ns)
     return simulate(with_calls(plan, calls))
@@ -130,7 +129,9 @@ def fault(at_ms: int, lasts_ms: int, what: Kill | Isolate | Pause) -> TimedFault
 
 
 @pytest.mark.full
-def test_hundreds_of_operations_and_eight_faults_shrink_to_a_handful_that_fails() -> None:
+def test_hundreds_of_operations_and_eight_faults_shrink_to_a_handful_that_fails(
+    tmp_path: Path,
+) -> None:
     calls = [event for event in planted().events if isinstance(event, Invoked)]
     assert len(calls) >= 300
     assert len(faults_of(planted().plan)) >= 8
@@ -140,7 +141,7 @@ def test_hundreds_of_operations_and_eight_faults_shrink_to_a_handful_that_fails(
     assert best.options.workload_options == {}
     regression = regression_of(best, shrinking.failure)
     assert regression.fails()
-    assert not regression.fails_on_correct_nodes()
+    regression.assert_fixed(tmp_path)
 
 
 @pytest.mark.full
@@ -310,7 +311,7 @@ def test_faults_on_nodes_that_are_gone_hit_others() -> None:
 
 @pytest.mark.deep
 def test_a_power_loss_becomes_a_kill_if_that_suffices() -> None:
-    plan = read_regression(SHRUNK / "nothing-on-disk.json").plan
+    plan = failing_plan("nothing-on-disk")
     harsher = [replace(step, fault=PowerLoss(All(), torn=True)) for step in faults_of(plan)]
     best = search_from(simulate(with_faults(plan, harsher))).best
     assert [type(step.fault) for step in faults_of(best)] == [Kill]
@@ -323,10 +324,9 @@ def test_a_fault_keeps_its_variant() -> None:
 
 
 def test_a_failure_with_another_signature_is_none() -> None:
-    regression = read_regression(SHRUNK / "stale-read.json")
-    assert regression.fails()
-    assert not msgspec.structs.replace(regression, symptom="lost-write").fails()
-    assert not msgspec.structs.replace(regression, kind="log matching").fails()
+    regression, plan = read_regression(SHRUNK / "stale-read.json"), failing_plan("stale-read")
+    assert not replace(regression, symptom="lost-write").shows_in(plan)
+    assert not replace(regression, kind="log matching").shows_in(plan)
 
 
 @pytest.mark.deep

@@ -1,0 +1,127 @@
+"""A saved failure keeps testing when the nodes' timing changes, and never passes unchecked."""
+
+from __future__ import annotations
+
+import random
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+from msgspec import structs
+
+from hearsay.base.units import MS, SECOND, Nanos
+from hearsay.checker.base import Budget
+from hearsay.checker.signature import Signature
+from hearsay.histories.call import Read, Write
+from hearsay.histories.cluster.event import FaultBegan
+from hearsay.lab.shrinking.regression import (
+    SEEDS_MAX,
+    Regression,
+    lasting_regression,
+    regression_of,
+)
+from hearsay.lab.shrinking.shrink import Shrinker, failures_in
+from hearsay.lab.shrinking.simpler_plans import calls_of, faults_of, with_calls, with_faults
+from hearsay.lab.shrinking.variations import first_election
+from hearsay.lab.simulated.plan import Plan
+from hearsay.lab.simulated.run import simulate
+from hearsay.nemesis.faults.process import Kill
+from hearsay.nemesis.schedule import Schedule, TimedFault, heal_at
+from hearsay.nemesis.target import Leader, Named
+from hearsay.runs.options import RunOptions
+from hearsay.runs.record import Script
+from hearsay.system_under_test.gossip_raft.core.rules import Rules
+from hearsay.system_under_test.gossip_raft.simulation.audits.gossip import GossipAudit
+from hearsay.system_under_test.gossip_raft.simulation.cluster import ClusterOptions
+from hearsay.workloads.generators.scripted import ScriptedCall
+
+STALE_READ = Signature("linearizable", "nonlinearizable", "stale-read")
+
+
+def killed_leader() -> Plan:
+    """Return a plan that calls the first leader right after its election, and kills it by name."""
+    idle = Plan(
+        options=RunOptions(seed=1, nodes=3, concurrency=3, time_s=2.0),
+        schedule=Schedule(steps=(heal_at(0),)),
+        simulation=ClusterOptions(),
+        script=Script(calls=(), final_reads=False, settle_max_ns=10 * SECOND),
+    )
+    election = first_election(idle)
+    assert election is not None
+    at_ns, worker = Nanos(election.at_ns + 20 * MS), int(election.leader[1:])
+    calls = [ScriptedCall(at_ns=at_ns, worker=worker, call=it) for it in (Write("k", 1), Read("k"))]
+    kill = Kill(Named((election.leader,)))
+    step = TimedFault(at_ns=Nanos(at_ns + 100 * MS), duration_ns=Nanos(MS), fault=kill)
+    return with_faults(with_calls(idle, calls), [step])
+
+
+def saved(plan: Plan, seeds: int = 1) -> Regression:
+    return structs.replace(regression_of(plan, STALE_READ), seeds=seeds)
+
+
+def shrinker_with(bug: str) -> Shrinker:
+    plan = killed_leader()
+    plan = replace(plan, options=structs.replace(plan.options, bug=bug))
+    failures = [it for it in failures_in(simulate(plan).verdicts(Budget())) if it.checker == "raft"]
+    return Shrinker(plan, failures, make_budget=Budget, should_continue=lambda _: True)
+
+
+def test_the_first_replay_is_the_saved_run() -> None:
+    assert list(saved(killed_leader()).replays()) == [killed_leader()]
+
+
+@pytest.mark.full
+def test_faults_and_calls_follow_the_leader_when_elections_change(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    def latest_of_five(_: Rules, shortest: int, longest: int, rng: random.Random) -> int:
+        return max(rng.randint(shortest, longest) for _ in range(5))
+
+    regression = saved(killed_leader(), seeds=8)
+    monkeypatch.setattr(Rules, "election_timeout", latest_of_five)
+    leaders = set()
+    for plan in regression.replays():
+        (kill,) = (event for event in simulate(plan).events if isinstance(event, FaultBegan))
+        assert kill.nodes == (kill.leader,) == (f"n{calls_of(plan)[0].worker}",)
+        leaders.add(kill.leader)
+    assert len(leaders) > 1
+
+
+@pytest.mark.full
+def test_shrinking_aims_a_fault_at_the_leader_instead_of_its_name() -> None:
+    shrinker = shrinker_with("nothing-on-disk")
+    shrinker.search()
+    assert [step.fault for step in faults_of(shrinker.best)] == [Kill(Leader())]
+
+
+@pytest.mark.full
+def test_a_larger_plan_is_saved_if_the_smallest_needs_its_own_seed(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    shrinker = shrinker_with("nothing-on-disk")
+    larger = with_calls(shrinker.best, 10 * calls_of(shrinker.best))
+    shrinker.trail.append(larger)
+    assert lasting_regression(shrinker, lambda: False).plan == shrinker.best
+    assert lasting_regression(shrinker, lambda: True).seeds == SEEDS_MAX
+    monkeypatch.setattr(Regression, "shows_in", lambda _, plan: len(calls_of(plan)) > 2)
+    assert lasting_regression(shrinker, lambda: False).plan == larger
+
+
+@pytest.mark.full
+def test_a_mistake_fails_the_test_with_its_proof(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    regression = saved(killed_leader())
+    regression.assert_fixed(tmp_path)
+    monkeypatch.setattr(Rules, "election_timeout", lambda *_: 1 // 0)
+    with pytest.raises(AssertionError, match=r"Invalid: n\d died by itself.*ZeroDivisionError"):
+        regression.assert_fixed(tmp_path)
+
+
+@pytest.mark.full
+def test_an_inconclusive_replay_is_no_pass(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    with pytest.raises(AssertionError, match="Inconclusive"):
+        saved(with_calls(killed_leader(), ())).assert_fixed(tmp_path)
+    monkeypatch.setattr(GossipAudit, "on_message", lambda *_: 1 // 0)
+    with pytest.raises(AssertionError, match=r"Inconclusive.*ZeroDivisionError"):
+        saved(killed_leader()).assert_fixed(tmp_path)

@@ -1,0 +1,79 @@
+"""``nox -s zoo -- --renew``: bring the stored files up to date after a deliberate change."""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+from collections.abc import Iterable
+from enum import Enum
+from pathlib import Path
+from typing import Final
+
+from msgspec.structs import replace
+
+from hearsay.base.wall_clock import cpu_deadline_after
+from hearsay.lab.cli.shrink import trial_budget
+from hearsay.lab.shrinking.regression import (
+    SEEDS_MAX,
+    read_regression,
+    regression_of,
+    shrink_to_regression,
+    write_regression,
+)
+from hearsay.lab.simulated.plan import Plan
+from tests.processes import ROOT
+
+SHRUNK: Final = Path(__file__).parent / "shrunk"
+"""The directory of shrunk runs, one file for each bug."""
+
+
+class Renewal(Enum):
+    """The result of renewing one shrunk run."""
+
+    CURRENT = "still shows its bug"
+    MOVED = "now begins with a replay that shows its bug"
+    REPLACED = "was replaced by a new run"
+    LOST = "does not show its bug, and no hunt found it; try more --hunts or a larger --budget"
+
+
+def failing_plan(bug: str) -> Plan:
+    """Return the first replay of the shrunk run of ``bug`` that shows it."""
+    regression = read_regression(SHRUNK / f"{bug}.json")
+    plan = next(filter(regression.shows_in, regression.replays()), None)
+    assert plan is not None, f"no replay shows {bug} any more; to renew: nox -s zoo -- --renew"
+    return plan
+
+
+def renew_shrunk_run(path: Path, caught: Iterable[Plan], seconds: float) -> Renewal:
+    """Make the run in ``path`` fail in its first replay, which keeps the tests quick.
+
+    If no replay fails, shrink the plans of ``caught`` until one also fails with other seeds.
+    The replays may take ``seconds`` of CPU time, and so may the shrinking of each plan.
+    """
+    if path.exists():
+        stored, is_out_of_time = read_regression(path), cpu_deadline_after(seconds)
+        for number, plan in enumerate(stored.replays()):
+            if stored.shows_in(plan):
+                if number == 0:
+                    return Renewal.CURRENT
+                moved = regression_of(plan, stored.failure)
+                write_regression(path, replace(moved, seeds=stored.seeds))
+                return Renewal.MOVED
+            if is_out_of_time():
+                break
+    renewal = Renewal.LOST
+    for plan in caught:
+        if (shrunk := shrink_to_regression(plan, trial_budget, seconds)) is not None:
+            _, made = shrunk
+            write_regression(path, made)
+            renewal = Renewal.REPLACED
+            if made.seeds < SEEDS_MAX:
+                break
+    return renewal
+
+
+def rewrite_golden_files(jobs: int) -> bool:
+    """Rewrite the transcripts and the other golden files; return whether their tests passed."""
+    selection = ("-m", "golden and (deep or not deep or full)")
+    command = (sys.executable, "-m", "pytest", "-q", "--rewrite", "-n", str(jobs), *selection)
+    return subprocess.run(command, cwd=ROOT, check=False).returncode == 0
