@@ -130,8 +130,8 @@ def impact_of(
     answers = ok_completion_times(history.ops)
     during = 0
     covered = 0
-    for window in sorted(windows, key=lambda it: it.began):
-        first = max(covered, bisect_left(answers, window.began))
+    for window in sorted(windows, key=lambda it: it.confirmed):
+        first = max(covered, bisect_left(answers, window.confirmed))
         covered = max(first, bisect_right(answers, window.ended))
         during += covered - first
     phase_times = [it.time for it in events if isinstance(it, Note) and it.topic == "main-phase"]

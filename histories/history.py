@@ -45,7 +45,7 @@ _PROCESS_MAX: Final = 2**63 - 1
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class FaultWindow:
-    """A fault that was active from ``began`` to ``ended``; the nemesis confirmed both times.
+    """A fault from the start of its injection (``began``) until it was undone (``ended``).
 
     A fault that was never undone ends with the journal, and its ``evidence`` says so. For the other
     fields see ``hearsay.histories.cluster.event.FaultBegan`` and ``FaultEnded``. ``number``
@@ -62,6 +62,12 @@ class FaultWindow:
     cuts: tuple[tuple[str, str], ...] = ()
     lost_files: tuple[tuple[str, str], ...] = ()
     number: int | None = field(default=None, compare=False)
+    injection_ns: int = field(default=0, compare=False)
+
+    @property
+    def confirmed(self) -> Nanos:
+        """Return the time from which it was certainly active; a node may answer until then."""
+        return Nanos(self.began + self.injection_ns)
 
     @property
     def is_power_loss(self) -> bool:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import random
-from collections.abc import Awaitable, Collection, Mapping
+from collections.abc import Awaitable, Callable, Collection, Mapping
 from dataclasses import dataclass
 from typing import TypeVar, assert_never
 
@@ -66,6 +66,7 @@ async def inject(
     trigger_node: NodeId | None = None,
     *,
     released: Collection[NodeId] = (),
+    on_start: Callable[[], None] = lambda: None,
 ) -> InjectedFault:
     """Inject ``fault``, and return once it is active.
 
@@ -78,6 +79,7 @@ async def inject(
         active: The faults that are already active, oldest first; see ``Outage.choose``.
         trigger_node: The node whose event has fired the fault, if it had a trigger.
         released: The nodes of the fault that was undone last.
+        on_start: Called when the nodes' roles are known, just before the first effect.
 
     Raises:
         NoTarget: All targets are down already, or hitting them would leave no majority.
@@ -105,6 +107,7 @@ async def inject(
     )
     outage = Outage.of(((other.fault, other.nodes) for other in active), controls.nodes.starting())
     links: frozenset[Link] = frozenset()
+    on_start()
     match fault:
         case LinkFault():
             hit, links = fault.choose_links(view)

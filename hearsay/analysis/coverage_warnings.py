@@ -218,7 +218,7 @@ def _silent_nodes(
 
 
 def _unavailable_during_faults(faults: Sequence[FaultWindow], calls: Sequence[Op]) -> Iterator[str]:
-    spans = [_Span(fault.began, fault.ended - HEAL_MARGIN_NS) for fault in faults]
+    spans = [_Span(fault.confirmed, fault.ended - HEAL_MARGIN_NS) for fault in faults]
     tried = 0
     for call in calls:
         for span in spans:

@@ -95,7 +95,8 @@ def faults_on_node(
         fault
         for fault in faults
         if node in fault.nodes
-        and since_ns <= fault.began <= until_ns
+        and since_ns <= fault.confirmed
+        and fault.began <= until_ns
         and effects_of(fault.kind) & effect
     ]
 

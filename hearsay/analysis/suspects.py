@@ -117,7 +117,8 @@ class _Pair:
             fault
             for fault in between
             if not any(
-                written <= fault.began and fault.ended <= read for written, read in intact_periods
+                written <= fault.confirmed and fault.ended <= read
+                for written, read in intact_periods
             )
         ]
         return self._suspects_among(uncleared) or found
@@ -147,7 +148,7 @@ class _Pair:
         is_restarted = any(
             it.node == later.node == earlier.node
             and effects_of(it.fault.kind) & _STOPS
-            and it.fault.began < later.invoked
+            and it.fault.confirmed < later.invoked
             for it in suspects
         )
         involved = (earlier.node, later.node)
@@ -172,7 +173,7 @@ class _Pair:
         """Yield the faults that may have kept the earlier operation from reaching other nodes."""
         source, target = self.earlier.node, self.later.node
         for fault in faults:
-            was_active = fault.began <= self.earlier.completed
+            was_active = fault.confirmed <= self.earlier.completed
             effects = effects_of(fault.kind)
             cut_off = {node for cut in fault.cuts if source in cut for node in cut} - {source}
             if source == target:
@@ -196,7 +197,7 @@ class _Pair:
         for fault in (fault for fault in faults if node in fault.nodes):
             effects = effects_of(fault.kind)
             # A client may get its answer just after the node has been stopped.
-            was_active = fault.began < self.earlier.invoked
+            was_active = fault.confirmed < self.earlier.invoked
             if effects & Effect.DEGRADES_DISK:
                 if fault.began < self.earlier.completed and fault.kind != "disk:slow":
                     yield _Suspect(fault, node, "had a failing disk")
@@ -255,7 +256,7 @@ class _Pair:
         writes = Counter(
             op.node
             for op in (self.history.ops if cuts else ())
-            if fault.began <= op.invoked and op.completed <= fault.ended and _has_written(op)
+            if fault.confirmed <= op.invoked and op.completed <= fault.ended and _has_written(op)
         )
         if not writes[node]:
             return ""

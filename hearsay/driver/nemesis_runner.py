@@ -103,10 +103,17 @@ class NemesisRunner:
         trigger_node = self._driver.trigger_node(number)
         is_transfer = isinstance(fault, TransferLeadership)
         self._other_faults += 0 if is_transfer else 1
+        starts: list[Nanos] = []
         try:
             async with self._timeout():
                 injected = await inject(
-                    fault, self._controls, self._rng, active, trigger_node, released=self._released
+                    fault,
+                    self._controls,
+                    self._rng,
+                    active,
+                    trigger_node,
+                    released=self._released,
+                    on_start=lambda: starts.append(self._now()),
                 )
         except NoTarget as no_target:
             self._apply_effects(
@@ -127,8 +134,10 @@ class NemesisRunner:
                 self._injected[number] = injected
             links = injected.links if isinstance(fault, Partition) else ()
             cuts = sorted((link.source, link.target) for link in links)
+            now = self._now()
             began = FaultBegan(
-                time=self._now(),
+                time=now,
+                injection_ns=now - starts[0],
                 fault=number,
                 kind=injected.kind,
                 nodes=injected.nodes,

@@ -134,7 +134,7 @@ def _journaled_incarnations(
 ) -> Iterator[tuple[int, ProcessExit | None]]:
     """Yield the start and the end of each process, roughly: a fault lasts until its node is up."""
     start = 0
-    killed = [ProcessExit(node=node, at=fault.began, reason=fault.kind) for fault in kills]
+    killed = [ProcessExit(node=node, at=fault.confirmed, reason=fault.kind) for fault in kills]
     for end in sorted([*killed, *died], key=_AT):
         if end.at >= start:
             yield start, end

@@ -52,7 +52,7 @@ def read_run_log(run: RunDirectory) -> list[LogLine]:
     observations = read_observations(run.observations)
     messages = read_messages(run.messages) if run.messages.exists() else ()
     merged = heapq.merge(
-        journal_lines(journal.events),
+        sorted(journal_lines(journal.events), key=attrgetter("at")),
         process_lines(observations),
         *(trace_lines(node, events) for node, events in traces.items()),
         NodeLogs(run.logs(), observations, record.clock_origin_ns).lines(),
@@ -85,7 +85,7 @@ def journal_lines(events: Sequence[Event]) -> Iterator[LogLine]:
                 text = (
                     f"fault {number} begins: {kind} {list_names(nodes)}{detail and f' ({detail})'}"
                 )
-                yield LogLine(at=event.time, source="faults", who=",".join(nodes), text=text)
+                yield LogLine(at=event.started, source="faults", who=",".join(nodes), text=text)
             case FaultEnded(fault=number, evidence=evidence):
                 began = faults[number]
                 text = f"fault {number} ends: {began.kind} ({evidence})"

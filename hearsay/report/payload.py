@@ -387,9 +387,9 @@ def _outages(
     for last in (each for each in cluster.ends if each.node == node):
         restart_ns = next((at for at in boots if at > last.at), end_ns)
         fault_times = (
-            fault.began
+            fault.confirmed
             for fault in faults
-            if node in fault.nodes and last.at < fault.began <= restart_ns
+            if node in fault.nodes and last.at < fault.confirmed <= restart_ns
         )
         began_ns = last.at if last.reason else max(fault_times, default=last.at)
         if began_ns < end_ns and restart_ns > 0:
@@ -399,8 +399,8 @@ def _outages(
         last_alive_ns = max([boots[-1], *(point.at for point in cluster.logs.get(node, ()))])
         for fault in faults:
             kills = node in fault.nodes and effects_of(fault.kind) & Effect.ENDS_PROCESS
-            if kills and last_alive_ns < fault.began < end_ns:
-                yield fault.began, end_ns, ""
+            if kills and last_alive_ns < fault.confirmed < end_ns:
+                yield fault.confirmed, end_ns, ""
                 break
 
 

@@ -157,7 +157,7 @@ class ProgressReader:
             case FaultBegan(fault=fault, kind=kind, nodes=nodes):
                 self._buckets[-1] = self._buckets[-1][0], True
                 self._faults[fault] = f"{kind} {', '.join(nodes)}".strip()
-                self._add_line(event.time, f"{self._faults[fault]} begins")
+                self._add_line(event.started, f"{self._faults[fault]} begins")
             case FaultEnded(fault=fault):
                 self._add_line(event.time, f"{self._faults.pop(fault, 'a fault')} ended")
             case NodeDied(node=node, status=status):

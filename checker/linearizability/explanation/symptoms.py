@@ -96,7 +96,7 @@ class MissedWrites:
             across = [
                 miss
                 for miss in self._misses
-                if miss.written_ns <= crash.began and crash.ended <= miss.answer.completed
+                if miss.written_ns <= crash.confirmed and crash.ended <= miss.answer.completed
             ]
             if len(across) >= _LOSS_MISSES_MIN and not any(miss.is_seen_again for miss in across):
                 return across[0]

@@ -103,7 +103,7 @@ class StatusLine:
             case FaultBegan(fault=fault, kind=kind, nodes=nodes, detail=detail):
                 self._faults[fault] = f"{kind} {list_names(nodes)}"
                 self._print(
-                    event.time,
+                    event.started,
                     f"{self._faults[fault]} ({detail})" if detail else self._faults[fault],
                 )
             case FaultEnded(fault=fault, evidence=evidence):
