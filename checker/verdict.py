@@ -11,6 +11,7 @@ from msgspec import UNSET
 
 from hearsay.checker.causes import Cause, by_severity
 from hearsay.checker.log_diff import LogDiff
+from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.formatting import format_count_phrase
 
 
@@ -83,6 +84,7 @@ class Anomaly:
         span: The part of the run to show, if that is not the time around ``at``.  A hang, for
             example, is certain only when a time-out ends, but is shown where it began.
         nodes: The nodes whose events show it.
+        node_events: These events of their traces, each with its node.
         culprit: The first operation whose answer cannot be explained.
         order: A valid order of the operations answered before the culprit; a long order is cut down
             to its last operations.
@@ -105,6 +107,7 @@ class Anomaly:
     at: int | None = None
     since: int | None = None
     nodes: tuple[str, ...] = ()
+    node_events: tuple[tuple[str, NodeEvent], ...] = ()
     culprit: int | None = None
     order: tuple[int, ...] = ()
     cycle: tuple[Dependency, ...] = ()

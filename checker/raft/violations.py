@@ -283,4 +283,5 @@ def _anomaly(invariant: Invariant, violation: _Violation) -> Anomaly:
         since=min(times, default=None),
         at=max(times, default=None),
         nodes=tuple(dict.fromkeys(witness.node for witness in shown)),
+        node_events=tuple((it.node, it.event) for it in shown if isinstance(it, TraceRef)),
     )

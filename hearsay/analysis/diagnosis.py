@@ -255,7 +255,7 @@ def _apply_diagnosis(diagnosis: Diagnosis, anomaly: Anomaly, *, is_first: bool) 
         diagnosis=description,
         nodes=nodes or anomaly.nodes,
         rule=rule or anomaly.rule,
-        hint=hint,
+        hint=hint or anomaly.hint,
     )
 
 

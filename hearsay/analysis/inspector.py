@@ -161,6 +161,18 @@ def read_traces(run: RunDirectory, journal: Journal) -> Mapping[str, Sequence[No
     return call_inspector(inspector.traces, returns=Mapping, value_type=Sequence)
 
 
+def read_messages_near(run: RunDirectory, journal: Journal, at_ns: int) -> Messages:
+    """Return the messages near ``at_ns`` if the run has traces; for errors see ``read_traces``."""
+    if not run.traces():
+        return NO_MESSAGES
+    try:
+        run = resolve_for_looking(run)
+    except BadInput:  # The inspector may repeat the run, which would load a stranger's workload.
+        return NO_MESSAGES
+    inspector = load_inspector(run, run.read_record(), journal.events, history_of(journal))
+    return call_inspector(inspector.messages, [at_ns], returns=Messages)
+
+
 def inspector_class(options: RunOptions) -> type[Inspector]:
     """Return the inspector of the system that a run tested, without loading that system.
 

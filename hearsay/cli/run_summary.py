@@ -104,6 +104,7 @@ def _next_steps(run: RunResult, *, verbose: bool) -> Iterator[str]:
     if is_undecided and run.directory is not None and not verbose:
         yield f"more    {run.directory.command('explain')}"
     yield from run.report_lines()
+    yield from run.debug_lines()
     if verbose or run.directory is None:
         yield f"repeat  {run.command}"
     elif is_undecided or isinstance(run.overall, Invalid):

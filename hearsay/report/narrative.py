@@ -9,7 +9,9 @@ from operator import attrgetter
 from typing import Final
 
 from hearsay.analysis.diagnosis import lost_addition
-from hearsay.base.units import MS
+from hearsay.analysis.messages import Arrow
+from hearsay.base.units import MS, Nanos
+from hearsay.checker.anomalies import headline_of
 from hearsay.checker.verdict import Anomaly, AnomalySpan
 from hearsay.histories.call import Failed
 from hearsay.histories.cluster import trace
@@ -21,11 +23,18 @@ from hearsay.histories.journal import read_observations
 from hearsay.histories.notation import describe_key
 from hearsay.histories.op import FOREVER, Op
 from hearsay.report.data import Narrative, failing_keys, keys_in, span_of
-from hearsay.report.log import journal_lines, message_line, process_lines, read_run_log, trace_lines
+from hearsay.report.log import (
+    journal_lines,
+    message_line,
+    process_lines,
+    read_run_log,
+    trace_lines,
+)
 from hearsay.report.node_logs import LogLine, NodeLogs
 from hearsay.report.wording import (
     describe_answer,
     describe_call,
+    printable,
     relevant_elements,
     value_formatter,
 )
@@ -44,6 +53,7 @@ _STATE_CHANGES: Final = (
 """The events of a trace that are rare, and that change what a node is."""
 
 _CONTEXT_LINES: Final = 3
+_MESSAGES_BEFORE: Final = 12
 _LINES_MAX: Final = 120
 
 
@@ -54,12 +64,14 @@ def narrative_of(
     events: Sequence[Event],
     traces: Mapping[str, Sequence[trace.NodeEvent]],
     *,
+    arrows: Sequence[Arrow] = (),
     margin_ns: int = MARGIN_NS,
 ) -> Narrative | None:
     """Return what happened from the beginning of a proof to its end; ``None`` if it has no time.
 
     These are the operations on the failing keys that may have taken effect, the faults, the nodes'
     restarts, changes of role and log lines, and the messages that were lost or name a lost element.
+    If the run has no record of messages, the ``arrows`` next to the violation stand in for it.
 
     Raises:
         HistoryError: The record of messages cannot be read.
@@ -74,19 +86,30 @@ def narrative_of(
     active = {fault.began for fault in history.faults if fault.began < begin_ns <= fault.ended}
     journal = journal_lines([it for it in without_calls(events) if not _is_phase_note(it)])
     others = (
-        *(replace(it, is_proof=it.at == anomaly.at and it.who in anomaly.nodes) for it in journal),
+        *journal,
         *process_lines(observations),
         *(line for node in traces for line in _node_lines(node, traces[node], anomaly, span)),
         *logs.lines(begin_ns, end_ns),
         *_message_lines(run, anomaly, history, begin_ns, end_ns),
     )
+    before, after = _arrow_lines(() if run.messages.exists() else arrows, anomaly, span)
+    # Lines of the same instant keep this order, which is that of cause and effect.
     lines = [
+        *before,
         *_op_lines(anomaly, history, span, keys),
         *(
             it
             for it in others
             if begin_ns <= it.at <= end_ns or (it.source == "faults" and it.at in active)
         ),
+        LogLine(
+            at=Nanos(span.at_ns),
+            source="violation",
+            who=",".join(anomaly.nodes),
+            text=printable(headline_of(anomaly).summary),
+            is_proof=True,
+        ),
+        *after,
     ]
     on = f" on {list_names([describe_key(key) for key in keys])}" if any(keys) else ""
     when = f"from {format_seconds(span.began_ns)} to" if span.began_ns < span.ended_ns else "around"
@@ -190,8 +213,37 @@ def _node_lines(
     for index, event in enumerate(events):
         if event.at in times_ns:
             shown.update(range(max(0, index - _CONTEXT_LINES), index + 1))
-    for line in trace_lines(node, [events[index] for index in sorted(shown)]):
-        yield replace(line, is_proof=line.at in times_ns)
+    chosen = [events[index] for index in sorted(shown)]
+    for event, line in zip(chosen, trace_lines(node, chosen), strict=True):
+        yield replace(line, is_proof=(node, event) in anomaly.node_events)
+
+
+def _arrow_lines(
+    arrows: Sequence[Arrow], anomaly: Anomaly, span: AnomalySpan
+) -> tuple[list[LogLine], list[LogLine]]:
+    """Return the last messages of the blamed nodes before the violation, and the first after it."""
+    nodes = set(anomaly.nodes)
+    # A blamed client has no lane of its own.
+    own = [it for it in arrows if nodes & {it.source, it.target}] or arrows
+    before, after = list[LogLine](), list[LogLine]()
+    for arrow in own:
+        line = _arrow_line(arrow, nodes)
+        is_before = arrow.departed < span.at_ns and line.at <= span.at_ns
+        (before if is_before else after).append(line)
+    before.sort(key=attrgetter("at"))
+    after.sort(key=attrgetter("at"))
+    return before[-_MESSAGES_BEFORE:], after[:_CONTEXT_LINES]
+
+
+def _arrow_line(arrow: Arrow, nodes: Collection[str]) -> LogLine:
+    """Describe a message as ``nodes`` saw it: at its arrival if one of them received it."""
+    if arrow.target in nodes and arrow.arrived is not None:
+        at_ns, who, action = arrow.arrived, arrow.target, f"receives from {arrow.source}"
+    else:
+        doubt = " (not seen to arrive)" if arrow.arrived is None else ""
+        at_ns, who, action = arrow.departed, arrow.source, f"sends to {arrow.target}{doubt}"
+    text = f"{action}: {printable(arrow.text)}"
+    return LogLine(at=Nanos(at_ns), source="messages", who=who, text=text)
 
 
 def _message_lines(

@@ -165,7 +165,7 @@ def _write_report(
             history=history,
             cluster=timeline,
             logs=logs.around(_violation_times_ns(analysis), fault_times or [0], interval_ns),
-            narrative=_narrative(run, analysis),
+            narrative=_narrative(run, analysis, messages),
             bisection=bisection,
             bisection_narrative=bisection_narrative,
             notes=tuple(event for event in events if isinstance(event, Note)),
@@ -180,12 +180,17 @@ def _write_report(
         write_atomically(run.report, page.encode("utf-8", "xmlcharrefreplace"))
 
 
-def _narrative(run: RunDirectory, analysis: Analysis) -> Narrative | None:
+def _narrative(run: RunDirectory, analysis: Analysis, messages: Messages) -> Narrative | None:
     if not isinstance(verdict := analysis.verdict, Invalid):
         return None
     try:
         narrative = narrative_of(
-            verdict.anomalies[0], run, analysis.history, analysis.events, analysis.traces
+            verdict.anomalies[0],
+            run,
+            analysis.history,
+            analysis.events,
+            analysis.traces,
+            arrows=messages.arrows,
         )
     except HistoryError:  # The record of messages is damaged, as the report says elsewhere.
         return None

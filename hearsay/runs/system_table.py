@@ -32,6 +32,7 @@ class SystemEntry:
             the exit code; or ``None`` if the failure does not show there.
         replay: A function that does the work of ``hearsay replay`` in its simulator, and returns
             the exit code.
+        debugger: A function that does the work of ``hearsay replay --pdb`` for a stored run.
         future: A function that simulates a future of a run, from a store, the original, the
             future's options and its command, and returns the ``RunResult``.
         bugs: The bugs that ``--bug`` can plant in it: a ``Bug`` by name.
@@ -48,6 +49,7 @@ class SystemEntry:
     simulated_faults: str = ""
     shrinker: str = ""
     replay: str = ""
+    debugger: str = ""
     future: str = ""
     bugs: str = ""
     commands: str = ""
@@ -84,6 +86,7 @@ SYSTEMS: Final[Mapping[str, SystemEntry]] = {
         simulated_faults="hearsay.lab.faults:SIMULATED_FAULTS",
         shrinker="hearsay.lab.cli.shrink:shrink_simulated",
         replay="hearsay.lab.cli.replay:replay_simulated",
+        debugger="hearsay.lab.cli.replay:debug_simulated",
         future="hearsay.lab.cli.replay:simulate_future",
         bugs="hearsay.system_under_test.gossip_raft.runtime.planted_bugs:BUGS",
         commands="hearsay.lab.cli.commands:app",

@@ -12,7 +12,7 @@ from msgspec import to_builtins
 from rich.table import Table
 from rich.text import Text
 
-from hearsay.analysis.inspector import read_traces
+from hearsay.analysis.inspector import read_messages_near, read_traces
 from hearsay.base.errors import BadInput, BadOption
 from hearsay.base.exit_codes import ExitCode
 from hearsay.base.spelling import not_one_of
@@ -34,7 +34,7 @@ from hearsay.histories.notation import (
 )
 from hearsay.histories.op import FOREVER, Op
 from hearsay.histories.pairing import history_of
-from hearsay.report.data import Narrative, keys_in
+from hearsay.report.data import Narrative, keys_in, span_of
 from hearsay.report.log import SOURCES, read_run_log
 from hearsay.report.narrative import MARGIN_NS, narrative_of
 from hearsay.report.node_logs import LogLine
@@ -139,7 +139,7 @@ def show_log(target: str, selection: LogSelection, store: Path, *, as_json: bool
     run = RunStore(store).find(target)
     is_unfiltered = selection == LogSelection(within_ms=selection.within_ms) and not as_json
     if is_unfiltered and (narrative := _failure_narrative(run, selection.within_ms)):
-        Terminal().print(f"{narrative.title} (* marks the calls of a proof):", style="bold")
+        Terminal().print(f"{narrative.title} (* marks the proof):", style="bold")
         _print(narrative.lines)
         Terminal().print(AROUND_FAILURE_HINT, style="dim")
     else:
@@ -153,8 +153,17 @@ def _failure_narrative(run: RunDirectory, within_ms: float) -> Narrative | None:
     journal = read_journal(run.journal)
     history = history_of(journal)
     traces = read_traces(run, journal)
+    anomaly = verdict.anomalies[0]
+    span = span_of(anomaly, history)
+    arrows = read_messages_near(run, journal, span.at_ns).arrows if span else ()
     return narrative_of(
-        verdict.anomalies[0], run, history, journal.events, traces, margin_ns=round(within_ms * MS)
+        anomaly,
+        run,
+        history,
+        journal.events,
+        traces,
+        arrows=arrows,
+        margin_ns=round(within_ms * MS),
     )
 
 

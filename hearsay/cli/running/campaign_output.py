@@ -25,6 +25,7 @@ from hearsay.cli.inspecting.runs import warn_if_large
 from hearsay.cli.run_summary import first_warnings
 from hearsay.cli.running.progress_line import ProgressLine
 from hearsay.histories.formatting import describe_elapsed, format_count
+from hearsay.library.run_result import debug_lines
 from hearsay.report.text import COLOURS
 from hearsay.runs.store import RunDirectory
 
@@ -166,6 +167,8 @@ def _group_lines(
         yield f"shrunk  {short_path(RunDirectory(store / group.shrunk_run).report)}"
     elif group.verdict == "invalid" and not group.not_shrunk:
         yield f"shrink  {run.command('shrink')}"
+    if group.verdict == "invalid":
+        yield from debug_lines(RunDirectory(store / (group.shrunk_run or first.run)))
     if verbose and group.test:
         yield f"test    {short_path(store / group.test)}"
     yield f"repeat  {first.command if verbose else run.command('replay')}"

@@ -288,6 +288,14 @@ def replay(
             rich_help_panel=ONLY_BUILT_IN,
         ),
     ] = False,
+    pdb: Annotated[
+        bool,
+        typer.Option(
+            "--pdb",
+            help="Stop a simulated run in Python's debugger, before the step that broke a rule.",
+            rich_help_panel=ONLY_BUILT_IN,
+        ),
+    ] = False,
     until: Annotated[
         str | None,
         typer.Option(
@@ -346,6 +354,14 @@ def replay(
     first = resolve_for_rerun(first, code_overrides(system, first))
     record = first.read_record()
     is_exact = record.options.deterministic and not simulated
+    if pdb:
+        if simulated or (until, command, then) != (None, None, None):
+            raise BadOption(
+                "--pdb", "it cannot be combined with --simulated, --until, --exec or --then"
+            )
+        if record.options.system != BUILT_IN:
+            raise BadOption("--pdb", "it needs a simulated run of the built-in cluster")
+        raise typer.Exit(resolve_name(SYSTEMS[BUILT_IN].debugger)(first))
     if simulated and until is not None:
         raise BadOption("--simulated", "it cannot be combined with --until")
     if command is not None and then is not None:

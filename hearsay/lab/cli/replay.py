@@ -5,6 +5,7 @@ from __future__ import annotations
 import sys
 from dataclasses import replace
 from pathlib import Path
+from tempfile import TemporaryDirectory
 
 from rich.console import Console
 
@@ -15,6 +16,7 @@ from hearsay.checker.base import Budget
 from hearsay.cli.run_summary import print_run_summary
 from hearsay.cli.terminal import Terminal
 from hearsay.lab.cli.simulate import CHECK_SECONDS
+from hearsay.lab.diagnosis.steps import debug, find_step
 from hearsay.lab.shrinking.from_live_run import plan_from_live_run
 from hearsay.lab.simulated.plan import Plan, read_plan
 from hearsay.lab.simulated.run import simulate
@@ -63,6 +65,37 @@ def replay_simulated(
             style="yellow",
         )
     return code
+
+
+def debug_simulated(run: RunDirectory) -> ExitCode:
+    """Repeat an invalid simulated run, and enter pdb before the step that caused its violation.
+
+    Raises:
+        BadInput: The run cannot be read, is of another kind, or has no such step.
+    """
+    if not run.read_record().is_simulated:
+        command = run.command("shrink")
+        raise BadOption(
+            "--pdb", f"{run.path} is a live run; to look for a simulated one: {command}"
+        )
+    plan = read_plan(run)
+    # The stored verdict will not do, because the code may have changed since.
+    with TemporaryDirectory() as scratch:
+        store = RunStore(Path(scratch))
+        result = analyze_simulated(store, simulate(plan), "", check_seconds=CHECK_SECONDS)
+    if not result.anomalies:
+        raise BadOption(
+            "--pdb", f"the replay of {run.path} is {result.word}: no step breaks a rule"
+        )
+    if (found := find_step(plan, result.anomalies[0])) is None:
+        raise BadOption("--pdb", f"no step of a node is to blame; see {run.command('log')}")
+    step, description = found
+    console = Terminal()
+    console.print(result.message, style="bold red")
+    console.print(f"Stopping at {step.at_ns / 1e9:.6f} s, before {description}.")
+    console.print("Type 'a' for its arguments, 's' to step into it, or 'q' to quit.", style="dim")
+    debug(plan, step)
+    return result.exit_code
 
 
 def simulate_future(

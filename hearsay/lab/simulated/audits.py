@@ -29,6 +29,10 @@ def check_audits(report: AuditReport) -> Verdict:
         rule=violation.rule,
         at=violation.at_ns,
         nodes=(violation.culprit,),
+        node_events=tuple((violation.culprit, event) for event in violation.events),
+        details=(f"the message of that step, {violation.message}",) if violation.message else (),
+        hint=violation.location
+        and f"if you changed this rule on purpose, change its audit, too: {violation.location}",
     )
     return Invalid((anomaly,))
 

@@ -47,7 +47,9 @@ def narrated(
 ) -> Narrative:
     narrative = narrative_of(anomaly, run, history, (), {"n1": trace})
     assert narrative is not None
-    return narrative
+    lines = tuple(line for line in narrative.lines if line.source != "violation")
+    assert len(lines) == len(narrative.lines) - 1
+    return replace(narrative, lines=lines)
 
 
 def test_it_has_what_may_have_changed_the_key_between_the_ends_of_the_proof(
@@ -98,10 +100,20 @@ def test_of_a_trace_it_has_the_rare_events_and_those_of_the_proof(run: RunDirect
     trace: list[NodeEvent] = [TermAdopted(at=term * SECOND, term=term) for term in range(1, 20)]
     trace.insert(8, RoleChanged(at=8 * SECOND + 1, role="leader", term=8))
     broken = Anomaly("terms never go back", "", since=SECOND, at=19 * SECOND, nodes=("n1",))
+    broken = replace(broken, node_events=(("n1", trace[0]), ("n1", trace[-1])))
+    trace.append(RoleChanged(at=19 * SECOND, role="follower", term=19))
     shown = [
         (line.at // SECOND, line.is_proof) for line in narrated(run, broken, trace=trace).lines
     ]
-    assert shown == [(1, True), (8, False), (16, False), (17, False), (18, False), (19, True)]
+    assert shown == [
+        (1, True),
+        (8, False),
+        (16, False),
+        (17, False),
+        (18, False),
+        (19, True),
+        (19, False),
+    ]
 
 
 def test_the_report_cuts_long_stretches_but_never_the_proof(run: RunDirectory) -> None:

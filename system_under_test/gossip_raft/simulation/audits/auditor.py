@@ -5,10 +5,13 @@ from __future__ import annotations
 import traceback
 from collections import Counter
 from collections.abc import Callable, Hashable, Sequence
-from pathlib import Path
 from typing import Any, Final, NamedTuple
 
+from msgspec.structs import replace
+
 from hearsay.base.names import NodeId
+from hearsay.histories.cluster.trace import NodeEvent
+from hearsay.system_under_test.gossip_raft.core.describe import body
 from hearsay.system_under_test.gossip_raft.core.log.image import Image
 from hearsay.system_under_test.gossip_raft.core.messages import GossipRecord, Message
 from hearsay.system_under_test.gossip_raft.core.types import (
@@ -101,8 +104,13 @@ class Auditor:
     def distrust_clocks(self) -> None:
         self.trusts_clocks = False
 
-    def run(self, culprit: str, audit: Callable[..., None], *args: Any) -> None:
-        """Call ``audit``, and record its failure instead of letting the cluster notice it."""
+    def run(
+        self, culprit: str, audit: Callable[..., None], *args: Any, events: Sequence[NodeEvent] = ()
+    ) -> None:
+        """Call ``audit``, and record its failure instead of letting the cluster notice it.
+
+        ``events`` are those that the audited step has made for the trace.
+        """
         if not self._is_on:
             return
         self._steps += 1
@@ -117,13 +125,14 @@ class Auditor:
                 culprit=culprit,
                 at_ns=self.scheduler.now,
                 explanation=f"{culprit} {broken.problem}",
+                location=_location(broken),
+                message=next((_describe(it) for it in args if isinstance(it, Message)), ""),
+                events=tuple(replace(event, at=self.scheduler.now) for event in events),
             )
             self.on_violation()
         except Exception as error:  # noqa: BLE001  Our own bug must not pass for the node's.
             self._is_on = False
-            frame = traceback.extract_tb(error.__traceback__)[-1]
-            where = f"{Path(frame.filename).name}:{frame.lineno}"
-            self._crash = f"{type(error).__name__}: {error} ({where})"
+            self._crash = f"{type(error).__name__}: {error} ({_location(error)})"
 
     def is_due(self, situation: Hashable) -> bool:
         """Return whether a costly audit is due: the 1st, 2nd, 4th, 8th ... time of ``situation``.
@@ -156,6 +165,17 @@ class Auditor:
         if decoded is not message and decoded != message:
             self.run(message.source, _fail_codec, message, difference(message, decoded, "message"))
         return decoded
+
+
+def _location(error: Exception) -> str:
+    """Return the file, as the repository has it, and the line that raised ``error``."""
+    *_, (frame, line) = traceback.walk_tb(error.__traceback__)
+    module = frame.f_globals.get("__name__", "").removeprefix("hearsay.")
+    return f"{module.replace('.', '/')}.py:{line}"
+
+
+def _describe(message: Message) -> str:
+    return f"{message.source} to {message.target}: {body(message.body)}"
 
 
 def _fail_codec(message: Message, problem: str) -> None:

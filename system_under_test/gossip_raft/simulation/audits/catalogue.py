@@ -5,6 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from enum import Enum
 
+from hearsay.histories.cluster.trace import NodeEvent
+
 
 class Audit(Enum):
     """A rule that every single step of a simulated cluster must obey.
@@ -242,7 +244,9 @@ class Violation:
     """The first step of a run that broke a rule.
 
     ``audit``, ``source`` and ``rule`` are the texts of an ``Audit``. ``culprit`` is a node or a
-    client, and ``at_ns`` the true virtual time.
+    client, and ``at_ns`` the true virtual time. ``location`` is the file and line of the audit.
+    ``message`` describes the message of the step, if any, and ``events`` are those that the step
+    has added to the node's trace.
     """
 
     audit: str
@@ -251,6 +255,9 @@ class Violation:
     culprit: str
     at_ns: int
     explanation: str
+    location: str = ""
+    message: str = ""
+    events: tuple[NodeEvent, ...] = ()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

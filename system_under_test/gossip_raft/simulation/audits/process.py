@@ -10,6 +10,7 @@ from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
 from hearsay.system_under_test.gossip_raft.core.messages import CLIENT_REQUESTS, Body, Message
 from hearsay.system_under_test.gossip_raft.core.node import Node
 from hearsay.system_under_test.gossip_raft.core.ready import Ready
+from hearsay.system_under_test.gossip_raft.core.state import Outbox
 from hearsay.system_under_test.gossip_raft.core.types import DurableState, Entry, RequestId
 from hearsay.system_under_test.gossip_raft.host import Host
 from hearsay.system_under_test.gossip_raft.ports import Network
@@ -60,10 +61,17 @@ class ProcessAuditor:
         self._host: Final = HostAudit(auditor, config, clock)
         self._sends_seen = 0
         """The number of messages in the node's outbox that the audits have seen."""
+        self._events_seen = 0
 
     def audit(self, audit: Callable[..., None], *args: Any) -> None:
         if self._loop.is_alive:
             self._auditor.run(self._name, audit, *args)
+
+    def audit_step(self, audit: Callable[..., None], output: Outbox | Ready, *args: Any) -> None:
+        """Audit a step of the node; ``output`` has its events, after those of earlier steps."""
+        if self._loop.is_alive:
+            events = output.state_events[self._events_seen :]
+            self._auditor.run(self._name, audit, *args, events=events)
 
     def make_node(
         self, config: NodeConfig, durable: DurableState, *args: Any, **options: Any
@@ -173,6 +181,7 @@ class ProcessAuditor:
             for on_send in self._on_send:
                 on_send(*send)
         self._sends_seen = len(state.outbox.sends)
+        self._events_seen = len(state.outbox.state_events)
         view.before, view.peers = after, state.peers
         view.message, view.is_accepted, view.seen_term = None, False, 0
 
@@ -189,23 +198,23 @@ class _ObservedNode(Node):
 
     def step(self, message: Message, now: Nanos) -> None:
         super().step(message, now)
-        self._auditor.audit(self._auditor.after_step, message, now)
+        self._auditor.audit_step(self._auditor.after_step, self._state.outbox, message, now)
 
     def tick(self, now: Nanos) -> None:
         super().tick(now)
-        self._auditor.audit(self._auditor.after_tick, now)
+        self._auditor.audit_step(self._auditor.after_tick, self._state.outbox, now)
 
     def on_persisted(self) -> None:
         super().on_persisted()
-        self._auditor.audit(self._auditor.after_persisted)
+        self._auditor.audit_step(self._auditor.after_persisted, self._state.outbox)
 
     def apply(self, entry: Entry) -> None:
         super().apply(entry)
-        self._auditor.audit(self._auditor.after_apply, entry)
+        self._auditor.audit_step(self._auditor.after_apply, self._state.outbox, entry)
 
     def take_ready(self) -> Ready:
         ready = super().take_ready()
-        self._auditor.audit(self._auditor.after_ready, ready)
+        self._auditor.audit_step(self._auditor.after_ready, ready, ready)
         return ready
 
 

@@ -65,8 +65,9 @@ def test_without_a_failure_everything_is_shown(tmp_path: Path) -> None:
 
 def test_a_failed_run_shows_the_failing_key_and_marks_the_proof(tmp_path: Path) -> None:
     message = hearsay_here("log", run_with(tmp_path, Invalid((STALE,))).path).stdout
-    title, *lines, note = message.splitlines()
-    assert title == "What happened on x from 0.000 s to 0.501 s (* marks the calls of a proof):"
+    title, *lines, violation, note = message.splitlines()
+    assert violation.split()[:4] == ["*", "0.501000", "s", "violation"]
+    assert title == "What happened on x from 0.000 s to 0.501 s (* marks the proof):"
     assert [(line[0], line.split()[6]) for line in lines] == [("*", "0:"), ("*", "1:"), ("*", "3:")]
     assert note == AROUND_FAILURE_HINT
 
