@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Coroutine
+import random
+from collections.abc import AsyncIterator, Coroutine
+from contextlib import asynccontextmanager
 from typing import Any, Final, TypeVar
 
 from hearsay.base.names import NodeId
@@ -52,6 +54,8 @@ ADMIN_TIMEOUT_S: Final = 5.0
 GATEWAY_ADDRESS: Final = "127.0.0.1:8000"
 GATEWAY_LATENCY: Final = Nanos(MS)
 """The time of HTTP. Without it, a client could be refused again and again at the same instant."""
+GATEWAY_RESTART_PROBABILITY: Final = 0.05
+"""The probability that the gateway is restarted when it falls idle."""
 
 _Result = TypeVar("_Result")
 
@@ -62,13 +66,15 @@ class Clients:
     The administrator's requests bypass all link faults, as in a live run.
     """
 
-    def __init__(self, world: World) -> None:
+    def __init__(self, world: World, rng: random.Random) -> None:
         self.loop: Final = new_loop(world.scheduler, SimulatedClock(world.scheduler))
         self.names: Final[list[ClientId]] = []
         """The clients that are not closed, the oldest first."""
         self._world = world
         self.auditor: Final = ClientAuditor(world.auditor)
+        self._rng = rng
         self._gateway: GatewayService | None = None
+        self._gateway_users = 0
         configuration = world.configuration
         self._administrator = AdminClient(
             configuration.addresses, configuration.cluster, self._transport(ADMIN_CLIENT_ID)
@@ -86,10 +92,9 @@ class Clients:
         """Return a client that first tries the node ``contact``, or else one of the gateway."""
         world = self._world
         self.names.append(name)
+        if through_gateway:
+            return SimulatedClient(self, name, None, timeouts, may_resend=True)
         with self.loop.running():
-            if through_gateway:
-                gateway = self._started_gateway(timeouts)
-                return SimulatedClient(self, name, gateway, timeouts, may_resend=True)
             connections = Connections(
                 world.configuration.addresses, world.configuration.cluster, self._transport(name)
             )
@@ -117,18 +122,24 @@ class Clients:
         self.names.remove(name)
         self._world.switchboard.network.forget(name)
 
-    def _started_gateway(self, timeouts: SessionTimeouts) -> GatewayService:
-        if self._gateway is None:
-            world = self._world
-            self._gateway = GatewayService(
-                world.configuration,
-                timeouts,
-                self._transport(GATEWAY_ADDRESS),
-                world.limits,
-                name="gateway",
+    @asynccontextmanager
+    async def gateway(self, timeouts: SessionTimeouts) -> AsyncIterator[GatewayService]:
+        """Lend the gateway for one request, and start it unless it runs."""
+        world = self._world
+        if (gateway := self._gateway) is None:
+            transport = self._transport(GATEWAY_ADDRESS)
+            gateway = self._gateway = GatewayService(
+                world.configuration, timeouts, transport, world.limits, self._rng
             )
-            self.loop.submit(spawn, self._gateway.start(ack_address=GATEWAY_ADDRESS))
-        return self._gateway
+            await gateway.start(ack_address=GATEWAY_ADDRESS)
+        self._gateway_users += 1
+        try:
+            yield gateway
+        finally:
+            self._gateway_users -= 1
+        if not self._gateway_users and self._rng.random() < GATEWAY_RESTART_PROBABILITY:
+            self._gateway = None
+            spawn(gateway.close())
 
     def _transport(self, name: str) -> SimulatedTransport:
         return SimulatedTransport(
@@ -141,13 +152,13 @@ class Clients:
 
 
 class SimulatedClient:
-    """A client whose operations are audited; it uses a session of its own, or the gateway."""
+    """A client whose operations are audited; without a ``carrier``, it uses the gateway."""
 
     def __init__(
         self,
         clients: Clients,
         name: ClientId,
-        carrier: GrpcClient | GatewayService,
+        carrier: GrpcClient | None,
         timeouts: SessionTimeouts,
         *,
         may_resend: bool,
@@ -156,6 +167,7 @@ class SimulatedClient:
         self._name = name
         self._carrier = carrier
         self._has_time = timeouts.operation >= timeouts.send_margin
+        self._timeouts = timeouts
         self._may_resend = may_resend
 
     @property
@@ -163,9 +175,14 @@ class SimulatedClient:
         """Return nothing: a simulated run is repeated to learn where its requests went."""
 
     async def call(self, request: Request) -> CallOutcome:
-        auditor, carrier = self._clients.auditor, self._carrier
-        if isinstance(carrier, GatewayService):
-            await sleep_for(GATEWAY_LATENCY)
+        if self._carrier is not None:
+            return await self._call(self._carrier, request)
+        await sleep_for(GATEWAY_LATENCY)
+        async with self._clients.gateway(self._timeouts) as gateway:
+            return await self._call(gateway, request)
+
+    async def _call(self, carrier: GrpcClient | GatewayService, request: Request) -> CallOutcome:
+        auditor = self._clients.auditor
         auditor.on_begin(self._name, request, may_resend=self._may_resend, has_time=self._has_time)
         outcome = None
         try:
@@ -182,7 +199,7 @@ class SimulatedClient:
 
     async def close(self) -> None:
         self._clients.disconnect(self._name)
-        if isinstance(self._carrier, GrpcClient):
+        if self._carrier is not None:
             await self._carrier.close()
 
 

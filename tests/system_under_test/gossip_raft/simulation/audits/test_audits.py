@@ -40,6 +40,7 @@ from hearsay.system_under_test.gossip_raft.core.state_machine import StateMachin
 from hearsay.system_under_test.gossip_raft.host import Host
 from hearsay.system_under_test.gossip_raft.runtime.disk.file_ops import FileOps
 from hearsay.system_under_test.gossip_raft.runtime.disk.storage import FileStorage
+from hearsay.system_under_test.gossip_raft.runtime.gateway.service import GatewayService
 from hearsay.system_under_test.gossip_raft.runtime.wire.codec import Codec
 from hearsay.system_under_test.gossip_raft.runtime.wire.network import GrpcNetwork
 from hearsay.system_under_test.gossip_raft.simulation.audits.catalogue import Audit
@@ -144,11 +145,12 @@ MISTAKES: Final = {
     Audit.TIMERS: Mistake(Host._drain_inbox, "node.tick(now)", "node.tick(now + 1_000_000)"),
 }
 FURTHER_MISTAKES: Final = (
-    (Audit.FILES_HOLD_WRITES, Mistake(FileOps.sync_directory, "(path,", "(path.parent,")),
+    (Audit.RESTART_SUCCEEDS, Mistake(FileOps.sync_directory, "(path,", "(path.parent,")),
     (
         Audit.DISK_ERRORS,
         Mistake(FileOps.sync, "self._os", "with suppress(OSError): self._os", "disk:fail-sync"),
     ),
+    (Audit.SESSIONS, Mistake(GatewayService.__init__, "rng.getrandbits(64)", "7")),
     (Audit.SNAPSHOTS, Mistake(SnapshotSource.chunk_for, "else 0", "else 1")),
 )
 
@@ -156,7 +158,7 @@ FURTHER_MISTAKES: Final = (
 @pytest.mark.deep
 @pytest.mark.parametrize(
     ("audit", "mistake"),
-    [*((audit, MISTAKES[audit]) for audit in Audit), *FURTHER_MISTAKES],
+    [*((audit, MISTAKES[audit]) for audit in Audit), *full_after(0, FURTHER_MISTAKES)],
     ids=lambda it: it.name.lower() if isinstance(it, Audit) else it.method.__name__,
 )
 def test_an_audit_names_its_mistake(
