@@ -108,13 +108,6 @@ def nightly(session: nox.Session) -> None:
 
 
 @nox.session
-def coverage(session: nox.Session) -> None:
-    """Report which of its lines ten minutes of nightly execute live; or name a campaign file."""
-    _pip_install(session, "test")
-    session.run(PYTHON, "-m", "benchmarks.live_coverage", *session.posargs)
-
-
-@nox.session
 def schedules(session: nox.Session) -> None:
     """Let Hypothesis search for a schedule of faults that breaks it in simulation (3 min).
 

@@ -43,6 +43,8 @@ for _name in [it for it in os.environ if it.startswith("PYTHON")]:
     del os.environ[_name]
 # Or the tests of --network hosts could not run in a worker that has used gRPC before.
 os.environ["GRPC_ENABLE_FORK_SUPPORT"] = "0"
+# What campaigns do must not depend on the changes in this checkout.
+os.environ["HEARSAY_BASE"] = "none"
 relax_gc()
 
 pytest_plugins = ("tests.skips", "tests.tiers")

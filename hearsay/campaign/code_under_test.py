@@ -57,13 +57,15 @@ def code_under_test(file: Path | None, runs: Iterable[Mapping[str, Any]]) -> Cod
     paths = [*(Path(name.split(":")[0]) for name in reported), *([] if file is None else [file])]
     files = [path.resolve() for path in paths if path.is_file()]
     for folder in (*(path.parent for path in files), None):
-        if not (top := _git(folder, "rev-parse", "--show-toplevel")):
+        if not (top := git_output(folder, "rev-parse", "--show-toplevel")):
             continue
         repo_files = [str(path) for path in files if path.is_relative_to(top)]
-        changes = _git(folder, "diff", "--no-ext-diff", "--no-textconv", "HEAD", "--")
+        changes = git_output(folder, "diff", "--no-ext-diff", "--no-textconv", "HEAD", "--")
         # Other files that git does not track, such as the run store, are no change.
-        changes += _git(folder, "ls-files", "--others", "--", *repo_files) if repo_files else ""
-        head = _git(folder, "rev-parse", "--verify", "--short=12", "HEAD")
+        changes += (
+            git_output(folder, "ls-files", "--others", "--", *repo_files) if repo_files else ""
+        )
+        head = git_output(folder, "rev-parse", "--verify", "--short=12", "HEAD")
         return CodeUnderTest(
             commit=head + ("+" if changes else "") if head else None,
             changes=hashlib.sha256(os.fsencode(changes)).hexdigest() if changes else "",
@@ -87,7 +89,7 @@ def _version_of(name: str, settings: Mapping[str, str]) -> str:
     return " ".join(filter(None, (version, *images)))
 
 
-def _git(folder: Path | None, *arguments: str) -> str:
+def git_output(folder: Path | None, *arguments: str) -> str:
     """Return what git prints in ``folder``, or in the current directory; "" if it fails."""
     # Git distrusts another user's repository, as in a container, since its settings can run
     # programs.  But the campaign runs the code in ``folder`` anyway.

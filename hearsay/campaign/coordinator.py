@@ -21,9 +21,11 @@ import msgspec
 
 from hearsay.base.errors import BadInput, EnvironmentFailure
 from hearsay.base.wall_clock import RunClock, fresh_seed, utc_now
+from hearsay.campaign.changed_lines import ChangedLines
 from hearsay.campaign.code_under_test import code_under_test
 from hearsay.campaign.groups import Group, group_findings, pending_reruns, pending_shrinks
 from hearsay.campaign.jobs import CanaryJob, Job, RerunJob, RunJob, ShrinkJob
+from hearsay.campaign.line_tracker import LineTracker
 from hearsay.campaign.records import (
     KNOWN,
     CampaignDirectory,
@@ -116,6 +118,7 @@ def open_campaign(
     *,
     resume: bool = False,
     seed: int | None = None,
+    changes: ChangedLines | None = None,
 ) -> tuple[CampaignDirectory, CampaignRecord]:
     """Create a campaign; or, if ``resume``, open an unfinished one with the same files and commit.
 
@@ -138,6 +141,7 @@ def open_campaign(
         choices=choices_of(spec),
         known=known_failures_of(spec),
         subject=code_under_test(file, raw_run_options(spec)),
+        changes=changes,
     )
     try:
         RunStore(store).make_folder(folder)
@@ -181,6 +185,7 @@ class Coordinator:
         self._startup = StartupTracker(self.tasks, self.results)
         self._started = set(self.results.by_task)
         self._shares = TimeShares(record.spec.matrix)
+        self._lines = LineTracker(record.changes)
         self._waiting = self._runnable_tasks()
         self._slowest_s = [0.0] * len(record.spec.matrix)
         """The duration in seconds of the slowest run of each matrix so far."""
@@ -257,7 +262,11 @@ class Coordinator:
         self._started.add(task.number)
         self._shares.on_start(task)
         limit_s = self.spec.budget.seconds
-        return RunJob(task=task, seconds_left=None if limit_s is None else limit_s - self.elapsed_s)
+        return RunJob(
+            task=task,
+            seconds_left=None if limit_s is None else limit_s - self.elapsed_s,
+            lines=self._lines.on_start(task),
+        )
 
     def groups(self) -> list[Group]:
         return group_findings(self.results)
@@ -305,6 +314,7 @@ class Coordinator:
         """Update the estimates of how long the next run, and the next failover, will take."""
         if isinstance(record, TaskResult):
             self._shares.on_end(self.tasks[record.task], record.seconds)
+            self._lines.on_end(self.tasks[record.task], record)
         if isinstance(record, TaskResult) and record.impact is not None:
             self._failover_attempts[self.tasks[record.task].configuration] += record.impact.attempts
         if isinstance(record, TaskResult) and self.tasks[record.task].is_random:
@@ -501,7 +511,7 @@ def _find_resumable(
     It must be unfinished, have the same files and code as ``wanted``, and not be in use by another
     process.
     """
-    resume_key = attrgetter("text", "commit", "known", "subject")
+    resume_key = attrgetter("text", "commit", "known", "subject", "changes")
     for path in sorted((path for path in folder.iterdir() if path.is_dir()), reverse=True):
         try:
             record = read_campaign(path)

@@ -8,6 +8,7 @@ from msgspec import Struct
 
 from hearsay.campaign.known_failures import KnownFailure
 from hearsay.campaign.task import Task
+from hearsay.system_under_test.processes.line_coverage import Line
 
 
 class CampaignBudget(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -54,10 +55,12 @@ class RunJob(Struct, frozen=True, kw_only=True, tag=True):
     """A job for a campaign worker: make and check the run that ``task`` describes.
 
     ``seconds_left`` is the time that the campaign has left, or ``None`` if it has no limit.
+    If there are ``lines``, the run is measured to learn which of them it executes.
     """
 
     task: Task
     seconds_left: float | None = None
+    lines: frozenset[Line] = frozenset()
 
 
 class RerunJob(Struct, frozen=True, kw_only=True, tag=True):

@@ -24,6 +24,7 @@ from msgspec import Struct
 from hearsay.base.errors import BadInput, EnvironmentFailure
 from hearsay.base.exit_codes import ExitCode
 from hearsay.base.files import read_json, wrap_os_errors, write_atomically
+from hearsay.campaign.changed_lines import ChangedLines
 from hearsay.campaign.code_under_test import CodeUnderTest
 from hearsay.campaign.known_failures import KnownFailure
 from hearsay.campaign.sampling import Choices
@@ -32,6 +33,7 @@ from hearsay.campaign.task import Task
 from hearsay.checker.causes import RULES, Cause
 from hearsay.checker.impact import Impact
 from hearsay.runs.run_warnings import RunWarning
+from hearsay.system_under_test.processes.line_coverage import Line
 
 SCHEMA_VERSION: Final = 2
 
@@ -76,6 +78,7 @@ class TaskResult(Struct, frozen=True, kw_only=True, tag="Ran"):
         evidence: The proof of the first of ``found``.
         known: The indexes of the known failures that the run showed.
         sizes: The options that the campaign has set to suit the system's failovers.
+        executed: Those of ``RunJob.lines`` that it executed; ``None`` if it was not measured.
     """
 
     task: int
@@ -102,6 +105,7 @@ class TaskResult(Struct, frozen=True, kw_only=True, tag="Ran"):
     evidence: tuple[str, ...] = ()
     known: tuple[int, ...] = ()
     sizes: dict[str, float] = {}
+    executed: frozenset[Line] | None = None
 
     @property
     def key(self) -> tuple[str, int, int]:
@@ -202,6 +206,7 @@ class CampaignRecord(Struct, frozen=True, kw_only=True):
     choices: tuple[Choices, ...] = ()
     known: tuple[KnownFailure, ...] = ()
     subject: CodeUnderTest = CodeUnderTest()
+    changes: ChangedLines | None = None
 
 
 @dataclass(slots=True)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from contextlib import AbstractContextManager, nullcontext
 from pkgutil import resolve_name
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
@@ -44,8 +45,9 @@ class Simulator(Protocol):
         check_seconds: float,
         keep_valid: bool = False,
         campaign: str = "",
+        context: AbstractContextManager[None] = nullcontext(),
     ) -> RunResult:
-        """Simulate a run, check it and store it; a valid run only if ``keep_valid``."""
+        """Simulate a run in ``context``, and check it; store a valid one only if ``keep_valid``."""
 
     def shrink(self, settings: WorkerSettings, job: ShrinkJob) -> ShrunkRun | str:
         """Shrink a failed run, live or simulated, and store the result; or say why not."""

@@ -18,6 +18,7 @@ from hearsay.base.files import confined, read_json
 from hearsay.campaign.coverage import Coverage, coverage_of
 from hearsay.campaign.groups import Group
 from hearsay.campaign.known_failures import format_known_entries
+from hearsay.campaign.line_tracker import LinesSummary, summarize_lines
 from hearsay.campaign.records import (
     EXIT_CODES,
     KNOWN,
@@ -209,6 +210,7 @@ class Summary(Struct, frozen=True, kw_only=True):
     table: tuple[SummaryRow, ...]
     seed: int | None = None
     coverage: tuple[Coverage, ...] = ()
+    changed_lines: LinesSummary | None = None
     known_file: str = ""
     known: tuple[KnownSummary, ...] = ()
 
@@ -291,6 +293,7 @@ def summarize(
         table=table,
         seed=first_seed(record.spec, record.first_fresh),
         coverage=tuple(coverage_of(record.choices, tasks, results)),
+        changed_lines=summarize_lines(record.changes, runs) if record.changes else None,
         known_file=record.spec.known,
         known=tuple(_known_summaries(record, results)),
     )

@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Final, NamedTuple, assert_never
 
 from hearsay.base.exit_codes import ExitCode
+from hearsay.campaign.line_tracker import LinesSummary
 from hearsay.campaign.records import KNOWN, NO_EFFECT, TOLERATED
 from hearsay.campaign.summary import EndReason, FailureGroup, KnownSummary, Summary
 from hearsay.checker.impact import Impact, no_failover_warning
@@ -75,6 +76,24 @@ def overview_lines(summary: Summary) -> Iterator[str]:
         yield f"Never had an effect: {_list_some(sorted(futile))}."
     if not_injected := [kind for it in summary.coverage for kind in it.not_injected]:
         yield f"Not injected yet: {_list_some(not_injected)}."
+    if summary.changed_lines is not None:
+        yield from _describe_changed_lines(summary.changed_lines, summary.done)
+
+
+def _describe_changed_lines(lines: LinesSummary, runs: int) -> Iterator[str]:
+    changed = f"{format_count(lines.changed, 'line')} of the cluster changed since {lines.base}"
+    if not lines.missing:
+        yield f"{changed}, and {'it' if lines.changed == 1 else 'all of them'} ran."
+        return
+    where = "any run"
+    if lines.measured_runs < runs:
+        where = f"any measured run ({lines.measured_runs:,} of {format_count(runs, 'run')})"
+    yield f"{changed}; {sum(map(len, lines.missing.values())):,} did not run in {where}:"
+    for path, numbers in lines.missing.items():
+        firsts = (it for it in numbers if it - 1 not in numbers)
+        lasts = (it for it in numbers if it + 1 not in numbers)
+        spans = (f"{a}-{b}" if a < b else f"{a}" for a, b in zip(firsts, lasts, strict=True))
+        yield f"  {path}:{', '.join(spans)}"
 
 
 def _list_some(names: Sequence[str], names_max: int = 4) -> str:

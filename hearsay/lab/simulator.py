@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from contextlib import AbstractContextManager, nullcontext
 from functools import partial
 from itertools import islice
 from pathlib import Path
@@ -52,10 +53,13 @@ class RaftSimulator(Simulator):
         check_seconds: float,
         keep_valid: bool = False,
         campaign: str = "",
+        context: AbstractContextManager[None] = nullcontext(),
     ) -> RunResult:
+        with context:
+            simulated = simulate(_plan(task))
         return analyze_simulated(
             store,
-            simulate(_plan(task)),
+            simulated,
             task.command(),
             check_seconds=check_seconds,
             keep_valid=keep_valid,

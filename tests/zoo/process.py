@@ -21,7 +21,7 @@ def planted_live(bug: str) -> Iterator[None]:
     def command(module: str) -> tuple[str, ...]:
         return *module_command(__name__), bug, module
 
-    with ZOO[bug].planted(), mock.patch("hearsay.lab.cluster.system.module_command", command):
+    with ZOO[bug].planted(), mock.patch("hearsay.lab.cluster.system.measured_command", command):
         yield
 
 

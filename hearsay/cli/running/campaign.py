@@ -19,6 +19,7 @@ from hearsay.base.exit_codes import ExitCode
 from hearsay.base.files import wrap_os_errors
 from hearsay.base.operating_system import cpu_count
 from hearsay.base.wall_clock import utc_now
+from hearsay.campaign.changed_lines import NO_BASE, changed_lines
 from hearsay.campaign.coordinator import CannotRun, Coordinator, delete_orphan_runs, open_campaign
 from hearsay.campaign.jobs import WorkerSettings
 from hearsay.campaign.junit import junit, junit_of_error
@@ -28,13 +29,14 @@ from hearsay.campaign.records import (
     CampaignRecord,
 )
 from hearsay.campaign.regression_tests import write_tests
-from hearsay.campaign.spec import Spec, default_spec, first_seed, read_spec
+from hearsay.campaign.spec import Spec, default_spec, first_seed, raw_run_options, read_spec
 from hearsay.campaign.summary import EndReason, Summary, summarize
 from hearsay.campaign.workers import LocalWorkers
 from hearsay.cli.manual import manual_root
 from hearsay.cli.options import with_system_argument
 from hearsay.cli.signals import interrupted_once
 from hearsay.cli.terminal import Terminal
+from hearsay.runs.system_table import BUILT_IN
 from hearsay.web.campaign_page import render_campaign_page
 
 if TYPE_CHECKING:
@@ -61,6 +63,7 @@ class CampaignOptions:
     keep: Literal["failures", "all"] | None = None
     junit: Path | None = None
     markdown: Path | None = None
+    base: str | None = NO_BASE
     verbose: bool = False
 
     @property
@@ -128,8 +131,17 @@ def execute_campaign(
         BadInput: An option, the file of known failures or the user's code is wrong.
         EnvironmentFailure: The store cannot be written, or no run can be made.
     """
+    systems = {it.get("system", BUILT_IN) for it in raw_run_options(spec)}
+    if BUILT_IN not in systems and options.base not in (None, NO_BASE):
+        raise BadOption("--base", "only the lines of the built-in cluster can be measured")
     directory, record = open_campaign(
-        store, options.file, spec, text, resume=options.resume, seed=options.given.get("seed")
+        store,
+        options.file,
+        spec,
+        text,
+        resume=options.resume,
+        seed=options.given.get("seed"),
+        changes=changed_lines(options.base) if BUILT_IN in systems else None,
     )
     if options.resume and not directory.records.exists():
         console.print(

@@ -201,6 +201,17 @@ def campaign(
             rich_help_panel=CAMPAIGN,
         ),
     ] = None,
+    base: Annotated[
+        str | None,
+        typer.Option(
+            metavar="COMMIT",
+            envvar="HEARSAY_BASE",
+            show_envvar=False,
+            help="List the built-in cluster's lines that changed since this commit and did not"
+            " run; 'none' turns that off. [default: the main branch]",
+            rich_help_panel=CAMPAIGN,
+        ),
+    ] = None,
     resume: Annotated[
         bool,
         typer.Option(
@@ -248,6 +259,7 @@ def campaign(
         fail_fast=fail_fast,
         known=known,
         keep=keep,
+        base=base,
         resume=resume,
         junit=junit,
         markdown=markdown,

@@ -61,7 +61,7 @@ from hearsay.system_under_test.gossip_raft.runtime.disk.write_ahead_log import (
 from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections, GrpcClient
 from hearsay.system_under_test.gossip_raft.runtime.wire.redirect_cache import RedirectCache
 from hearsay.system_under_test.node import Node
-from hearsay.system_under_test.processes.child import module_command
+from hearsay.system_under_test.processes.line_coverage import measured_command
 from hearsay.system_under_test.settings import Campaign, Clients, Defaults, Files, Logs
 from hearsay.system_under_test.system import Reconfigurable, Replicated, Settling
 from hearsay.workloads.options import option
@@ -206,7 +206,7 @@ class GossipRaft(Tuning, Replicated, Reconfigurable):
         arguments.append("--quiet")
         if node.is_damaged:
             arguments += ["--rebuild", str(unix_time_s())]
-        program = [*module_command(NODE_MODULE), *arguments]
+        program = [*measured_command(NODE_MODULE), *arguments]
         # As a program of the node, the gateway has its links, and is killed and paused with it.
         return [program, self._gateway_command(node)] if self.gateway else program
 
@@ -215,7 +215,7 @@ class GossipRaft(Tuning, Replicated, Reconfigurable):
 
     def _gateway_command(self, node: Node) -> list[str]:
         return [
-            *module_command(GATEWAY_MODULE),
+            *measured_command(GATEWAY_MODULE),
             *("--configuration", str(node.directory / FILE_NAME)),
             *("--timeout", str(self._options.operation_timeout_ms / 1000)),
             *("--ack-port", str(node.port(ACK_PORT))),

@@ -48,7 +48,7 @@ OPEN_ENDED = {
     *("--anomaly", "--around", "--campaign", "--f", "--initial", "--key", "--node", "--option"),
     *("--out", "--rename", "--schedule", "--scheduler", "--seeds", "--set", "--since"),
     *("--text", "--then", "--until", "--who", "--concurrency", "--time", "--timeout"),
-    *("--exec", "--failover-time", "--fault-time", "--machine"),
+    *("--base", "--exec", "--failover-time", "--fault-time", "--machine"),
 }
 """The options whose argument is free text, not one of a fixed set of names."""
 

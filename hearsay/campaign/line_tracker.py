@@ -1,0 +1,88 @@
+"""Choose the runs that are measured, and track which changed lines they have executed.  No I/O."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable
+from pathlib import PurePath
+from typing import Final
+
+from msgspec import Struct
+
+from hearsay.campaign.changed_lines import ChangedLines
+from hearsay.campaign.records import TaskResult
+from hearsay.campaign.task import Task
+from hearsay.runs.options import RunOptions
+from hearsay.runs.system_table import BUILT_IN
+from hearsay.system_under_test.processes.line_coverage import Line
+
+MEASURED_SHARE: Final = 0.25
+"""The share of the time for measured runs. They take 2.4 times as long, so 15% of runs are lost."""
+LIVE_RATE_MAX_HZ: Final = 100
+"""Busier live runs are not measured, since slower nodes might fall behind and be blamed for it."""
+
+
+class LineTracker:
+    """Has runs measured, within ``MEASURED_SHARE``, until all changed lines have been executed.
+
+    All simulated runs have one account of time. Each live matrix has its own, because it makes few
+    runs, and may be the only one that starts a gateway.
+    """
+
+    def __init__(self, changes: ChangedLines | None) -> None:
+        self._missing = changes.lines - changes.at_import if changes else frozenset()
+        self._credit_s: dict[int | None, float] = defaultdict(float)
+        self._booked_s: dict[int, float] = {}
+        """What each run has added to its account; an estimate while it is under way."""
+
+    def on_start(self, task: Task) -> frozenset[Line]:
+        """Return the lines that the run of ``task`` is to look for; none if it is not measured."""
+        if not self._missing:
+            return frozenset()
+        is_measured = self._credit_s[_account(task)] >= 0 and _may_measure(task)
+        self._book(task, task.expected_seconds, is_measured=is_measured)
+        return self._missing if is_measured else frozenset()
+
+    def on_end(self, task: Task, result: TaskResult) -> None:
+        self._missing -= result.executed or frozenset()
+        self._book(task, result.seconds, is_measured=result.executed is not None)
+
+    def _book(self, task: Task, seconds: float, *, is_measured: bool) -> None:
+        amount_s = seconds * (MEASURED_SHARE - 1 if is_measured else MEASURED_SHARE)
+        self._credit_s[_account(task)] += amount_s - self._booked_s.get(task.number, 0.0)
+        self._booked_s[task.number] = amount_s
+
+
+class LinesSummary(Struct, frozen=True, kw_only=True):
+    """Which of the lines that were ``changed`` since ``base`` no measured run has executed.
+
+    ``missing`` has their numbers, by the path of the file in the checkout.
+    """
+
+    base: str
+    changed: int
+    measured_runs: int
+    missing: dict[str, list[int]]
+
+
+def summarize_lines(changes: ChangedLines, results: Iterable[TaskResult]) -> LinesSummary:
+    executed = [result.executed for result in results if result.executed is not None]
+    missing: dict[str, list[int]] = {}
+    for path, number in sorted(changes.lines.difference(changes.at_import, *executed)):
+        missing.setdefault(str(PurePath(path).relative_to(changes.checkout)), []).append(number)
+    return LinesSummary(
+        base=changes.base, changed=len(changes.lines), measured_runs=len(executed), missing=missing
+    )
+
+
+def _account(task: Task) -> int | None:
+    return task.matrix if task.live else None
+
+
+def _may_measure(task: Task) -> bool:
+    # Measuring would make a deterministic run differ from its replay.
+    return not task.live or (
+        task.system_name == BUILT_IN
+        and not task.is_deterministic
+        and RunOptions(seed=task.seed, **task.given_options).rate_hz <= LIVE_RATE_MAX_HZ
+    )
