@@ -16,8 +16,8 @@ from hearsay.runs.options import RunOptions
 from hearsay.runs.system_table import BUILT_IN
 from hearsay.system_under_test.processes.line_coverage import Line
 
-MEASURED_SHARE: Final = 0.25
-"""The share of the time for measured runs. They take 2.4 times as long, so 15% of runs are lost."""
+MEASURED_SHARE: Final = 0.2
+"""The share of the time for measured runs. They take 2.4 times as long, so 12% of runs are lost."""
 LIVE_RATE_MAX_HZ: Final = 100
 """Busier live runs are not measured, since slower nodes might fall behind and be blamed for it."""
 
