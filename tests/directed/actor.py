@@ -33,9 +33,9 @@ from hearsay.system_under_test.gossip_raft.core.types import (
 )
 from hearsay.system_under_test.gossip_raft.host import Host
 from hearsay.system_under_test.gossip_raft.ports import Storage
+from hearsay.system_under_test.gossip_raft.runtime.planted_bugs import PlantedBug
 from tests.directed import describe
-from tests.directed.disk_errors import DamagedStorage, SyncFailed
-from tests.zoo.catalogue import CATALOGUE
+from tests.directed.disk import DamagedStorage, SyncFailed, storage_on
 
 CHATTER: Final = (Heartbeat, HeartbeatReply, UpdatePositionReply)
 SELF_EVIDENT: Final = (
@@ -68,7 +68,7 @@ class Actor:
 
     Attributes:
         disk: The content of its stable storage, which survives restarts.
-        mutant: The name of the bug that the node gets at its next start, if any.
+        mutant: The bug that the node gets at its next start, if any.
         trap: A pair (kind of effect, n): the node crashes before the n-th such effect from now.
         damaged: The index of the first entry on disk that fails its checksum, if any.
         sync_fails: True if nothing that is written reaches the disk any more.
@@ -80,7 +80,7 @@ class Actor:
         self.node = node
         self.disk = disk
         self.time = Nanos(0)
-        self.mutant: str | None = None
+        self.mutant: PlantedBug | None = None
         self.trap: tuple[str, int] | None = None
         self.damaged: LogIndex | None = None
         self.sync_fails = False
@@ -100,11 +100,11 @@ class Actor:
     def start(self) -> None:
         self._incarnation += 1
         incarnation = self._incarnation
-        mutant = None if self.mutant is None else CATALOGUE[self.mutant]
+        mutant = self.mutant
         rules = self.env.rules() if mutant is None else mutant.rules()
         config = replace(self.env.config, id=self.node)
         rng = random.Random(f"{self.node} {incarnation}")
-        storage: Storage = self if mutant is None else mutant.storage_on(self)
+        storage: Storage = self if mutant is None else storage_on(mutant.storage, self)
         self.host = Host(
             lambda durable, now: Node(config, durable, rng, now, rules),
             clock=self,
@@ -139,7 +139,7 @@ class Actor:
 
     def _planted(self) -> AbstractContextManager[None]:
         """Return the context of one step; a patch must not outlast it and reach other nodes."""
-        return nullcontext() if self.mutant is None else CATALOGUE[self.mutant].planted()
+        return nullcontext() if self.mutant is None else self.mutant.planted()
 
     def _obey(self, act: Callable[[], None]) -> None:
         """Run ``act``, a step of the node; stop the node if its disk proves damaged or failing."""

@@ -5,7 +5,7 @@ This is for small histories only: linearizability is checked by trying all order
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from math import inf
 
@@ -27,6 +27,7 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
 from hearsay.system_under_test.gossip_raft.core.state_machine import StateMachine
 from hearsay.system_under_test.gossip_raft.core.types import Command, Entry, LogIndex, Session, Term
+from hearsay.system_under_test.gossip_raft.runtime.planted_bugs import BUGS, PlantedBug
 from tests.directed.env import Heard, InteractionEnv
 from tests.directed.transcript import Stanza, parse
 
@@ -35,12 +36,14 @@ CLAIM = "claim"
 ASSERTION = "in-node assertion"
 
 
-def check_schedule(schedule: str) -> tuple[tuple[str, ...], tuple[str, ...]]:
+def check_schedule(
+    schedule: str, bugs: Mapping[str, PlantedBug] = BUGS
+) -> tuple[tuple[str, ...], tuple[str, ...]]:
     """Run a directed schedule on the mutants that it names, and again on correct nodes.
 
     Return the names of the rules broken in the first run, and of those broken in the second.
     """
-    wrong, right = CheckedEnv(), CheckedEnv(obeys_rules=False)
+    wrong, right = CheckedEnv(bugs=bugs), CheckedEnv(bugs=bugs, obeys_rules=False)
     for stanza in parse(schedule):
         wrong.handle(stanza)
         right.handle(stanza)

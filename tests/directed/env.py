@@ -43,7 +43,7 @@ Commands (nodes are n0, n1 ...; times are in milliseconds; every node has its ow
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, fields, replace
 from typing import Final
 
@@ -78,6 +78,7 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     Session,
     Term,
 )
+from hearsay.system_under_test.gossip_raft.runtime.planted_bugs import BUGS, PlantedBug
 from tests.directed import describe
 from tests.directed.actor import CHATTER, Actor
 from tests.directed.claims import broken_claim
@@ -89,7 +90,6 @@ from tests.directed.transcript import (
     Stanza,
     TranscriptError,
 )
-from tests.zoo.catalogue import CATALOGUE
 
 DELIVERIES_MAX: Final = 2_000
 """After this many deliveries, ``stabilize`` assumes that the messages will never stop."""
@@ -116,8 +116,15 @@ class InteractionEnv:
         complaints: The assertions (``claim`` commands) that did not hold.
     """
 
-    def __init__(self, rules: Callable[[], Rules] = Rules, *, obeys_rules: bool = True) -> None:
+    def __init__(
+        self,
+        rules: Callable[[], Rules] = Rules,
+        *,
+        bugs: Mapping[str, PlantedBug] = BUGS,
+        obeys_rules: bool = True,
+    ) -> None:
         self.rules = rules
+        self._bugs = bugs
         self._obeys_rules = obeys_rules
         self._do_anew([])
 
@@ -132,7 +139,7 @@ class InteractionEnv:
         self.cuts: set[tuple[str, str]] = set()
         self.verbose = False
         self._disks: dict[str, DurableState] = {}
-        self._mutants: dict[str, str] = {}
+        self._mutants: dict[str, PlantedBug] = {}
         self._options: dict[str, int] = {}
         self._lines: list[str] = []
         self._heading = ""
@@ -190,11 +197,11 @@ class InteractionEnv:
 
     def _do_rules(self, args: list[str]) -> None:
         node, mutant = args
-        if mutant not in CATALOGUE:
+        if mutant not in self._bugs:
             raise TranscriptError(f"no such bug: {mutant}")
         if self._obeys_rules:
-            self._mutants[node] = mutant
-        self._lines.append(CATALOGUE[mutant].summary)
+            self._mutants[node] = self._bugs[mutant]
+        self._lines.append(self._bugs[mutant].summary)
 
     def _do_option(self, args: list[str]) -> None:
         name, number = args

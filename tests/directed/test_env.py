@@ -4,6 +4,9 @@ from __future__ import annotations
 
 import pytest
 
+from hearsay.system_under_test.gossip_raft.core.rules import Rules
+from hearsay.system_under_test.gossip_raft.core.types import InvariantViolation
+from hearsay.system_under_test.gossip_raft.runtime.planted_bugs import PlantedBug
 from tests.directed.env import InteractionEnv
 from tests.directed.transcript import (
     Stanza,
@@ -112,8 +115,13 @@ def test_times_repeats_its_steps() -> None:
 
 
 def test_correct_nodes_play_a_part_that_asks_for_a_bug() -> None:
+    class Crashes(Rules):
+        def is_too_large(self, size_bytes: int, bytes_max: int) -> bool:
+            raise InvariantViolation(f"cannot compare {size_bytes} with {bytes_max}")
+
+    bugs = {"crashes": PlantedBug(name="crashes", summary="", rules=Crashes)}
     for obeys, expected in ((True, "broken: n1 is down"), (False, "")):
-        env = InteractionEnv(obeys_rules=obeys)
-        for line in ("rules n1 crashes-without-leader", "nodes 3", "put n1 alice#1 put x=1"):
+        env = InteractionEnv(bugs=bugs, obeys_rules=obeys)
+        for line in ("rules n1 crashes", "nodes 3", "put n1 alice#1 put x=1"):
             output_of(env, line)
         assert output_of(env, "claim up n1") == expected

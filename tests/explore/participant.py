@@ -5,6 +5,7 @@ from __future__ import annotations
 import random
 from collections.abc import Callable
 from dataclasses import dataclass, replace
+from functools import partial
 from typing import Final
 
 from hearsay.base.units import MS, Nanos
@@ -37,6 +38,7 @@ from hearsay.system_under_test.gossip_raft.core.types import (
 from hearsay.system_under_test.gossip_raft.host import Host
 from hearsay.system_under_test.gossip_raft.ports import Storage
 from tests.directed.checking import ASSERTION
+from tests.directed.disk import storage_on
 from tests.explore.rest import (
     Number,
     Report,
@@ -94,7 +96,7 @@ class NodeTemplate:
         all_options = tuple(replace(OPTIONS, id=member, members=members) for member in members)
         if mutant is None:
             return cls(all_options, Rules(), lambda storage: storage)
-        return cls(all_options, mutant.rules(), mutant.storage_on)
+        return cls(all_options, mutant.rules(), partial(storage_on, mutant.storage))
 
 
 class Participant:

@@ -24,6 +24,7 @@ from tests.explore.invariants import broken_invariant
 from tests.explore.macro_step import MacroStep, Opening
 from tests.explore.participant import MOMENT, OPTIONS, SILENCE, TIMEOUT
 from tests.explore.rest import log_of, name_of, number_of
+from tests.zoo.catalogue import CATALOGUE
 
 _STEP: Final = re.compile(r"([a-z]+)((?: n\d)+) (\d{1,4})((?: -\d{1,4})*)")
 _OPENINGS: Final = {opening.value: opening for opening in Opening}
@@ -98,7 +99,7 @@ class Stage(CheckedEnv):
     """A cluster that replays one schedule of the exhaustive search, message by message."""
 
     def __init__(self, nodes: int, bug: str | None) -> None:
-        super().__init__()
+        super().__init__(bugs=CATALOGUE)
         for field in fields(OPTIONS):
             value = getattr(OPTIONS, field.name)
             if type(value) is int:

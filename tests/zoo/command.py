@@ -115,7 +115,7 @@ def _follow(bug: str) -> bool:
         schedule = (TRANSCRIPTS / f"{bug}.txt").read_text()
     except OSError as error:
         raise EnvironmentFailure(f"{TRANSCRIPTS / bug}.txt: {error.strerror}") from error
-    return check_schedule(schedule) == (CATALOGUE[bug].revealed_by, ())
+    return check_schedule(schedule, CATALOGUE) == (CATALOGUE[bug].revealed_by, ())
 
 
 def _spread(

@@ -2,16 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from enum import Enum
-from functools import cache
 
-from hearsay.system_under_test.gossip_raft.core.ready import Persist
-from hearsay.system_under_test.gossip_raft.core.types import DurableState
-from hearsay.system_under_test.gossip_raft.ports import Storage
-from hearsay.system_under_test.gossip_raft.runtime.disk.storage import FileStorage
 from hearsay.system_under_test.gossip_raft.runtime.planted_bugs import PlantedBug
 from tests.zoo.patch import Patch, applied
 
@@ -86,25 +80,3 @@ class Mutant(PlantedBug):
 
     def planted(self) -> AbstractContextManager[None]:
         return applied(self.patches)
-
-    def storage_on(self, disk: Storage) -> Storage:
-        """Return this mutant's storage, with a scripted ``disk`` in the place of the files."""
-        storage: type = self.storage
-        return disk if storage is FileStorage else _without_files(storage)(disk)
-
-
-class _ScriptedStorage(FileStorage):
-    def __init__(self, disk: Storage) -> None:
-        self._disk = disk
-
-    def load(self) -> DurableState:
-        return self._disk.load()
-
-    def persist(self, persist: Persist, on_durable: Callable[[], None]) -> None:
-        self._disk.persist(persist, on_durable)
-
-
-@cache
-def _without_files(storage: type) -> Callable[[Storage], Storage]:
-    """Return a subclass of ``storage`` in which ``super()`` leads to ``_ScriptedStorage``."""
-    return type(storage.__name__, (storage, _ScriptedStorage), {})

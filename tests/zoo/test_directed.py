@@ -19,12 +19,12 @@ def script(name: str) -> Path:
 
 @pytest.mark.parametrize("name", CATALOGUE)
 def test_the_schedule_of_a_bug_comes_out_as_written(name: str, golden: GoldenFiles) -> None:
-    golden.check(script(name), replay(script(name).read_text(), CheckedEnv().handle))
+    golden.check(script(name), replay(script(name).read_text(), CheckedEnv(bugs=CATALOGUE).handle))
 
 
 @pytest.mark.parametrize("name", CATALOGUE)
 def test_the_schedule_reveals_the_bug_and_is_quiet_without_it(name: str) -> None:
-    assert check_schedule(script(name).read_text()) == (CATALOGUE[name].revealed_by, ())
+    assert check_schedule(script(name).read_text(), CATALOGUE) == (CATALOGUE[name].revealed_by, ())
 
 
 def test_no_schedule_is_left_over() -> None:

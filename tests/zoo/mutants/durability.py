@@ -22,7 +22,7 @@ from hearsay.system_under_test.gossip_raft.runtime.planted_bugs import (
     ForgetsVote,
     NothingOnDisk,
 )
-from tests.directed.disk_errors import DamagedStorage, SyncFailed
+from tests.directed.disk import DamagedStorage, SyncFailed
 from tests.zoo.mutant import Mutant, Need
 
 

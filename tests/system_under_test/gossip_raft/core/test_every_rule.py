@@ -27,6 +27,7 @@ from hearsay.system_under_test.gossip_raft.core.types import Position
 from tests.directed.checking import CheckedEnv
 from tests.directed.transcript import parse
 from tests.system_under_test.gossip_raft.core.test_interaction import GOLDEN
+from tests.zoo.catalogue import CATALOGUE
 from tests.zoo.command import TRANSCRIPTS
 
 pytestmark = pytest.mark.deep
@@ -161,7 +162,7 @@ def differing() -> dict[tuple[str, Rule], list[Path]]:
 def is_detected(rules: type[Rules], transcripts: Iterable[Path]) -> bool:
     """Return whether any transcript, replayed with ``rules``, differs from its recorded output."""
     for path in transcripts:
-        env = CheckedEnv(rules)
+        env = CheckedEnv(rules, bugs=CATALOGUE)
         for stanza in parse(path.read_text()):
             try:
                 output = env.handle(stanza).rstrip("\n") or "ok"
