@@ -18,8 +18,11 @@ from hearsay.system_under_test.processes.line_coverage import Line
 
 MEASURED_SHARE: Final = 0.2
 """The share of the time for measured runs. They take 2.4 times as long, so 12% of runs are lost."""
-LIVE_RATE_MAX_HZ: Final = 100
-"""Busier live runs are not measured, since slower nodes might fall behind and be blamed for it."""
+LIVE_LOAD_MAX_HZ: Final = 300
+"""A live run is measured only if its rate times its number of nodes is at most this.
+
+Otherwise the slower nodes might fall behind on two cores, and be blamed for it.
+"""
 
 
 class LineTracker:
@@ -80,9 +83,11 @@ def _account(task: Task) -> int | None:
 
 
 def _may_measure(task: Task) -> bool:
-    # Measuring would make a deterministic run differ from its replay.
-    return not task.live or (
+    if not task.live:
+        return True
+    options = RunOptions(seed=task.seed, **task.given_options)
+    return (
         task.system_name == BUILT_IN
-        and not task.is_deterministic
-        and RunOptions(seed=task.seed, **task.given_options).rate_hz <= LIVE_RATE_MAX_HZ
+        and not task.is_deterministic  # It would differ from its replay.
+        and options.rate_hz * options.nodes <= LIVE_LOAD_MAX_HZ
     )

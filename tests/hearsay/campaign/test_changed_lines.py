@@ -118,8 +118,11 @@ def test_measuring_costs_less_than_a_fifth_of_the_runs() -> None:
 
 @pytest.mark.parametrize("given", [{"deterministic": True}, {"rate_hz": 900}, {"system": "etcd"}])
 def test_a_live_run_is_not_measured_if_that_could_only_harm(given: dict[str, Any]) -> None:
-    assert LineTracker(CHANGES).on_start(live := task(0, live=True))
-    assert not LineTracker(CHANGES).on_start(replace(live, given_options=given))
+    live = replace(task(0, live=True), given_options={"nodes": 3, "rate_hz": 50})
+    assert LineTracker(CHANGES).on_start(live)
+    assert not LineTracker(CHANGES).on_start(
+        replace(live, given_options=live.given_options | given)
+    )
 
 
 @pytest.mark.deep
@@ -186,4 +189,4 @@ def test_a_campaign_sees_imports_simulated_runs_and_live_processes(tmp_path: Pat
         return {Path(path).stem: len(it) for path, it in made["changed_lines"]["missing"].items()}
 
     assert missing('world = "simulated"') == {"host": 1, "__main__": 1, "gateway": 1}
-    assert missing('world = "live"\nset = "gateway=yes"') == {"host": 1}
+    assert missing('world = "live"\nnodes = 1\nset = "gateway=yes"') == {"host": 1}
