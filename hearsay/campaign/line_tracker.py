@@ -9,7 +9,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from hearsay.campaign.changed_lines import ChangedLines
+from hearsay.campaign.changed_lines import CLUSTER, ChangedLines
 from hearsay.campaign.records import TaskResult
 from hearsay.campaign.task import Task
 from hearsay.runs.options import RunOptions
@@ -19,9 +19,10 @@ from hearsay.system_under_test.processes.line_coverage import Line
 MEASURED_SHARE: Final = 0.2
 """The share of the time for measured runs. They take 2.4 times as long, so 12% of runs are lost."""
 LIVE_LOAD_MAX_HZ: Final = 300
-"""A live run is measured only if its rate times its number of nodes is at most this.
+LIVE_ELECTION_MIN_MS: Final = 1_000
+"""The limits on a measured live run: its rate times its nodes, and its election time-out.
 
-Otherwise the slower nodes might fall behind on two cores, and be blamed for it.
+Beyond them, the slower nodes might fall behind or lose their leader, and be blamed for that.
 """
 
 
@@ -42,7 +43,7 @@ class LineTracker:
         """Return the lines that the run of ``task`` is to look for; none if it is not measured."""
         if not self._missing:
             return frozenset()
-        is_measured = self._credit_s[_account(task)] >= 0 and _may_measure(task)
+        is_measured = self._credit_s[_account(task)] >= 0 and _may_measure(task, self._missing)
         self._book(task, task.expected_seconds, is_measured=is_measured)
         return self._missing if is_measured else frozenset()
 
@@ -82,12 +83,16 @@ def _account(task: Task) -> int | None:
     return task.matrix if task.live else None
 
 
-def _may_measure(task: Task) -> bool:
+def _may_measure(task: Task, lines: frozenset[Line]) -> bool:
     if not task.live:
         return True
     options = RunOptions(seed=task.seed, **task.given_options)
+    election_ms = options.settings.get("election_timeout_ms", LIVE_ELECTION_MIN_MS)
     return (
         task.system_name == BUILT_IN
+        # All other code of the cluster runs in the simulator, where slowness does no harm.
+        and any(f"{CLUSTER}/runtime/" in path for path, _ in lines)
         and not task.is_deterministic  # It would differ from its replay.
         and options.rate_hz * options.nodes <= LIVE_LOAD_MAX_HZ
+        and int(election_ms) >= LIVE_ELECTION_MIN_MS
     )

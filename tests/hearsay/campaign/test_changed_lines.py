@@ -116,11 +116,21 @@ def test_measuring_costs_less_than_a_fifth_of_the_runs() -> None:
     assert 0.8 < 100 / spent_s < 0.9
 
 
-@pytest.mark.parametrize("given", [{"deterministic": True}, {"rate_hz": 900}, {"system": "etcd"}])
+@pytest.mark.parametrize(
+    "given",
+    [
+        {"deterministic": True},
+        {"rate_hz": 900},
+        {"system": "etcd"},
+        {"settings": {"election_timeout_ms": "300"}},
+    ],
+)
 def test_a_live_run_is_not_measured_if_that_could_only_harm(given: dict[str, Any]) -> None:
     live = replace(task(0, live=True), given_options={"nodes": 3, "rate_hz": 50})
-    assert LineTracker(CHANGES).on_start(live)
-    assert not LineTracker(CHANGES).on_start(
+    runtime = replace(CHANGES, lines=frozenset({(f"/top/{CLUSTER}/runtime/a.py", 1)}))
+    assert LineTracker(runtime).on_start(live)
+    assert not LineTracker(CHANGES).on_start(live)
+    assert not LineTracker(runtime).on_start(
         replace(live, given_options=live.given_options | given)
     )
 
