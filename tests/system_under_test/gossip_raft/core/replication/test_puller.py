@@ -48,6 +48,15 @@ def test_a_majority_elects_even_if_a_node_must_first_catch_up(case: str, topolog
     assert not env.complaints
 
 
+def test_a_learner_leaves_a_source_that_will_never_have_its_promotion() -> None:
+    env = InteractionEnv()
+    play(env, "nodes 2, elect n0, join n2, cut n0 n2, add n0 n2, hold PulledEntries, run 200")
+    relay = "deliver n0->n1 PulledEntries; run 100; deliver n1->n2 PulledEntries; stabilize"
+    play(env, f"times 2 {relay}, cut n0 n1, drop n0->n1, release, run 3000")
+    play(env, "heal, cut n0 n1, run 8000, claim a leader after 1")
+    assert not env.complaints
+
+
 @pytest.mark.deep
 def test_no_checker_blames_a_follower_that_meets_a_dead_branch() -> None:
     golden = Path(__file__).parents[4] / "golden" / "dead_branch_of_a_newer_term.txt"
