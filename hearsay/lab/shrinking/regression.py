@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterator
 from contextlib import suppress
 from itertools import islice
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, NoReturn
 
 import msgspec
 from msgspec import Struct
@@ -37,14 +37,15 @@ from hearsay.lab.shrinking.shrink import (
 from hearsay.lab.shrinking.simpler_plans import (
     calls_of,
     faults_of,
+    retime,
     script_of,
     with_faults,
     without_bug,
 )
-from hearsay.lab.shrinking.variations import Election, first_election, variations
+from hearsay.lab.shrinking.variations import ELECTION_MAX_NS, Election, first_election, variations
 from hearsay.lab.simulated.audits import AUDITS
 from hearsay.lab.simulated.plan import Plan
-from hearsay.lab.simulated.run import simulate
+from hearsay.lab.simulated.run import SimulationResult, simulate
 from hearsay.lab.simulated.store import analyze_simulated, write_run
 from hearsay.library.progress import CHECK_SECONDS
 from hearsay.library.run_result import RunResult, analyze_run
@@ -130,24 +131,39 @@ class Regression(Struct, frozen=True, kw_only=True):
             AssertionError: A replay is invalid or could not be checked, or most replays tested
                 nothing. The message has the verdict on such a run, which is kept in ``store``.
         """
-        untested = 0
-        for plan in self.replays():
-            simulated = simulate(without_bug(plan))
-            verdicts = simulated.verdicts(Budget())
-            if not _has_tested(verdicts.get(self.checker), simulated.history()):
+        untested, is_served = 0, not self.calls
+        for plan in map(without_bug, self.replays()):
+            simulated = simulate(plan)
+            verdicts, history = simulated.verdicts(Budget()), simulated.history()
+            is_served |= _has_answer(history)
+            has_missed = bool(self.faults) and not history.effective_faults
+            if has_missed or not _has_tested(verdicts.get(self.checker), history):
                 untested += 1
-            if 2 * untested > self.seeds or not all(map(_is_tolerable, verdicts.values())):
-                run = analyze_simulated(
-                    RunStore(store), simulated, "", check_seconds=CHECK_SECONDS, keep_valid=True
-                )
-                raise AssertionError(f"The replay of '{self.failure}' did not pass.\n{run}")
+            if not all(map(_is_tolerable, verdicts.values())):
+                self._fail("did not pass", simulated, store)
+            if 2 * untested > self.seeds:
+                self._fail("tested nothing with most seeds", simulated, store)
+        if not is_served:  # The faults may explain that, so the calls get a chance without them.
+            calm = without_bug(replace(self, faults=(), final_reads=True).plan)
+            simulated = simulate(retime(calm, lambda time_ns: time_ns + ELECTION_MAX_NS))
+            if not _has_answer(simulated.history()):
+                self._fail("gets no answer, even without faults", simulated, store)
+
+    def _fail(self, problem: str, simulated: SimulationResult, store: Path) -> NoReturn:
+        run = analyze_simulated(
+            RunStore(store), simulated, "", check_seconds=CHECK_SECONDS, keep_valid=True
+        )
+        raise AssertionError(f"The replay of '{self.failure}' {problem}.\n{run}")
+
+
+def _has_answer(history: History) -> bool:
+    return any(isinstance(op.outcome, Ok) for op in history.ops)
 
 
 def _has_tested(verdict: Verdict | None, history: History) -> bool:
     """Return whether the check that once failed, whose ``verdict`` this is, had its chance."""
     if isinstance(verdict, Inconclusive) and verdict.cause is Cause.NOTHING_TO_CHECK:
-        # The right answer may be that nothing is stored.
-        return any(isinstance(op.outcome, Ok) for op in history.ops)
+        return _has_answer(history)  # The right answer may be that nothing is stored.
     return isinstance(verdict, Valid)
 
 

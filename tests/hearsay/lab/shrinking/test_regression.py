@@ -28,11 +28,13 @@ from hearsay.lab.simulated.run import simulate
 from hearsay.nemesis.faults.process import Kill
 from hearsay.nemesis.schedule import Schedule, TimedFault, heal_at
 from hearsay.nemesis.target import Leader, Named
+from hearsay.nemesis.trigger import LogsLine
 from hearsay.runs.options import RunOptions
 from hearsay.runs.record import Script
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
 from hearsay.system_under_test.gossip_raft.simulation.audits.gossip import GossipAudit
 from hearsay.system_under_test.gossip_raft.simulation.cluster import ClusterOptions
+from hearsay.system_under_test.gossip_raft.simulation.transport import SimulatedTransport
 from hearsay.workloads.generators.scripted import ScriptedCall
 
 STALE_READ = Signature("linearizable", "nonlinearizable", "stale-read")
@@ -125,3 +127,17 @@ def test_an_inconclusive_replay_is_no_pass(tmp_path: Path, monkeypatch: pytest.M
     monkeypatch.setattr(GossipAudit, "on_message", lambda *_: 1 // 0)
     with pytest.raises(AssertionError, match=r"Inconclusive.*ZeroDivisionError"):
         saved(killed_leader()).assert_fixed(tmp_path)
+
+
+@pytest.mark.full
+def test_quiet_audits_are_no_pass_if_calls_or_faults_reach_nothing(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    regression = structs.replace(saved(killed_leader()), checker="audits")
+    regression.assert_fixed(tmp_path)
+    never = structs.replace(regression.faults[0], when=LogsLine(pattern="never"))
+    with pytest.raises(AssertionError, match="tested nothing"):
+        structs.replace(regression, faults=(never,)).assert_fixed(tmp_path)
+    monkeypatch.setattr(SimulatedTransport, "reaches", lambda *_: False)
+    with pytest.raises(AssertionError, match="gets no answer"):
+        regression.assert_fixed(tmp_path)
