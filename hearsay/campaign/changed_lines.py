@@ -109,6 +109,8 @@ def _code_lines(source: bytes) -> dict[int, int]:
         return {number: number for number in written}
     code: dict[int, int] = {}
     for node in ast.walk(tree):  # Inner expressions come later, and so they win.
+        if isinstance(node, ast.stmt) and _is_unreachable(node, reported):
+            code[node.lineno] = node.lineno
         if isinstance(node, ast.Expr | ast.expr):
             span = range(node.lineno, (node.end_lineno or 0) + 1)
             if isinstance(node, ast.Expr) and isinstance(node.value, ast.Constant):
@@ -117,6 +119,15 @@ def _code_lines(source: bytes) -> dict[int, int]:
                 code |= dict.fromkeys(span, node.lineno)
     code |= {number: number for number in reported}
     return {number: code[number] for number in written & code.keys()}
+
+
+def _is_unreachable(statement: ast.stmt, reported: set[int]) -> bool:
+    """Return whether the compiler has removed ``statement``, as it does after a ``return``."""
+    match statement:
+        case ast.Global() | ast.Nonlocal() | ast.AnnAssign(value=None):
+            return False  # A declaration has no instructions.
+        case _:
+            return reported.isdisjoint(range(statement.lineno, (statement.end_lineno or 0) + 1))
 
 
 def _instruction_lines(code: CodeType) -> Iterator[int]:

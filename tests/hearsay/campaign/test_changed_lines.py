@@ -94,6 +94,8 @@ def test_only_code_counts_and_by_the_line_that_python_reports(checkout: Path) ->
     assert changed_lines(None, checkout) is None
     edit(checkout, "a.py", "second", "last")
     assert found(checkout) == {"a:6"}
+    edit(checkout, "a.py", "    )\n", "    )\n    declared: int\n    unreachable()\n")
+    assert found(checkout) == {"a:6", "a:11"}
 
 
 def test_a_base_must_exist_only_if_it_is_named(checkout: Path) -> None:
