@@ -193,7 +193,7 @@ def test_a_campaign_sees_imports_simulated_runs_and_live_processes(tmp_path: Pat
 
     def missing(matrix: str) -> dict[str, int]:
         (tmp_path / "one.toml").write_text(
-            f'canary = "none"\n[[matrix]]\nseeds = "1"\nfaults = "none"\ntime = 4\n{matrix}'
+            f'canary = "none"\n[[matrix]]\nseeds = "1"\nfaults = "none"\ntime = 8\n{matrix}'
         )
         argv = [sys.executable, "-m", "hearsay", "campaign", "one.toml", "--base", "HEAD"]
         subprocess.run(argv, cwd=tmp_path, check=True, timeout=TIMEOUT_S)
@@ -201,4 +201,4 @@ def test_a_campaign_sees_imports_simulated_runs_and_live_processes(tmp_path: Pat
         return {Path(path).stem: len(it) for path, it in made["changed_lines"]["missing"].items()}
 
     assert missing('world = "simulated"') == {"host": 1, "__main__": 1, "gateway": 1}
-    assert missing('world = "live"\nnodes = 1\nset = "gateway=yes"') == {"host": 1}
+    assert missing('world = "live"\nnodes = 1\nrate = 20\nset = "gateway=yes"') == {"host": 1}
