@@ -25,6 +25,7 @@ _DEFAULT_BASES: Final = ("origin/HEAD", "origin/main", "main", "HEAD")
 _PATHS: Final = (
     f"{CLUSTER}/*.py",
     f":!{CLUSTER}/simulation",
+    f":!{CLUSTER}/runtime/cluster.py",
     f":!{CLUSTER}/runtime/planted_bugs.py",
 )
 _DIFF: Final = ("diff", "--no-ext-diff", "--no-textconv", "--no-color", "--inter-hunk-context=0")
@@ -140,7 +141,7 @@ def _instruction_lines(code: CodeType) -> Iterator[int]:
 def _executed_at_import(lines: set[Line]) -> frozenset[Line]:
     """Import the simulator in a new process, since this one has loaded the cluster unmeasured."""
     executed: set[Line] = set()
-    with measuring((path for path, _ in lines), executed):
+    with measuring((path for path, _ in lines), executed, only_children=True):
         command = measured_command(SYSTEMS[BUILT_IN].simulator.partition(":")[0])
         # If the import fails, so will the runs, which then say why.
         subprocess.run(command, capture_output=True, check=False)  # noqa: S603  Our own module.

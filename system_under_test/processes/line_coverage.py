@@ -12,7 +12,7 @@ import runpy
 import sys
 import threading
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager, nullcontext, suppress
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Final, TypeAlias
@@ -29,7 +29,9 @@ _SAVE_INTERVAL_S: Final = 0.25
 
 
 @contextmanager
-def measuring(files: Iterable[str], executed: set[Line]) -> Iterator[None]:
+def measuring(
+    files: Iterable[str], executed: set[Line], *, only_children: bool = False
+) -> Iterator[None]:
     """Add the lines of ``files`` that run in this context to ``executed``, when it ends.
 
     Python then runs about 2.4 times as slowly, in any file; without ``files``, nothing is done.
@@ -37,7 +39,8 @@ def measuring(files: Iterable[str], executed: set[Line]) -> Iterator[None]:
     if not (paths := sorted(set(files))):
         yield
         return
-    with TemporaryDirectory(ignore_cleanup_errors=True) as folder, _tracing(paths) as own_lines:
+    tracing = nullcontext(list[Line]) if only_children else _tracing(paths)
+    with TemporaryDirectory(ignore_cleanup_errors=True) as folder, tracing as own_lines:
         Path(folder, _FILES).write_bytes(json.dumps(paths).encode())
         os.environ[_FOLDER_VARIABLE] = folder
         try:
