@@ -155,7 +155,7 @@ def test_no_{name}_anomaly(tmp_path, monkeypatch):
     inconclusive, valid = None, 0
     {loop}
         run = hearsay.run(schedule=schedule, store=tmp_path, {machine}**OPTIONS)
-        assert SIGNATURE not in run.signatures, str(run)
+        assert SIGNATURE not in run.signatures, run
         assert not run.anomalies, f"it fails in another way now: {{run}}"
         if not run:
             inconclusive = run

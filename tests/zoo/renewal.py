@@ -14,7 +14,6 @@ from msgspec.structs import replace
 from hearsay.base.wall_clock import cpu_deadline_after
 from hearsay.lab.cli.shrink import trial_budget
 from hearsay.lab.shrinking.regression import (
-    SEEDS_MAX,
     read_regression,
     regression_of,
     shrink_to_regression,
@@ -47,8 +46,8 @@ def failing_plan(bug: str) -> Plan:
 def renew_shrunk_run(path: Path, caught: Iterable[Plan], seconds: float) -> Renewal:
     """Make the run in ``path`` fail in its first replay, which keeps the tests quick.
 
-    If no replay fails, shrink the plans of ``caught`` until one also fails with other seeds.
-    The replays may take ``seconds`` of CPU time, and so may the shrinking of each plan.
+    If no replay fails, shrink the first plan of ``caught`` that can be shrunk.
+    The replays may take ``seconds`` of CPU time, and so may shrinking.
     """
     if path.exists():
         stored, is_out_of_time = read_regression(path), cpu_deadline_after(seconds)
@@ -61,15 +60,12 @@ def renew_shrunk_run(path: Path, caught: Iterable[Plan], seconds: float) -> Rene
                 return Renewal.MOVED
             if is_out_of_time():
                 break
-    renewal = Renewal.LOST
     for plan in caught:
         if (shrunk := shrink_to_regression(plan, trial_budget, seconds)) is not None:
             _, made = shrunk
             write_regression(path, made)
-            renewal = Renewal.REPLACED
-            if made.seeds < SEEDS_MAX:
-                break
-    return renewal
+            return Renewal.REPLACED
+    return Renewal.LOST
 
 
 def rewrite_golden_files(jobs: int) -> bool:

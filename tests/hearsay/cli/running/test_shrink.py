@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import re
+import runpy
 import shlex
 import shutil
 import subprocess
 import sys
 from pathlib import Path
+from unittest.mock import MagicMock
 
 import pytest
 
@@ -33,7 +35,9 @@ system = Mine()
 
 @pytest.mark.deep
 @pytest.mark.live
-def test_a_failure_that_needs_no_fault_loses_them_all(tmp_path: Path) -> None:
+def test_a_failure_that_needs_no_fault_loses_them_all(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     for name in ("run.py", "client.py", "server.py"):
         shutil.copy(ROOT / "examples" / name, tmp_path)
     (tmp_path / "mine.py").write_text(SYSTEM)
@@ -53,6 +57,14 @@ def test_a_failure_that_needs_no_fault_loses_them_all(tmp_path: Path) -> None:
     assert "1 failed" in pytest_in(tmp_path)
     (tmp_path / "mine.py").write_text(SYSTEM.replace("return Liar", "return Client"))
     assert "1 passed" in pytest_in(tmp_path)
+
+    # One valid run does not make up for three inconclusive ones.
+    runs = [MagicMock(anomalies=(), __bool__=lambda _, n=n: n == 0) for n in range(4)]
+    monkeypatch.setattr("hearsay.run", MagicMock(side_effect=runs))
+    (tmp_path / "twice.py").write_text(test.replace("RUNS = 1", "RUNS = 2"))
+    *_, saved_test = runpy.run_path(str(tmp_path / "twice.py")).values()
+    with pytest.raises(AssertionError, match="too few runs were valid"):
+        saved_test(tmp_path, monkeypatch)
 
 
 def pytest_in(folder: Path) -> str:
