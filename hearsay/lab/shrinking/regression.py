@@ -136,8 +136,7 @@ class Regression(Struct, frozen=True, kw_only=True):
             simulated = simulate(plan)
             verdicts, history = simulated.verdicts(Budget()), simulated.history()
             is_served |= _has_answer(history)
-            has_missed = bool(self.faults) and not history.effective_faults
-            if has_missed or not _has_tested(verdicts.get(self.checker), history):
+            if not self._has_tested(verdicts.get(self.checker), history):
                 untested += 1
             if not all(map(_is_tolerable, verdicts.values())):
                 self._fail("did not pass", simulated, store)
@@ -149,6 +148,20 @@ class Regression(Struct, frozen=True, kw_only=True):
             if not _has_answer(simulated.history()):
                 self._fail("gets no answer, even without faults", simulated, store)
 
+    def _has_tested(self, verdict: Verdict | None, history: History) -> bool:
+        """Return whether the check that once failed, whose ``verdict`` this is, had its chance."""
+        # A fault need only begin, since the fix may be that the cluster refuses it.
+        if verdict is None or (self.faults and not history.faults):
+            return False
+        if not isinstance(verdict, Inconclusive):
+            return True
+        # The right answer may be that nothing is stored. And without final reads, no call follows
+        # those that the last fault has hit.
+        is_expected = verdict.cause is Cause.NOTHING_TO_CHECK or (
+            verdict.cause is Cause.NOT_SERVING and not self.final_reads
+        )
+        return is_expected and _has_answer(history)
+
     def _fail(self, problem: str, simulated: SimulationResult, store: Path) -> NoReturn:
         run = analyze_simulated(
             RunStore(store), simulated, "", check_seconds=CHECK_SECONDS, keep_valid=True
@@ -158,13 +171,6 @@ class Regression(Struct, frozen=True, kw_only=True):
 
 def _has_answer(history: History) -> bool:
     return any(isinstance(op.outcome, Ok) for op in history.ops)
-
-
-def _has_tested(verdict: Verdict | None, history: History) -> bool:
-    """Return whether the check that once failed, whose ``verdict`` this is, had its chance."""
-    if isinstance(verdict, Inconclusive) and verdict.cause is Cause.NOTHING_TO_CHECK:
-        return _has_answer(history)  # The right answer may be that nothing is stored.
-    return isinstance(verdict, Valid)
 
 
 def _is_tolerable(verdict: Verdict) -> bool:
