@@ -36,6 +36,7 @@ from hearsay.lab.shrinking.shrink import (
 )
 from hearsay.lab.shrinking.simpler_plans import (
     calls_of,
+    end_time_ns,
     faults_of,
     retime,
     script_of,
@@ -151,7 +152,8 @@ class Regression(Struct, frozen=True, kw_only=True):
     def _has_tested(self, verdict: Verdict | None, history: History) -> bool:
         """Return whether the check that once failed, whose ``verdict`` this is, had its chance."""
         # A fault need only begin, since the fix may be that the cluster refuses it.
-        if verdict is None or (self.faults and not history.faults):
+        has_faults = any(step.at_ns < end_time_ns(self.plan) for step in self.faults)
+        if verdict is None or (has_faults and not history.faults):
             return False
         if not isinstance(verdict, Inconclusive):
             return True
