@@ -54,4 +54,4 @@ def test_a_suggested_command_finds_its_run_in_any_store(tmp_path: Path) -> None:
     for verb, suggested in (("explain", "check"), ("check", "replay")):
         done = hearsay_here(verb, "latest", "--store", store)
         _, _, args = (done.stdout + done.stderr).partition(f" hearsay {suggested} ")
-        assert shlex.split(args.partition("\n")[0]) == [str(run.path)], done
+        assert shlex.split(args.partition("\n")[0].removesuffix(" --pdb")) == [str(run.path)], done

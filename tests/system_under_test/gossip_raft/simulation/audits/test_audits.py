@@ -109,7 +109,7 @@ MISTAKES: Final = {
         NodeState.take_snapshot, "self.memberships.at(position.index)", "Membership()"
     ),
     Audit.SAME_STATE: Mistake(
-        StateMachine.apply, "session.sequence, position", "id(self), position"
+        StateMachine.apply, "self._raw.add(entry)", "self._values['own'] = id(self)"
     ),
     Audit.SESSIONS_ARE_KEPT: Mistake(
         StateMachine.apply,
