@@ -116,6 +116,7 @@ class ChildProcess:
         """Set at the first line of the process.  Until then, it must not be stopped: it could not
         notice our end, and would stay for ever."""
         self._exit_watcher: asyncio.Task[None] | None = None
+        self._is_ready = False
         self._expects_exit = False
         self._kill_reason = ""
         self._has_paused = False
@@ -171,21 +172,18 @@ class ChildProcess:
         self._has_reported.clear()
         self._kill_reason = ""
         self._stopped = ()
-        # An exit during startup raises below; it is not an ``UnexpectedExit``.
-        self._expects_exit = True
+        self._is_ready = self._expects_exit = False
         self._exit_watcher = spawn(self._watch_exit(process))
-        ready = False
         try:
             self.on_start()
             while "ready" not in (message := await self._next_line(process)):
                 self._pid = message["pid"]
-            ready = True
-        finally:
-            if not ready:
-                await self.kill()
+        except BaseException:  # Also if cancelled.
+            await self.kill()
+            raise
         if not self.running:
             raise self._error(self._kill_reason or "exited right after it became ready")
-        self._expects_exit = False
+        self._is_ready = True
         return message
 
     async def forward_output(self, on_line: Callable[[str], None]) -> None:
@@ -312,7 +310,8 @@ class ChildProcess:
 
     async def _watch_exit(self, process: asyncio.subprocess.Process) -> None:
         status = await process.wait()
-        if not self._expects_exit:
+        # If it was not ready yet, ``start`` raises an error instead.
+        if self._is_ready and not self._expects_exit:
             self._on_death(
                 UnexpectedExit(self.name, status, self.last_log_lines(), self._kill_reason)
             )

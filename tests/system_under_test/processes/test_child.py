@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import asyncio
+import os
+import signal
 from pathlib import Path
 
 import pytest
 
-from hearsay.system_under_test.processes.child import ChildProcess, describe_exit
+from hearsay.system_under_test.processes.child import ChildProcess, UnexpectedExit, describe_exit
 from hearsay.system_under_test.processes.errors import ProcessFailed
 
 
@@ -40,6 +42,26 @@ async def test_a_child_is_not_paused_before_it_can_notice_our_end(
         await starting
     finally:
         await child.kill()
+
+
+@pytest.mark.parametrize("is_ours", [True, False])
+async def test_an_end_that_is_announced_during_the_start_is_no_death(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, is_ours: bool
+) -> None:
+    """A kill takes a while, and the line that says "ready" may arrive in the middle of it."""
+    program = """import signal; print('{"ready": true}', flush=True); signal.pause()"""
+    (tmp_path / "program.py").write_text(program)
+    monkeypatch.setenv("PYTHONPATH", str(tmp_path))
+    deaths: list[UnexpectedExit] = []
+    child = ChildProcess("n0", "program", (), tmp_path / "log", deaths.append)
+    await child.start()
+    await child.kill()  # This must not excuse the end of the next process.
+    if is_ours:
+        child.on_start = child.expect_exit
+    await child.start()
+    os.kill(child.pid, signal.SIGKILL)
+    await child.wait()
+    assert [death.cause for death in deaths] == ([] if is_ours else ["was killed by SIGKILL"])
 
 
 def test_a_signal_without_a_name_is_described_by_its_number() -> None:
