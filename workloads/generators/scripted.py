@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from hearsay.base.units import Nanos
 from hearsay.histories.call import StockCall
-from hearsay.histories.cluster.event import Completed, Event, Invoked
+from hearsay.histories.cluster.event import Event, Invoked
 from hearsay.workloads.generators.base import (
     PENDING,
     Completion,
@@ -63,25 +63,15 @@ class Scripted:
         return self
 
 
-def script_of(
-    events: Iterable[Event], concurrency: int, *, after_answers: bool = False
-) -> tuple[ScriptedCall, ...]:
+def script_of(events: Iterable[Event], concurrency: int) -> tuple[ScriptedCall, ...]:
     """Return a script of all calls in a run's journal ``events``, final reads included.
 
-    ``concurrency`` is the number of workers. If ``after_answers`` is true, a call with the same
-    timestamp as the preceding completion is delayed by one nanosecond. The completion may have
-    caused the call, so a replay must keep that order.
+    ``concurrency`` is the number of workers.
     """
     calls: list[ScriptedCall] = []
-    answered: Nanos | None = None
     for event in events:
-        match event:
-            case Invoked(time=time, process=process, call=call):
-                assert isinstance(call, StockCall), call
-                at_ns = Nanos(time + 1) if after_answers and time == answered else time
-                calls.append(ScriptedCall(at_ns=at_ns, worker=process % concurrency, call=call))
-            case Completed(time=time):
-                answered = time
-            case _:
-                pass
+        if isinstance(event, Invoked):
+            assert isinstance(event.call, StockCall), event.call
+            worker = event.process % concurrency
+            calls.append(ScriptedCall(at_ns=event.time, worker=worker, call=event.call))
     return tuple(calls)

@@ -247,13 +247,11 @@ class Shrinker:
         """Yield the variants of ``best`` that list the calls which its clients made."""
         simulated, concurrency = self._simulate(self.best), self.best.options.concurrency
         violation = simulated.audits.violation if self.failures[0].checker == AUDITS else None
-        for after in (False, True):
-            script = script_of(simulated.events, concurrency, after_answers=after)
-            for plan in simpler.scripted_variants(self.best, script):
-                # Whatever the budget, nothing that comes after a failed audit needs to stay.
-                if violation is not None and violation.at_ns < simpler.end_time_ns(plan):
-                    yield simpler.end_at(plan, violation.at_ns // MS * MS + MS)
-                yield plan
+        for plan in simpler.scripted_variants(self.best, script_of(simulated.events, concurrency)):
+            # Whatever the budget, nothing that comes after a failed audit needs to stay.
+            if violation is not None and violation.at_ns < simpler.end_time_ns(plan):
+                yield simpler.end_at(plan, violation.at_ns // MS * MS + MS)
+            yield plan
 
     @property
     def failure(self) -> Signature:

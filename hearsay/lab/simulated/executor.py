@@ -119,7 +119,7 @@ class SimulatedExecutor:
         self._leader_tracker = LeaderTracker()
         self._stepping = False
         self._finished = StopFlag()
-        self._poll_timer = Timer(self._scheduler, self._poll_driver)
+        self._poll_timer = Timer(self._scheduler, self._on_poll_timer)
 
     def run(self) -> None:
         self._cluster.on_death = self._on_node_death
@@ -146,6 +146,11 @@ class SimulatedExecutor:
         return Nanos(self._scheduler.now)
 
     # --- effects ---------------------------------------------------------------------
+
+    def _on_poll_timer(self) -> None:
+        # Answers that arrive at this instant come first. If a script has a call now, then one of
+        # them has caused it in the recorded run, and another order would make this another run.
+        self._scheduler.call_at(self._now, lambda _: self._poll_driver())
 
     def _poll_driver(self) -> None:
         self._execute(self._driver.poll(self._now))

@@ -14,7 +14,8 @@ from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Valid
 from hearsay.histories.call import CompareAndSet, Read, Write
-from hearsay.histories.cluster.event import FaultBegan, Invoked
+from hearsay.histories.cluster.event import Completed, FaultBegan, Invoked
+from hearsay.lab.exploration.ordered import pairs
 from hearsay.lab.faults import SIMULATED_FAULTS
 from hearsay.lab.shrinking.regression import (
     encode,
@@ -32,6 +33,7 @@ from hearsay.lab.shrinking.shrink import (
 )
 from hearsay.lab.shrinking.simpler_plans import (
     calls_of,
+    end_time_ns,
     event_times_ns,
     faults_of,
     normalize_names,
@@ -194,6 +196,18 @@ def test_written_down_a_run_is_the_same_until_its_final_reads() -> None:
     end = round(plan.options.time_s * 1e9)
     before = [e for e in planted().events if isinstance(e, Invoked) and e.time < end]
     again = [e for e in simulate(plan).events if isinstance(e, Invoked)]
+    assert again == before
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("seed", range(100, 108))
+def test_a_recorded_script_gets_the_same_answers_at_the_same_times(seed: int) -> None:
+    run = simulate(plan := pairs(seed, {}))
+    scripted = next(scripted_variants(plan, script_of(run.events, plan.options.concurrency)))
+    before, again = (
+        [it for it in events if isinstance(it, Completed) and it.time < end_time_ns(plan)]
+        for events in (run.events, simulate(scripted).events)
+    )
     assert again == before
 
 
