@@ -61,7 +61,7 @@ def _compile(patches: tuple[Patch, ...]) -> dict[FunctionType, CodeType]:
         if function is None or source.count(patch.old) != 1:
             raise BadInput(
                 f"{patch.owner.__name__}.{patch.method} no longer contains {patch.old!r} exactly"
-                " once; update the patch with that text in tests/zoo/mutants/"
+                " once; update the patch with that text in tests/"
             )
         sources[function] = source.replace(patch.old, patch.new)
     return {function: _code_of(source, function.__code__) for function, source in sources.items()}

@@ -1,15 +1,16 @@
-"""A transfer of leadership goes on in the background, and holds up no other fault."""
+"""Faults are dated from their start, and a transfer of leadership holds up no other fault."""
 
 from __future__ import annotations
 
 import asyncio
 import random
+from collections.abc import Callable
 
 import pytest
 
 from hearsay.base.names import NodeId
 from hearsay.base.tasks import spawn
-from hearsay.base.units import SECOND, Nanos
+from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.driver.driver import Driver
 from hearsay.driver.effects import Effect, HealCluster, Inject, Undo, WriteEvent
 from hearsay.driver.nemesis_runner import NemesisRunner
@@ -49,7 +50,9 @@ class SlowToTransfer(FakeSystem):
         return await super().heal()
 
 
-async def fault_events(system: FakeSystem, *faults: Fault) -> list[FaultBegan | FaultEnded]:
+async def fault_events(
+    system: FakeSystem, *faults: Fault, now: Callable[[], Nanos] = lambda: Nanos(0)
+) -> list[FaultBegan | FaultEnded]:
     """Inject ``faults`` one after another, heal the system, and return what was journaled."""
     steps = (TimedFault(at_ns=Nanos(0), duration_ns=Nanos(0), fault=it) for it in faults)
     schedule = Schedule(steps=(*steps, heal_at(SECOND)))
@@ -61,15 +64,29 @@ async def fault_events(system: FakeSystem, *faults: Fault) -> list[FaultBegan | 
         controls=Controls.of(system),
         schedule=schedule,
         rng=random.Random(1),
-        now=lambda: Nanos(0),
+        now=now,
         apply_effects=effects.extend,
         spawn=spawn,
     )
-    while due := [it for it in driver.poll(Nanos(0)) if isinstance(it, Inject | Undo)]:
+    while due := [it for it in driver.poll(now()) if isinstance(it, Inject | Undo)]:
         await runner.execute(*due)
     await runner.execute(HealCluster())
     events = (it.event for it in effects if isinstance(it, WriteEvent))
     return [it for it in events if isinstance(it, FaultBegan | FaultEnded)]
+
+
+async def test_a_fault_that_is_slow_to_inject_is_dated_from_its_start() -> None:
+    class SlowToPause(FakeSystem):
+        now = Nanos(2 * MS)
+
+        async def pause(self, node: NodeId) -> None:
+            await super().pause(node)
+            self.now = Nanos(30 * MS)
+
+    system = SlowToPause(3, "n0")
+    began, _ = await fault_events(system, Pause(Leader()), now=lambda: system.now)
+    assert isinstance(began, FaultBegan)
+    assert (began.time, began.injection_ns) == (30 * MS, 28 * MS)
 
 
 async def test_other_faults_begin_and_end_while_a_transfer_waits() -> None:

@@ -9,10 +9,12 @@ import pytest
 
 import hearsay
 from hearsay import Ok, Read, RunResult, Write
+from hearsay.checker.verdict import Invalid
 from hearsay.system_under_test.gossip_raft.runtime.configuration import (
     FILE_NAME,
     load_configuration,
 )
+from hearsay.system_under_test.gossip_raft.runtime.wire import rpc
 
 pytestmark = [pytest.mark.live, pytest.mark.deep]
 
@@ -55,3 +57,20 @@ def test_an_added_node_is_reached_by_the_address_in_the_log(tmp_path: Path) -> N
     files = sorted(tmp_path.glob(f"log/*/nodes/*/{FILE_NAME}"))
     known = [" ".join(load_configuration(file).addresses) for file in files]
     assert known == ["n0 n1", "n0 n1", "n0 n1 n2"]
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("has_default_limit", [True, False])
+def test_the_huge_request_fails_only_if_nodes_cannot_pull_it(
+    has_default_limit: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    if has_default_limit:
+        (tmp_path / "sitecustomize.py").write_text(
+            f"import {rpc.__name__} as rpc\n"
+            "rpc.CHANNEL_OPTIONS = [it for it in rpc.CHANNEL_OPTIONS if 'receive' not in it[0]]\n"
+        )
+        monkeypatch.setenv("PYTHONPATH", str(tmp_path))
+    settings = {"huge_request": "yes", "request_timeout_ms": 2000}
+    done = hearsay.run(faults="none", time=2, seed=1, store=tmp_path, set=settings)
+    assert bool(done) != has_default_limit, done
+    assert isinstance(done.verdicts["liveness"], Invalid) == has_default_limit, done

@@ -19,7 +19,11 @@ from hearsay.system_under_test.gossip_raft.simulation.disk import (
     FaultyFiles,
     SimulatedDisk,
 )
-from hearsay.system_under_test.gossip_raft.simulation.files import Directory, MemoryFiles
+from hearsay.system_under_test.gossip_raft.simulation.files import (
+    OPEN_FILES_MAX,
+    Directory,
+    MemoryFiles,
+)
 
 HERE = Path("data")
 APPEND = os.O_RDWR | os.O_CREAT | os.O_APPEND
@@ -116,6 +120,14 @@ def error_of(action: Callable[[], object]) -> int | None:
     with pytest.raises(OSError) as raised:  # noqa: PT011  The caller checks the number.
         action()
     return raised.value.errno
+
+
+def test_a_node_runs_out_of_descriptors_only_if_it_leaks_them() -> None:
+    _, _, files = faulty()
+    paths = [HERE / "log"] * (OPEN_FILES_MAX + 1)
+    for path in paths:
+        files.close(files.open(path, APPEND))
+    assert error_of(lambda: [files.open(path, APPEND) for path in paths]) == errno.EMFILE
 
 
 def test_a_second_sync_does_not_write_what_a_failed_one_has_lost() -> None:

@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-import inspect
 import re
-import textwrap
 from collections.abc import Callable
+from contextlib import AbstractContextManager
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
@@ -47,6 +46,7 @@ from hearsay.system_under_test.gossip_raft.simulation.audits.catalogue import Au
 from hearsay.system_under_test.gossip_raft.simulation.audits.gossip import GossipAudit
 from tests.golden_files import GoldenFiles
 from tests.tiers import full_after
+from tests.zoo.patch import Patch, applied
 
 ROOT: Final = Path(__file__).parents[5]
 END_NS: Final = 5_000_000_000
@@ -60,13 +60,9 @@ class Mistake(NamedTuple):
     wrong: str
     fault: str = "partition:isolate"
 
-    def plant(self, monkeypatch: pytest.MonkeyPatch) -> None:
-        source = textwrap.dedent(inspect.getsource(self.method))
-        assert self.right in source, f"{self.method.__qualname__} has changed; adapt the mistake"
-        defined: dict[str, Any] = {}
-        changed = "from __future__ import annotations\n" + source.replace(self.right, self.wrong)
-        exec(changed, self.method.__globals__, defined)  # noqa: S102  It is our own source.
-        monkeypatch.setattr(self.method, "__code__", defined[self.method.__name__].__code__)
+    def planted(self) -> AbstractContextManager[None]:
+        owner, name = self.method.__qualname__.split(".")
+        return applied((Patch(self.method.__globals__[owner], name, self.right, self.wrong),))
 
 
 MISTAKES: Final = {
@@ -161,14 +157,12 @@ FURTHER_MISTAKES: Final = (
     [*((audit, MISTAKES[audit]) for audit in Audit), *full_after(0, FURTHER_MISTAKES)],
     ids=lambda it: it.name.lower() if isinstance(it, Audit) else it.method.__name__,
 )
-def test_an_audit_names_its_mistake(
-    audit: Audit, mistake: Mistake, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    mistake.plant(monkeypatch)
+def test_an_audit_names_its_mistake(audit: Audit, mistake: Mistake) -> None:
     found = set()
     for seed in range(40):
         plan = pairs(seed, {"faults": (mistake.fault,), "workload": "register", "nodes": 3})
-        report = simulate(plan, audit_until_ns=END_NS).audits
+        with mistake.planted():
+            report = simulate(plan, audit_until_ns=END_NS).audits
         assert not report.crash
         found.add(report.violation and report.violation.audit)
         if audit.title in found:
@@ -177,13 +171,11 @@ def test_an_audit_names_its_mistake(
 
 
 @pytest.mark.deep
-def test_a_follower_that_cannot_reach_its_leader_must_pull_from_one_that_can(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    Mistake(Puller._may_chain, "self._is_usable(peer)", "False").plant(monkeypatch)
+def test_a_follower_that_cannot_reach_its_leader_must_pull_from_one_that_can() -> None:
     plans = (long_faults(seed, {"faults": ("partition:non-transitive",)}) for seed in range(10))
     violations = (simulate(plan, audit_until_ns=60 * SECOND).audits.violation for plan in plans)
-    assert any(it and "which is ahead of it" in it.explanation for it in violations)
+    with Mistake(Puller._may_chain, "self._is_usable(peer)", "False").planted():
+        assert any(it and "which is ahead of it" in it.explanation for it in violations)
 
 
 @pytest.mark.deep
@@ -196,14 +188,14 @@ def test_no_check_blames_a_correct_cluster(seed: int) -> None:
 
 @pytest.mark.deep
 def test_a_stored_run_names_the_rule_and_the_node_and_no_node_dies_of_an_audit(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    tmp_path: Path,
 ) -> None:
-    MISTAKES[Audit.FILES_HOLD_WRITES].plant(monkeypatch)
     store, plan = (
         RunStore(tmp_path),
         alone(0, {"faults": ("slow:uniform",), "workload": "register"}),
     )
-    result = analyze_simulated(store, simulate(plan), "", check_seconds=60)
+    with MISTAKES[Audit.FILES_HOLD_WRITES].planted():
+        result = analyze_simulated(store, simulate(plan), "", check_seconds=60)
     (anomaly,) = result.anomalies
     assert (anomaly.kind, anomaly.rule) == (
         Audit.FILES_HOLD_WRITES.title,
