@@ -237,6 +237,8 @@ class SimulatedExecutor:
         match step:
             case Inject() | Undo() | HealCluster():
                 incarnations = dict(self._cluster.processes)
+                if isinstance(step, HealCluster):
+                    self._cluster.end_noise()
                 _run_sync(self._nemesis.execute(step))
                 for node, incarnation in self._cluster.processes.items():
                     if incarnation is not incarnations[node]:

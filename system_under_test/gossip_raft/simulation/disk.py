@@ -6,7 +6,7 @@ import errno
 import os
 import random
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Final
 
@@ -105,6 +105,9 @@ class SimulatedDisk:
         """Remove all conditions; damaged or lost data stay that way."""
         while self._conditions:
             self.lift(self._conditions[0][0])
+
+    def end_hiccups(self) -> None:
+        self._options = replace(self._options, hiccup=0.0)
 
     def check_writable(self) -> None:
         if self._conditions and self._has(ReadOnly()):
