@@ -157,9 +157,12 @@ def test_a_users_own_client_is_tested_in_ten_lines(suite: pytest.Pytester, wrong
 def test_a_live_run_that_is_not_valid_fails_and_is_kept_where_it_is_wanted(
     suite: pytest.Pytester,
 ) -> None:
+    # Without a fault, a follower lags only by chance.
+    cut = '[[fault]]\nat = 0.5\nlasts = 2\nkind = "partition:isolate"\ntarget = "follower"'
+    suite.makefile(".toml", cut=cut)
     suite.makepyfile("""
         def test_it(hearsay_live):
-            hearsay_live(workload="register", bug="stale-read", faults="none", rate=200, time=2)
+            hearsay_live(bug="stale-read", schedule="cut.toml", rate=200, time=3)
 
         def test_run_may_be_invalid(hearsay_live):
             judged = hearsay_live.judge(time=0.1, faults="none", rate=1)
