@@ -17,6 +17,7 @@ from hearsay.nemesis.kinds import faults_of, is_default_variant
 from hearsay.planning.faults import plan_faults
 from hearsay.runs.options import RunOptions
 from hearsay.system_under_test.gossip_raft.simulation.cluster import ClusterOptions
+from tests.tiers import full_after
 
 ON_LINKS = [
     kind
@@ -27,7 +28,7 @@ ON_LINKS = [
 
 
 @pytest.mark.deep
-@pytest.mark.parametrize("kind", ON_LINKS)
+@pytest.mark.parametrize("kind", full_after(4, ON_LINKS))
 def test_link_fault_takes_effect_and_the_correct_cluster_is_valid(kind: str) -> None:
     options = RunOptions(seed=3, faults=(kind,), time_s=16.0, rate_hz=10.0)
     cluster_options = ClusterOptions(nodes=options.nodes)

@@ -23,6 +23,7 @@ from hearsay.histories.journal import encode_event
 from hearsay.lab.exploration.swarm import sample_plan
 from hearsay.lab.simulated.run import simulate
 from hearsay.workloads.catalogue import WORKLOADS
+from tests.tiers import full_after
 
 
 def run_of(name: str) -> list[Event]:
@@ -45,7 +46,7 @@ def checked(path: Path) -> tuple[ParsedHistory, Verdict]:
 
 
 @pytest.mark.deep
-@pytest.mark.parametrize("name", sorted(WORKLOADS))
+@pytest.mark.parametrize("name", full_after(8, sorted(WORKLOADS)))
 def test_a_run_of_every_workload_is_read_back_whole(name: str, tmp_path: Path) -> None:
     journal, edn = exported(run_of(name), tmp_path)
     (again, verdict), run = checked(edn), read_history(journal, WORKLOADS[name].codec).history

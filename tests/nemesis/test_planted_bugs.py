@@ -9,6 +9,7 @@ import pytest
 from tests.commands import hearsay
 from tests.processes import ROOT
 from tests.skips import require_supervisor
+from tests.tiers import full_after
 
 pytestmark = [pytest.mark.live, pytest.mark.deep]
 
@@ -117,7 +118,7 @@ CASES = {
 
 
 @pytest.mark.parametrize("has_bug", [True, False])
-@pytest.mark.parametrize("case", CASES)
+@pytest.mark.parametrize("case", full_after(3, CASES))
 def test_a_campaign_fails_just_if_the_store_has_the_bug(
     tmp_path: Path, case: str, *, has_bug: bool
 ) -> None:

@@ -39,6 +39,7 @@ def test_a_bug_is_caught_and_its_seed_catches_it_again() -> None:
     assert one == hunt("skips-sync", 0, SMALL, at_no_cost, Budget)
 
 
+@pytest.mark.full
 def test_correct_nodes_are_not_blamed() -> None:
     one = hunt(CORRECT, 0, HuntBudget(runs_max=2), at_no_cost, Budget)
     assert (one.caught, one.runs) == (False, 2)

@@ -73,7 +73,7 @@ def test_values_written_twice_and_written_nils_are_decided(lists: bool, depth: i
     assert counts["serializable: kept"] > 15 * depth
 
 
-@pytest.mark.deep
+@pytest.mark.full
 def test_deletes_and_scans_are_checked_as_brute_force_checks_them(depth: int) -> None:
     counts = with_deletes_and_scans(range(300 * depth))  # Only one history in 60 has a PMP.
     assert counts["Inconclusive"] == counts["NOTHING_TO_CHECK"]

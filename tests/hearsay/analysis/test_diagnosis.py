@@ -33,7 +33,7 @@ from hearsay.runs.store import RunStore
 from tests.fake_system import cuts_in
 from tests.golden_files import GoldenFiles
 from tests.hearsay.stored import without_audits
-from tests.tiers import deep_after
+from tests.tiers import full_after
 from tests.zoo.renewal import SHRUNK, failing_plan
 
 HISTORY = parse_history("0: write x 1 [0, 10]\n0: write x 2 [20, 30]\n1: read x -> 1 [40, 50]")
@@ -343,7 +343,7 @@ def test_each_bug_of_the_zoo_keeps_its_headline_and_diagnosis(
 @pytest.mark.cpu_allowance(3)
 @pytest.mark.parametrize(
     ("bug", "seed", "time_s", "message"),
-    deep_after(
+    full_after(
         1,
         [
             ("stale-read", 2, 10.0, "had not yet applied process"),
