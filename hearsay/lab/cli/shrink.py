@@ -9,6 +9,7 @@ from typing import Final
 from rich.console import Console
 from rich.status import Status
 
+from hearsay.base.errors import BadInput
 from hearsay.base.exit_codes import ExitCode
 from hearsay.base.files import short_path
 from hearsay.base.wall_clock import cpu_deadline_after, deadline_after
@@ -60,9 +61,13 @@ def shrink_simulated(
         plan, failures = found
     else:
         plan = read_plan(original)
-        failures = _target_signatures(
-            simulate(plan).verdicts(trial_budget()), options.anomaly, original
-        )
+        verdicts = simulate(plan).verdicts(trial_budget())
+        if not failures_in(verdicts):
+            raise BadInput(
+                f"{original.path}: a replay with the present code shows no anomaly, so there is"
+                " nothing to shrink"
+            )
+        failures = _target_signatures(verdicts, options.anomaly, original)
     with console.status("") as status:
         shrinker = Shrinker(
             plan,

@@ -8,7 +8,7 @@ the run, so the test replays it under several seeds (see ``variations``).
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from itertools import islice
 from pathlib import Path
@@ -25,7 +25,8 @@ from hearsay.checker.base import Budget
 from hearsay.checker.causes import RULES, Cause, Tolerance
 from hearsay.checker.signature import Signature, by_signature
 from hearsay.checker.verdict import Inconclusive, Valid, Verdict
-from hearsay.histories.call import Ok
+from hearsay.histories.call import ABORT_KEY, Call, Ok, Release, function_of, key_of
+from hearsay.histories.final_reads import steps_of
 from hearsay.histories.history import History
 from hearsay.lab.shrinking.shrink import (
     BudgetExhausted,
@@ -129,25 +130,28 @@ class Regression(Struct, frozen=True, kw_only=True):
         """Make all replays, without a planted bug.
 
         Raises:
-            AssertionError: A replay is invalid or could not be checked, or most replays tested
-                nothing. The message has the verdict on such a run, which is kept in ``store``.
+            AssertionError: A replay is invalid or could not be checked, most replays tested
+                nothing, or some kind of call never succeeds. The message has the verdict on such a
+                run, which is kept in ``store``.
         """
-        untested, is_served = 0, not self.calls
+        untested, unserved = 0, _functions(it.call for it in self.calls if _must_succeed(it.call))
         for plan in map(without_bug, self.replays()):
             simulated = simulate(plan)
             verdicts, history = simulated.verdicts(Budget()), simulated.history()
-            is_served |= _has_answer(history)
+            unserved -= _served(history)
             if not self._has_tested(verdicts.get(self.checker), history):
                 untested += 1
             if not all(map(_is_tolerable, verdicts.values())):
                 self._fail("did not pass", simulated, store)
             if 2 * untested > self.seeds:
                 self._fail("tested nothing with most seeds", simulated, store)
-        if not is_served:  # The faults may explain that, so the calls get a chance without them.
+        if unserved:  # The faults may explain that, so the calls get a chance without them.
             calm = without_bug(replace(self, faults=(), final_reads=True).plan)
             simulated = simulate(retime(calm, lambda time_ns: time_ns + ELECTION_MAX_NS))
-            if not _has_answer(simulated.history()):
-                self._fail("gets no answer, even without faults", simulated, store)
+            if unserved := unserved - _served(simulated.history()):
+                self._fail(
+                    f"has no successful {min(unserved)}, even without faults", simulated, store
+                )
 
     def _has_tested(self, verdict: Verdict | None, history: History) -> bool:
         """Return whether the check that once failed, whose ``verdict`` this is, had its chance."""
@@ -162,7 +166,7 @@ class Regression(Struct, frozen=True, kw_only=True):
         is_expected = verdict.cause is Cause.NOTHING_TO_CHECK or (
             verdict.cause is Cause.NOT_SERVING and not self.final_reads
         )
-        return is_expected and _has_answer(history)
+        return is_expected and bool(_served(history))
 
     def _fail(self, problem: str, simulated: SimulationResult, store: Path) -> NoReturn:
         run = analyze_simulated(
@@ -171,8 +175,17 @@ class Regression(Struct, frozen=True, kw_only=True):
         raise AssertionError(f"The replay of '{self.failure}' {problem}.\n{run}")
 
 
-def _has_answer(history: History) -> bool:
-    return any(isinstance(op.outcome, Ok) for op in history.ops)
+def _must_succeed(call: Call) -> bool:
+    # Shrinking may have dropped the acquisition of the lock that is released.
+    return not any(type(step) is Release or key_of(step) == ABORT_KEY for step in steps_of(call))
+
+
+def _functions(calls: Iterable[Call]) -> set[str]:
+    return {function_of(step) for call in calls for step in steps_of(call)}
+
+
+def _served(history: History) -> set[str]:
+    return _functions(op.call for op in history.ops if isinstance(op.outcome, Ok))
 
 
 def _is_tolerable(verdict: Verdict) -> bool:

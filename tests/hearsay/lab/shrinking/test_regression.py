@@ -139,5 +139,16 @@ def test_quiet_audits_are_no_pass_if_calls_or_faults_reach_nothing(
     with pytest.raises(AssertionError, match="tested nothing"):
         structs.replace(regression, faults=(never,)).assert_fixed(tmp_path)
     monkeypatch.setattr(SimulatedTransport, "reaches", lambda *_: False)
-    with pytest.raises(AssertionError, match="gets no answer"):
+    with pytest.raises(AssertionError, match="has no successful read"):
         regression.assert_fixed(tmp_path)
+
+
+@pytest.mark.full
+def test_successful_reads_are_no_pass_if_all_writes_are_refused(tmp_path: Path) -> None:
+    plan = killed_leader()
+    refusing = replace(plan, simulation=ClusterOptions(node={"request_bytes_max": 250}))
+    write, read = calls_of(plan)
+    calls = (replace(write, call=Write("k", "x" * 1_000)), read)
+    saved(with_calls(plan, calls)).assert_fixed(tmp_path)
+    with pytest.raises(AssertionError, match="has no successful write"):
+        saved(with_calls(refusing, calls)).assert_fixed(tmp_path)
