@@ -30,10 +30,10 @@ KILL_LEADERS = "--time 8 --faults kill --rate 200"
 
 
 def campaign(
-    folder: Path, options: str, system: str = "Flawed", task_seconds: int = 600
+    folder: Path, options: str, system: str = "Flawed", task_seconds: int = 600, matrix: str = ""
 ) -> Summary:
     text = CAMPAIGN.format(system=f"{SYSTEM}:{system}", task_seconds=task_seconds)
-    (folder / "campaign.toml").write_text(text)
+    (folder / "campaign.toml").write_text(text + matrix)
     (folder / "all.toml").write_text(KILL.format('"all"'))
     (folder / "one.toml").write_text(KILL.format('["n2"]'))
     done = hearsay("campaign", "campaign.toml", "--jobs", "1", *options.split(), cwd=folder)
@@ -67,7 +67,10 @@ def test_a_system_must_recover(
 
 @pytest.mark.parametrize(("flaw", "code"), [("none", 0), ("forgets", 1)])
 def test_a_failover_that_outlasts_the_run_is_awaited(tmp_path: Path, flaw: str, code: int) -> None:
-    summary = campaign(tmp_path, f"{KILL_LEADERS} --set takeover_s=14 --set flaw={flaw}", "Slow")
+    # The run with the kill serves for only a second, so a calm one adds the answers that a campaign
+    # needs for a verdict.
+    options = f"--time 8 --rate 200 --set takeover_s=14 --set flaw={flaw}"
+    summary = campaign(tmp_path, options, "Slow", matrix='faults = ["kill", "none"]')
     assert (summary.exit_code, summary.impact.failovers) == (code, 1)
 
 
