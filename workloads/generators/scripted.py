@@ -56,6 +56,10 @@ class Scripted:
             if due.worker in free:
                 after = Scripted(self.calls, position + 1, tuple(overdue))
                 return Invoke(free[due.worker], due.call), after
+            if due.at_ns == context.now:
+                # Its worker may yet get an answer in this instant, and the order must then hold.
+                after = Scripted(self.calls, position, tuple(overdue))
+                return Pending(Nanos(due.at_ns + 1)), after
             overdue.append(due)
         return PENDING, Scripted(self.calls, len(self.calls), tuple(overdue))
 

@@ -42,6 +42,13 @@ def test_a_busy_worker_makes_its_call_as_soon_as_it_is_free_and_holds_up_nobody(
     assert rest.next(context(9, 0, 1))[0] == Pending(FOREVER)
 
 
+def test_calls_of_one_instant_keep_their_order_until_that_is_over() -> None:
+    step, rest = Scripted((at(5, 1, "a"), at(5, 0, "b"))).next(context(5, 0))
+    assert step == Pending(Nanos(6))
+    assert rest.next(context(5, 0, 1))[0] == Invoke(ProcessId(1), Read("a"))
+    assert rest.next(context(6, 0))[0] == Invoke(ProcessId(0), Read("b"))
+
+
 def test_the_script_of_a_journal_names_workers_and_leaves_out_answers() -> None:
     call = Write("k", 1)
     events = (

@@ -202,6 +202,7 @@ def test_written_down_a_run_is_the_same_until_its_final_reads() -> None:
 @pytest.mark.full
 @pytest.mark.parametrize("seed", range(100, 108))
 def test_a_recorded_script_gets_the_same_answers_at_the_same_times(seed: int) -> None:
+    """A script cannot order all that happens in one instant, so a few other seeds differ."""
     run = simulate(plan := pairs(seed, {}))
     scripted = next(scripted_variants(plan, script_of(run.events, plan.options.concurrency)))
     before, again = (
