@@ -24,7 +24,7 @@ GOOD: Final = Campaign(
     faults=("membership", "partition", "crash", "disk", "damage", "kill:terminate"),
     node=COMPACTING,
 )
-SEEDS: Final = (0, 2, 6, 7, 8)
+SEEDS: Final = (0, 2, 6, 7, 8, 17)
 POSITIONS: Final = 2
 """The number of runs on which each way to falsify a trace event (``Lie``) is tried."""
 
