@@ -34,8 +34,9 @@ def test_a_shrunk_run_fails_with_its_bug(path: Path) -> None:
 
 @pytest.mark.parametrize("path", in_tiers(5, 25), ids=[path.stem for path in FILES])
 def test_a_shrunk_run_passes_without_its_bug(path: Path, tmp_path: Path) -> None:
-    # One seed is enough here, since campaigns test correct nodes with many.
-    replace(read_regression(path), seeds=1).assert_fixed(tmp_path)
+    # One seed is enough here, since campaigns test correct nodes with many. It cannot promise
+    # every fault a leader, but the test above shows that the faults still reach the bug.
+    replace(read_regression(path), seeds=1, leader_hits=()).assert_fixed(tmp_path)
 
 
 @pytest.mark.parametrize("path", FILES, ids=[path.stem for path in FILES])

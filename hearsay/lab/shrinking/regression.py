@@ -16,7 +16,7 @@ from typing import Any, Final, NoReturn
 
 import msgspec
 from msgspec import Struct
-from msgspec.structs import replace
+from msgspec.structs import astuple, replace
 
 from hearsay.base.errors import BadInput
 from hearsay.base.files import read_json, wrap_os_errors
@@ -26,6 +26,7 @@ from hearsay.checker.causes import RULES, Cause, Tolerance
 from hearsay.checker.signature import Signature, by_signature
 from hearsay.checker.verdict import Inconclusive, Valid, Verdict
 from hearsay.histories.call import ABORT_KEY, Call, Ok, Release, function_of, key_of
+from hearsay.histories.cluster.event import FaultBegan
 from hearsay.histories.final_reads import steps_of
 from hearsay.histories.history import History
 from hearsay.lab.shrinking.shrink import (
@@ -52,6 +53,7 @@ from hearsay.lab.simulated.store import analyze_simulated, write_run
 from hearsay.library.progress import CHECK_SECONDS
 from hearsay.library.run_result import RunResult, analyze_run
 from hearsay.nemesis.schedule import TIME_MAX_NS, Schedule, TimedFault, heal_at
+from hearsay.nemesis.target import Leader
 from hearsay.runs.options import RunOptions
 from hearsay.runs.provenance import new_record
 from hearsay.runs.record import SCHEMA_VERSION, Script
@@ -78,6 +80,8 @@ class Regression(Struct, frozen=True, kw_only=True):
         story: A description of the calls and faults, for human readers only.
         seeds: The number of replays that it takes to be fairly sure that the bug is gone.
         election: The first election, to which the nodes and times of the steps are relative.
+        leader_hits: The positions in ``faults`` of those that must hit a leader in some replay, as
+            they did in the saved run. A fault that finds no leader hits a random node instead.
     """
 
     schema_version: int = SCHEMA_VERSION
@@ -87,6 +91,7 @@ class Regression(Struct, frozen=True, kw_only=True):
     story: tuple[str, ...]
     seeds: int = SEEDS_MIN
     election: Election | None = None
+    leader_hits: tuple[int, ...] = ()
     options: RunOptions = msgspec.field(name="config")
     world: ClusterOptions
     final_reads: bool
@@ -131,20 +136,28 @@ class Regression(Struct, frozen=True, kw_only=True):
 
         Raises:
             AssertionError: A replay is invalid or could not be checked, most replays tested
-                nothing, or some kind of call never succeeds. The message has the verdict on such a
-                run, which is kept in ``store``.
+                nothing, a fault never finds its leader, or some kind of call never succeeds. The
+                message has the verdict on such a run, which is kept in ``store``.
         """
         untested, unserved = 0, _functions(it.call for it in self.calls if _must_succeed(it.call))
+        missed = set(self.leader_hits)
         for plan in map(without_bug, self.replays()):
             simulated = simulate(plan)
             verdicts, history = simulated.verdicts(Budget()), simulated.history()
             unserved -= _served(history)
+            missed -= _leader_hits(simulated)
             if not self._has_tested(verdicts.get(self.checker), history):
                 untested += 1
             if not all(map(_is_tolerable, verdicts.values())):
                 self._fail("did not pass", simulated, store)
             if 2 * untested > self.seeds:
                 self._fail("tested nothing with most seeds", simulated, store)
+        if missed:
+            problem = (
+                f"finds no leader for faults[{min(missed)}] with any seed. Give that fault a later"
+                " at_ns, or take it out of leader_hits if no node should lead then"
+            )
+            self._fail(problem, simulate(without_bug(next(self.replays()))), store)
         if unserved:  # The faults may explain that, so the calls get a chance without them.
             calm = without_bug(replace(self, faults=(), final_reads=True).plan)
             simulated = simulate(retime(calm, lambda time_ns: time_ns + ELECTION_MAX_NS))
@@ -188,6 +201,11 @@ def _served(history: History) -> set[str]:
     return _functions(op.call for op in history.ops if isinstance(op.outcome, Ok))
 
 
+def _leader_hits(simulated: SimulationResult) -> set[int]:
+    began = (event for event in simulated.events if isinstance(event, FaultBegan))
+    return {event.fault for event in began if event.leader in event.nodes}
+
+
 def _is_tolerable(verdict: Verdict) -> bool:
     # A shrunk run has too few calls for most checks, and does not repeat those that failed.
     if isinstance(verdict, Inconclusive):
@@ -199,12 +217,19 @@ def _is_tolerable(verdict: Verdict) -> bool:
 def regression_of(plan: Plan, failure: Signature) -> Regression:
     """Return the regression test of a plan that was shrunk."""
     script = script_of(plan)
+    aimed = {
+        number
+        for number, step in enumerate(faults_of(plan))
+        # A fix may remove the event that a fault waits for.
+        if step.when is None and Leader() in astuple(step.fault)
+    }
     return Regression(
         checker=failure.checker,
         kind=failure.kind,
         symptom=failure.symptom,
         story=describe_steps(plan),
         election=first_election(plan),
+        leader_hits=tuple(sorted(aimed & _leader_hits(simulate(plan)))) if aimed else (),
         options=plan.options,
         world=plan.simulation,
         final_reads=script.final_reads,
@@ -303,7 +328,7 @@ def encode(regression: Regression) -> bytes:
     """Encode as JSON, with one line for each field and each step."""
     fields = [
         f' "{name}": {_json_list(value) if isinstance(value, tuple) else _json_line(value)}'
-        for name, value in zip(_FIELDS, msgspec.structs.astuple(regression), strict=True)
+        for name, value in zip(_FIELDS, astuple(regression), strict=True)
     ]
     return ("{\n" + ",\n".join(fields) + "\n}\n").encode()
 

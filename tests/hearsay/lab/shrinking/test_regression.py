@@ -152,3 +152,21 @@ def test_successful_reads_are_no_pass_if_all_writes_are_refused(tmp_path: Path) 
     saved(with_calls(plan, calls)).assert_fixed(tmp_path)
     with pytest.raises(AssertionError, match="has no successful write"):
         saved(with_calls(refusing, calls)).assert_fixed(tmp_path)
+
+
+@pytest.mark.full
+def test_a_fault_that_no_longer_finds_a_leader_is_no_pass(tmp_path: Path) -> None:
+    plan = killed_leader()
+    plan = replace(plan, options=structs.replace(plan.options, time_s=5.0))
+    start_ns = faults_of(plan)[0].at_ns
+    # The second kill comes before the next election, so it finds no leader in the saved run.
+    kills = [
+        TimedFault(at_ns=Nanos(start_ns + ms * MS), duration_ns=Nanos(MS), fault=Kill(Leader()))
+        for ms in (0, 50, 3_000)
+    ]
+    regression = saved(with_faults(plan, kills), seeds=2)
+    assert regression.leader_hits == (0, 2)
+    regression.assert_fixed(tmp_path)
+    slow = {"election_timeout_min_ns": 4 * SECOND, "election_timeout_max_ns": 5 * SECOND}
+    with pytest.raises(AssertionError, match=r"finds no leader for faults\[2\]"):
+        structs.replace(regression, world=ClusterOptions(node=slow)).assert_fixed(tmp_path)
