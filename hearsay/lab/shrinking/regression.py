@@ -10,7 +10,7 @@ from __future__ import annotations
 import sys
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
-from itertools import islice
+from itertools import islice, pairwise
 from pathlib import Path
 from typing import Any, Final, NoReturn
 
@@ -80,8 +80,8 @@ class Regression(Struct, frozen=True, kw_only=True):
         story: A description of the calls and faults, for human readers only.
         seeds: The number of replays that it takes to be fairly sure that the bug is gone.
         election: The first election, to which the nodes and times of the steps are relative.
-        leader_hits: The positions in ``faults`` of those that must hit a leader in some replay, as
-            they did in the saved run. A fault that finds no leader hits a random node instead.
+        leader_hits: Pairs of a position in ``faults`` and what that fault hit in the saved run: a
+            "leader", or also a "new leader". It must hit the same in some replay.
     """
 
     schema_version: int = SCHEMA_VERSION
@@ -91,7 +91,7 @@ class Regression(Struct, frozen=True, kw_only=True):
     story: tuple[str, ...]
     seeds: int = SEEDS_MIN
     election: Election | None = None
-    leader_hits: tuple[int, ...] = ()
+    leader_hits: tuple[tuple[int, str], ...] = ()
     options: RunOptions = msgspec.field(name="config")
     world: ClusterOptions
     final_reads: bool
@@ -153,9 +153,11 @@ class Regression(Struct, frozen=True, kw_only=True):
             if 2 * untested > self.seeds:
                 self._fail("tested nothing with most seeds", simulated, store)
         if missed:
+            number, role = min(missed)
             problem = (
-                f"finds no leader for faults[{min(missed)}] with any seed. Give that fault a later"
-                " at_ns, or take it out of leader_hits if no node should lead then"
+                f"finds no {role} for faults[{number}] with any seed. If elections have changed,"
+                " put the bug back, and shrink a new failure. If only the bug made that leader,"
+                " delete the entry from leader_hits in the test's JSON file"
             )
             self._fail(problem, simulate(without_bug(next(self.replays()))), store)
         if unserved:  # The faults may explain that, so the calls get a chance without them.
@@ -201,9 +203,12 @@ def _served(history: History) -> set[str]:
     return _functions(op.call for op in history.ops if isinstance(op.outcome, Ok))
 
 
-def _leader_hits(simulated: SimulationResult) -> set[int]:
+def _leader_hits(simulated: SimulationResult) -> set[tuple[int, str]]:
     began = (event for event in simulated.events if isinstance(event, FaultBegan))
-    return {event.fault for event in began if event.leader in event.nodes}
+    hits = [event for event in began if event.leader in event.nodes]
+    return {(hit.fault, "leader") for hit in hits} | {
+        (hit.fault, "new leader") for last, hit in pairwise(hits) if hit.leader != last.leader
+    }
 
 
 def _is_tolerable(verdict: Verdict) -> bool:
@@ -223,13 +228,14 @@ def regression_of(plan: Plan, failure: Signature) -> Regression:
         # A fix may remove the event that a fault waits for.
         if step.when is None and Leader() in astuple(step.fault)
     }
+    hits = _leader_hits(simulate(plan)) if aimed else set()
     return Regression(
         checker=failure.checker,
         kind=failure.kind,
         symptom=failure.symptom,
         story=describe_steps(plan),
         election=first_election(plan),
-        leader_hits=tuple(sorted(aimed & _leader_hits(simulate(plan)))) if aimed else (),
+        leader_hits=tuple(sorted((number, role) for number, role in hits if number in aimed)),
         options=plan.options,
         world=plan.simulation,
         final_reads=script.final_reads,

@@ -25,7 +25,7 @@ from hearsay.lab.shrinking.simpler_plans import calls_of, faults_of, with_calls,
 from hearsay.lab.shrinking.variations import first_election
 from hearsay.lab.simulated.plan import Plan
 from hearsay.lab.simulated.run import simulate
-from hearsay.nemesis.faults.process import Kill
+from hearsay.nemesis.faults.process import Kill, Pause
 from hearsay.nemesis.schedule import Schedule, TimedFault, heal_at
 from hearsay.nemesis.target import Leader, Named
 from hearsay.nemesis.trigger import LogsLine
@@ -155,18 +155,22 @@ def test_successful_reads_are_no_pass_if_all_writes_are_refused(tmp_path: Path) 
 
 
 @pytest.mark.full
-def test_a_fault_that_no_longer_finds_a_leader_is_no_pass(tmp_path: Path) -> None:
+@pytest.mark.parametrize(("first", "role"), [(Kill, "leader"), (Pause, "new leader")])
+def test_a_fault_that_no_longer_finds_its_leader_is_no_pass(
+    first: type[Kill | Pause], role: str, tmp_path: Path
+) -> None:
     plan = killed_leader()
     plan = replace(plan, options=structs.replace(plan.options, time_s=5.0))
     start_ns = faults_of(plan)[0].at_ns
-    # The second kill comes before the next election, so it finds no leader in the saved run.
-    kills = [
-        TimedFault(at_ns=Nanos(start_ns + ms * MS), duration_ns=Nanos(MS), fault=Kill(Leader()))
-        for ms in (0, 50, 3_000)
+    faults = [
+        TimedFault(at_ns=start_ns, duration_ns=Nanos(2_500 * MS), fault=first(Leader())),
+        # This one comes before the next election, so it finds no leader in the saved run.
+        TimedFault(at_ns=Nanos(start_ns + 50 * MS), duration_ns=Nanos(MS), fault=Pause(Leader())),
+        TimedFault(at_ns=Nanos(start_ns + 3 * SECOND), duration_ns=Nanos(MS), fault=Kill(Leader())),
     ]
-    regression = saved(with_faults(plan, kills), seeds=2)
-    assert regression.leader_hits == (0, 2)
+    regression = saved(with_faults(plan, faults), seeds=2)
+    assert regression.leader_hits == ((0, "leader"), (2, "leader"), (2, "new leader"))
     regression.assert_fixed(tmp_path)
     slow = {"election_timeout_min_ns": 4 * SECOND, "election_timeout_max_ns": 5 * SECOND}
-    with pytest.raises(AssertionError, match=r"finds no leader for faults\[2\]"):
+    with pytest.raises(AssertionError, match=rf"finds no {role} for faults\[2\]"):
         structs.replace(regression, world=ClusterOptions(node=slow)).assert_fixed(tmp_path)
