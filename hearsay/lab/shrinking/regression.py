@@ -18,7 +18,7 @@ import msgspec
 from msgspec import Struct
 from msgspec.structs import astuple, replace
 
-from hearsay.base.errors import BadInput
+from hearsay.base.errors import BadField, BadInput
 from hearsay.base.files import read_json, wrap_os_errors
 from hearsay.base.wall_clock import cpu_deadline_after
 from hearsay.checker.base import Budget
@@ -99,6 +99,12 @@ class Regression(Struct, frozen=True, kw_only=True):
     faults: tuple[TimedFault, ...]
     calls: tuple[ScriptedCall, ...]
 
+    def __post_init__(self) -> None:
+        for number, role in self.leader_hits:
+            if number not in range(len(self.faults)) or role not in ("leader", "new leader"):
+                expected = 'a position in faults, and "leader" or "new leader"'
+                raise BadField("leader_hits", f'[{number}, "{role}"] must be {expected}')
+
     @property
     def failure(self) -> Signature:
         return Signature(self.checker, self.kind, self.symptom)
@@ -161,7 +167,7 @@ class Regression(Struct, frozen=True, kw_only=True):
             )
             self._fail(problem, simulate(without_bug(next(self.replays()))), store)
         if unserved:  # The faults may explain that, so the calls get a chance without them.
-            calm = without_bug(replace(self, faults=(), final_reads=True).plan)
+            calm = without_bug(replace(self, faults=(), leader_hits=(), final_reads=True).plan)
             simulated = simulate(retime(calm, lambda time_ns: time_ns + ELECTION_MAX_NS))
             if unserved := unserved - _served(simulated.history()):
                 self._fail(

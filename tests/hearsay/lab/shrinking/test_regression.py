@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import random
 from dataclasses import replace
 from pathlib import Path
@@ -9,6 +10,7 @@ from pathlib import Path
 import pytest
 from msgspec import structs
 
+from hearsay.base.errors import BadInput
 from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.checker.base import Budget
 from hearsay.checker.signature import Signature
@@ -17,7 +19,9 @@ from hearsay.histories.cluster.event import FaultBegan
 from hearsay.lab.shrinking.regression import (
     SEEDS_MAX,
     Regression,
+    encode,
     lasting_regression,
+    read_regression,
     regression_of,
 )
 from hearsay.lab.shrinking.shrink import Shrinker, failures_in
@@ -174,3 +178,11 @@ def test_a_fault_that_no_longer_finds_its_leader_is_no_pass(
     slow = {"election_timeout_min_ns": 4 * SECOND, "election_timeout_max_ns": 5 * SECOND}
     with pytest.raises(AssertionError, match=rf"finds no {role} for faults\[2\]"):
         structs.replace(regression, world=ClusterOptions(node=slow)).assert_fixed(tmp_path)
+
+
+@pytest.mark.parametrize("hit", [(1, "leader"), (0, "leeder")])
+def test_a_wrong_entry_of_leader_hits_is_bad_input(hit: tuple[int, str], tmp_path: Path) -> None:
+    path = tmp_path / "shrunk.json"
+    path.write_text(json.dumps(json.loads(encode(saved(killed_leader()))) | {"leader_hits": [hit]}))
+    with pytest.raises(BadInput, match=r"shrunk\.json.*leader_hits.*a position in faults"):
+        read_regression(path)
