@@ -232,7 +232,8 @@ class LiveRun:
         self._completions = []
         for at_ns, process, outcome in completions:
             completed = Nanos(at_ns - self._clock.origin_ns)
-            effects += self._driver.record_completion(process, outcome, completed)
+            node = self._clients[process].last_node if process in self._clients else ""
+            effects += self._driver.record_completion(process, outcome, completed, node)
         while True:  # At a high rate, more calls fall due while the driver makes these.
             *due, last = self._driver.poll(self._clock.now())
             effects += (*due, last)

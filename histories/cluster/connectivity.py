@@ -46,10 +46,23 @@ def forces_failover(fault: FaultBegan, nodes: Collection[str]) -> bool:
 
     That needs a majority, except in a pair of a primary and its standby.
     """
-    if fault.leader is None:
-        return False
+    return fault.leader is not None and _would_depose(fault.leader, fault, nodes)
+
+
+def deposed_side(fault: FaultBegan, nodes: Collection[str]) -> frozenset[str]:
+    """Return the nodes that ``fault`` stops or cuts off, if the leader is or may be among them.
+
+    A cut in one direction counts.  A bridge cuts nobody off, since each node reaches a majority.
+    """
+    side = frozenset(node for node in nodes if _would_depose(node, fault, nodes))
+    if len(side) == len(nodes):  # In a pair, either node could take over from the other.
+        return side & {fault.leader}
+    return side if fault.leader in (None, *side) else frozenset()
+
+
+def _would_depose(leader: str, fault: FaultBegan, nodes: Collection[str]) -> bool:
     if len(nodes) == 2:
-        standby = next(node for node in nodes if node != fault.leader)
+        standby = next(node for node in nodes if node != leader)
         return connected_nodes([fault], nodes, prefer=standby) == {standby}
-    rest = connected_nodes([fault], nodes, prefer=fault.leader)
-    return fault.leader not in rest and 2 * len(rest) > len(nodes)
+    rest = connected_nodes([fault], nodes, prefer=leader)
+    return leader not in rest and 2 * len(rest) > len(nodes)

@@ -17,8 +17,9 @@ from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.driver.driver import Driver
 from hearsay.driver.effects import Effect, Inject, Undo
 from hearsay.driver.fault_queue import FaultTime
-from hearsay.driver.pacing import WAIT_MAX_NS, FailoverTracker
-from hearsay.histories.call import Call, Failed, Outcome, Read, Write
+from hearsay.driver.in_flight import CallInFlight
+from hearsay.driver.pacing import WAIT_MAX_NS, FailoverTracker, Pacer
+from hearsay.histories.call import Call, Failed, Ok, Outcome, Read, Write
 from hearsay.histories.cluster.event import FaultBegan, FaultEnded, Invoked, Note
 from hearsay.histories.op import FOREVER, ProcessId
 from hearsay.nemesis.plan import plan
@@ -40,9 +41,11 @@ class Cluster(Run):
     reports_leader: bool = True
     leader: str = "n0"
     burst: bool = False
+    down: tuple[str, ...] = ()
 
-    def answer(self, _: ProcessId, call: Call, __: Nanos) -> Iterable[tuple[int, Outcome]]:
-        yield CALL_NS, answer(call) if self.leader else Failed("no leader")
+    def answer(self, process: ProcessId, call: Call, _: Nanos) -> Iterable[tuple[int, Outcome]]:
+        is_served = self.leader and NODES[process % 3] not in self.down
+        yield CALL_NS, answer(call) if is_served else Failed("no leader")
 
     def lead(self, node: str) -> tuple[Effect, ...]:
         self.leader = node
@@ -63,6 +66,7 @@ class Cluster(Run):
                 leader=known or None,
             )
             effects = self.driver.record_injection(began, burst=self.burst)
+            self.down = nodes
             if old in nodes:
                 self.lead("")
                 self.at(self.now + self.election, lambda: self.lead(f"n{(int(old[1]) + 1) % 3}"))
@@ -70,6 +74,7 @@ class Cluster(Run):
 
         if isinstance(effect, Inject):
             return lambda: kill(effect.fault)
+        self.down = ()
         return super()._confirmation(effect)
 
     def lengths_s(self) -> list[float]:
@@ -121,12 +126,12 @@ def test_a_system_that_limits_stalls_must_serve_changes_too_before_the_next_faul
     reaction_wait_ns: int, *, waits: bool
 ) -> None:
     def client(process: ProcessId, call: Call, now: Nanos) -> Iterable[tuple[int, Outcome]]:
-        is_refused = isinstance(call, Write) and 2 * SECOND < now < 8 * SECOND
+        is_refused = isinstance(call, Write) and SECOND < now < 8 * SECOND
         return [(CALL_NS, Failed("read-only"))] if is_refused else run.answer(process, call, now)
 
     options = replace(some_options(time_limit=30 * SECOND), reaction_wait_ns=reaction_wait_ns)
     calls = Repeat(Calls((Read("k"), Write("k", 1))))
-    run = Cluster(Driver(options, calls, final_reads, dense()), client)
+    run = Cluster(Driver(options, calls, final_reads, dense()), client, victims=("n1",))
     run.at(0, lambda: run.lead("n0"))
     run.run()
     assert (run.times(Inject)[1] > 8 * SECOND) == waits
@@ -173,6 +178,76 @@ def test_a_leader_that_hands_over_before_its_fault_is_confirmed_has_a_successor(
         FaultBegan(time=Nanos(2), fault=0, kind=kind, nodes=(victim,), detail="", leader="n0")
     )
     assert reactions.successors == successors
+
+
+ISOLATED = "01 10 02 20"
+
+
+def partition_s(cuts: str, leader: str | None, before: str, after: str, **limits: Any) -> int:
+    """Return how long a partition lasts that is planned for 1 s, if n1 takes over after 5 s.
+
+    The cut "01" is from n0 to n1.  ``before`` and ``after`` have the answers of every 100 ms before
+    and after the election: "r0 w1" is a read at n0 and a write at n1.
+    """
+    options = replace(some_options(time_limit=30 * SECOND), **limits)
+    tracker = FailoverTracker(NODES, awaits_failover=options.awaits_failover)
+    pacer = Pacer([FaultTime(Nanos(0), Nanos(SECOND), holds_until_reaction=True)], tracker, options)
+
+    def serve(answers: str, now: int) -> None:
+        for function, node in map(tuple, answers.split()):
+            call = Read("k") if function == "r" else Write("k", 1)
+            tracker.record_success(
+                CallInFlight(now, call, 0, FOREVER, FOREVER), Ok(), f"n{node}", now
+            )
+
+    serve("w0", 0)
+    tracker.record_leader(leader or "", 0, 0)
+    assert pacer.pop_due(0) == (0, True)
+    links = tuple((f"n{it[0]}", f"n{it[1]}") for it in cuts.split())
+    tracker.reset(0, 1)
+    tracker.record_fault(
+        FaultBegan(
+            time=Nanos(0), fault=0, kind="partition", nodes=(), detail="", cuts=links, leader=leader
+        )
+    )
+    now = 0
+    while not pacer.pop_due(now):
+        now += 100 * MS
+        if leader and now == 5 * SECOND:
+            tracker.record_leader("n1", now, now)
+        serve(before if now < 5 * SECOND else after, now)
+    return round(now / SECOND)
+
+
+@pytest.mark.parametrize("leader", ["n0", None])
+@pytest.mark.parametrize("cuts", [ISOLATED, "01 02", "10 20"])
+@pytest.mark.parametrize(
+    ("before", "after", "length_s"),
+    [
+        pytest.param("", "w1", 6, id="correct"),
+        pytest.param("r1 r2", "w1", 6, id="followers read"),
+        pytest.param("r0", "r0 w1", 7, id="old leader reads"),
+        pytest.param("w0", "w0 w1", 7, id="old leader writes"),
+        pytest.param("r0", "w1", 7, id="old leader falls silent"),
+        pytest.param("w0", "w0 r1", 12, id="majority never writes"),
+    ],
+)
+def test_a_partition_lasts_until_the_majority_has_moved_on(
+    leader: str | None, cuts: str, before: str, after: str, length_s: int
+) -> None:
+    assert partition_s(cuts, leader, before, after) == length_s
+
+
+@pytest.mark.parametrize("leader", ["n0", None])
+@pytest.mark.parametrize("cuts", ["20 02 21 12", "01 10"], ids=["follower", "bridge"])
+def test_a_partition_ends_as_planned_if_the_leader_keeps_a_majority(
+    leader: str | None, cuts: str
+) -> None:
+    assert partition_s(cuts, leader, "w0", "w0") == 1
+
+
+def test_the_majority_is_not_awaited_without_automatic_failover() -> None:
+    assert partition_s(ISOLATED, None, "r0", "r0", awaits_failover=False) == 1
 
 
 def test_a_fault_that_begins_late_keeps_its_duration() -> None:
