@@ -293,6 +293,7 @@ class LiveRun:
                 case _:
                     assert_never(effect)
         self._journal.write(*events)
+        self._system.cut_off = self._driver.cut_off
         sent_ns = monotonic_ns()
         for process, call in calls.items():
             self._clients[process].send(call, partial(self._on_completion, process, call, sent_ns))

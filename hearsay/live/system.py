@@ -72,6 +72,7 @@ class LiveSystem:
     Attributes:
         controls: What faults act on.
         harness_host: The host from which all nodes can be reached, if there are hosts.
+        cut_off: The latest ``Driver.cut_off``, for the clients that follow the leader.
         names_nodes_of_calls: False if clients look for a node that serves them, so that the node
             that answers says nothing about the others.
         on_alarm: Gets the node, the line and the pattern of each alarm in a log.
@@ -160,6 +161,7 @@ class LiveSystem:
         """The connections that closed clients were still making, by their contact node."""
         self._first_clients: dict[ProcessId, RoutedClient] = {}
         self._leader: str | None = None
+        self.cut_off: frozenset[str] = frozenset()
         self._is_rebootstrap_due: Callable[[], bool] | None = None
         self._was_rebootstrapped = self._was_disk_full = False
         self._watch_tasks: list[asyncio.Task[None]] = []
@@ -330,14 +332,20 @@ class LiveSystem:
                 round_robin = itertools.cycle((*nodes[first:], *nodes[:first]))
                 return lambda: or_fallback(next(round_robin))
             case Contact.LEADER:
-                return lambda: or_fallback(self._leader or nodes[first])
+                return lambda: or_fallback(self._leader_for(nodes[first]))
             case _:
                 assert_never(self._routing)
 
+    def _leader_for(self, own: str) -> str:
+        """Return the node that a client of the node ``own`` takes for the leader."""
+        # Both sides of a fault need calls: one to move on, and the other to show stale answers.
+        stays = self._leader in self.cut_off or (own in self.cut_off and self.nodes.is_serving(own))
+        return own if stays else self._leader or own
+
     async def follow_leader(self) -> None:
         """Send clients to the leader from now on, if it is known and serves clients."""
-        if (leader := await self.nodes.leader()) in (self._client_nodes or self.names):
-            self._leader = leader
+        leader = await self.nodes.leader()
+        self._leader = leader if leader in (self._client_nodes or self.names) else None
 
     # --- being ready -----------------------------------------------------------
 

@@ -134,6 +134,32 @@ async def test_clients_and_faults_keep_to_their_roles(tmp_path: Path, contact: C
 
 
 @pytest.mark.deep
+async def test_clients_of_the_leader_call_both_sides_of_a_fault(tmp_path: Path) -> None:
+    class Led(Together, Replicated):
+        def leader(self, nodes: Any) -> str | None:
+            del nodes
+            return leaders[-1]
+
+    leaders: list[str | None] = [None]
+    async with LiveSystem(Led(), 3, tmp_path, random.Random(1), routing=Contact.LEADER) as system:
+        for leader, cut_off, contacts in (
+            ("n0", "", "n0 n0 n0"),
+            ("n0", "n0", "n0 n1 n2"),
+            ("n1", "n0", "n0 n1 n1"),
+            ("n1", "", "n1 n1 n1"),
+            (None, "", "n0 n1 n2"),
+        ):
+            leaders.append(leader)
+            system.cut_off = frozenset(cut_off.split())
+            await system.follow_leader()
+            for number, contact in enumerate(contacts.split()):
+                client = system.client(ProcessId(number), number)
+                await client.call(Read("x"))
+                assert client.last_node == contact
+                await client.close()
+
+
+@pytest.mark.deep
 async def test_a_command_gives_each_start_its_environment(tmp_path: Path) -> None:
     class Coloured(Together):
         def command(self, node: Node) -> Any:
