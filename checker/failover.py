@@ -11,9 +11,10 @@ from msgspec import UNSET, Struct
 from hearsay.base.units import SECOND
 from hearsay.checker.causes import Cause
 from hearsay.checker.reasons import reasons_of
+from hearsay.checker.stalls import STALL_MIN_NS
 from hearsay.checker.verdict import Inconclusive
 from hearsay.histories.call import Ok
-from hearsay.histories.cluster.connectivity import forces_failover
+from hearsay.histories.cluster.connectivity import deposed_side, forces_failover
 from hearsay.histories.cluster.event import Event, FaultBegan, FaultEnded, Note, Settled
 from hearsay.histories.cluster.fault_effects import Effect, effects_of
 from hearsay.histories.formatting import format_count
@@ -21,10 +22,17 @@ from hearsay.histories.history import History
 from hearsay.histories.op_classes import ops_by_class
 
 NEVER_ELECTED: Final = "no leader was ever elected"
+UNSEEN_FAILOVER: Final = (
+    "no failover could be seen, because Hearsay does not know which node leads; add the method"
+    " leader() to your system's class, or declare automatic_failover = False if it has no failover"
+)
 
 LONG_ATTEMPT_NS: Final = 10 * SECOND
 MANY_ATTEMPTS: Final = 5
 """A run must show a failover after one attempt of ``LONG_ATTEMPT_NS``, or after this many."""
+
+_UNDO_NS: Final = SECOND // 20
+"""The old leader may be back for this long before the end of its fault is confirmed."""
 
 
 class FailoverAttempt(Struct, frozen=True, kw_only=True):
@@ -83,6 +91,43 @@ def check_leader_named(events: Sequence[Event]) -> Inconclusive | None:
         return None
     advice = "correct that method, or declare automatic_failover = False"
     return Inconclusive(Cause.NO_FAILOVER, f"{evidence}, so no failover could be seen; {advice}")
+
+
+def blind_attempts(
+    events: Sequence[Event], nodes: Collection[str]
+) -> list[tuple[FaultBegan, FaultEnded]]:
+    """Return the faults that may have deposed the leader, if the system cannot name that."""
+    is_named = any(isinstance(it, FaultBegan | Settled) and it.leader for it in events)
+    if is_named or _no_leader_evidence(events):
+        return []
+    began = {
+        it.fault: it for it in events if isinstance(it, FaultBegan) and deposed_side(it, nodes)
+    }
+    ends = (it for it in events if isinstance(it, FaultEnded) and it.effect is not False)
+    return [(began[it.fault], it) for it in ends if it.fault in began]
+
+
+def check_blind_attempts(
+    events: Sequence[Event], history: History, nodes: Collection[str]
+) -> Inconclusive | None:
+    """Return a verdict if the answers suggest that an unnamed leader was never replaced."""
+    attempts = blind_attempts(events, nodes)
+    changes = ops_by_class(history)["changes"] if attempts else []
+    if not (made := [op for op in changes if isinstance(op.outcome, Ok)]):
+        return None
+    has_one_writer = len({op.node for op in made}) == 1 < len({op.node for op in changes} - {""})
+    evidence = f"only {made[0].node} ever accepted a write" if has_one_writer else ""
+    for began, ended in attempts:
+        side, length_ns = deposed_side(began, nodes), ended.time - began.time
+        times = (op.completed for op in made if op.invoked > began.time and op.node not in side)
+        stall_ns = min((ended.time, *times)) - began.time
+        if stall_ns >= max(LONG_ATTEMPT_NS, length_ns - _UNDO_NS):
+            evidence = f"the majority accepted no write during a fault of {length_ns / 1e9:.1f} s"
+        elif STALL_MIN_NS <= stall_ns < length_ns - _UNDO_NS and not has_one_writer:
+            return None  # The majority stood still and then went on, as it does in an election.
+    return (
+        Inconclusive(Cause.NO_FAILOVER, f"{evidence}, and {UNSEEN_FAILOVER}") if evidence else None
+    )
 
 
 def explain_missing_failover(attempts: Sequence[FailoverAttempt]) -> str:

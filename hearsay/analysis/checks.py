@@ -26,6 +26,7 @@ from hearsay.checker.causes import Cause
 from hearsay.checker.consistency_models import canonical_model_name, implied_by
 from hearsay.checker.errors import UnknownCall
 from hearsay.checker.failover import (
+    check_blind_attempts,
     check_failover,
     check_leader_elected,
     check_leader_named,
@@ -158,7 +159,9 @@ def _failover(evidence: Evidence, history: History) -> Verdict | None:
         return None
     verdict = check_failover(list(failover_attempts(events, nodes)))
     needs_leader = nodes[1:] and history.effective_faults and not _election(evidence, history)
-    return verdict or (check_leader_named(events) if needs_leader else None)
+    if verdict or not needs_leader:
+        return verdict
+    return check_leader_named(events) or check_blind_attempts(events, history, nodes)
 
 
 def _stalls(evidence: Evidence, history: History) -> Verdict | None:

@@ -19,6 +19,7 @@ from hearsay.analysis.traces import NO_INVARIANT_WARNING, invariant_verdicts, re
 from hearsay.analysis.workload_state import with_recorded_state
 from hearsay.base.errors import BadInput
 from hearsay.checker.base import Budget, Checker
+from hearsay.checker.failover import UNSEEN_FAILOVER, blind_attempts
 from hearsay.checker.impact import Impact, impact_of, no_failover_warning
 from hearsay.checker.metrics import Metric
 from hearsay.checker.raft.timeline import ClusterTimeline, cluster_timeline
@@ -34,6 +35,7 @@ from hearsay.runs.project import resolve_for_looking
 from hearsay.runs.record import RunRecord
 from hearsay.runs.run_warnings import RunWarning, WarningKind
 from hearsay.runs.store import RunDirectory
+from hearsay.runs.system_table import SYSTEMS
 from hearsay.runs.user_objects import NO_OBJECTS, UserObjects
 from hearsay.runs.workload_file import workload_of
 from hearsay.workloads.base import Workload
@@ -146,8 +148,11 @@ def analyze(
             exercised=dict(call_inspector(inspector.exercised, returns=Mapping, value_type=int)),
             assertions=assertions,
         )
+        is_users_system = record.options.system not in SYSTEMS  # Else nobody can add a method.
         if not record.options.automatic_failover:
             impact = structs.replace(impact, attempts=())
+        elif evidence.header.is_paced and is_users_system and blind_attempts(cluster_events, nodes):
+            warnings.append(RunWarning(WarningKind.UNSEEN_FAILOVER, UNSEEN_FAILOVER))
         if "failover" not in verdicts and impact.attempt_kinds and not impact.failovers:
             warnings.append(
                 RunWarning(WarningKind.NO_FAILOVER, no_failover_warning(impact.attempt_kinds))

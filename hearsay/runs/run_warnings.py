@@ -21,6 +21,7 @@ class WarningKind(Enum):
     FAILED_DEQUEUES = "failed dequeues"
     UNANSWERED_FINAL_CALLS = "unanswered final calls"
     NO_FAILOVER = "no failover"
+    UNSEEN_FAILOVER = "unseen failover"
     NO_INVARIANT = "no invariant"
     TORN_JOURNAL = "torn journal"
     TRACES = "traces"

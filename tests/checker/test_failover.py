@@ -6,13 +6,16 @@ import pytest
 from msgspec.structs import replace
 
 from hearsay.checker.failover import (
+    check_blind_attempts,
     check_failover,
     check_leader_elected,
     explain_missing_failover,
     failover_attempts,
 )
+from hearsay.histories.call import Failed, Ok
 from hearsay.histories.cluster.event import Note, Settled
 from hearsay.histories.history import History
+from hearsay.histories.op import replace_fields
 from tests.checker.test_impact import NODES, at, fault, journal
 
 
@@ -56,3 +59,31 @@ def test_no_leader_was_elected_only_if_none_was_named_and_no_change_succeeded() 
     assert check_leader_elected(events, served) is None
     assert check_leader_elected([], refused) is None
     assert check_leader_elected([*fault("kill", "n0"), *events], refused) is None
+
+
+@pytest.mark.parametrize(
+    ("writers", "leader", "evidence"),
+    [
+        pytest.param("000000000000011", None, "the majority accepted no write", id="late election"),
+        pytest.param("01-----------01", None, "the majority accepted no write", id="no election"),
+        pytest.param("11111111111111-", None, "only n1 ever accepted", id="leader never hit"),
+        pytest.param("00-----11111111", None, None, id="election"),
+        pytest.param("012012012012012", None, None, id="no leader"),
+        pytest.param("111111111111111", None, None, id="one node has all clients"),
+        pytest.param("11111111111111-", "n1", None, id="named leader"),
+    ],
+)
+def test_answers_show_that_an_unnamed_leader_was_never_replaced(
+    writers: str, leader: str | None, evidence: str | None
+) -> None:
+    """``writers`` has the node that accepts writes in each second; at a "-", n2 refuses them."""
+    began, ended = fault("partition", "n0", cuts="01 02")
+    events, history = journal([replace(began, leader=leader), ended])
+    ops = tuple(
+        replace_fields(op, node="n2", outcome=Failed("no"))
+        if writer == "-"
+        else replace_fields(op, node=f"n{writer}", outcome=Ok())
+        for op, writer in zip(history.ops[1::10], writers, strict=True)
+    )
+    verdict = check_blind_attempts(events, History(ops), NODES)
+    assert (verdict is None) if evidence is None else (evidence in str(verdict))
