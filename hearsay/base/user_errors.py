@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ctypes
+import re
 import sys
 import sysconfig
 import threading
@@ -51,6 +52,19 @@ _NOT_USER_CODE: Final = (
 BUNDLED_DIR: Final = Path(__file__).parents[1] / "system_under_test" / "databases"
 """The directory of the bundled systems.  Error messages treat its files as user code."""
 
+_GRPC_ERROR: Final = re.compile(
+    r'<\w+ of RPC that terminated with:\s+status = StatusCode\.(\w+)\s+details = "(.*?)"\n'
+    r"(?:\tdebug_error_string = .*?\n)?>",
+    re.DOTALL,
+)
+"""Matches the text of a gRPC error, which users also put into errors and outcomes of their own."""
+
+
+def error_line(text: str) -> str:
+    """Return the text of an error as one line; a gRPC error becomes "CODE: details"."""
+    lines = _GRPC_ERROR.sub(r"\1\n\2", text).splitlines()
+    return ": ".join(filter(None, (line.strip().removesuffix(":") for line in lines)))
+
 
 class UserCodeFailed(BadInput):
     """The user's code has a bug that affects the whole run; the message says where and what."""
@@ -68,7 +82,7 @@ class UserException(Exception):
         unloadable = loader_error(error)
         # The text of a SyntaxError would repeat its location.
         cause = error.msg if isinstance(error, SyntaxError) and location else unloadable or error
-        text = ": ".join(line.strip() for line in str(cause).splitlines())
+        text = error_line(str(cause))
         self.message: Final = f"{type(error).__name__}: {text}" if text else type(error).__name__
         super().__init__(f"{self.message} ({location})" if location else self.message)
         self.__cause__ = error

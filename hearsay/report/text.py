@@ -62,7 +62,7 @@ def reason_lines(reasons: Sequence[Reason]) -> Iterator[str]:
     for outcome in ("failed", "unknown"):
         matching = [reason for reason in reasons if reason.outcome == outcome]
         for reason in matching[:_REASONS_MAX]:
-            yield f"  {reason.count:,} {outcome}: {shorten(reason.text, _WIDTH_MAX // 2)}"
+            yield f"  {reason.count:,} {outcome}: {shorten(reason.text, _WIDTH_MAX)}"
         if rest := sum(reason.count for reason in matching[_REASONS_MAX:]):
             yield f"  {rest:,} {outcome} for other reasons"
 

@@ -13,7 +13,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from hearsay.base.tasks import spawn
-from hearsay.base.user_errors import UserException, defined_at
+from hearsay.base.user_errors import UserException, defined_at, error_line
 from hearsay.base.wall_clock import monotonic_ns
 from hearsay.checker.answers import MalformedAnswer
 from hearsay.histories.call import (
@@ -262,7 +262,7 @@ class GuardedClient(OperationClient):
                 return error
             if isinstance(error.__cause__, Exception) and not error.is_user_error:
                 code = Code.CLIENT_CRASHED if isinstance(error.__cause__, ProgramEnded) else None
-                return Failed(f"no connection: {error.__cause__}".rstrip(": "), code=code)
+                return Failed(error_line(f"no connection: {error.__cause__}"), code=code)
             return error
         self._start_job = self._system.job_starter(self._client.call, self._thread)
         self._attributes = getattr(self._client, "__dict__", {})
@@ -362,7 +362,7 @@ def _to_outcome(answer: object, call: Call, shapes: Answers, sent: SentKinds) ->
     """
     if not isinstance(answer, Ok):
         if isinstance(answer, Failed | Indeterminate) and isinstance(answer.reason, str):
-            return answer
+            return replace(answer, reason=error_line(answer.reason))
         raise TypeError(f"{answer!r} is not Ok(...), Failed(...) or Indeterminate(...)")
     outcome = freeze_outcome(answer)
     is_plain = PLAIN_TYPES.issuperset(map(type, outcome.values))
