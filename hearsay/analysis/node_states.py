@@ -47,8 +47,11 @@ class NodeStates:
         earlier = {it.node: it.status for it in self.polls if it.answered <= poll.requested}
         applied = {node: status.applied_index for node, status in earlier.items()}
         committed = {node: status.commit_index for node, status in earlier.items()}
+        # If the role changed around the call, nobody knows in which one the node answered.
+        before = [it.status.role for it in own if it.answered <= op.invoked][-1:]
+        after = [it.status.role for it in own if it.requested >= op.completed][:1]
         state = _describe_state(
-            poll.status.role,
+            poll.status.role if {*before, *after} <= {poll.status.role} else None,
             _describe_lag("applied index", op.node, poll.status.applied_index, applied)
             or _describe_lag("commit index", op.node, poll.status.commit_index, committed),
         )
@@ -72,9 +75,13 @@ class NodeStates:
     def _by_leaders(self, op: Op) -> str:
         changes = [Point(it.time, it.node) for it in self.leaders]
         leader = value_at(changes, op.invoked, "")
-        if leader in ("", op.node) or leader != value_at(changes, op.completed, ""):
+        # A new leader answers calls before the next poll finds it.
+        is_changing = any(
+            op.invoked < it.at <= op.completed + _POLL_DISTANCE_MAX_NS for it in changes
+        )
+        if leader in ("", op.node) or is_changing:
             return ""
-        return f"{op.node} was a follower when it answered op {op.index}; the leader was {leader}"
+        return f"the last poll before {op.node} answered op {op.index} named {leader} as the leader"
 
 
 def _describe_state(role: str | None, lag: str) -> str:

@@ -174,7 +174,14 @@ FOLLOWS = RoleChanged(at=MS, role="follower", term=1)
         ),
         (
             replace(UNKNOWN, leaders=(Leading(Nanos(MS), "n0"),)),
-            "n1 was a follower when it answered op 2; the leader was n0",
+            "the last poll before n1 answered op 2 named n0 as the leader",
+        ),
+        (replace(UNKNOWN, leaders=(Leading(Nanos(MS), "n0"), Leading(Nanos(9300 * MS), "n1"))), ""),
+        (
+            replace(
+                UNKNOWN, polls=(poll("n1", 9000, "follower", 7), poll("n1", 9300, "leader", 7))
+            ),
+            "",
         ),
         (replace(UNKNOWN, leaders=(Leading(Nanos(MS), "n1"),)), ""),
         (UNKNOWN, ""),
