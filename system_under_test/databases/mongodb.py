@@ -185,7 +185,7 @@ class MongoDB(Replicated, Reconfigurable):
             while True:
                 state = mongo.admin.command("replSetGetStatus")
                 yield Status(
-                    term=max(0, state["term"]),
+                    term=state["term"] if state["term"] > 0 else None,  # It is not loaded yet.
                     role="primary" if state["myState"] == 1 else "secondary",
                     commit_index=oplog_index(state["optimes"]["lastCommittedOpTime"]["ts"]),
                 )

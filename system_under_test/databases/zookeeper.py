@@ -132,6 +132,13 @@ def reconfigure(nodes: Sequence[Node], joining: str | None, leaving: str | None)
     raise ConnectionError("no node confirmed the change")
 
 
+def server_state(node: Node) -> dict[str, str]:
+    with create_connection((node.host, node.port()), timeout=1) as connection:
+        connection.sendall(b"srvr")
+        with connection.makefile() as lines:
+            return dict(line.strip().split(": ", 1) for line in lines if ": " in line)
+
+
 class ZooKeeper(Replicated, Reconfigurable):
     network = "hosts"  # The members replicate their own list, so each must listen where it says.
     ports = {"client": 2181, "quorum": 2888, "election": 3888}
@@ -205,16 +212,13 @@ class ZooKeeper(Replicated, Reconfigurable):
             client.zk.create(BARRIER)
 
     def status(self, node: Node) -> Status | None:
-        with create_connection((node.host, node.port()), timeout=1) as connection:
-            connection.sendall(b"srvr")
-            with connection.makefile() as lines:
-                state = dict(line.strip().split(": ", 1) for line in lines if ": " in line)
+        state = server_state(node)
         if "Node count" not in state:  # It has no leader, or has not caught up with it.
             return None
         zxid = int(state["Zxid"], 16)  # The last applied write; its upper half is the epoch.
-        return Status(
-            term=zxid >> 32, role=state["Mode"], applied_index=zxid, digest=state["Node count"]
-        )
+        # A write changes the count before the zxid, so they fit only if the zxid stands still.
+        digest = state["Node count"] if server_state(node).get("Zxid") == state["Zxid"] else None
+        return Status(term=zxid >> 32, role=state["Mode"], applied_index=zxid, digest=digest)
 
     def remove_node(self, node: Node, nodes: Sequence[Node]) -> None:
         reconfigure(nodes, joining=None, leaving=str(server_id(node.name)))
