@@ -29,6 +29,7 @@ INTERVALS_MS: Final = (20, 100, 100, 100, 100, 100, 100, 300)
 ANSWERS_MS: Final = (0, 1, 1, 2, 5, 50)
 """The times between two rounds of questions, and those that an answer takes; one is drawn."""
 
+TORN_FIELDS: Final = ("term", "role", "commit_index", "applied_index", "digest")
 LOG_CHANCE: Final = 0.2
 LOSS_CHANCE: Final = 0.05
 
@@ -88,7 +89,7 @@ class SimulatedPolling:
         now = Nanos(cluster.scheduler.now)
         poll: NodePoll
         if isinstance(early, Status):
-            stale = {f: getattr(early, f) for f in self._rng.sample(Status.__struct_fields__, 2)}
+            stale = {f: getattr(early, f) for f in self._rng.sample(TORN_FIELDS, 2)}
             status = structs.replace(self._status(process.node), **stale)
             self._suspected.record_status(name, status)
             poll = StatusPoll(

@@ -11,7 +11,7 @@ from hearsay.checker.base import Budget
 from hearsay.checker.causes import Cause
 from hearsay.checker.raft.ledger import Ledger
 from hearsay.checker.raft.monitor import MalformedTrace, RaftMonitor
-from hearsay.checker.raft.violations import Violations, Witness
+from hearsay.checker.raft.violations import Invariant, Violations, Witness
 from hearsay.checker.verdict import Inconclusive, Invalid, Observations, Verdict
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.formatting import format_count_phrase
@@ -32,8 +32,13 @@ may raise ``DeadlineExceeded``.
 """
 
 
-def check_invariants(sources: Iterable[FactSource]) -> Verdict | None:
+def check_invariants(
+    sources: Iterable[FactSource], warn: Callable[[str], None] = lambda _: None
+) -> Verdict | None:
     """Check each invariant for which the ``sources`` have evidence.
+
+    If polls contradict an invariant without proving a violation, it counts as not checked, whatever
+    the other sources say, and ``warn`` gets a message with those polls.
 
     Returns:
         ``Invalid`` or ``Valid``, whose ``scope`` says which invariants these were; ``None`` if
@@ -49,6 +54,16 @@ def check_invariants(sources: Iterable[FactSource]) -> Verdict | None:
             observations.append(source(Ledger(violations, leaders)))
         except DeadlineExceeded as stop:
             unfinished = Inconclusive(Cause.TIME_LIMIT, str(stop))
+    unproven = {anomaly.kind: anomaly for anomaly in violations.unproven}
+    for invariant in Invariant:
+        if invariant not in violations and (anomaly := unproven.get(invariant.kind)):
+            violations.checked.discard(invariant)
+            violations.required_evidence[invariant] = "polls that do not contradict it"
+            warn(
+                f'polls contradict "{invariant.kind}": {anomaly.explanation}'
+                f" ({'; '.join(anomaly.details[:2])}). This may be a bug, but these polls do not"
+                " prove it; see 'hearsay docs invariants'"
+            )
     if violations:
         return Invalid(violations.anomalies(), scope=violations.scope(), undecided=unfinished)
     if unfinished is not None or not violations.checked:

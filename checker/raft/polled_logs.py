@@ -15,7 +15,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Container, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import pairwise
 from typing import NamedTuple, TypeAlias
 
@@ -25,6 +25,7 @@ from hearsay.checker.raft.polled_statuses import leader_claims
 from hearsay.checker.raft.streaks import HOLD_NS, SHORT_HOLD_NS, Incarnation, PollWitness
 from hearsay.checker.raft.violations import Invariant
 from hearsay.histories.cluster.poll import (
+    LEADER,
     LogEntry,
     LogPoll,
     Status,
@@ -46,6 +47,7 @@ class _LogView:
         commit_index: The node's commit index before the earlier reading.
         status: Its status before this one.
         is_current: True if the log is not an older one than that commit index refers to.
+        leader_term: The term that the node led meanwhile, if it is known to have led.
     """
 
     poll: LogPoll
@@ -54,6 +56,7 @@ class _LogView:
     commit_index: int | None
     status: Status
     is_current: bool
+    leader_term: int | None = None
 
 
 def holes_in(by_node: Mapping[str, Sequence[Incarnation]]) -> set[IndexGap]:
@@ -86,8 +89,19 @@ def record_logs(
     """
     replay = _LogReplay(holes)
     for incarnation in incarnations:
-        recorder = _Recorder(incarnation, ledger)
+        recorder = _Recorder(ledger)
         for view in replay.views(incarnation):
+            recorder.record(view)
+
+
+def record_single_logs(
+    incarnations: Sequence[Incarnation], holes: Container[IndexGap], ledger: Ledger
+) -> None:
+    """Enter in ``ledger`` what the logs of one node would show if each reading were atomic."""
+    replay = _LogReplay(holes)
+    for incarnation in incarnations:
+        recorder = _Recorder(ledger)
+        for view in replay.single_views(incarnation):
             recorder.record(view)
 
 
@@ -108,6 +122,32 @@ class _LogReplay:
         self._holes: list[IndexGap] = []
         self._log: list[LogEntry] = []
 
+    def _advance(self, poll: LogPoll) -> None:
+        self._log = poll.log(self._log)
+        start, stop = poll.kept
+        self._holes = [hole for hole in self._holes if start <= hole[0] and hole[1] < stop]
+        self._holes += [gap for gap in _index_gaps(poll) if gap in self._all_holes]
+
+    def single_views(self, incarnation: Incarnation) -> Iterator[_LogView]:
+        statuses = [
+            it.status if isinstance(it, StatusPoll) else Status() for it in incarnation.polls
+        ]
+        neighbours = zip([Status(), *statuses], [*statuses[1:], Status()], strict=False)
+        for poll, (before, after) in zip(incarnation.polls, neighbours, strict=True):
+            if isinstance(poll, LogPoll):
+                self._advance(poll)
+                start = max((index for _, index in self._holes), default=0)
+                leads = before.role == after.role == LEADER and before.term == after.term
+                yield _LogView(
+                    poll=poll,
+                    stable=slice_log(self._log, start, _end_index(poll)),
+                    is_complete=True,
+                    commit_index=before.commit_index,
+                    status=before,
+                    is_current=True,
+                    leader_term=before.term if leads else None,
+                )
+
     def views(self, incarnation: Incarnation) -> Iterator[_LogView]:
         status = Status()
         first = 0
@@ -116,10 +156,7 @@ class _LogReplay:
             if isinstance(poll, StatusPoll):
                 status = poll.status
                 continue
-            self._log = poll.log(self._log)
-            start, stop = poll.kept
-            self._holes = [hole for hole in self._holes if start <= hole[0] and hole[1] < stop]
-            self._holes += [gap for gap in _index_gaps(poll) if gap in self._all_holes]
+            self._advance(poll)
             grown_ns = reads[-1].grown_ns if reads else 0
             if reads and _end_index(poll) > _end_index(reads[-1].poll):
                 since_ns = (
@@ -134,7 +171,9 @@ class _LogReplay:
         if settled := [
             k for k, read in enumerate(reads) if incarnation.is_settled_from(read.position)
         ]:
-            yield self._view(reads[settled[-1] :], is_settled=True)
+            led = (claim.term for claim in leader_claims(incarnation) if claim.streak.is_settled)
+            view = self._view(reads[settled[-1] :], is_settled=True)
+            yield replace(view, leader_term=next(led, None))
 
     def _view(self, reads: Sequence[_Read], *, is_settled: bool) -> _LogView:
         """Return the last of ``reads``, with what was the same in all of them."""
@@ -159,12 +198,10 @@ class _LogReplay:
 class _Recorder:
     """Enters the readings of one incarnation in a ledger, each stable entry only once."""
 
-    def __init__(self, incarnation: Incarnation, ledger: Ledger) -> None:
+    def __init__(self, ledger: Ledger) -> None:
         self._ledger = ledger
-        self._leader_term = next(
-            (claim.term for claim in leader_claims(incarnation) if claim.streak.is_settled), None
-        )
-        """The term that the node leads at rest."""
+        self._leader_ends: dict[int, KnownEntry] = {}
+        """The entry with which the log last ended, for each term that the node led."""
         self._next_ordered = self._next_committed = 0
         """The first indexes whose order, and whose commit, the ledger does not have yet."""
         self._committed_log: tuple[Sequence[LogEntry], PollWitness] | None = None
@@ -189,9 +226,22 @@ class _Recorder:
         self._next_ordered = stable[-1].index + 1
         self._check_kept(view, witness)
         self._record_commits(view)
-        if view.is_complete and (term := self._leader_term) is not None:
-            ended = _witness(poll, f"led term {term}, and its log ended with", stable)
-            self._ledger.record_leader_log(term, _known_entry(stable[-1], ended), ended)
+        if view.is_complete and view.leader_term is not None:
+            self._record_leader_log(view, view.leader_term)
+
+    def _record_leader_log(self, view: _LogView, term: int) -> None:
+        ended = _witness(view.poll, f"led term {term}, and its log ended with", view.stable)
+        old = self._leader_ends.get(term)
+        self._leader_ends[term] = last = _known_entry(view.stable[-1], ended)
+        if old is not None:
+            found = slice_log(view.stable, old.index, old.index + 1)
+            if old.index < view.stable[0].index or any(it.term == old.term for it in found):
+                return  # A log that has only grown lacks nothing that it had.
+            explanation = f"{ended.node} dropped its {old} while it led term {term}"
+            self._ledger.violations.report(
+                Invariant.LEADER_APPEND_ONLY, explanation, old.witness, ended
+            )
+        self._ledger.record_leader_log(term, last, ended)
 
     def _record_commits(self, view: _LogView) -> None:
         stable, commit_index = view.stable, view.commit_index

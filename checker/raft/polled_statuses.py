@@ -18,6 +18,8 @@ from hearsay.checker.raft.streaks import (
     Incarnation,
     PollWitness,
     Streak,
+    has_committed_state,
+    is_hit_between,
     progress_index,
 )
 from hearsay.checker.raft.violations import Invariant, Violations
@@ -88,7 +90,13 @@ def _may_have_led(before: Status, term: int) -> bool:
 def record_leaders(incarnations: Sequence[Incarnation], ledger: Ledger) -> None:
     """Enter in ``ledger`` who led which terms, as far as no lagging term explains their claims."""
     all_claims = [claim for incarnation in incarnations for claim in leader_claims(incarnation)]
-    if all_claims and _rules_out_rivals(incarnations):
+    reporting = {
+        poll.node
+        for incarnation in incarnations
+        for poll in incarnation.statuses
+        if poll.status.term is not None and poll.status.role is not None
+    }
+    if all_claims and len(reporting) > 1:
         ledger.violations.checked.add(Invariant.ELECTION_SAFETY)
     leaders: dict[int, str] = {}
     for term in sorted({claim.term for claim in all_claims}, reverse=True):
@@ -103,28 +111,6 @@ def record_leaders(incarnations: Sequence[Incarnation], ledger: Ledger) -> None:
         )
         for claim in (*earlier, *certain):
             ledger.record_leader(term, claim.streak.witness(f"led term {term}"))
-
-
-def _rules_out_rivals(incarnations: Sequence[Incarnation]) -> bool:
-    """Return whether several nodes reported roles and terms, and no two claimed one term for long.
-
-    A stall may explain such claims, so they prove no violation; but neither the opposite.
-    """
-    nodes: set[str] = set()
-    leaders: dict[int, str] = {}
-    for incarnation in incarnations:
-        for streak in incarnation.streaks(lambda status: (status.term, status.role)):
-            node, term, role = streak.polls[0].node, streak.status.term, streak.status.role
-            if term is None or role is None:
-                continue
-            nodes.add(node)
-            if (
-                role == LEADER
-                and streak.held_for(HOLD_NS)
-                and leaders.setdefault(term, node) != node
-            ):
-                return False
-    return len(nodes) > 1
 
 
 def _claim_start_ns(claim: LeaderClaim) -> int:
@@ -158,19 +144,12 @@ def record_states(incarnations: Sequence[Incarnation], ledger: Ledger) -> None:
 def _states_by_index(incarnation: Incarnation) -> dict[int, list[Streak]]:
     """Return the streaks with a digest, by their applied index.
 
-    An oplog applies entries before they are committed, and may take them back, so a state beyond
-    the commit index does not count.  Nor does one at index 0, where a node may load a snapshot.
     A state also rests while entries that change nothing raise its index.
     """
     states: dict[int, list[Streak]] = {}
     last = deque(incarnation.streaks(lambda status: status.digest), maxlen=1)
     for streak in incarnation.streaks(lambda status: (status.applied_index, status.digest)):
-        index, commit_index = streak.status.applied_index, streak.status.commit_index
-        if (
-            index
-            and streak.status.digest is not None
-            and (commit_index is None or index <= commit_index)
-        ):
+        if (index := streak.status.applied_index) and has_committed_state(streak.status):
             is_settled = streak.is_settled or _is_well_inside(
                 streak, last[0], incarnation.healed_ns
             )
@@ -233,7 +212,7 @@ class _TermFloor:
 
 
 def check_terms(
-    incarnations: Sequence[Incarnation], data_loss_times: Sequence[int], violations: Violations
+    incarnations: Sequence[Incarnation], data_loss_times: Sequence[range], violations: Violations
 ) -> None:
     """Report if a node went back behind a term in which it had led or committed.
 
@@ -248,10 +227,8 @@ def check_terms(
         for streak in incarnation.streaks(lambda status: status.term):
             if (term := streak.status.term) is None:
                 continue
-            if floor is not None:
-                since, until = floor.streak.polls[0].requested, streak.polls[-1].answered
-                if any(since <= time <= until for time in data_loss_times):
-                    floor = None
+            if floor and is_hit_between(floor.streak.polls[0], streak.polls[-1], data_loss_times):
+                floor = None
             if floor is None or term >= floor.term:
                 if floor is not None:
                     violations.checked.add(Invariant.TERMS)

@@ -8,12 +8,14 @@ from typing import Final
 
 from hearsay.base.units import SECOND
 from hearsay.checker.raft.ledger import Ledger
-from hearsay.checker.raft.polled_logs import holes_in, record_logs
+from hearsay.checker.raft.polled_logs import holes_in, record_logs, record_single_logs
 from hearsay.checker.raft.polled_statuses import check_terms, record_leaders, record_states
+from hearsay.checker.raft.single_statuses import record_all_statuses, record_atomic_statuses
 from hearsay.checker.raft.streaks import incarnations_of
+from hearsay.checker.raft.violations import Violations
 from hearsay.checker.verdict import Observations
 from hearsay.histories.cluster.event import Event, FaultBegan, FaultEnded
-from hearsay.histories.cluster.fault_effects import may_lose_data
+from hearsay.histories.cluster.fault_effects import Effect, effects_of, may_lose_data
 from hearsay.histories.cluster.poll import (
     LEADER,
     LogEntry,
@@ -32,6 +34,9 @@ def record_polls(
 ) -> Observations:
     """Enter what ``polls`` show in ``ledger``: this is a ``FactSource`` for ``check_invariants``.
 
+    ``ledger`` gets only what the polls prove.  A second ledger takes every poll at its word, and
+    what is broken there has not held, although it may not be the system's fault.
+
     Args:
         polls: Statuses and logs, those of each node in the order in which it was asked.
         events: The run's journal, for its faults.
@@ -41,10 +46,19 @@ def record_polls(
     all_incarnations = [
         incarnation for incarnations in by_node.values() for incarnation in incarnations
     ]
+    losses = {node: _fault_times(_data_losses(node, events)) for node in by_node}
+    unproven = Ledger(Violations(), dict(ledger.leaders))
+    for node, incarnations in by_node.items():
+        statuses = [poll for incarnation in incarnations for poll in incarnation.statuses]
+        record_atomic_statuses(statuses, losses[node], ledger)
+        record_all_statuses(statuses, losses[node], unproven)
+        record_single_logs(incarnations, holes, unproven)
+    unproven.finish()
+    ledger.violations.unproven += unproven.violations.anomalies()
     record_leaders(all_incarnations, ledger)
     record_states([incarnations[-1] for incarnations in by_node.values()], ledger)
     for node, incarnations in by_node.items():
-        check_terms(incarnations, _data_loss_times(node, events), ledger.violations)
+        check_terms(incarnations, losses[node], ledger.violations)
         record_logs(incarnations, holes, ledger)
     ledger.finish()
     return Observations(
@@ -111,16 +125,16 @@ def _fault_times(events: Sequence[Event]) -> list[range]:
     return [range(e.time, ends.get(e.fault, FOREVER)) for e in events if isinstance(e, FaultBegan)]
 
 
-def _data_loss_times(node: str, events: Sequence[Event]) -> list[int]:
-    """Return when faults began and ended that may have taken durable data from ``node``.
+def _data_losses(node: str, events: Sequence[Event]) -> list[Event]:
+    """Return the events of the faults that may have taken durable data from ``node``.
 
-    A user's own kind of fault may do anything.
+    A user's own kind of fault may do anything, and a node that was removed may join as a new one.
     """
     faults = {
         event.fault
         for event in events
         if isinstance(event, FaultBegan)
-        and may_lose_data(event.kind)
+        and (may_lose_data(event.kind) or Effect.CHANGES_MEMBERS in effects_of(event.kind))
         and (node in event.nodes or not event.nodes)
     }
-    return [e.time for e in events if isinstance(e, FaultBegan | FaultEnded) and e.fault in faults]
+    return [e for e in events if isinstance(e, FaultBegan | FaultEnded) and e.fault in faults]

@@ -59,6 +59,10 @@ class Incarnation:
     healed_ns: int
     faults: Sequence[range]
 
+    @property
+    def statuses(self) -> list[StatusPoll]:
+        return [poll for poll in self.polls if isinstance(poll, StatusPoll)]
+
     def without_faults_ns(self, streak: Streak) -> int:
         """Return the longest time for which ``streak`` was watched while no fault was active."""
         longest = current = 0
@@ -142,6 +146,21 @@ def progress_index(status: Status) -> int | None:
     """Return the index up to which the node has committed and applied, as far as it tells."""
     indexes = (status.commit_index, status.applied_index)
     return min((index for index in indexes if index is not None), default=None)
+
+
+def has_committed_state(status: Status) -> bool:
+    """Return whether ``status`` has a digest that every node must have at its applied index.
+
+    An oplog applies entries before they are committed, and may take them back, so a state beyond
+    the commit index does not count.  Nor does one at index 0, where a node may load a snapshot.
+    """
+    index = status.applied_index
+    return bool(index) and status.digest is not None and index == progress_index(status)
+
+
+def is_hit_between(first: NodePoll, last: NodePoll, faults: Iterable[range]) -> bool:
+    """Return whether one of ``faults`` was active at some time from ``first`` to ``last``."""
+    return any(it.start <= last.answered and first.requested <= it.stop for it in faults)
 
 
 def incarnations_of(

@@ -174,11 +174,13 @@ class Violations:
         checked: The invariants that were exercised: some evidence could have broken them.  A fact
             that was compared with no other is no such evidence.
         required_evidence: The evidence that would exercise an invariant.
+        unproven: The violations that polls suggest, whether or not they prove them.
     """
 
     def __init__(self) -> None:
         self.checked: set[Invariant] = set()
         self.required_evidence = dict(REQUIRED_EVIDENCE)
+        self.unproven: tuple[Anomaly, ...] = ()
         self._found: dict[Invariant, _Violation] = {}
 
     def __bool__(self) -> bool:
@@ -229,6 +231,7 @@ class Violations:
     def copy(self) -> Violations:
         other = Violations()
         other.checked, other.required_evidence = set(self.checked), dict(self.required_evidence)
+        other.unproven = self.unproven
         other._found = {
             invariant: replace(found, count_by_node=found.count_by_node.copy())
             for invariant, found in self._found.items()

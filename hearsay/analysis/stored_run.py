@@ -111,6 +111,7 @@ def analyze(
         **call_inspector(inspector.traces, returns=Mapping, value_type=Sequence),
     }
     cluster_events = without_calls(journal.events)
+    contradictions: list[str] = []
     evidence = Evidence(
         history=history,
         events=journal.events,
@@ -120,7 +121,9 @@ def analyze(
         counts=read_counts(run.messages),
         traces=traces,
         file_checks={
-            "raft": partial(invariant_verdicts, run, cluster_events, node_traces, budget),
+            "raft": partial(
+                invariant_verdicts, run, cluster_events, node_traces, budget, contradictions.append
+            ),
             "inspector": partial(
                 call_inspector, inspector.check, budget, returns=Mapping, value_type=Verdict
             ),
@@ -134,6 +137,7 @@ def analyze(
         warnings.insert(0, RunWarning(WarningKind.TORN_JOURNAL, f"{journal.file}: {journal.torn}"))
     assertions, malformed = read_assertions(run)
     warnings += [
+        *WarningKind.CONTRADICTING_POLLS.of(contradictions),
         *WarningKind.TRACES.of(node_traces.warnings),
         *WarningKind.MALFORMED_ASSERTIONS.of(malformed),
         *coverage_warnings(record, journal.events, history),
@@ -157,7 +161,7 @@ def analyze(
             warnings.append(
                 RunWarning(WarningKind.NO_FAILOVER, no_failover_warning(impact.attempt_kinds))
             )
-    if (node_traces.steps or run.polls.exists()) and "raft" not in verdicts:
+    if (node_traces.steps or run.polls.exists()) and "raft" not in verdicts and not contradictions:
         warnings.append(RunWarning(WarningKind.NO_INVARIANT, NO_INVARIANT_WARNING))
     return Analysis(
         record=record,

@@ -159,14 +159,19 @@ def _missing_trace_warnings(
 
 
 def invariant_verdicts(
-    run: RunDirectory, events: Sequence[Event], traces: NodeTraces, budget: Budget
+    run: RunDirectory,
+    events: Sequence[Event],
+    traces: NodeTraces,
+    budget: Budget,
+    warn: Callable[[str], None],
 ) -> dict[str, Verdict]:
     """Return the verdict on the invariants by its name; nothing if none could be checked.
 
-    ``events`` is the journal of ``run``.  Raises ``HistoryError`` if the evidence is malformed.
+    ``events`` is the journal of ``run``, and ``warn`` gets the warnings about its polls.
+    Raises ``HistoryError`` if the evidence is malformed.
     """
     sources: list[FactSource] = [partial(traces.record, deadline=budget.deadline)]
     if run.polls.exists():
         sources.append(partial(record_polls, list(read_polls(run.polls)), events))
-    verdict = run_guarded(partial(check_invariants, sources))
+    verdict = run_guarded(partial(check_invariants, sources, warn))
     return {} if verdict is None else {"raft": verdict}

@@ -218,8 +218,11 @@ def warnings(summary: Summary, *, with_routine: bool = True) -> list[str]:
         for value, reason in coverage.dropped.items()
     ]
     for warning in summary.warnings:
-        if with_routine or warning.kind not in _ROUTINE_WARNINGS:
-            lines.append(f"{warning.example} (seen in {format_count(warning.runs, 'live run')})")
+        line = f"{warning.example} (seen in {format_count(warning.runs, 'live run')})"
+        if warning.kind is WarningKind.CONTRADICTING_POLLS:  # However rare, it may show a bug.
+            lines.insert(0, line)
+        elif with_routine or warning.kind not in _ROUTINE_WARNINGS:
+            lines.append(line)
     return [f"warning: {line}" for line in lines]
 
 

@@ -23,6 +23,7 @@ from hearsay.report.text import (
     reason_lines,
 )
 from hearsay.report.versions import version_lines
+from hearsay.runs.run_warnings import WarningKind
 
 WARNINGS_MAX: Final = 3
 OK_SHARE_MIN: Final = 0.8
@@ -48,9 +49,11 @@ def print_run_summary(
             console.print(line)
     for line in version_lines(run.options, run.events):
         console.print(f"  {line}.")
-    # A stack trace often shows the cause, so it comes first, and is shown even beside a proof.
+    # These may show a bug or its cause, so they come first, and are shown even beside a proof.
+    kinds = (WarningKind.STACK_TRACE, WarningKind.CONTRADICTING_POLLS)
+    urgent = [it.text for kind in kinds for it in run.typed_warnings if it.kind is kind]
     others = (*ineffective_fault_lines(run.events), *run.warnings) if has_details else ()
-    warnings = [f"warning: {it}" for it in dict.fromkeys((*run.stack_traces, *others))]
+    warnings = [f"warning: {it}" for it in dict.fromkeys((*urgent, *others))]
     for line in warnings if verbose else first_warnings(warnings):
         console.print(line, style="yellow")
     if run.has_user_error:

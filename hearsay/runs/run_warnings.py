@@ -17,6 +17,7 @@ class WarningKind(Enum):
     UNAVAILABLE = "unavailable during faults"
     SKIPPED_FAULT = "skipped fault"
     MISSING_POLLS = "missing polls"
+    CONTRADICTING_POLLS = "contradicting polls"
     STUCK_CLIENTS = "stuck clients"
     FAILED_DEQUEUES = "failed dequeues"
     UNANSWERED_FINAL_CALLS = "unanswered final calls"

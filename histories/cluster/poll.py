@@ -46,6 +46,8 @@ class Status(Struct, frozen=True, kw_only=True, omit_defaults=True):
         applied_index: The index of the last entry that its state reflects.  Entries that change
             nothing count, too; otherwise an idle node would seem to lag behind its commit index.
         digest: Any int, str or bytes that is equal for equal states, on every node.
+        atomic: True if the node read all these fields at one instant, under one lock for example.
+            Two such statuses that contradict each other are a violation, and not just a warning.
     """
 
     term: int | None = None
@@ -53,6 +55,7 @@ class Status(Struct, frozen=True, kw_only=True, omit_defaults=True):
     commit_index: int | None = None
     applied_index: int | None = None
     digest: Digest | None = None
+    atomic: bool = False
 
 
 class LogEntry(Struct, frozen=True, array_like=True):

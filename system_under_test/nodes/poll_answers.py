@@ -42,6 +42,7 @@ def parse_status(answer: object) -> Status:
         commit_index=commit_index,
         applied_index=applied_index,
         digest=None if answer.digest is None else _parse_digest(answer.digest),
+        atomic=bool(answer.atomic),
     )
 
 

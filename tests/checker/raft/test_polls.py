@@ -5,6 +5,7 @@ from __future__ import annotations
 import random
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
+from copy import copy
 from functools import partial
 
 import pytest
@@ -15,9 +16,10 @@ from msgspec import structs
 from hearsay.base.units import SECOND, Nanos
 from hearsay.checker.anomalies import rule_broken_by
 from hearsay.checker.raft.invariants import check_invariants
+from hearsay.checker.raft.ledger import Ledger
 from hearsay.checker.raft.polls import SuspectedViolations, record_polls
 from hearsay.checker.raft.violations import Invariant
-from hearsay.checker.verdict import Anomaly, Invalid, Valid, Verdict
+from hearsay.checker.verdict import Anomaly, Invalid, Observations, Valid, Verdict
 from hearsay.histories.cluster.event import Event, FaultBegan, FaultEnded
 from hearsay.histories.cluster.poll import (
     LogEntry,
@@ -128,6 +130,22 @@ class Polls:
 
     def verdict(self) -> Verdict | None:
         return check_invariants([partial(record_polls, self.polls, self.events)])
+
+    def warnings(self) -> list[str]:
+        found: list[str] = []
+        check_invariants([partial(record_polls, self.polls, self.events)], found.append)
+        return found
+
+    def atomic(self) -> Polls:
+        """Return a copy in which every status is declared atomic."""
+        other = copy(self)
+        other.polls = [
+            structs.replace(it, status=structs.replace(it.status, atomic=True))
+            if isinstance(it, StatusPoll)
+            else it
+            for it in self.polls
+        ]
+        return other
 
     def broken(self) -> dict[Invariant, Anomaly]:
         verdict = self.verdict()
@@ -361,6 +379,7 @@ LEGAL = {
     .restart("n0")
     .show("n0", "follower", 2, commit=40, times=LONG),
     "a wiped disk": led(5).restart("n0", "damage:wipe").show("n0", "follower", 1, times=LONG),
+    "a node that joins again": led(5).restart("n0", "membership:remove").show("n0", "follower", 1),
     "a user's fault": led(5).restart("n0", "restore").show("n0", "follower", 1, times=LONG),
     "a state in passing": Polls()
     .show("n0", applied=7, digest="a")
@@ -424,6 +443,85 @@ def test_polls_show_a_violation(name: str) -> None:
 @pytest.mark.parametrize("name", LEGAL)
 def test_legal_polls_break_nothing(name: str) -> None:
     assert isinstance(verdict := LEGAL[name].verdict(), Valid | None), verdict
+
+
+def follows(*terms: int) -> Polls:
+    polls = Polls()
+    for term in terms:
+        polls.show("n1", "follower", term, times=1)
+    return polls
+
+
+PROVEN_IF_ATOMIC = [
+    (led(1).show("n1", "leader", 1, times=1), Invariant.ELECTION_SAFETY),
+    (Polls().apply("n0", "abc", 1).apply("n1", "aBc", 1), Invariant.DETERMINISM),
+    (Polls().apply("n0", "ab", 1).restart("n0").apply("n0", "Ab", 1), Invariant.DETERMINISM),
+    (follows(2, 1, 2), Invariant.TERMS),
+    (LEGAL["a restarted leader with an old term"], Invariant.TERMS),
+    (Polls().commit("n0", 1, (5, 4, 6)), Invariant.COMMIT_POINTS),
+]
+NEVER_PROVEN = [
+    (LEGAL["a term that was not durable"], Invariant.TERMS),
+    (LEGAL["a slow replay"], Invariant.TERMS),
+    (Polls().show("n0", term=2).show("n0", term=1), Invariant.TERMS),
+    (LEGAL["a torn reading"], Invariant.LOG_MATCHING),
+    (LEGAL["a reading that ends early"], Invariant.COMMITTED_KEPT),
+    (LEGAL["a stall before a truncation"], Invariant.COMMITTED_AGREE),
+    (LEGAL["a leader whose log is shown late"], Invariant.LEADER_COMPLETENESS),
+    (led(1, "1/1 2/1").show("n0", "leader", 1, log="1/1"), Invariant.LEADER_APPEND_ONLY),
+]
+
+
+@pytest.mark.parametrize(("polls", "invariant"), PROVEN_IF_ATOMIC + NEVER_PROVEN)
+def test_an_invariant_that_polls_contradict_has_not_held(
+    polls: Polls, invariant: Invariant
+) -> None:
+    def check_all(ledger: Ledger) -> Observations:
+        ledger.violations.checked.update(Invariant)
+        return Observations(used=1, what="events")
+
+    verdict = check_invariants([partial(record_polls, polls.polls, polls.events), check_all])
+    assert isinstance(verdict, Valid)
+    assert verdict.scope is not None
+    assert invariant.kind not in verdict.scope.checked
+    assert any(invariant.kind in warning for warning in polls.warnings())
+
+
+@pytest.mark.parametrize(("polls", "invariant"), PROVEN_IF_ATOMIC)
+def test_one_atomic_status_proves_a_violation(polls: Polls, invariant: Invariant) -> None:
+    assert polls.atomic().broken().keys() == {invariant}
+    assert not polls.atomic().warnings()
+
+
+@pytest.mark.parametrize("polls", [polls for polls, _ in NEVER_PROVEN])
+def test_an_atomic_status_is_not_durable_and_makes_no_log_atomic(polls: Polls) -> None:
+    assert not polls.atomic().broken()
+
+
+@pytest.mark.parametrize(
+    "name",
+    [
+        "a term on trial",
+        "a wiped disk",
+        "a node that joins again",
+        "a leader that resumes its term",
+        "a snapshot that is being loaded",
+        "a state that will be rolled back",
+        "commits that do not survive a restart",
+        "a node that starts over",
+        "stale entries before a snapshot",
+        "compaction",
+        "an old entry that is committed late",
+    ],
+)
+def test_polls_that_contradict_nothing_give_no_warning(name: str) -> None:
+    assert not LEGAL[name].warnings()
+    assert not LEGAL[name].atomic().broken()
+
+
+def test_a_warning_names_both_polls() -> None:
+    (warning,) = follows(2, 1).warnings()
+    assert "(n1 at 0.100 s: was in term 2; n1 at 0.200 s: was in term 1)" in warning
 
 
 def test_without_indexes_only_a_fault_explains_a_long_second_claim() -> None:
@@ -580,7 +678,7 @@ def _step(rng: random.Random, nodes: dict[str, _Replica], leap_max: int) -> str 
         node.log.append(LogEntry(index, node.term, rng.getrandbits(32)))
         if other.term <= node.term and rng.random() < 0.7:
             other.term, other.role, other.log = node.term, "follower", list(node.log)
-            node.commit, other.commit = len(node.log) - 1, node.commit
+            node.commit, other.commit = len(node.log) - 1, max(node.commit, other.commit)
             other.compacted = min(other.compacted, other.commit)
     elif rng.random() < 0.5:
         node.term, node.role = node.term + 1, "candidate"
@@ -630,3 +728,16 @@ def test_torn_stalled_and_lost_polls_of_a_legal_cluster_break_nothing(
     for name, node in nodes.items():
         polls.answer(name, *node.view())
     assert not polls.rest(*nodes).broken()
+
+
+@pytest.mark.parametrize("seed", range(10))
+def test_atomic_polls_of_a_legal_cluster_contradict_nothing(seed: int) -> None:
+    rng, polls = random.Random(seed), Polls()
+    nodes = {name: _Replica(LogEntry(1, 1, 0)) for name in ("n0", "n1", "n2")}
+    for _ in range(60):
+        if (restarted := _step(rng, nodes, leap_max=1 + seed % 2 * 8)) is not None:
+            polls.restart(restarted)
+        for name, node in nodes.items():
+            polls.answer(name, *node.view())
+    assert not polls.warnings()
+    assert not polls.atomic().broken()

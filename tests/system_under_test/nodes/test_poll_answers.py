@@ -69,3 +69,9 @@ def test_wrong_log_is_refused(answer: object, problem: str) -> None:
 def test_log_may_begin_anywhere_and_zxids_may_leap() -> None:
     log = [LogEntry(2**32 + 7, 1, "a"), LogEntry(2**33 + 1, 2, "b")]
     assert parse_log([log[0], [2**33 + 1, 2, "b"]]) == log
+
+
+@pytest.mark.parametrize("atomic", [False, True])
+def test_a_stored_status_says_whether_it_is_atomic(*, atomic: bool) -> None:
+    stored = msgspec.json.encode(parse_status(Status(atomic=atomic)))
+    assert msgspec.json.decode(stored, type=Status).atomic == atomic
