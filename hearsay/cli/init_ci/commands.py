@@ -23,10 +23,10 @@ def init(
         ),
     ] = None,
     starter: Annotated[
-        Literal["http", "sql", "redis"],
+        Literal["http", "grpc", "sql", "redis"],
         typer.Option(
-            help="Kind of your system: an HTTP/JSON service, an SQL database, or a server that"
-            " speaks the protocol of Redis."
+            help="Kind of your system: an HTTP/JSON service, a gRPC cluster, an SQL database, or a"
+            " server that speaks the protocol of Redis."
         ),
     ] = "http",
     ci: Annotated[

@@ -43,6 +43,11 @@ _STARTERS: Final = {
         subject="the HTTP/JSON store in example_server.py",
         companions=("example_server.py",),
     ),
+    "grpc": _Starter(
+        file="grpc_system.py",
+        subject="three nodes of the gRPC store in grpc_server.py",
+        companions=("grpc_server.py",),
+    ),
     "sql": _Starter(
         file="sql_system.py",
         subject="PostgreSQL",

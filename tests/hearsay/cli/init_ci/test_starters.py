@@ -20,7 +20,7 @@ def test_a_starter_overwrites_nothing(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("starter", "driver"), [("http", ""), ("sql", "psycopg"), ("redis", "redis")]
+    ("starter", "driver"), [("http", ""), ("grpc", ""), ("sql", "psycopg"), ("redis", "redis")]
 )
 def test_a_starter_says_what_to_install(
     starter: str, driver: str, monkeypatch: pytest.MonkeyPatch
@@ -68,7 +68,8 @@ def test_the_default_starter_runs_from_another_directory(tmp_path: Path) -> None
 @pytest.mark.full
 @pytest.mark.live
 @pytest.mark.parametrize(
-    ("starter", "program"), [("http", "sh"), ("sql", "psql"), ("redis", "redis-server")]
+    ("starter", "program"),
+    [("http", "sh"), ("grpc", "sh"), ("sql", "psql"), ("redis", "redis-server")],
 )
 def test_a_starter_is_valid_under_the_default_faults(starter: str, program: str) -> None:
     require_program(program)
