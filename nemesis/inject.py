@@ -66,6 +66,7 @@ async def inject(
     trigger_node: NodeId | None = None,
     *,
     released: Collection[NodeId] = (),
+    sole_writer: NodeId | None = None,
     on_start: Callable[[], None] = lambda: None,
 ) -> InjectedFault:
     """Inject ``fault``, and return once it is active.
@@ -79,6 +80,7 @@ async def inject(
         active: The faults that are already active, oldest first; see ``Outage.choose``.
         trigger_node: The node whose event has fired the fault, if it had a trigger.
         released: The nodes of the fault that was undone last.
+        sole_writer: The node to aim at as the leader, if the system cannot name one.
         on_start: Called when the nodes' roles are known, just before the first effect.
 
     Raises:
@@ -96,13 +98,13 @@ async def inject(
     damaged = controls.disks.damaged_nodes()
     view = ClusterView(
         controls.names,
-        leader,
+        leader if controls.reports_leader else sole_writer,
         rng,
         sources,
         controls.roles,
         trigger_node,
         damaged,
-        controls.reports_leader,
+        controls.reports_leader or sole_writer is not None,
         _victims(controls, leader, active, released),
     )
     outage = Outage.of(((other.fault, other.nodes) for other in active), controls.nodes.starting())

@@ -113,6 +113,7 @@ class NemesisRunner:
                     active,
                     trigger_node,
                     released=self._released,
+                    sole_writer=self._driver.sole_writer,
                     on_start=lambda: starts.append(self._now()),
                 )
         except NoTarget as no_target:

@@ -196,9 +196,7 @@ def partition_s(cuts: str, leader: str | None, before: str, after: str, **limits
     def serve(answers: str, now: int) -> None:
         for function, node in map(tuple, answers.split()):
             call = Read("k") if function == "r" else Write("k", 1)
-            tracker.record_success(
-                CallInFlight(now, call, 0, FOREVER, FOREVER), Ok(), f"n{node}", now
-            )
+            tracker.record_call(CallInFlight(now, call, 0, FOREVER, FOREVER), Ok(), f"n{node}", now)
 
     serve("w0", 0)
     tracker.record_leader(leader or "", 0, 0)
@@ -354,3 +352,17 @@ def test_only_a_single_node_is_up_most_of_the_time(count: int) -> None:
     nodes = [NodeId(f"n{number}") for number in range(count)]
     schedule = plan(random.Random(1), ["kill"], nodes, Nanos(60 * SECOND), is_paced=True)
     assert (sum(step.duration_ns for step in schedule.fault_steps) < 20 * SECOND) == (count == 1)
+
+
+@pytest.mark.parametrize(
+    ("writes", "writer"),
+    [("+0 -1 -2", "n0"), ("+0 -1 +1 -0", "n1"), ("+0 +1 -2", None), ("+0", None)],
+)
+def test_a_node_is_taken_for_the_leader_if_only_it_accepts_writes(
+    writes: str, writer: str | None
+) -> None:
+    tracker = FailoverTracker(NODES, awaits_failover=True)
+    call = CallInFlight(0, Write("k", 1), 0, FOREVER, FOREVER)
+    for write in writes.split():
+        tracker.record_call(call, Ok() if write[0] == "+" else Failed("no"), f"n{write[1]}", 0)
+    assert tracker.sole_writer == writer
