@@ -126,6 +126,20 @@ def test_a_full_disk_takes_a_part_of_a_write_before_it_fails(
         assert not program.failures
 
 
+@pytest.mark.parametrize(("length", "outcome", "end"), [(1400, "ok", 512), (100, "ENOSPC", 0)])
+def test_a_full_disk_never_stops_inside_a_preallocated_sector(
+    tmp_path: Path, length: int, outcome: str, end: int
+) -> None:
+    (directory := tmp_path / "n0").mkdir()
+    (log := directory / "log").write_bytes(bytes(4096))
+    disk = FaultyDisk(directory, [Full()])
+    with supervised(directory, disk) as program:
+        assert program.do(f"log = os.open('{log}', os.O_WRONLY)") == "ok"
+        disk.impose(Full())
+        assert program.do(f"os.pwrite(log, b'x' * {length}, 10)") == outcome
+    assert len(log.read_bytes().rstrip(b"\0")) == end
+
+
 def test_latencies_add_up_and_are_lifted_one_by_one(tmp_path: Path) -> None:
     disk, sync = FaultyDisk(tmp_path, [SLOW]), SystemCall("sync", os.getpid(), (0,) * 6)
     disk.impose(SLOW)
