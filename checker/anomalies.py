@@ -32,6 +32,8 @@ _REPLICATION: Final = {
     "applied is a prefix of committed": "a node may apply only committed entries, and only in log "
     "order",
     "acknowledged entries are kept": "a write that was acknowledged to a client must not be lost",
+    "election restriction": "a node may vote only for a log that is at least as new as its own",
+    "reads wait for earlier terms": "a new leader must apply the older entries before it reads",
     "exactly once": "a write must not take effect twice, however often its client sends it",
     "durable before acknowledged": "a node may acknowledge only what is already on its disk",
     "recovery": "a node must restart with all the data on its disk, or know that some was lost",

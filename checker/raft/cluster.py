@@ -28,6 +28,7 @@ from hearsay.checker.raft.prefix import (
     prefix_at,
     side_by_side,
 )
+from hearsay.checker.raft.rules import check_election
 from hearsay.checker.raft.violations import Invariant, TraceRef, Violations, describe_nodes
 from hearsay.histories.cluster.trace import Answered
 
@@ -44,9 +45,8 @@ class TraceGaps:
 
 @dataclass(frozen=True, slots=True)
 class Election:
-    """A won election: the ``leader``, and the voting members according to its log at that time."""
+    """A won election: the voting members according to the leader's log at that time."""
 
-    leader: str
     voters: tuple[str, ...]
     ref: TraceRef
 
@@ -110,7 +110,7 @@ class ClusterMonitor:
 
         ``log`` is the leader's log at its election, or ``None`` if that is unknown.
         """
-        self._elections.setdefault(term, []).append(Election(ref.node, voters, ref))
+        self._elections.setdefault(term, []).append(Election(voters, ref))
         self.ledger.record_leader(term, ref)
         if log is not None:
             self._report_lost_commit(self._commits.record_election(term, log, ref))
@@ -265,7 +265,10 @@ class ClusterMonitor:
                     self._check_quorum(record, voters, gaps, violations)
         for term in sorted(self._elections):
             for election in self._elections[term]:
-                self._check_election(term, election, gaps, violations)
+                votes = self._votes.get(term, {}).get(election.ref.node, set())
+                check_election(
+                    violations, term, election.voters, votes | gaps.untraced, election.ref
+                )
         self.memberships.finish(violations)
         if gaps.untraced:
             return  # A commit may come from a leader without a complete trace.
@@ -368,26 +371,6 @@ class ClusterMonitor:
         if (entry.term, entry.digest) == (before.term, before.digest):
             message += f": it is a copy of entry {before.index}"
         return message
-
-    def _check_election(
-        self, term: int, election: Election, gaps: TraceGaps, violations: Violations
-    ) -> None:
-        """Check that the new leader had the votes of a majority of ``election.voters``.
-
-        A vote counts once it was sent. Voters without a complete trace are assumed to have voted
-        for the leader.
-        """
-        leader, voters = election.leader, election.voters
-        votes = self._votes.get(term, {}).get(leader, set()) | {leader}
-        untraced = sum(voter in gaps.untraced and voter not in votes for voter in voters)
-        supporters = [voter for voter in voters if voter in votes]
-        if len(supporters) + untraced < len(voters) // 2 + 1:
-            violations.report(
-                Invariant.ELECTED,
-                f"{leader} became leader of term {term} with only {len(supporters)} of"
-                f" {len(voters)} votes ({', '.join(supporters) or 'none'})",
-                election.ref,
-            )
 
     def _check_quorum(
         self,

@@ -24,6 +24,7 @@ class KnownLog:
         """The indexes that were written in this incarnation."""
         self._end: int | None = None
         """No entry is beyond this index; ``None`` if nothing is known."""
+        self._is_end_exact = False
         self._max_index = 0
         self._committed = 0
 
@@ -38,7 +39,12 @@ class KnownLog:
             return None
         return self.get(self._end) or KnownEntry(self._end, None, None, witness)
 
+    def certain_last(self) -> KnownEntry | None:
+        """Return the last entry, unless a restart or a snapshot has left the end in doubt."""
+        return self.get(self._end or 0) if self._is_end_exact else None
+
     def restart(self) -> None:
+        self._is_end_exact = False
         self._written_since_boot.clear()
         if self._end is not None:
             self._end = self._max_index
@@ -48,7 +54,7 @@ class KnownLog:
         self._max_index = max(self._max_index, last.index)
         if self.confirm(last) is None:
             self._reset_to(last)
-        self._end = last.index
+        self._end, self._is_end_exact = last.index, True
 
     def append(self, entry: KnownEntry) -> None:
         """Record an entry.  Unless the log has it already, it replaces all from its index on."""
@@ -63,7 +69,7 @@ class KnownLog:
             end = max(self._end or 0, end)
         self.truncate(entry.index)
         self._put(entry)
-        self._end = end
+        self._end, self._is_end_exact = end, end == entry.index
 
     def truncate(self, index: int) -> None:
         while self._entries and next(reversed(self._entries)) >= index:

@@ -26,6 +26,16 @@ class KnownEntry:
     def __str__(self) -> str:
         return f"entry {self.index}" + ("" if self.term is None else f" of term {self.term}")
 
+    @property
+    def position(self) -> tuple[int, int]:
+        """Return (term, index), by which Raft decides which of two logs is more up to date."""
+        return self.term or 0, self.index
+
+    def ends_before(self, other: KnownEntry) -> bool:
+        """Return whether a log that ends with this entry is too short or old to have ``other``."""
+        is_older = self.term is not None and other.term is not None and self.term < other.term
+        return is_older or self.index < other.index
+
     def contradicts(self, other: KnownEntry) -> bool:
         """Return whether the two cannot be the same entry."""
         return _differ(self.term, other.term) or _differ(self.digest, other.digest)
@@ -196,7 +206,10 @@ class Ledger:
             elif (entry := _last_before(by_entry_term, log.term)) and self._lacks(log, entry):
                 later = [each for each in logs if each.term > log.term]
                 lacking = {each.term for each in later if self._lacks(each, entry)}
-                if all(term <= log.term or term in lacking for term in terms):
+                # A new primary of MongoDB may still fetch the entry, and then commit it.
+                own = (each for each in logs if each.term == log.term and each.last.term)
+                never_had = all(self._lacks(each, entry) for each in own)
+                if never_had and all(term <= log.term or term in lacking for term in terms):
                     self._report_gap(log, entry)
 
     def _mark_exercised(
@@ -220,11 +233,8 @@ class Ledger:
             link := self._predecessors.get((current.index, current.term))
         ):
             current = link[0]
-        if current.index < entry.index or (
-            current.index == entry.index and current.contradicts(entry)
-        ):
-            return True
-        return current.term is not None and entry.term is not None and current.term < entry.term
+        is_other = current.index == entry.index and current.contradicts(entry)
+        return is_other or current.ends_before(entry)
 
     def _report_gap(self, log: _LeaderLog, entry: KnownEntry) -> None:
         elected = self.leaders.get(log.term)

@@ -25,6 +25,7 @@ from hearsay.histories.cluster.trace import (
     Persisted,
     PositionSent,
     PullFailed,
+    ReadServed,
     RoleChanged,
     SnapshotInstalled,
     SnapshotTaken,
@@ -44,8 +45,13 @@ _BETWEEN_NODES: Final = (
     Invariant.LOG_MATCHING,
     Invariant.COMMITTED_AGREE,
 )
-_BETWEEN_APPLIES: Final = (Invariant.STATE_MACHINE_SAFETY, Invariant.DETERMINISM)
-"""The ledger notes whether these were exercised."""
+_NEEDS: Final = {
+    Invariant.STATE_MACHINE_SAFETY: "an entry that is applied twice",
+    Invariant.DETERMINISM: "an entry that is applied twice",
+    Invariant.ELECTION_RESTRICTION: "a vote that compares two logs",
+    Invariant.FRESH_READS: "a linearizable read",
+}
+"""The checks of these invariants note themselves whether they were exercised."""
 
 
 class MalformedTrace(ValueError):
@@ -106,7 +112,7 @@ class RaftMonitor:
         self._cluster.finish(gaps, violations)
         needs = self._unexercised()
         violations.required_evidence |= needs
-        violations.checked |= set(Invariant) - needs.keys()
+        violations.checked = set(Invariant) - needs.keys()
         if violations:
             return Invalid(violations.anomalies(), scope=violations.scope())
         untraced = sorted(gaps.untraced)
@@ -134,9 +140,7 @@ class RaftMonitor:
     def _unexercised(self) -> dict[Invariant, str]:
         """Return the invariants that nothing could have broken, each with what it would need."""
         needs = self._cluster.unexercised()
-        for invariant in _BETWEEN_APPLIES:
-            if invariant not in self._violations.checked:
-                needs[invariant] = "an entry that is applied twice"
+        needs |= {it: need for it, need in _NEEDS.items() if it not in self._violations.checked}
         if len(self._nodes) < 2:
             needs |= dict.fromkeys(_BETWEEN_NODES, "a second node")
         if all(node.boots < 2 for node in self._nodes.values()):
@@ -158,7 +162,7 @@ class _NodeMonitor:
         self.name = name
         self._cluster = cluster
         self._violations = violations
-        self._votes = VoteMonitor(name, violations)
+        self._votes = VoteMonitor(name, violations, is_complete=True)
         self._replica = ReplicaMonitor(name, cluster, violations)
         self.boots = 0
         self._is_running = False
@@ -255,7 +259,7 @@ class _NodeMonitor:
             case Persisted():
                 # If a node dies before its first write, its next start reuses the incarnation.
                 self._durable_incarnation = max(self._durable_incarnation, self._incarnation)
-                votes.record_persist(event, ref)
+                votes.record_persist(event.term, event.vote or "", ref)
                 replica.record_persist(event, ref)
             case PositionSent():
                 votes.record_sent_term(event.term, ref)
@@ -264,17 +268,18 @@ class _NodeMonitor:
                 replica.record_commit(event, ref)
             case Answered():
                 replica.record_answer(event, votes.term, ref)
+            case ReadServed():
+                replica.record_read(event, ref)
             case Truncated():
                 replica.record_truncation(event, ref)
             case TermAdopted():
                 self._cluster.record_term(event.term, ref)
-                votes.record_term(event, ref)
+                votes.record_term(event.term, ref)
                 replica.record_term(event.term)
             case Voted():
-                self._cluster.record_election_start(event.term)
-                votes.record_vote(event, ref)
+                self._on_vote(event, ref)
             case VoteSent():
-                votes.record_sent_vote(event, ref)
+                votes.record_sent_vote(event.term, event.candidate, ref)
                 self._cluster.record_vote(event.term, self.name, event.candidate)
             case RoleChanged():
                 self._on_role_change(event, ref)
@@ -296,8 +301,14 @@ class _NodeMonitor:
             case _:
                 assert_never(event)
 
+    def _on_vote(self, event: Voted, ref: TraceRef) -> None:
+        self._cluster.record_election_start(event.term)
+        self._votes.record_term(event.term, ref)
+        self._votes.record_vote(event.term, event.candidate, ref)
+        self._replica.record_vote(event, ref)
+
     def _on_role_change(self, event: RoleChanged, ref: TraceRef) -> None:
-        self._votes.record_term(event, ref)
+        self._votes.record_term(event.term, ref)
         was_candidate = self._is_candidate
         self._is_candidate = event.role == "candidate"
         if event.role != "leader":
@@ -336,5 +347,6 @@ class _NodeMonitor:
         self.members.update(event.members)
         if first and (event.term or event.vote is not None or event.recovering):
             self._has_first_boot = False
-        self._votes.record_boot(event, ref, is_first_boot=first)
+        has_disk = not (first or is_wiped(event))
+        self._votes.record_boot(event.term, event.vote or "", ref, has_disk=has_disk)
         self._replica.record_boot(event, ref, is_first_boot=first)

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections import deque
 
+from hearsay.checker.log_diff import LogDiff
+from hearsay.checker.raft import rules
 from hearsay.checker.raft.cluster import ClusterMonitor
 from hearsay.checker.raft.ledger import KnownEntry
 from hearsay.checker.raft.membership import NodeMembership
@@ -18,9 +20,11 @@ from hearsay.histories.cluster.trace import (
     MembershipChanged,
     Persisted,
     PositionSent,
+    ReadServed,
     SnapshotInstalled,
     SnapshotTaken,
     Truncated,
+    Voted,
 )
 
 
@@ -84,8 +88,7 @@ class ReplicaMonitor:
         recovered = self._find_written(event)
         if recovered is None:
             recovered = self._find_written_prefix(event)
-            problem = self._describe_bad_recovery(event)
-            self._report(Invariant.RECOVERY, problem, self._durable_ref, ref, after=recovered)
+            self._report_bad_recovery(event, recovered, ref)
         if recovered is None:
             self.tracked = False
             return
@@ -113,6 +116,12 @@ class ReplicaMonitor:
             self._cluster.record_snapshot(self._log[event.snapshot_index], event.image_digest, ref)
         if self._commit > 0:
             self._cluster.record_follower_commit(self._log[self._commit], ref)
+
+    def record_vote(self, event: Voted, ref: TraceRef) -> None:
+        if self.tracked and self.last.index and None not in (event.last_index, event.last_term):
+            claimed = KnownEntry(event.last_index or 0, event.last_term, None, ref)
+            own = _last_entry(self.last, ref)
+            rules.check_vote(self._violations, own, claimed, event.candidate, event.term)
 
     def become_leader(self, term: int, ref: TraceRef) -> None:
         self._leader_term = self._last_leader_term = term
@@ -289,15 +298,9 @@ class ReplicaMonitor:
         self._make_durable(event.term, ref)
 
     def record_sent_position(self, event: PositionSent, ref: TraceRef) -> None:
-        if not self.tracked or self._is_durable(event):
-            return
-        self._report(
-            Invariant.DURABLE_FIRST,
-            f"{self._node} reported in term {event.term} that it had entry"
-            f" {event.last_index} of term {event.last_term} before that was durable",
-            self._durable_ref,
-            ref,
-        )
+        if self.tracked and not self._is_durable(event):
+            told = KnownEntry(event.last_index, event.last_term, None, ref)
+            rules.report_not_durable(self._violations, told, self._durable_ref)
 
     def _is_durable(self, event: PositionSent) -> bool:
         durable = self._written[0]
@@ -338,25 +341,16 @@ class ReplicaMonitor:
                     return part
         return None
 
-    def _describe_bad_recovery(self, event: Booted) -> str:
-        durable = self._written[0]
-        actual = f"at entry {event.last_index} of term {event.last_term}"
-        expected = f"entry {durable.index} of term {durable.term}"
-        if not event.last_index:
-            return (
-                f"{self._node} restarted with an empty log, as if it were new, although its log"
-                f" on disk had reached entry {durable.index}"
+    def _report_bad_recovery(self, event: Booted, recovered: Prefix | None, ref: TraceRef) -> None:
+        written = self._written[0]
+        durable = KnownEntry(written.index, written.term, None, self._durable_ref or ref)
+        last = KnownEntry(event.last_index, event.last_term, None, ref)
+        if rules.check_recovered_log(self._violations, durable, last, self._loss(recovered)):
+            problem = (
+                f"{self._node} restarted with a log that ends at {last}; that is neither the log"
+                " that it last synced nor one that it wrote afterwards"
             )
-        if event.last_index < durable.index:
-            return (
-                f"{self._node} restarted with a log that ends {actual},"
-                f" although {expected} had been on"
-                " its disk"
-            )
-        return (
-            f"{self._node} restarted with a log that ends {actual}; that is neither the log that it"
-            " last synced nor one that it wrote afterwards"
-        )
+            self._report(Invariant.RECOVERY, problem, self._durable_ref, ref, after=recovered)
 
     def _rebuild(self, recovered: Prefix) -> None:
         self._replace_log(recovered)
@@ -416,14 +410,7 @@ class ReplicaMonitor:
                 elected,
                 ref,
             )
-        if prefix.term != term:
-            self._report(
-                Invariant.COMMIT_RULE,
-                f"{self._node}, leader of term {term}, committed entry {prefix.index} of the"
-                f" earlier term {prefix.term} by counting replicas",
-                prefix.seen,
-                ref,
-            )
+        rules.check_commit_term(self._violations, _last_entry(prefix, ref), term, ref)
         self._membership.record_voters_used(self.last, ref)
         own_disk = self._durable_term == term and has_prefix(self._written[0], prefix)
         self._cluster.record_leader_commit(term, prefix, ref, voters=self.voters, own_disk=own_disk)
@@ -497,6 +484,12 @@ class ReplicaMonitor:
         if prefix is not None:
             self._cluster.record_acknowledgement(term, prefix, event, ref)
 
+    def record_read(self, event: ReadServed, ref: TraceRef) -> None:
+        if self.tracked:
+            is_behind = 0 <= event.index < self.last.index
+            unapplied = _last_entry(self._log[event.index + 1], ref) if is_behind else None
+            rules.check_read(self._violations, unapplied, event.leader_term, ref)
+
     def _entry(self, index: int, term: int) -> Prefix | None:
         if 0 <= index <= self.last.index and self._log[index].term == term:
             return self._log[index]
@@ -515,11 +508,18 @@ class ReplicaMonitor:
 
         ``after`` is the log that the node is left with, if the violation is a loss of entries.
         """
-        logs = None
-        if after is not None and not has_prefix(after, self.last):
-            before = (f"{self._node}, before", self.last)
-            logs = side_by_side(before, (f"{self._node}, after", after))
+        logs = self._loss(after)
         self._violations.report(invariant, explanation, *witnesses, blamed=witnesses[-1], logs=logs)
+
+    def _loss(self, after: Prefix | None) -> LogDiff | None:
+        """Return the node's log beside the log ``after``, if that lacks some of its entries."""
+        if after is None or has_prefix(after, self.last):
+            return None
+        return side_by_side((f"{self._node}, before", self.last), (f"{self._node}, after", after))
+
+
+def _last_entry(log: Prefix, ref: TraceRef) -> KnownEntry:
+    return KnownEntry(log.index, log.term, log.digest, log.seen or ref)
 
 
 def _is_log_of(prefix: Prefix, event: Booted) -> bool:

@@ -39,6 +39,7 @@ class Invariant(Enum):
     STATE_MACHINE_SAFETY = ("state-machine safety", f"{_PAPER}, Figure 3: State Machine Safety")
     DETERMINISM = ("state-machine determinism", "Schneider 1990, section 2")
     ONE_VOTE = ("one vote a term", f"{_PAPER}, section 5.2")
+    ELECTION_RESTRICTION = ("election restriction", f"{_PAPER}, section 5.4.1")
     TERMS = ("terms never go back", f"{_PAPER}, section 5.1")
     COMMIT_POINTS = ("commit points never go back", f"{_PAPER}, Figure 2: commitIndex")
     COMMIT_IN_LOG = ("commit point within the log", f"{_PAPER}, Figure 2: AppendEntries, rule 5")
@@ -46,6 +47,7 @@ class Invariant(Enum):
     COMMITTED_KEPT = ("committed entries are never truncated", f"{_PAPER}, section 5.4.3")
     APPLIED_COMMITTED = ("applied is a prefix of committed", f"{_PAPER}, Figure 2: lastApplied")
     ACKNOWLEDGED_KEPT = ("acknowledged entries are kept", f"{_PAPER}, sections 5.3 and 8")
+    FRESH_READS = ("reads wait for earlier terms", "Ongaro 2014 (thesis), section 6.4")
     EXACTLY_ONCE = ("exactly once", "Ongaro 2014 (thesis), section 6.3")
     DURABLE_FIRST = ("durable before acknowledged", f"{_PAPER}, Figure 2: persistent state")
     RECOVERY = ("recovery", "Ongaro 2014 (thesis), section 3.8")
@@ -80,6 +82,13 @@ REQUIRED_EVIDENCE: Final = {
     Invariant.ONE_VOTE: "two vote_told events of one node",
     Invariant.COMMIT_POINTS: "booted and committed events",
     Invariant.LEADER_APPEND_ONLY: "booted, role_changed, appended and truncated events",
+    Invariant.RECOVERY: "a booted event with the node's state, after vote_told or position_told",
+    Invariant.COMMIT_RULE: "committed events with term and leader_term",
+    Invariant.ELECTION_RESTRICTION: "appended events, and voted with last_index and last_term",
+    Invariant.DURABLE_FIRST: "booted and persisted events, and vote_told or position_told",
+    Invariant.ELECTED: "role_changed events, booted with members, and vote_told of the others",
+    Invariant.ACKNOWLEDGED_KEPT: "appended, truncated, persisted and position_told events",
+    Invariant.FRESH_READS: "appended and read_served events",
 }
 """The least evidence for each invariant, the cheapest first.
 

@@ -2,224 +2,199 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from typing import NamedTuple
 
-from hearsay.checker.raft.violations import Invariant, TraceRef, Violations, is_wiped
-from hearsay.histories.cluster.trace import (
-    Booted,
-    Persisted,
-    RoleChanged,
-    TermAdopted,
-    Voted,
-    VoteSent,
-)
+from hearsay.checker.raft.violations import Invariant, Violations, Witness
 
 
-@dataclass(frozen=True, slots=True)
-class _Vote:
+class _Term(NamedTuple):
+    number: int = 0
+    witness: Witness | None = None
+
+
+class _Vote(NamedTuple):
     candidate: str
-    ref: TraceRef
+    witness: Witness
 
 
 class VoteMonitor:
-    """The terms and votes of one node, checked event by event.
+    """The terms and votes of one node, checked event by event, in a complete or partial trace.
 
     Only the order of the node's own events is used.  If the node dies before it has persisted or
     sent a vote, that vote does not count: the next incarnation may vote for another candidate.
+
+    A ``vote`` is "" for nobody.  A ``term`` or ``vote`` that the trace does not give is ``None``.
     """
 
-    def __init__(self, node: str, violations: Violations) -> None:
-        self.term = 0
+    def __init__(self, node: str, violations: Violations, *, is_complete: bool) -> None:
         self._node = node
         self._violations = violations
-        self._term_ref: TraceRef | None = None
-        self._durable_term = 0
-        self._durable_vote: str | None = None
-        self._durable_ref: TraceRef | None = None
-        self._sent_term = 0
-        self._sent_ref: TraceRef | None = None
+        self._is_complete = is_complete
+        self._current = self._durable = self._announced = _Term()
+        self._records_terms = self._records_votes = is_complete
+        """Whether the node is known to record its writes of each."""
+        self._knows_term = self._knows_vote = False
+        """Whether the trace has shown what this incarnation has on its disk."""
         self._votes: dict[int, _Vote] = {}
         self._volatile_vote_terms: set[int] = set()
         self._durable_votes: dict[int, str] = {}
+        self._binding_votes: dict[int, _Vote] = {}
+        """The votes that were persisted or sent, and so bind the node even after a restart."""
 
-    def record_boot(self, event: Booted, ref: TraceRef, *, is_first_boot: bool) -> None:
-        """Check the term and vote that the node restarted with, unless ``is_first_boot``.
+    @property
+    def term(self) -> int:
+        return self._current.number
 
-        ``ref`` locates the event in the node's trace. A node that knows that it lost its disk need
-        not recover anything. The node's earlier votes still count, so a vote for a second candidate
-        in the same term is reported.
+    def record_boot(
+        self, term: int | None, vote: str | None, boot: Witness, *, has_disk: bool
+    ) -> None:
+        """Check the term and vote that the node restarted with.
+
+        A node that is new or has lost its disk need not recover anything. Its earlier votes still
+        count, so a vote for a second candidate in the same term is reported.
         """
-        if is_wiped(event):
-            self._sent_term = 0
-        elif not is_first_boot:
-            self._check_recovered(event, ref)
-        for term in self._volatile_vote_terms:
-            if term != event.term or self._votes[term].candidate != event.vote:
-                del self._votes[term]
-        self._volatile_vote_terms.clear()
-        self.term, self._term_ref = event.term, ref
-        self._make_durable(event.term, event.vote, ref)
+        if not has_disk:
+            self._durable = self._announced = _Term()
+            self._binding_votes.clear()
+        elif term is not None:
+            self._check_recovered(term, vote, boot)
+        if vote is not None:  # Only the vote that it has now can still be lost.
+            self._binding_votes.clear()
+        while self._volatile_vote_terms:
+            lost = self._volatile_vote_terms.pop()
+            if (lost, self._votes[lost].candidate) != (term, vote):
+                del self._votes[lost]
+        self._knows_term = self._knows_vote = False
+        self._current = self._binding_term if term is None else _Term(term, boot)
+        if term is not None:
+            self._make_durable(term, vote, boot)
 
-    def record_term(self, event: TermAdopted | RoleChanged | Voted, ref: TraceRef) -> None:
-        """Record that the node acts in ``event.term``; report a violation if its term went back."""
-        if event.term < self.term:
-            self._report(
-                Invariant.TERMS,
-                f"{self._node} went back to term {event.term} after term {self.term}",
-                self._term_ref,
-                ref,
-            )
-        elif event.term > self.term:
-            self.term, self._term_ref = event.term, ref
+    def record_term(self, term: int, witness: Witness) -> None:
+        """Record that the node acts in ``term``; report a violation if its term went back."""
+        if self._current.witness is not None:
+            self._violations.checked.add(Invariant.TERMS)
+        if term < self.term:
+            problem = f"went back to term {term} after term {self.term}"
+            self._report(Invariant.TERMS, problem, self._current.witness, witness)
+        self._raise_term(term, witness)
 
-    def record_vote(self, event: Voted, ref: TraceRef) -> None:
-        self.record_term(event, ref)
-        if event.term not in self._votes:
-            self._volatile_vote_terms.add(event.term)
-        self._check_one_vote(event.term, event.candidate, ref)
+    def record_vote(self, term: int, candidate: str, witness: Witness) -> None:
+        if term not in self._votes:
+            self._volatile_vote_terms.add(term)
+        self._check_one_vote(term, candidate, witness)
 
-    def record_election(self, term: int, ref: TraceRef) -> None:
+    def record_election(self, term: int, witness: Witness) -> None:
         """Check that a new leader's vote for itself is durable.
 
         That vote was part of its majority. If a crash erased it, the node could vote again.
         """
-        self._update_sent_term(term, ref)
-        if self._durable_votes.get(term) != self._node:
-            self._report(
-                Invariant.DURABLE_FIRST,
-                f"{self._node} became leader of term {term} before its own vote in that term"
-                " was durable",
-                self._durable_ref,
-                ref,
-            )
+        self.record_binding_term(term, witness)
+        if self._is_complete and self._durable_votes.get(term) != self._node:
+            problem = f"became leader of term {term} before its own vote in that term was durable"
+            self._report(Invariant.DURABLE_FIRST, problem, self._durable.witness, witness)
 
-    def record_persist(self, event: Persisted, ref: TraceRef) -> None:
-        if event.term == self._durable_term and event.vote == self._durable_vote:
-            self._durable_ref = ref
+    def record_persist(self, term: int | None, vote: str | None, witness: Witness) -> None:
+        if term is None:
+            self._knows_vote &= vote is None  # The vote may be for this term or the next.
             return
-        if event.term < self._durable_term:
-            self._report(
-                Invariant.TERMS,
-                f"{self._node} persisted term {event.term} after term {self._durable_term}",
-                self._durable_ref,
-                ref,
+        if term < self._durable.number:
+            problem = f"persisted term {term} after term {self._durable.number}"
+            self._report(Invariant.TERMS, problem, self._durable.witness, witness)
+        elif vote == "" and term in self._durable_votes and term in self._binding_votes:
+            del self._binding_votes[term]
+            problem = (
+                f"deleted its vote for {self._durable_votes[term]} in term {term} from its disk"
             )
-        elif event.term == self._durable_term and event.vote is None:
-            self._report(
-                Invariant.ONE_VOTE,
-                f"{self._node} deleted its vote for {self._durable_vote} in term {event.term} from"
-                " its disk",
-                self._durable_ref,
-                ref,
-            )
-        elif event.vote is not None and event.term not in self._votes:
-            self._report(
-                Invariant.DURABLE_FIRST,
-                f"{self._node} persisted a vote for {event.vote} in term {event.term}, although it"
-                " had not voted in that term",
-                self._durable_ref,
-                ref,
-            )
-        if event.term > self.term:
-            self.term, self._term_ref = event.term, ref
-        self._make_durable(event.term, event.vote, ref)
+            self._report(Invariant.ONE_VOTE, problem, self._durable.witness, witness)
+        elif self._is_complete and vote and term not in self._votes:
+            problem = f"persisted a vote for {vote} in term {term}, but had not voted in it"
+            self._report(Invariant.DURABLE_FIRST, problem, self._durable.witness, witness)
+        self._records_terms = True
+        self._records_votes |= vote is not None
+        self._raise_term(term, witness)
+        self._make_durable(term, vote, witness)
 
-    def record_sent_vote(self, event: VoteSent, ref: TraceRef) -> None:
-        self._update_sent_term(event.term, ref)
-        self._record_binding_vote(event.term, event.candidate, ref)
-        if self._durable_votes.get(event.term) != event.candidate:
-            self._report(
-                Invariant.DURABLE_FIRST,
-                f"{self._node} sent its vote in term {event.term} to {event.candidate} before"
-                " that vote was durable",
-                self._durable_ref,
-                ref,
-            )
+    def record_sent_vote(self, term: int, candidate: str, witness: Witness) -> None:
+        self.record_binding_term(term, witness)
+        self._record_binding_vote(term, candidate, witness)
+        # A later term on the disk rules out a second vote, too; batched writes rely on that.
+        if self._records_votes and self._knows_vote and self._durable.number <= term:
+            self._violations.checked.add(Invariant.DURABLE_FIRST)
+            if self._durable_votes.get(term) != candidate:
+                problem = (
+                    f"sent its vote in term {term} to {candidate} before that vote was durable"
+                )
+                self._report(Invariant.DURABLE_FIRST, problem, self._durable.witness, witness)
 
-    def record_sent_term(self, term: int, ref: TraceRef) -> None:
+    def record_sent_term(self, term: int, witness: Witness) -> None:
         """Check that the node persisted ``term`` before sending a message with that term."""
-        self._update_sent_term(term, ref)
-        if term > self._durable_term:
-            self._report(
-                Invariant.DURABLE_FIRST,
-                f"{self._node} announced term {term} to others while only term"
-                f" {self._durable_term} was durable",
-                self._durable_ref,
-                ref,
-            )
+        self.record_binding_term(term, witness)
+        if self._records_terms and self._knows_term and term > (durable := self._durable.number):
+            problem = f"announced term {term} to others while only term {durable} was durable"
+            self._report(Invariant.DURABLE_FIRST, problem, self._durable.witness, witness)
 
-    def _check_recovered(self, event: Booted, ref: TraceRef) -> None:
-        known = self._votes.get(event.term)
-        if event.term < max(self._durable_term, self._sent_term):
-            durable = self._durable_term >= self._sent_term
-            detail = (
-                f"it had {'persisted' if durable else 'announced'} term"
-                f" {max(self._durable_term, self._sent_term)}"
-            )
-            self._report(
-                Invariant.TERMS,
-                f"{self._node} restarted in term {event.term} although {detail}"
-                if event.term or event.last_index
-                else f"{self._node} restarted with an empty disk and took part as if it were new,"
-                f" although {detail}",
-                self._durable_ref if durable else self._sent_ref,
-                ref,
-            )
-        elif event.term > self.term:
-            self._report(
-                Invariant.RECOVERY,
-                f"{self._node} restarted in term {event.term}, beyond the last term"
-                f" {self.term} it had entered",
-                self._term_ref,
-                ref,
-            )
-        elif (
-            event.term == self._durable_term
-            and self._durable_vote is not None
-            and event.vote != self._durable_vote
-        ):
-            self._report(
-                Invariant.RECOVERY,
-                f"{self._node} restarted in term {event.term} with vote {event.vote} although"
-                f" its vote for {self._durable_vote} was durable",
-                self._durable_ref,
-                ref,
-            )
-        elif event.vote is not None and (known is None or known.candidate != event.vote):
-            self._report(
-                Invariant.RECOVERY,
-                f"{self._node} restarted in term {event.term} with a vote for {event.vote}, but it"
-                f" had voted for {'nobody' if known is None else known.candidate}",
-                self._term_ref,
-                ref,
-            )
+    def record_binding_term(self, term: int, witness: Witness) -> None:
+        """Record a term that others rely on, so that the node must not forget it in a restart."""
+        self._raise_term(term, witness)
+        if term > self._announced.number:
+            self._announced = _Term(term, witness)
 
-    def _make_durable(self, term: int, vote: str | None, ref: TraceRef) -> None:
-        self._durable_term, self._durable_vote, self._durable_ref = term, vote, ref
-        if vote is not None:
-            self._record_binding_vote(term, vote, ref)
+    @property
+    def _binding_term(self) -> _Term:
+        return self._durable if self._durable.number >= self._announced.number else self._announced
+
+    def _check_recovered(self, term: int, vote: str | None, boot: Witness) -> None:
+        binding, promised = self._binding_term, self._binding_votes.get(term)
+        chosen = self._votes[term].candidate if term in self._votes else "nobody"
+        restarted = f"restarted in term {term}"
+        if binding.witness is not None:
+            self._violations.checked.add(Invariant.TERMS)
+        if promised and vote is not None:
+            self._violations.checked.add(Invariant.RECOVERY)
+        if term < binding.number:
+            verb = "persisted" if binding is self._durable else "announced"
+            how = restarted if term else "restarted in term 0, as if it were new,"
+            problem = f"{how} although it had {verb} term {binding.number}"
+            self._report(Invariant.TERMS, problem, binding.witness, boot)
+        elif promised and vote not in (None, promised.candidate):
+            problem = (
+                f"{restarted} with a vote for {vote or 'nobody'}, although it had"
+                f" {'persisted' if term in self._durable_votes else 'sent'} its vote for"
+                f" {promised.candidate}"
+            )
+            self._report(Invariant.RECOVERY, problem, promised.witness, boot)
+        elif self._is_complete and term > self.term:
+            problem = f"{restarted}, beyond the last term {self.term} it had entered"
+            self._report(Invariant.RECOVERY, problem, self._current.witness, boot)
+        elif self._is_complete and vote and vote != chosen:
+            problem = f"{restarted} with a vote for {vote}, but it had voted for {chosen}"
+            self._report(Invariant.RECOVERY, problem, self._current.witness, boot)
+
+    def _raise_term(self, term: int, witness: Witness) -> None:
+        if term > self.term:
+            self._current = _Term(term, witness)
+
+    def _make_durable(self, term: int, vote: str | None, witness: Witness) -> None:
+        self._durable, self._knows_term = _Term(term, witness), True
+        self._knows_vote |= vote is not None
+        if vote:
+            self._record_binding_vote(term, vote, witness)
             self._durable_votes[term] = vote
 
-    def _update_sent_term(self, term: int, ref: TraceRef) -> None:
-        if term > self._sent_term:
-            self._sent_term, self._sent_ref = term, ref
-
-    def _record_binding_vote(self, term: int, candidate: str, ref: TraceRef) -> None:
-        """Record a vote that was persisted or sent, and so binds the node even after a restart."""
-        self._check_one_vote(term, candidate, ref)
+    def _record_binding_vote(self, term: int, candidate: str, witness: Witness) -> None:
+        self._check_one_vote(term, candidate, witness)
         self._volatile_vote_terms.discard(term)
+        self._binding_votes[term] = _Vote(candidate, witness)
 
-    def _check_one_vote(self, term: int, candidate: str, ref: TraceRef) -> None:
-        earlier = self._votes.setdefault(term, _Vote(candidate, ref))
+    def _check_one_vote(self, term: int, candidate: str, witness: Witness) -> None:
+        if self._votes:
+            self._violations.checked.add(Invariant.ONE_VOTE)
+        earlier = self._votes.setdefault(term, _Vote(candidate, witness))
         if earlier.candidate != candidate:
-            self._report(
-                Invariant.ONE_VOTE,
-                f"{self._node} voted for both {earlier.candidate} and {candidate} in term {term}",
-                earlier.ref,
-                ref,
-            )
+            problem = f"voted for both {earlier.candidate} and {candidate} in term {term}"
+            self._report(Invariant.ONE_VOTE, problem, earlier.witness, witness)
 
     def _report(
-        self, invariant: Invariant, explanation: str, earlier: TraceRef | None, ref: TraceRef
+        self, invariant: Invariant, problem: str, earlier: Witness | None, witness: Witness
     ) -> None:
-        self._violations.report(invariant, explanation, earlier, ref)
+        self._violations.report(invariant, f"{self._node} {problem}", earlier, witness)

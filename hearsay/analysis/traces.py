@@ -19,7 +19,7 @@ from hearsay.checker.raft.partial_traces import record_partial_traces
 from hearsay.checker.raft.polls import record_polls
 from hearsay.checker.verdict import Observations, Verdict
 from hearsay.histories.cluster.event import Event, FaultBegan, JournalHeader, without_calls
-from hearsay.histories.cluster.fault_effects import may_lose_data
+from hearsay.histories.cluster.fault_effects import Effect, effects_of, may_lose_data
 from hearsay.histories.cluster.partial_trace import PartialEvent, PartialTrace, to_node_event
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.formats.traces import read_partial_trace
@@ -45,6 +45,7 @@ class NodeTraces:
     warnings: tuple[str, ...] = ()
     reports_restarts: bool = False
     may_lose_state: Collection[str] = ()
+    is_reconfigured: bool = False
 
     @property
     def is_timed(self) -> bool:
@@ -57,6 +58,7 @@ class NodeTraces:
             ledger,
             records_restarts=self.reports_restarts,
             damaged=self.may_lose_state,
+            is_reconfigured=self.is_reconfigured,
             deadline=deadline,
         )
 
@@ -94,6 +96,7 @@ def read_run_traces(run: RunDirectory, record: RunRecord, events: Sequence[Event
         for node in changed
     ]
     silent = _missing_trace_warnings([node for node in nodes if node not in changed], traces)
+    faults = [event for event in without_calls(events) if isinstance(event, FaultBegan)]
     return NodeTraces(
         steps=dict.fromkeys(nodes, ()) | _map_times(traces, to_journal_time),
         # Hearsay has killed the nodes itself, so torn lines are expected.
@@ -103,13 +106,11 @@ def read_run_traces(run: RunDirectory, record: RunRecord, events: Sequence[Event
             *silent,
         ),
         reports_restarts=True,
-        # A fault of the user's own may do anything to a disk.
-        may_lose_state={
-            node
-            for event in without_calls(events)
-            if isinstance(event, FaultBegan) and may_lose_data(event.kind)
-            for node in event.nodes or nodes
-        },
+        # A fault of the user's own may do anything to a disk, or to the membership.
+        may_lose_state={n for it in faults if may_lose_data(it.kind) for n in it.nodes or nodes},
+        is_reconfigured=any(
+            Effect.CHANGES_MEMBERS in effects_of(it.kind, Effect.CHANGES_MEMBERS) for it in faults
+        ),
     )
 
 

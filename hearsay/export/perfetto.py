@@ -21,6 +21,7 @@ from hearsay.histories.cluster.trace import (
     NodeEvent,
     Persisted,
     PositionSent,
+    ReadServed,
     RoleChanged,
     Stopped,
     TermAdopted,
@@ -132,8 +133,10 @@ def _node_events(pid: int, events: Sequence[NodeEvent], end_ns: int) -> Iterator
                 pass
         yield from _counters(pid, event)
         match event:
-            case Appended() | Applied() | Persisted() | PositionSent() | Committed() | Answered():
+            case Appended() | Applied() | Persisted() | PositionSent() | Committed():
                 pass  # These events are too many to mark one by one; counters show the progress.
+            case Answered() | ReadServed():
+                pass  # The clients' calls show these.
             case _:
                 text = describe_event(event)
                 yield {**_base_event("i", text, pid, 1, event.at), "s": "t"}

@@ -27,6 +27,7 @@ _REQUIRED: Final = {
     "committed": ("index",),
     "applied": ("index",),
     "answered": ("index",),
+    "read_served": ("index", "leader_term"),
     "snapshot_taken": ("index",),
     "snapshot_installed": ("index",),
 }
@@ -40,7 +41,8 @@ EVENT_TYPES: Final[dict[str, type[NodeEvent]]] = {
 class PartialEvent(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """One event of any kind, with ``None`` for every field that the node did not give.
 
-    ``node`` and ``line`` say where it was read.  ``at`` is in nanoseconds.
+    ``node`` and ``line`` say where it was read.  ``at`` is in nanoseconds.  A ``vote`` for
+    nobody is "".
     """
 
     node: str = ""

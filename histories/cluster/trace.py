@@ -70,10 +70,16 @@ class RoleChanged(TraceEvent, frozen=True, tag="role_changed"):
 
 
 class Voted(TraceEvent, frozen=True, tag="voted"):
-    """The node chose to vote for ``candidate``, perhaps itself; nothing is durable or sent yet."""
+    """The node chose to vote for ``candidate``, perhaps itself; nothing is durable or sent yet.
+
+    ``last_term`` and ``last_index`` are those of the candidate's request.  A node gives them only
+    if it follows Raft's election restriction.
+    """
 
     term: int
     candidate: str
+    last_term: int | None = None
+    last_index: int | None = None
 
 
 class VoteSent(TraceEvent, frozen=True, tag="vote_told"):
@@ -157,6 +163,13 @@ class Answered(TraceEvent, frozen=True, tag="answered"):
     term: int
     client: str
     sequence: int
+
+
+class ReadServed(TraceEvent, frozen=True, tag="read_served"):
+    """The leader of ``leader_term`` answers a linearizable read, having applied up to ``index``."""
+
+    index: int
+    leader_term: int
 
 
 ViolationCode: TypeAlias = Literal[
@@ -245,6 +258,7 @@ NodeEvent: TypeAlias = (
     | Committed
     | Applied
     | Answered
+    | ReadServed
     | Stopped
     | SnapshotTaken
     | SnapshotInstalled

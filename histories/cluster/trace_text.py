@@ -15,6 +15,7 @@ from hearsay.histories.cluster.trace import (
     Persisted,
     PositionSent,
     PullFailed,
+    ReadServed,
     RoleChanged,
     SnapshotInstalled,
     SnapshotTaken,
@@ -68,6 +69,8 @@ def describe_event(event: NodeEvent) -> str:
                 f"acknowledged write {event.sequence} of {event.client}:"
                 f" entry {_entry(event.index, event.term)}"
             )
+        case ReadServed(index=index):
+            return f"answered a read from its state after entry {index}"
         case Stopped(reason=reason):
             return f"stopped: {reason}"
         case SnapshotTaken(index=index, term=term):

@@ -100,6 +100,8 @@ def _parse_event(
         del fields[name]
     if isinstance(role := fields.get("role"), str):
         fields["role"] = normalize_role(role)
+    if str(fields.get("vote", "")).lower() in ("none", "null", "nil", "-1"):  # For nobody.
+        fields["vote"] = ""
     return msgspec.convert(fields | {"node": node, "line": line}, PartialEvent)
 
 

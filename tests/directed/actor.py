@@ -44,6 +44,7 @@ SELF_EVIDENT: Final = (
     trace.VoteSent,
     trace.Appended,
     trace.Applied,
+    trace.ReadServed,
     trace.SourceChosen,
     trace.PullFailed,
 )

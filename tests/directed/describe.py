@@ -96,6 +96,8 @@ def event(e: trace.NodeEvent) -> str:
             return f"applied {term}/{index}"
         case trace.Answered(index=index, term=term, client=client, sequence=sequence):
             return f"acknowledges {client}#{sequence} at {term}/{index}"
+        case trace.ReadServed(index=index):
+            return f"reads at {index}"
         case trace.MembershipChanged(index=index, voters=voters):
             return f"voters {','.join(voters)} since {index}"
         case trace.SourceChosen(source=source):

@@ -18,6 +18,7 @@ from hearsay.histories.cluster.trace import (
     NodeEvent,
     Persisted,
     PositionSent,
+    ReadServed,
     RoleChanged,
     SnapshotInstalled,
     SnapshotTaken,
@@ -227,6 +228,17 @@ LIES: Final[Mapping[str, Lie[Any]]] = {
     ),
     "a node votes in an earlier term": Lie(
         Voted, Rule.TERMS, lambda e, _: replace(e, term=e.term - 1)
+    ),
+    "a node votes for a candidate with an empty log": Lie(
+        Voted,
+        Rule.ELECTION_RESTRICTION,
+        lambda e, _: replace(e, last_term=0, last_index=0),
+        lambda e, here: e.candidate != here.node and here.last(Persisted).last_index,
+    ),
+    "a new leader reads before it has applied the older entries": Lie(
+        ReadServed,
+        Rule.FRESH_READS,
+        lambda e, _: replace(e, index=e.index - 1, leader_term=e.leader_term + 1),
     ),
     "a node writes down a vote that it did not give": Lie(
         Voted, Rule.DURABLE_FIRST, omitted, lambda _, here: here.next(Persisted).vote

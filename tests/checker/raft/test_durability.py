@@ -19,7 +19,7 @@ def test_two_votes_in_a_term_are_found_across_a_restart() -> None:
     assert kinds(verdict) == {"one vote a term", "recovery"}
     anomaly = found(verdict, "one vote a term")
     assert anomaly.explanation == "n1 voted for both n2 and n0 in term 2"
-    assert "vote None although its vote for n2 was durable" in (
+    assert "a vote for nobody, although it had persisted its vote for n2" in (
         found(verdict, "recovery").explanation
     )
 
@@ -120,7 +120,7 @@ def test_a_position_reported_before_it_is_durable_is_found() -> None:
     verdict = run_check(n0, n1, n2)
     assert kinds(verdict) == {"durable before acknowledged"}
     assert found(verdict, "durable before acknowledged").explanation == (
-        "n1 reported in term 1 that it had entry 4 of term 1 before that was durable"
+        "n1 reported that it had entry 4 of term 1 before that was durable"
     )
 
 
@@ -175,8 +175,8 @@ def test_losing_what_was_durable_is_found() -> None:
     verdict = run_check(n0, n1, n2)
     assert kinds(verdict) == {"recovery"}
     assert found(verdict, "recovery").explanation == (
-        "n1 restarted with a log that ends at entry 2 of term 1, although entry 3 of term 1"
-        " had been on its disk"
+        "n1 restarted with a log that ends at entry 2 of term 1, although it had reported"
+        " entry 3 of term 1 as durable"
     )
 
 

@@ -31,7 +31,8 @@ POSITIONS: Final = 2
 
 @pytest.fixture(scope="module")
 def runs() -> tuple[Run, ...]:
-    return tuple(Run(GOOD.run(seed).traces) for seed in SEEDS)
+    reading = Campaign(nodes=3, faults=("kill",), workload="register").run(0)
+    return tuple(Run(it.traces) for it in (*map(GOOD.run, SEEDS), reading))
 
 
 def falsify_each(expected: str, runs: tuple[Run, ...]) -> list[Falsified]:

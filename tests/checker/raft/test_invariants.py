@@ -44,7 +44,12 @@ def test_an_invariant_holds_only_after_an_event_that_could_break_it() -> None:
     n2.boot()
     new_leader(n1, n2, 2)
     assert before - needs() == {"a snapshot", "a restart", "an election after a commit"}
-    assert needs() == {"a change of membership", "an acknowledged write"}
+    assert needs() == {
+        "a change of membership",
+        "an acknowledged write",
+        "a linearizable read",
+        "a vote that compares two logs",
+    }
 
 
 def test_no_traces_are_nothing_to_check() -> None:

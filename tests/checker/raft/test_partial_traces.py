@@ -16,27 +16,39 @@ from hearsay.checker.verdict import Invalid, Valid, Verdict
 from hearsay.histories.cluster.partial_trace import EVENT_TYPES, PartialEvent, required_fields
 from hearsay.histories.cluster.trace import NodeEvent
 from tests.checker.raft.scripts import kinds
+from tests.checker.verdicts import valid
 from tests.system_under_test.gossip_raft.campaign import COMPACTING, Campaign
 
 WORDS: Final = {
-    "boot": ("booted", "term"),
+    "boot": ("booted", "term", "vote", "last_index", "last_term", "snapshot_index"),
+    "join": ("booted", "members"),
+    "voters": ("membership_changed", "voters"),
     "term": ("term_adopted", "term"),
-    "vote": ("voted", "term", "candidate"),
+    "vote": ("voted", "term", "candidate", "last_index", "last_term"),
+    "save": ("persisted", "term", "vote", "last_index", "last_term"),
+    "ack": ("position_told", "term", "last_index", "last_term"),
+    "read": ("read_served", "index", "leader_term"),
     "tell": ("vote_told", "term", "candidate"),
     "append": ("appended", "index", "term", "digest"),
     "truncate": ("truncated", "from_index"),
-    "commit": ("committed", "index", "term"),
+    "commit": ("committed", "index", "term", "leader_term"),
     "apply": ("applied", "index", "digest", "result_digest"),
     "install": ("snapshot_installed", "index", "term"),
 }
 
 
 def step_of(node: str, line: int, text: str) -> PartialEvent:
-    """Read "append 3 1 a" as ``WORDS`` says, and "leader 2" as a role and a term."""
-    word, *values = (int(each) if each.isdigit() else each for each in text.split())
+    """Read "append 3 1 a" as ``WORDS`` says, and "leader 2" as a role and a term.
+
+    "-" is a vote for nobody, and "n0+n1" a list.
+    """
+    word, *values = (
+        int(it) if it.isdigit() else it.split("+") if "+" in it else it.strip("-")
+        for it in text.split()
+    )
     kind, *names = WORDS.get(str(word), ("role_changed", "term"))
     fields = {name: value for name, value in zip(names, values, strict=False) if value != "None"}
-    fields |= {} if word in WORDS else {"role": word}
+    fields |= {} if str(word) in WORDS else {"role": word}
     return msgspec.convert({"node": node, "line": line, "type": kind, **fields}, PartialEvent)
 
 
@@ -121,6 +133,95 @@ def test_the_least_evidence_proves_a_violation(case: tuple[str, ...]) -> None:
     verdict = run_check(*case[1:])
     assert isinstance(verdict, Invalid)
     assert case[0] in kinds(verdict)
+
+
+TRIO: Final = "join n0+n1+n2"
+TWO: Final = "boot, append 1 1, append 2 1"
+RULES: Final = [
+    # The invariant, traces with a gap, a filling that breaks it, and one that keeps it.
+    ("recovery", "tell 2 n1, boot, boot 2 {}", "-", "n1"),
+    ("recovery", "save 2 1, boot 2 {}", "0", "1"),
+    ("recovery", "tell 2 0, boot 2 {}", "1", "0"),
+    ("recovery", "ack 1 2 1, boot, boot 1 - {} 1", "1", "3"),
+    ("recovery", "save 2 - 2 2, boot 2 - 5 {}", "1", "2"),
+    ("recovery", f"{TWO}, ack None 2, candidate 4, boot 4 - {{}} 1; leader 1", "1", "2"),
+    ("recovery", f"truncate 1, {TWO}, ack 1 2 1, boot 3 - {{}} 1; leader 2", "1", "2"),
+    ("one vote a term", "vote 1 n1, tell 1 n1, save 2 n1, save {} -", "2", "3"),
+    ("terms never go back", "boot 0, follower 0, save 3, save {}", "2", "3"),
+    ("commit rule", "commit 2 {} 3", "1", "3"),
+    ("commit rule", "append 1 1, append 2 3, commit {} None 3", "1", "2"),
+    ("commit rule", f"{TRIO}, commit 5 2 2; ack 2 4; ack 1 9, ack {{}} 5", "3", "2"),
+    ("election restriction", f"{TWO}, follower 1, vote 2 n1 {{}} 1", "1", "2"),
+    ("election restriction", "boot, append 1 2, vote 4 n1 {}", "9 1", "1 3"),
+    ("election restriction", "boot 2 - 7 2, append 8 2, vote 3 n0 8 {}", "3", "2"),
+    ("elected by a majority", f"{TRIO}, leader 2; tell 1 n0; tell 2 {{}}", "n1", "n0"),
+    ("durable before acknowledged", "boot, save 1 - 2 1, ack 1 {} 1", "3", "2"),
+    ("durable before acknowledged", "boot, save 2 - 2 1, ack 2 2 {}", "2", "1"),
+    ("durable before acknowledged", "boot, save 1 - 2 1, ack {} 2 1", "2", "1"),
+    ("durable before acknowledged", "boot, save 2 {}, tell 2 n1", "-", "n1"),
+    ("durable before acknowledged", "boot, save 1 n1, boot {} n1, tell 2 n1", "1", "2"),
+    (
+        "acknowledged entries are kept",
+        f"{TWO}, ack 1 2 1, truncate 2, {{}} 1",
+        "save 1 - 1",
+        "append 2 1, save 1 - 2",
+    ),
+    ("reads wait for earlier terms", f"{TWO}, append 3 2, read {{}} 2", "1", "2"),
+    (
+        "acknowledged entries are kept",
+        f"{TWO}, save 1, ack 1 2 1, save 2, truncate 2, ack 2 1 1; {{}} 2",
+        "candidate",
+        "leader",
+    ),
+]
+
+
+@pytest.mark.parametrize(("invariant", "scripts", "wrong", "right"), RULES)
+def test_a_rule_needs_only_a_few_events(
+    invariant: str, scripts: str, wrong: str, right: str
+) -> None:
+    assert invariant in kinds(run_check(*scripts.format(wrong).split(";")) or valid())
+    verdict = run_check(*scripts.format(right).split(";"))
+    assert isinstance(verdict, Valid)
+    assert verdict.scope is not None
+    assert invariant in verdict.scope.checked
+
+
+EXCUSED: Final = {
+    "a restart does not give its vote": "tell 2 n1, boot 2",
+    "a vote is of an older term": "tell 2 n1, boot 3 -",
+    "an entry was never promised": f"{TWO}, ack 1 1 1, boot 1 - 1 1",
+    "a crash follows a truncation": f"{TWO}, ack 1 2 1, truncate 2, boot 1 - 1 1",
+    "a truncation may be unrecorded": f"{TWO}, ack 1 2 1, boot 2 - 1 1; leader 2",
+    "a leader may be unrecorded": f"{TWO}, ack 1 2 1, boot 2 - 1 1; apply 1",
+    "a snapshot has the entry": "ack 1 2 1, boot 1 - 0 0 2",
+    "a kill comes between a sync and its event": "boot, save 1 - 1 1, boot, ack 2 2 2, tell 2 n1",
+    "a batch has passed a vote's term": "boot, save 1 -, vote 2 n1, save 3 -, tell 2 n1",
+    "entries are written again": f"{TWO}, save 1, ack 1 2 1, truncate 2, append 2 1, ack 1 2 1",
+    "a restart may have shortened a voter's log": f"{TWO}, boot, vote 2 n1 1 1",
+    "a write does not give its last term": "boot 1 - 1 1, save 2 - 2, ack 2 2 2",
+    "a vote is written before its term": "boot, save 1 n1, save None n2, save 2, tell 2 n2",
+    "nodes count themselves from 1": "join n1+n2+n3, leader 1; tell 1 n1; tell 1 n1",
+    "MongoDB catches up after its election": (
+        f"leader 1, {TWO}; append 1 1, leader 2, append 2 1, append 3 2, commit 3"
+    ),
+    "a vote is repeated": "boot, append 1 1, vote 2 n1 1 1, append 2 1, vote 2 n1 1 1",
+    "a voter records no votes": f"{TRIO}, leader 2; tell 1 n0; follower 2",
+    "votes use other names": f"{TRIO}, leader 2; tell 2 a; tell 2 a",
+    "a voter records no positions": f"{TRIO}, commit 5 2 2; ack 2 4; follower 2",
+    "the voters have changed": f"{TRIO}, voters n0+n3, leader 2; tell 1 n0; tell 1 n0; tell 2 n0",
+    "ZAB commits an old epoch, and elects by epoch": (
+        f"{TWO}, follower 1, leader 2, commit 2 1; {TWO}, append 3 1, vote 2 n0, tell 2 n0"
+    ),
+    "MongoDB rolls back what it has reported in the same term": (
+        f"{TWO}, term 2, ack 2 2 1, truncate 2, ack 2 1 1; append 1 1, leader 2, append 2 2"
+    ),
+}
+
+
+@pytest.mark.parametrize("name", EXCUSED)
+def test_no_rule_blames_what_may_be_right(name: str) -> None:
+    assert not isinstance(run_check(*EXCUSED[name].split(";")), Invalid)
 
 
 def test_a_node_whose_disk_was_damaged_may_forget_its_term() -> None:

@@ -108,13 +108,21 @@ def test_options_for_histories_are_refused(tmp_path: Path) -> None:
 
 def test_only_complete_traces_prove_something_by_an_absent_event(tmp_path: Path) -> None:
     nodes = healthy()
-    nodes[0].append(1)
-    nodes[0].commit_to(4, leads=True)
+    nodes[1].append(1)
     for node in nodes:
         write_trace(tmp_path / f"{node.name}.jsonl", node.events)
     assert hearsay.check(tmp_path, report=True).no_report == ""
     assert hearsay.check(tmp_path)
-    assert hearsay.check(tmp_path, format="complete-traces").anomalies[0].kind == "commit rule"
+    (anomaly,) = hearsay.check(tmp_path, format="complete-traces").anomalies
+    assert anomaly.kind == "entries come from leaders"
+
+
+@pytest.mark.parametrize("nobody", ["null", '""', "0", "-1"])
+def test_a_vote_for_nobody_differs_from_one_that_is_not_given(tmp_path: Path, nobody: str) -> None:
+    lines = '{"type": "vote_told", "term": 1, "candidate": 2}\n{"type": "booted", "term": 1'
+    assert hearsay.check(write(tmp_path, lines + "}"))
+    (anomaly,) = hearsay.check(write(tmp_path, f'{lines}, "vote": {nobody}}}')).anomalies
+    assert "with a vote for nobody" in anomaly.explanation
 
 
 def test_the_shipped_schema_is_that_of_the_types(golden: GoldenFiles) -> None:

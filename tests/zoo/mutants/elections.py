@@ -321,6 +321,7 @@ MUTANTS = (
         needs=(Need.ELECTION, Need.PARTITION),
         revealed_by=(
             "leader completeness",
+            "election restriction",
             "acknowledged entries are kept",
             "in-node assertion",
         ),
@@ -336,7 +337,7 @@ MUTANTS = (
             Need.FLAPPING,
             Need.DELAY,
         ),
-        revealed_by=("leader completeness",),
+        revealed_by=("leader completeness", "election restriction"),
         rules=ComparesLogsByIndex,
     ),
     Mutant(

@@ -315,7 +315,7 @@ MUTANTS = (
             Need.FLAPPING,
             Need.DELAY,
         ),
-        revealed_by=("linearizability",),
+        revealed_by=("reads wait for earlier terms", "linearizability"),
         rules=ReadsBeforeOwnCommit,
     ),
     Mutant(
@@ -324,7 +324,7 @@ MUTANTS = (
         summary="A new leader answers a read before it has applied what is committed.",
         breaks=("linearizability",),
         needs=(Need.READS, Need.FLAPPING, Need.DELAY),
-        revealed_by=("linearizability",),
+        revealed_by=("reads wait for earlier terms", "linearizability"),
         rules=ReadsWhatIsApplied,
     ),
     Mutant(
@@ -337,7 +337,7 @@ MUTANTS = (
             Need.PAUSE,
             Need.FLAPPING,
         ),
-        revealed_by=("linearizability",),
+        revealed_by=("reads wait for earlier terms", "linearizability"),
         rules=ReadsOutliveLeadership,
     ),
     Mutant(

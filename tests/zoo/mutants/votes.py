@@ -132,6 +132,7 @@ MUTANTS = (
         needs=(Need.ELECTION, Need.FLAPPING, Need.DELAY),
         revealed_by=(
             "leader completeness",
+            "election restriction",
             "acknowledged entries are kept",
         ),
         rules=TakesAdoptionForVote,

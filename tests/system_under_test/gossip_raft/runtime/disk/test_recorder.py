@@ -44,6 +44,7 @@ EVENTS: tuple[trace.NodeEvent, ...] = (
     trace.SnapshotInstalled(UNSTAMPED, LogIndex(9), Term(4), 4, 2**64 - 1),
     trace.MembershipChanged(UNSTAMPED, LogIndex(3), (NodeId("n0"), NodeId("n1"))),
     trace.SourceChosen(UNSTAMPED, NodeId("n1")),
+    trace.ReadServed(UNSTAMPED, index=3, leader_term=4),
     trace.PullFailed(UNSTAMPED, NodeId("n1"), answered=False),
 )
 
