@@ -3,7 +3,7 @@
 Build it against Debian's packages, into a directory on your PATH:
 
     apt install golang-go golang-github-hashicorp-raft-boltdb-dev
-    GO111MODULE=off GOPATH=/usr/share/gocode go build -o ~/.local/bin/hashicorp_raft main.go
+    GO111MODULE=off GOPATH=/usr/share/gocode go build -o ~/.local/bin/hashicorp_raft *.go
     hearsay campaign --system hashicorp_raft.py --budget 10m
 """
 
@@ -16,8 +16,8 @@ from typing import Any
 from hearsay import (
     Call,
     Campaign,
-    Clients,
     CompareAndSet,
+    Failed,
     Node,
     Ok,
     Outcome,
@@ -48,6 +48,12 @@ class Client:
         return answer
 
     def call(self, call: Call) -> Outcome:
+        try:
+            return self.execute(call)
+        except Refused as refusal:  # After an exception, Hearsay would make a new connection.
+            return Failed(f"Refused: {refusal}")
+
+    def execute(self, call: Call) -> Outcome:
         match call:
             case Read(key=key):
                 return Ok(self.request("read", key=key)["value"])
@@ -66,10 +72,10 @@ class Client:
 class HashicorpRaft(Replicated, Reconfigurable):
     workloads = ("register", "cas-register")
     ports = ("client", "peer")
-    clients = Clients(refusals=(Refused,))
     campaign = Campaign(variants={"snapshot_entries": (4,)})
     election_ms: int = 200
     snapshot_entries: int = 8192
+    fast_heartbeats: bool = True
 
     def command(self, node: Node) -> list[str]:
         return [
@@ -78,6 +84,7 @@ class HashicorpRaft(Replicated, Reconfigurable):
             f"-name={node.name}",
             f"-election={self.election_ms}ms",
             f"-snapshot={self.snapshot_entries}",
+            f"-fast={self.fast_heartbeats}",
             *(f"{name}={node.address_of(name, 'peer')}" for name in node.members),
         ]
 
@@ -87,7 +94,7 @@ class HashicorpRaft(Replicated, Reconfigurable):
     def status(self, node: Node) -> Iterator[Status]:
         with closing(Client(node, timeout_s=1)) as client:
             while True:
-                yield Status(**client.request("status"))
+                yield Status(**client.request("status"), atomic=True)
 
     def transfer_leadership(self, node: Node, nodes: Sequence[Node]) -> None:
         for other in nodes:

@@ -1,5 +1,5 @@
 // A store of registers on hashicorp/raft. Each request and each answer is a line of JSON.
-// hashicorp_raft.py says how to build it.
+// hashicorp_raft.py says how to build it, and events.go records its steps.
 package main
 
 import (
@@ -77,12 +77,17 @@ type peers map[raft.ServerID]raft.ServerAddress
 
 func (p peers) ServerAddr(id raft.ServerID) (raft.ServerAddress, error) { return p[id], nil }
 
+// queuedHeartbeats leaves heartbeats to the main loop, which avoids the library's issue 695.
+type queuedHeartbeats struct{ raft.Transport }
+
+func (queuedHeartbeats) SetHeartbeatHandler(func(raft.RPC)) {}
+
 func handle(node *raft.Raft, log raft.LogStore, state *store, command request) answer {
 	switch command.Op {
 	case "status":
 		return status(node, log, state)
 	case "read":
-		return read(node, state, command.Key)
+		return read(node, log, state, command.Key)
 	case "transfer":
 		id := raft.ServerID(command.Node)
 		return failure(node.LeadershipTransferToServer(id, raft.ServerAddress(id)).Error())
@@ -98,7 +103,7 @@ func handle(node *raft.Raft, log raft.LogStore, state *store, command request) a
 var barrierTerm atomic.Value
 
 // read answers without a log entry, once a majority has confirmed that this node still leads.
-func read(node *raft.Raft, state *store, key string) answer {
+func read(node *raft.Raft, log raft.LogStore, state *store, key string) answer {
 	term := node.Stats()["term"]
 	if barrierTerm.Load() != term {
 		if err := node.Barrier(0).Error(); err != nil {
@@ -111,7 +116,19 @@ func read(node *raft.Raft, state *store, key string) answer {
 	}
 	state.mutex.Lock()
 	defer state.mutex.Unlock()
+	applied := appliedIndex(log, state, node.LastIndex())
+	trace("read_served", event{"index": applied, "leader_term": json.Number(term)})
 	return answer{"value": state.Values[key]}
+}
+
+// appliedIndex also counts, up to limit, the entries without a command, which the store never gets.
+func appliedIndex(log raft.LogStore, state *store, limit uint64) uint64 {
+	var next raft.Log
+	applied := state.Index
+	for applied < limit && (log.GetLog(applied+1, &next) != nil || next.Type != raft.LogCommand) {
+		applied++
+	}
+	return applied
 }
 
 func failure(err error) answer {
@@ -131,17 +148,12 @@ func status(node *raft.Raft, log raft.LogStore, state *store) answer {
 	}
 	state.mutex.Lock()
 	defer state.mutex.Unlock()
-	// The store never gets the empty entry with which each leader begins, but has not missed it.
-	applied, commit := state.Index, must(strconv.ParseUint(stats["commit_index"], 10, 64))
-	var next raft.Log
-	for applied < commit && log.GetLog(applied+1, &next) == nil && next.Type != raft.LogCommand {
-		applied++
-	}
+	commit := must(strconv.ParseUint(stats["commit_index"], 10, 64))
 	return answer{
 		"term":          json.Number(stats["term"]),
 		"role":          role.String(),
 		"commit_index":  commit,
-		"applied_index": applied,
+		"applied_index": appliedIndex(log, state, commit),
 		"digest":        state.Digest,
 	}
 }
@@ -164,6 +176,7 @@ func main() {
 	peerAddress := flag.String("peer", "", "where to listen for other nodes")
 	timeout := flag.Duration("election", time.Second, "the election time-out")
 	entries := flag.Uint64("snapshot", 8192, "the entries between snapshots, and kept after one")
+	fast := flag.Bool("fast", true, "whether heartbeats bypass the main loop, as they do by default")
 	flag.Parse()
 	config.LocalID, config.LogLevel = raft.ServerID(*name), "info"
 	config.HeartbeatTimeout, config.ElectionTimeout = *timeout, *timeout
@@ -171,24 +184,30 @@ func main() {
 	config.SnapshotThreshold, config.TrailingLogs = *entries, *entries
 
 	addresses := peers{}
+	var names []string
 	var members raft.Configuration
 	for _, argument := range flag.Args() {
 		member, address, _ := strings.Cut(argument, "=")
 		id := raft.ServerID(member)
-		addresses[id] = raft.ServerAddress(address)
+		names, addresses[id] = append(names, member), raft.ServerAddress(address)
 		members.Servers = append(members.Servers, raft.Server{ID: id, Address: raft.ServerAddress(id)})
 	}
-	transport := must(raft.NewTCPTransportWithConfig(*peerAddress, nil, &raft.NetworkTransportConfig{
+	var transport raft.Transport = must(raft.NewTCPTransportWithConfig(*peerAddress, nil, &raft.NetworkTransportConfig{
 		ServerAddressProvider: addresses, MaxPool: 3, Timeout: 10 * *timeout,
 	}))
+	if !*fast {
+		transport = queuedHeartbeats{transport}
+	}
 
-	disk := must(raftboltdb.NewBoltStore("raft.db"))
 	snapshots := must(raft.NewFileSnapshotStore(".", 2, os.Stderr))
+	disk := tracedDisk{must(raftboltdb.NewBoltStore("raft.db")), snapshots}
+	disk.traceBoot(names)
 	if !must(raft.HasExistingState(disk, disk, snapshots)) {
 		check(raft.BootstrapCluster(config, disk, disk, snapshots, transport, members))
 	}
 	state := &store{Values: map[string]any{}}
-	node := must(raft.NewRaft(config, state, disk, disk, snapshots, transport))
+	node := must(raft.NewRaft(config, tracedStore{state}, disk, disk, snapshots, tracedTransport{transport}))
+	node.RegisterObserver(raft.NewObserver(nil, false, traceRole))
 
 	listener := must(net.Listen("tcp", *clientAddress))
 	for {

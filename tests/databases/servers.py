@@ -33,7 +33,7 @@ def environment_for(key: str) -> dict[str, str]:
             _install_debian(*server.debian)
         if server.go:
             build = ("env", "GO111MODULE=off", "GOPATH=/usr/share/gocode", "go", "build", "-o")
-            _run(*build, str(home / key), str(ROOT / server.go / "main.go"))
+            _run(*build, str(home / key), *map(str, (ROOT / server.go).glob("*.go")))
             first["PATH"] = home
         if server.conda:
             _install(home, "micromamba", "create", "-y", "-c", "conda-forge", server.conda, "-p")

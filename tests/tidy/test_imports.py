@@ -19,7 +19,7 @@ NEMESIS, RAFT = "hearsay.nemesis", "hearsay.system_under_test.gossip_raft"
 SIMULATION, TABLE = f"{RAFT}.simulation", "hearsay.runs.system_table"
 FOR_ALL = {"msgspec", *sys.stdlib_module_names}
 PUBLIC = {f"hearsay.{name}" for name in (*hearsay.__all__, "generators", "strategies")}
-DRIVERS = {"duckdb", "psycopg", "redis"}
+DRIVERS = {"duckdb", "grpc", "psycopg", "redis"}
 # The folders outside the package, which import-linter does not read.
 MAY_IMPORT = {
     "examples": PUBLIC | {path.stem for path in (ROOT / "examples").rglob("*.py")} | DRIVERS,
