@@ -421,7 +421,8 @@ class Coordinator:
         if (limit_s := self.spec.budget.seconds) is None:
             return 0.0
         reserve_s = max(limit_s * RESERVED_SHARE, LIVE_SHRINK_S)
-        chosen = self._shrinkable(group_findings(self._failures()), reserve_s)
+        # Trials that need the whole reserve would no longer fit by the time that they could begin.
+        chosen = self._shrinkable(group_findings(self._failures()), reserve_s - SHRINK_MARGIN_S)
         tasks = [self.tasks[result.task] for result in chosen]
         needed_s = sum(
             # Live trials keep all workers busy.

@@ -287,6 +287,20 @@ def test_a_short_campaign_shrinks_without_waiting_for_its_last_run(
     assert second.seconds_left == 38
 
 
+def test_no_time_is_reserved_for_a_shrinking_that_will_not_fit(
+    file: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    matrix = f'world = "live"\nsystem = "{STORE}"\ntime = 1\nseeds = "1..2"'
+    file.write_text(f"[budget]\nseconds = 120\nshrink_seconds = 60\n[[matrix]]\n{matrix}")
+    monkeypatch.setattr(Coordinator, "elapsed_s", property(lambda _: 50.0))
+    workers = PretendingWorkers()
+    directory, record = opened(file)
+    with directory:
+        directory.append(replace(failing(0, "kill"), seconds=30))
+        Coordinator(directory, record, workers, Nobody()).run()
+    assert any(isinstance(item, RunJob) for item in workers.did[:1])
+
+
 @pytest.mark.parametrize(("run_s", "is_shrunk"), [(1.0, True), (30.0, False)])
 def test_a_live_failure_is_shrunk_only_if_ten_trials_fit(
     file: Path, monkeypatch: pytest.MonkeyPatch, run_s: float, *, is_shrunk: bool
