@@ -121,20 +121,23 @@ def test_a_fault_holds_until_the_system_serves_again(
 
 
 @pytest.mark.deep
-@pytest.mark.parametrize(("reaction_wait_ns", "waits"), [(0, False), (9 * SECOND, True)])
-def test_a_system_that_limits_stalls_must_serve_changes_too_before_the_next_fault(
-    reaction_wait_ns: int, *, waits: bool
+@pytest.mark.parametrize(
+    ("refused", "until_s", "reaction_wait_ns", "waits"),
+    [(Write, 20, 0, True), (Read, 8, 0, False), (Read, 8, 9 * SECOND, True)],
+)
+def test_the_next_fault_waits_for_changes_and_also_for_reads_if_stalls_are_limited(
+    refused: type, until_s: int, reaction_wait_ns: int, *, waits: bool
 ) -> None:
     def client(process: ProcessId, call: Call, now: Nanos) -> Iterable[tuple[int, Outcome]]:
-        is_refused = isinstance(call, Write) and SECOND < now < 8 * SECOND
-        return [(CALL_NS, Failed("read-only"))] if is_refused else run.answer(process, call, now)
+        is_refused = isinstance(call, refused) and SECOND < now < until_s * SECOND
+        return [(CALL_NS, Failed("not now"))] if is_refused else run.answer(process, call, now)
 
     options = replace(some_options(time_limit=30 * SECOND), reaction_wait_ns=reaction_wait_ns)
     calls = Repeat(Calls((Read("k"), Write("k", 1))))
     run = Cluster(Driver(options, calls, final_reads, dense()), client, victims=("n1",))
     run.at(0, lambda: run.lead("n0"))
     run.run()
-    assert (run.times(Inject)[1] > 8 * SECOND) == waits
+    assert (run.times(Inject)[1] > until_s * SECOND) == waits
 
 
 @pytest.mark.deep
