@@ -74,6 +74,7 @@ def plan(
     leader_first: bool = True,
     at_once: int = 1,
     at_events: bool = False,
+    at_leader: bool = False,
     catalogue: Catalogue = SIMULATOR_CATALOGUE,
     parameters_rng: random.Random | None = None,
 ) -> Schedule:
@@ -94,6 +95,7 @@ def plan(
         at_once: The number of faults that may be active at the same time. This many independent
             plans are sampled and merged; but a paced plan with few kinds gets ``sequences``.
         at_events: True if each fault is followed by one that strikes at an event.
+        at_leader: True if a paced plan forces one change of the leader after another.
         catalogue: The faults that the system supports.
         parameters_rng: Samples the parameters of the faults, such as delays; without it, they are
             those of the templates.
@@ -114,7 +116,7 @@ def plan(
     # Seeds keep their schedules only as long as this order stays.
     ordered = sorted(frozenset(kinds), key=lambda kind: (kind == "lossy", kind.split(":")[::-1]))
     templates = [catalogue.templates(kind, nodes) for kind in ordered]
-    has_sequences = is_paced and at_once > 1 and len(templates) <= KINDS_MAX
+    has_sequences = is_paced and (at_leader or (at_once > 1 and len(templates) <= KINDS_MAX))
     steps: list[TimedFault] = []
     for _ in range(at_once if templates else 0):
         cycles = [
@@ -126,7 +128,8 @@ def plan(
         interleaved = _interleave(rng, cycles)
         if parameters_rng is not None:
             interleaved = map(partial(sample_parameters, parameters_rng), interleaved)
-        if is_paced and windows[0][0] == timing.first_ns:  # Else the run is too short to wait in.
+        is_long = windows[0][0] == timing.first_ns  # Else the run is too short to wait in.
+        if is_paced and (is_long or at_leader):
             last_ns = until_ns - round(scale * _TAIL_MS) * MS
             if has_sequences:
                 steps = SequenceSampler(
@@ -138,6 +141,7 @@ def plan(
                     scale=scale,
                     at_once=at_once,
                     at_events=at_events,
+                    at_leader=at_leader,
                 ).steps(round(scale * _FIRST_MS[0]) * MS, last_ns)
                 break
             follow_up = partial(add_follow_up, rng, catalogue=catalogue) if at_events else None

@@ -3,10 +3,15 @@
 A bug in mature code needs a few things to happen in one order, and within some milliseconds.
 Independent faults seldom get both right.  So the order is sampled once, and the times again and
 again.  All steps are those of a paced plan; see ``TimedFault``.
+
+Most bugs of a consensus protocol are in the change of the leader, so ``at_leader`` makes each round
+a short attempt to force one.  For example: a follower is isolated for 300 ms; as it comes back, the
+leader is killed; and once a successor serves, the old leader restarts and the successor is paused.
 """
 
 from __future__ import annotations
 
+import dataclasses
 import random
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
@@ -20,9 +25,10 @@ from hearsay.base.units import MS
 from hearsay.nemesis.catalogue import Catalogue
 from hearsay.nemesis.fault import kind_of
 from hearsay.nemesis.faults.custom import Custom
+from hearsay.nemesis.faults.disk import PowerLoss
 from hearsay.nemesis.faults.membership import TransferLeadership
-from hearsay.nemesis.faults.network import Isolate, Partition, ResetConnections, Shun
-from hearsay.nemesis.faults.process import Kill, Pause
+from hearsay.nemesis.faults.network import Isolate, OneWay, Partition, ResetConnections, Shun
+from hearsay.nemesis.faults.process import Kill, Pause, StopFault
 from hearsay.nemesis.follow_ups import add_follow_up, recovery_triggers
 from hearsay.nemesis.kinds import (
     FaultSeries,
@@ -55,12 +61,16 @@ _OVERLAP_SHARE: Final = 0.65
 _BRIEF_SHARE: Final = 0.25
 _BURST_SHARE: Final = 0.9
 _ROTATION_SHARE: Final = 0.15
+_LAG_SHARE: Final = 0.5
+_CHASE_SHARE: Final = 0.5
 
 # The least and the most milliseconds that are planned ...
 _REST_MS: Final = (100, 500)  # before a round;
 _OVERLAP_MS: Final = (100, 2_500)  # from a fault to the next one that joins it;
 _RACE_MS: Final = (5, 500)  # between two steps that shall race with the system's reaction;
 _ACTIVE_MS: Final = (300, 2_000)  # for the last fault of a group;
+_LAG_MS: Final = (200, 800)  # for a follower to fall behind;
+_STRIKE_MS: Final = (20, 200)  # for a fault on the leader, and before the next one;
 _EVENT_MS: Final = (1_500, 3_000)  # for a wait for an event;
 _REJOIN_MS: Final = (2_500, 3_500)  # for the same at a node that must first find its cluster again.
 
@@ -84,15 +94,19 @@ class SequenceSampler:
     scale: float
     at_once: int
     at_events: bool
+    at_leader: bool
 
     def steps(self, first_ns: int, last_ns: int) -> list[TimedFault]:
         """Return steps from ``first_ns`` to ``last_ns``; the system recovers before each round."""
         steps: list[TimedFault] = []
-        rounds, at_ns = self._rounds(), first_ns
+        rounds = self._leader_rounds() if self.at_leader and self._strikes else self._rounds()
+        at_ns = first_ns
         while at_ns < last_ns:
             first, *rest = (replace(it, at_ns=at_ns + it.at_ns) for it in next(rounds))
             steps += (replace(first, waits=True), *rest)
-            at_ns = _end_ns([first, *rest]) + self._sample_ns(_REST_MS)
+            at_ns = _end_ns([first, *rest]) + self._sample_ns(
+                _STRIKE_MS if self.at_leader else _REST_MS
+            )
         return [
             replace(step, duration_ns=min(step.duration_ns, last_ns - step.at_ns))
             for step in steps
@@ -112,6 +126,63 @@ class SequenceSampler:
                 yield self._round(groups)
             if rotating and (self._interrupts_recovery or self.rng.random() < _ROTATION_SHARE):
                 yield self._rotation(self.rng.choice(rotating))
+
+    @property
+    def _strikes(self) -> list[FaultTemplate]:
+        return list(filter(_deposes_leader, chain(*self.kinds)))
+
+    def _leader_rounds(self) -> Iterator[list[TimedFault]]:
+        """Yield rounds that each depose a leader; faults that cannot do that go before it."""
+        for template in self.templates:
+            strike = self.rng.choice(self._strikes)
+            lag = self._lag(strike) if self.rng.random() < _LAG_SHARE else []
+            if isinstance(template, TransferLeadership):
+                yield self._transfer(lag)
+            elif isinstance(template, FaultSeries):
+                period_ns = min(template.period_ns, template.active_ns + self._sample_ns(_LAG_MS))
+                series = dataclasses.replace(template, period_ns=period_ns)
+                yield self._depose(strike, series.steps(0, self._sample_ns(_ACTIVE_MS)))
+            elif _deposes_leader(aimed := _aim(template, Leader())):
+                yield self._depose(aimed, lag)
+            else:
+                length = _LAG_MS if isinstance(template, Partition | StopFault) else _ACTIVE_MS
+                aimed = _aim(template, self.rng.choice((Leader(), Follower())))
+                steps = steps_of(aimed, 0, self._sample_ns(length))
+                yield self._depose(strike, [replace(it, burst=True) for it in steps])
+
+    def _lag(self, strike: FaultTemplate) -> Sequence[TimedFault]:
+        """Let a follower fall behind, so that the next election finds logs of different lengths."""
+        fault = OneWay(All(), Follower()) if isinstance(strike, OneWay) else strike
+        return steps_of(_aim(fault, Follower()), 0, self._sample_ns(_LAG_MS))
+
+    def _transfer(self, lag: Sequence[TimedFault]) -> list[TimedFault]:
+        """Hand over to a follower; if one has a ``lag``, while it is away or as it catches up."""
+        target: Target = Released() if lag else Follower()
+        at_ns = _end_ns(lag) + self._sample_ns(_STRIKE_MS)
+        if lag and self.at_once > 1 and self.rng.random() < _OVERLAP_SHARE:
+            target, at_ns = Held(), self._sample_ns(_STRIKE_MS) // 2
+        (step,) = steps_of(TransferLeadership(target), at_ns, 0)
+        return [*lag, replace(step, burst=True)]
+
+    def _depose(self, strike: FaultTemplate, before: Sequence[TimedFault]) -> list[TimedFault]:
+        """Hit the leader as the steps ``before`` end, and perhaps its successor as it returns."""
+
+        def hit(template: FaultTemplate, at_ns: int) -> TimedFault:
+            (step,) = steps_of(template, at_ns, self._sample_ns(_STRIKE_MS))
+            is_cut = isinstance(template, Partition)
+            return replace(step, holds=is_cut or self.rng.random() > _BRIEF_SHARE, burst=is_cut)
+
+        first = hit(strike, _end_ns(before) + self._sample_ns(_RACE_MS))
+        may_cut = self.at_once > 1 and Isolate(Leader()) in self._strikes
+        if isinstance(strike, Pause) and may_cut and self.rng.random() < _OVERLAP_SHARE:
+            # The cut comes first, or else the old leader would wake up to news of its successor.
+            pause = replace(hit(Pause(Held()), first.at_ns + MS), holds=True)
+            duration_ns = pause.duration_ns + 2 * MS
+            cut = replace(first, fault=Isolate(Leader()), duration_ns=duration_ns, holds=True)
+            return [*before, cut, pause]
+        if first.holds and self.rng.random() < _CHASE_SHARE:
+            return [*before, first, hit(self.rng.choice(self._strikes), first.end_ns + MS)]
+        return [*before, first]
 
     def _sample_groups(self) -> list[list[FaultTemplate]]:
         """Sample a sequence.  The faults of a group overlap; the next group hits the recovery."""
@@ -212,7 +283,13 @@ class SequenceSampler:
 
 
 def _end_ns(steps: Sequence[TimedFault]) -> int:
-    return max(step.end_ns for step in steps)
+    return max((step.end_ns for step in steps), default=0)
+
+
+def _deposes_leader(template: FaultTemplate) -> bool:
+    if isinstance(template, Pause | Kill | PowerLoss):
+        return template.target == Leader()
+    return template in (Isolate(Leader()), OneWay(Leader(), All()), OneWay(All(), Leader()))
 
 
 def _is_instant(template: FaultTemplate) -> bool:

@@ -30,6 +30,8 @@ from hearsay.histories.program_runs import RunProgram, is_call_of
 from hearsay.runs.options import RunOptions
 from hearsay.runs.record import RunRecord
 from hearsay.runs.run_warnings import RunWarning, WarningKind
+from hearsay.runs.workload_file import client_options_of
+from hearsay.workloads.client_options import Contact
 
 HEAL_MARGIN_NS: Final = SECOND // 4
 """A fault may be over this long before its end is confirmed, so answers by then prove nothing."""
@@ -195,6 +197,8 @@ def _early_fault(
 def _silent_nodes(
     options: RunOptions, calls: Sequence[Op], fault_free_calls: Sequence[Op]
 ) -> Iterator[str]:
+    if client_options_of(options).clients is Contact.LEADER:
+        return  # Its followers get calls only while no leader is known.
     without_clients = []
     for node in (f"n{number}" for number in range(options.nodes)):
         if any(call.node == node and isinstance(call.outcome, Ok) for call in calls):

@@ -156,7 +156,7 @@ def analyze(
         if not record.options.automatic_failover:
             impact = structs.replace(impact, attempts=())
         elif evidence.header.is_paced and is_users_system and blind_attempts(cluster_events, nodes):
-            warnings.append(RunWarning(WarningKind.UNSEEN_FAILOVER, UNSEEN_FAILOVER))
+            warnings.insert(0, RunWarning(WarningKind.UNSEEN_FAILOVER, UNSEEN_FAILOVER))
         if "failover" not in verdicts and impact.attempt_kinds and not impact.failovers:
             warnings.append(
                 RunWarning(WarningKind.NO_FAILOVER, no_failover_warning(impact.attempt_kinds))

@@ -13,6 +13,7 @@ from hearsay.analysis.requested_checkers import InapplicableGuarantee
 from hearsay.base.errors import BadInput, BadOption
 from hearsay.campaign.sampling import (
     AT_EVENTS,
+    AT_LEADER,
     AT_ONCE,
     CLIENTS,
     CONCURRENCY,
@@ -134,6 +135,11 @@ class _ChoicesBuilder:
             values[AT_EVENTS] = (
                 () if self._unsupported_reason({**some, AT_EVENTS: "yes"}) else ("no", "yes")
             )
+            if self._may_press_leader() and not self._unsupported_reason(
+                {**some, AT_LEADER: "yes"}
+            ):
+                values[AT_LEADER] = ("no", "yes")
+                conflicts += [((AT_LEADER, "yes"), it) for it in ((AT_EVENTS, "yes"), (NODES, "1"))]
         return Choices(
             fixed=self._fixed,
             values={name: some for name, some in values.items() if some and self._may_vary(name)},
@@ -146,6 +152,10 @@ class _ChoicesBuilder:
             shares_nodes=overrides(self._system, "address"),
             left_out={reason: tuple(names) for reason, names in self._excluded.items()},
         )
+
+    def _may_press_leader(self) -> bool:
+        system = self._system
+        return knows_leader(system) and system.automatic_failover and not self._fault_pool
 
     def _prepare(self, sampled: Mapping[str, str] | None = None) -> tuple[System, RunOptions]:
         no_faults = {} if "schedule" in self._fixed else {FAULTS: NO_FAULTS}

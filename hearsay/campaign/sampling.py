@@ -25,9 +25,15 @@ from typing import Any, Final, TypeAlias
 from msgspec import Struct
 
 from hearsay.base.units import MS
-from hearsay.nemesis.kinds import FAULT_KINDS, is_default_variant, variants_of, without_variant
+from hearsay.nemesis.kinds import (
+    FAULT_KINDS,
+    KINDS,
+    is_default_variant,
+    variants_of,
+    without_variant,
+)
 from hearsay.nemesis.plan import FaultTiming
-from hearsay.planning.faults import FAULT_MARGIN_S, parse_fault_time
+from hearsay.planning.faults import FAULT_MARGIN_S, PRESSURE_CLIENTS, parse_fault_time
 
 OptionValue: TypeAlias = tuple[str, str]
 """The name of something that varies, and one of its values: ("nodes", "5")."""
@@ -41,6 +47,7 @@ RATE = "rate"
 CONCURRENCY = "concurrency"
 AT_ONCE = "at_once"
 AT_EVENTS = "at_events"
+AT_LEADER = "at_leader"
 CLIENTS = "clients"
 KEYS = "keys-active"
 SETTING_PREFIX: Final = "set "
@@ -96,10 +103,11 @@ class Choices(Struct, frozen=True, kw_only=True):
 
 # These ranges and the weights were tuned on the track record.  The first turn of a mix is due ...
 _FIRST: Final = (0, 1)  # at once, if one run finds the most common bugs;
-_SOON: Final = (1, 3)  # right after that, if it is for rare bugs, and so needs many runs;
-_EARLY: Final = (2, 7)  # among those, if it finds other common bugs;
-_NEXT: Final = (9, 12)  # after their second turns, if it brings a further family of faults;
-_LATER: Final = (12, 30)  # last, if it combines these in other ways.
+_SOONEST: Final = (1, 2)  # right after that, if it changes the leader often;
+_SOON: Final = (1, 3)  # among those, if it is for rare bugs, and so needs many runs;
+_EARLY: Final = (2, 7)  # then, if it finds other common bugs;
+_NEXT: Final = (8, 10)  # among their second turns, if it brings a further family of faults;
+_LATER: Final = (15, 36)  # last, if it combines these in other ways.
 
 
 @dataclass(frozen=True, slots=True)
@@ -110,7 +118,7 @@ class _FaultMix:
         weight: Its share of the runs.
         kinds: Those of them that the system supports are injected.
         custom_count, extra: The number of its own kinds, and of any kinds, that are added: the
-            least tried.
+            least tried, from families that no run has had yet if there are any.
         is_single: True if it has nothing but the least tried variant.  One fault then hits the
             same node again and again.
         length: The factor for the length of its runs.  Short runs find nodes that are stuck, since
@@ -138,7 +146,9 @@ _SERIAL: Final = {AT_ONCE: "1", AT_EVENTS: "no"}
 _OVERLAPPING: Final = {AT_ONCE: "2", AT_EVENTS: "no"}
 _AT_EVENTS: Final = {AT_ONCE: "2", AT_EVENTS: "yes"}
 _LONG_TIMEOUT: Final = {TIMEOUT: f"{LONG_TIMEOUT_MS}ms", CLIENTS: "pinned", RATE: "100"}
-_SINGLE_NODE: Final = {NODES: "1", RATE: "400"}  # Other nodes would make up for what one forgets.
+_FOLLOWING: Final = {CLIENTS: "leader"}  # Many systems refuse all calls at the other nodes.
+# Other nodes would make up for what one forgets.
+_SINGLE_NODE: Final = {**_FOLLOWING, NODES: "1", RATE: "400"}
 _CONTENDED: Final = {CLIENTS: "roaming", RATE: "400"}
 # At a low rate, most of the many clients are idle, and ready for a burst.
 _BURSTS: Final = {**_OVERLAPPING, **_LONG_TIMEOUT, RATE: "30"}
@@ -146,18 +156,36 @@ _BURSTS: Final = {**_OVERLAPPING, **_LONG_TIMEOUT, RATE: "30"}
 _TRANSFERS: Final = {**_OVERLAPPING, NODES: "3", RATE: "30", CLIENTS: "leader"}
 # A set shows every lost write, while a register may be overwritten before anybody reads it.
 _ROTATING: Final = {**_AT_EVENTS, AT_ONCE: "3", NODES: "3", RATE: "100", WORKLOAD: "set-full"}
+# Clients that wait long for a lost leader would be missing at its successor.
+_PRESSURE: Final = {**_OVERLAPPING, AT_LEADER: "yes", RATE: "100", TIMEOUT: DEFAULT}
+_pressing: Final = partial(
+    _FaultMix, first_turn=_SOONEST, keys=15, always=_PRESSURE, preferred=_FOLLOWING
+)
 _FAULT_MIXES: Final = (
     _FaultMix(9, ("partition",), first_turn=_FIRST, always=_SERIAL, preferred=_LONG_TIMEOUT),
     _FaultMix(7, ("power",), first_turn=_FIRST, always=_SERIAL, preferred=_SINGLE_NODE),
-    _FaultMix(35, ("partition:isolate",), first_turn=_SOON, length=0.5, keys=15, always=_BURSTS),
-    _FaultMix(
-        27, ("membership:transfer", "partition:isolate"), first_turn=_SOON, always=_TRANSFERS
+    _pressing(
+        50, ("partition:isolate", "partition:one-way", "pause", "membership:transfer"), extra=1
     ),
-    _FaultMix(27, ("kill:all", "kill"), first_turn=_SOON, length=1.5, always=_ROTATING),
+    _pressing(40, ("kill", "partition:isolate", "membership:transfer"), extra=2),
+    _pressing(30, ("kill", "kill:all", "power", "partition:isolate"), extra=2),
+    _pressing(15, ("disk", "disk:full", "partition:isolate"), extra=1, first_turn=_SOON),
+    _FaultMix(25, ("partition:isolate",), first_turn=_EARLY, length=0.5, keys=15, always=_BURSTS),
+    _FaultMix(
+        35, ("membership:transfer", "partition:isolate"), first_turn=_EARLY, always=_TRANSFERS
+    ),
+    _FaultMix(
+        35,
+        ("kill:all", "kill"),
+        first_turn=_SOONEST,
+        length=1.5,
+        always=_ROTATING,
+        preferred=_FOLLOWING,
+    ),
     _FaultMix(6, first_turn=_EARLY, length=0.5, keys=2, always=_SERIAL, preferred=_CONTENDED),
-    _FaultMix(5.8, ("kill:all",), first_turn=_EARLY, always=_SERIAL),
-    _FaultMix(5.1, ("clock:skew", "clock"), first_turn=_EARLY, always=_SERIAL),
-    _FaultMix(5.6, ("partition", "kill", "pause"), first_turn=_NEXT, always=_OVERLAPPING),
+    _FaultMix(5.1, ("clock:skew", "clock"), first_turn=_SOON, always=_SERIAL, preferred=_FOLLOWING),
+    _FaultMix(5.8, ("kill:all",), first_turn=_NEXT, always=_SERIAL),
+    _FaultMix(5.6, ("partition", "kill", "pause"), always=_OVERLAPPING),
     _FaultMix(5.5, ("membership",), first_turn=_NEXT, custom_count=3, always=_SERIAL),
     _FaultMix(5.2, ("crash",), first_turn=_NEXT, always=_SERIAL, preferred=_SINGLE_NODE),
     _FaultMix(8, ("partition:slow", "pause", "membership:transfer"), keys=15, always=_BURSTS),
@@ -176,11 +204,11 @@ _FAULT_MIXES: Final = (
     _FaultMix(2.8, ("membership", "membership:storm", "partition"), preferred=_OVERLAPPING),
     _FaultMix(2.5, extra=1, always=_SERIAL),
     # Only these runs get past a system's first version.
-    _FaultMix(30, ("upgrade", "partition"), first_turn=_FIRST, preferred=_SERIAL),
-    _FaultMix(29, ("upgrade:rolling",), first_turn=_FIRST, always=_SERIAL, preferred={NODES: "3"}),
-    _FaultMix(24, ("upgrade",), first_turn=_EARLY, extra=1),
-    _FaultMix(16, ("upgrade", "kill", "power"), first_turn=_EARLY, preferred=_SERIAL),
-    _FaultMix(12, ("upgrade:back", "partition"), first_turn=_NEXT, preferred=_SERIAL),
+    _FaultMix(80, ("upgrade", "partition"), first_turn=_FIRST, preferred=_SERIAL),
+    _FaultMix(78, ("upgrade:rolling",), first_turn=_FIRST, always=_SERIAL, preferred={NODES: "3"}),
+    _FaultMix(64, ("upgrade",), first_turn=_EARLY, extra=1),
+    _FaultMix(43, ("upgrade", "kill", "power"), first_turn=_EARLY, preferred=_SERIAL),
+    _FaultMix(32, ("upgrade:back", "partition"), first_turn=_NEXT, preferred=_SERIAL),
 )
 
 
@@ -237,8 +265,8 @@ def to_raw_options(fixed: Mapping[str, Any], sampled: Mapping[str, str]) -> dict
             lists["option"] += [] if text == "pinned" else [f"{name}={text}"]
         elif name in (WORKLOAD, FAULTS, TIMEOUT):
             scalars[name] = text
-        elif (name, text) not in _SERIAL.items():
-            scalars[name] = True if name == AT_EVENTS else int(text)
+        elif (name, text) not in (*_SERIAL.items(), (AT_LEADER, "no")):
+            scalars[name] = True if name in (AT_EVENTS, AT_LEADER) else int(text)
     if fault_time := fixed.get("fault_time"):
         needed_s = math.ceil(parse_fault_time(fault_time)[1] + FAULT_MARGIN_S)
         scalars[TIME] = max(scalars.get(TIME, 0), needed_s)
@@ -268,6 +296,8 @@ class _Sampler:
         self._due = [rng.uniform(*mix.first_turn) for mix in self._mixes]
         """The position, counted in runs, at which the next turn of each mix is due."""
         self._mix_counts: Counter[int] = Counter()
+        self._had_variants: dict[int | None, bool] = {None: False}
+        """Whether the last run of each mix, and the last one of all, had variants of settings."""
         self._single_counts: Counter[str] = Counter()
         self._value_counts: Counter[OptionValue] = Counter()
         self._pair_counts: Counter[tuple[OptionValue, OptionValue]] = Counter()
@@ -291,10 +321,19 @@ class _Sampler:
         chosen = [(FAULTS, self._choices.listed_as(kind)) for kind in kinds or [NO_FAULTS]]
         if WORKLOAD not in values:  # A variant must suit the user's workload, too.
             chosen.append((WORKLOAD, self._choices.fixed[WORKLOAD]))
-        preferred = {**({} if turn % 2 else mix.preferred), **mix.always}
+        preferred = {AT_LEADER: "no"} if FAULTS in values else {}
+        preferred |= {**({} if turn % 2 else mix.preferred), **mix.always}
+        if preferred.get(TIMEOUT) == DEFAULT and TIMEOUT in values:
+            preferred[TIMEOUT] = values[TIMEOUT][-1]
+        has_variants = not self._had_variants.get(number, self._had_variants[None])
+        self._had_variants |= {number: has_variants, None: has_variants}
         sampled = {FAULTS: ",".join(kinds) or NO_FAULTS} if FAULTS in values else {}
         for name in (name for name in values if name != FAULTS):
-            wanted = [preferred[name]] if name in preferred else self._variants(name, mix, turn)
+            wanted = (
+                [preferred[name]]
+                if name in preferred
+                else self._settings(name, has_variants=has_variants)
+            )
             sampled[name] = self._least_covered(name, chosen, wanted)
             chosen.append((name, sampled[name]))
         self._value_counts.update(chosen)
@@ -303,19 +342,21 @@ class _Sampler:
         sampled[TIME] = str(math.ceil(min(time_s, (self._choices.budget_s or math.inf) / 2)))
         if mix.always is _BURSTS and self._choices.burst_clients:
             sampled[CONCURRENCY] = str(self._choices.burst_clients)
+        elif mix.always is _PRESSURE and AT_LEADER in values and self._choices.burst_clients:
+            sampled[CONCURRENCY] = str(min(self._choices.burst_clients, PRESSURE_CLIENTS))
         if mix.keys and dict(chosen)[WORKLOAD] in self._choices.contended:
             sampled[KEYS] = str(mix.keys)
         return sampled
 
-    def _variants(self, name: str, mix: _FaultMix, turn: int) -> list[str]:
-        """Return the variants of a setting if this turn of ``mix`` shall have one of them.
+    def _settings(self, name: str, *, has_variants: bool) -> list[str]:
+        """Return the variants of a setting, or else its default.
 
-        A variant makes rare code run often, such as that for snapshots, and most bugs need a fault
-        to hit that code.  Every third turn, and the mixes without fixed kinds, try the defaults.
+        The two take turns.  A variant makes rare code run often, such as that for snapshots, but
+        it can also hide a bug: a snapshot overwrites a replica that has diverged.
         """
-        is_wanted = mix.kinds and turn % 3 < 2 and not self._choices.has_pool
-        texts = self._choices.values[name] if is_wanted and name in self._choices.tuning else ()
-        return [text for text in texts if text != DEFAULT]
+        takes_turns = name in self._choices.tuning and not self._choices.has_pool
+        texts = self._choices.values[name] if takes_turns else ()
+        return [text for text in texts if (text != DEFAULT) == has_variants]
 
     def _choose_kinds(self, mix: _FaultMix) -> list[str]:
         known = self._choices.kinds
@@ -334,7 +375,15 @@ class _Sampler:
             others = [
                 it for it in known if not (is_default_variant(it) and without_variant(it) in known)
             ]
-        return kinds + self._least_tried((it for it in others if it not in kinds), mix.extra)
+        others = self._least_tried((it for it in others if it not in kinds), len(others))
+        others.sort(key=lambda it: self._choices.has_pool or not self._is_missing_family(it))
+        return kinds + others[: mix.extra]
+
+    def _is_missing_family(self, kind: str) -> bool:
+        """Return whether ``kind`` is a whole family that no run had, and no early mix brings."""
+        early = (it for mix in self._mixes if mix.first_turn <= _EARLY for it in mix.kinds)
+        is_untried = kind in KINDS and not self._value_counts[FAULTS, kind]
+        return is_untried and kind not in map(without_variant, early)
 
     def _least_tried(self, kinds: Iterable[str], count: int) -> list[str]:
         return sorted(kinds, key=lambda it: self._value_counts[FAULTS, it] + self._rng.random())[

@@ -34,7 +34,7 @@ from hearsay.nemesis import schedule as schedules
 from hearsay.nemesis.errors import NeedsHosts, ProxyUnavailable
 from hearsay.nemesis.schedule import Schedule
 from hearsay.planning.driver_setup import actual_schedule, make_driver
-from hearsay.planning.faults import describe_omitted_faults, scale_of
+from hearsay.planning.faults import PRESSURE_CLIENTS, describe_omitted_faults, scale_of
 from hearsay.planning.journal_header import journal_header
 from hearsay.planning.resolve import RunSpec
 from hearsay.planning.system_file import system_directory, with_network
@@ -118,9 +118,8 @@ async def run_live(
         grace_ms=system.clients.grace_ms,
         interleaves_transactions=system.clients.interleaves_transactions,
         serving_nodes_min=system.serving_nodes_min or 0,
-        is_burst=options.concurrency
-        == system.campaign.clients_max
-        > OPTIONS["concurrency"].default,
+        is_burst=(options.at_leader and options.concurrency == PRESSURE_CLIENTS)
+        or options.concurrency == system.campaign.clients_max > OPTIONS["concurrency"].default,
     )
     header = journal_header(
         options,

@@ -29,6 +29,9 @@ from hearsay.runs.store import RunDirectory
 ALL_FAULTS_CONCURRENCY: Final = 3
 """The default limit on simultaneous faults with ``--faults all``."""
 
+PRESSURE_CLIENTS: Final = 30
+"""A campaign presses on the leader with this many clients; more swamp ZooKeeper with sessions."""
+
 FAULT_MARGIN_S: Final = (
     FaultTiming().first_ns + FaultTiming().recovery_ns + FaultTiming().tail_ns
 ) / 1e9
@@ -55,6 +58,10 @@ def plan_faults(
     nodes = node_names(options)
     if options.failover_time_s and (options.schedule or options.fault_time):
         raise BadOption("--failover-time", "it cannot be combined with --schedule or --fault-time")
+    if options.at_leader and (options.schedule or options.fault_time or options.at_events):
+        raise BadOption(
+            "--at-leader", "it cannot be combined with --schedule, --fault-time or --at-events"
+        )
     if options.schedule is not None:
         if options.fault_time is not None:
             raise BadOption("--fault-time", "it cannot be combined with --schedule")
@@ -82,6 +89,7 @@ def plan_faults(
             leader_first=leader_first,
             at_once=at_once,
             at_events=options.at_events,
+            at_leader=options.at_leader,
             catalogue=catalogue,
             parameters_rng=derive_rng(options.seed, "fault parameters"),
         )

@@ -212,6 +212,14 @@ class RunOptions(Struct, frozen=True, kw_only=True):
             group=FAULTS,
         ),
     ] = False
+    at_leader: Annotated[
+        bool,
+        RunOption(
+            help="Force one change of the leader after another, with short faults.",
+            group=FAULTS,
+            only_live=True,
+        ),
+    ] = False
     fault_time: Annotated[
         str | None,
         RunOption(

@@ -38,6 +38,7 @@ def options_of(original: RunOptions, candidate: Candidate) -> RunOptions:
         faults=tuple(dict.fromkeys(kind_of(step.fault) for step in candidate.steps)),
         at_once=None,
         at_events=False,
+        at_leader=False,
         fault_time=None,
         failover_time_s=None,
         schedule=None,

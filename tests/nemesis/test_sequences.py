@@ -130,6 +130,30 @@ def test_a_fault_of_the_system_is_undone_after_those_that_stop_its_node() -> Non
     assert min(margins_ns) >= 0
 
 
+@given(
+    st.integers(),
+    st.sets(st.sampled_from(list(FAULT_KINDS)), max_size=4),
+    st.sampled_from((0.2, 1)),
+)
+def test_pressure_on_the_leader_has_only_the_kinds_that_were_named(
+    seed: int, kinds: set[str], scale: float
+) -> None:
+    steps = planned(seed, *kinds, nodes=SAMPLE_NODES, at_leader=True, scale=scale)
+    names = {name for kind in kinds for name in names_in(LIVE.templates(kind, SAMPLE_NODES))}
+    assert {kind_of(step.fault) for step in steps} <= names
+
+
+@pytest.mark.parametrize("at_once", [1, 2])
+def test_pressure_awaits_many_failovers_and_still_tries_the_other_kinds(at_once: int) -> None:
+    kinds = ("partition:isolate", "pause", "kill", "disk:full", "membership:transfer")
+    usual, pressed = (planned(1, *kinds, at_once=at_once, at_leader=it) for it in (False, True))
+    strikes = (Isolate(Leader()), Pause(Leader()), Kill(Leader()))
+    few, many = (sum(it.holds and it.fault in strikes for it in each) for each in (usual, pressed))
+    assert many > 3 * few
+    assert {kind_of(step.fault) for step in pressed[:20]} == {*kinds}
+    assert max(1 + len(active_at(step, pressed)) for step in pressed) == at_once
+
+
 class Replicas(FakeSystem):
     def indexes(self) -> dict[NodeId, int]:
         return {N0: 1, N1: 9, N2: 5}

@@ -27,7 +27,7 @@ from hearsay.campaign.task import Task
 from hearsay.histories.cluster.event import FaultBegan, FaultEnded
 from hearsay.histories.notation_parser import parse_history
 from hearsay.lab.cluster.tuning import LIVE_VALUES
-from hearsay.nemesis.kinds import FAULT_KINDS
+from hearsay.nemesis.kinds import FAULT_KINDS, KINDS, without_variant
 from hearsay.planning.resolve import resolve
 from hearsay.runs.store import RunStore
 from hearsay.web.campaign_page import render_campaign_page
@@ -106,6 +106,7 @@ def first_runs(seed: int, count: int) -> list[dict[str, str]]:
         fixed={"workload": "register"},
         values={
             "faults": ("none", *FAULT_KINDS),
+            "at_leader": ("no", "yes"),
             "set small": ("yes", DEFAULT),
             "set weak": ("yes", DEFAULT),
         },
@@ -116,7 +117,7 @@ def first_runs(seed: int, count: int) -> list[dict[str, str]]:
 
 
 def test_the_seed_orders_the_mixes_and_those_for_rare_bugs_come_soon() -> None:
-    orders = {tuple(run["faults"] for run in first_runs(seed, 8)) for seed in range(10)}
+    orders = {tuple(run["faults"] for run in first_runs(seed, 11)) for seed in range(10)}
     assert len(orders) == 10
     for order in orders:
         assert {*order[:2]} == {"partition", "power"}
@@ -128,12 +129,20 @@ def test_the_seed_orders_the_mixes_and_those_for_rare_bugs_come_soon() -> None:
 
 
 @pytest.mark.parametrize("seed", range(3))
-def test_a_mix_has_the_variants_from_its_first_turn_and_the_defaults_are_tried_too(
-    seed: int,
-) -> None:
+def test_the_first_runs_press_on_the_leader_and_try_every_family(seed: int) -> None:
     runs = first_runs(seed, 10)
-    assert {run["set small"] for run in runs if run["faults"] != "none"} == {"yes"}
-    assert {run["set small"] for run in runs if run["faults"] == "none"} == {DEFAULT}
+    assert sum(run["at_leader"] == "yes" for run in runs) >= 3
+    families = {without_variant(kind) for run in runs for kind in run["faults"].split(",")}
+    assert families >= {*KINDS} - {"upgrade"}
+    assert {run["faults"] for run in runs} != {run["faults"] for run in first_runs(seed + 1, 10)}
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_variants_and_defaults_take_turns_overall_and_in_each_mix(seed: int) -> None:
+    runs = first_runs(seed, 30)
+    assert [run["set small"] for run in runs[:6]] == ["yes", DEFAULT] * 3
+    rotations = [run["set small"] for run in runs if run["faults"] == "kill:all,kill"]
+    assert {*rotations[:2]} == {"yes", DEFAULT}
     assert {run["set weak"] for run in runs if run["faults"] != "none"} == {"yes", DEFAULT}
 
 
