@@ -172,10 +172,10 @@ _FAULT_MIXES: Final = (
     _pressing(15, ("disk", "disk:full", "partition:isolate"), extra=1, first_turn=_SOON),
     _FaultMix(25, ("partition:isolate",), first_turn=_EARLY, length=0.5, keys=15, always=_BURSTS),
     _FaultMix(
-        35, ("membership:transfer", "partition:isolate"), first_turn=_EARLY, always=_TRANSFERS
+        60, ("membership:transfer", "partition:isolate"), first_turn=_EARLY, always=_TRANSFERS
     ),
     _FaultMix(
-        35,
+        50,
         ("kill:all", "kill"),
         first_turn=_SOONEST,
         length=1.5,
@@ -204,10 +204,10 @@ _FAULT_MIXES: Final = (
     _FaultMix(2.8, ("membership", "membership:storm", "partition"), preferred=_OVERLAPPING),
     _FaultMix(2.5, extra=1, always=_SERIAL),
     # Only these runs get past a system's first version.
-    _FaultMix(80, ("upgrade", "partition"), first_turn=_FIRST, preferred=_SERIAL),
-    _FaultMix(78, ("upgrade:rolling",), first_turn=_FIRST, always=_SERIAL, preferred={NODES: "3"}),
-    _FaultMix(64, ("upgrade",), first_turn=_EARLY, extra=1),
-    _FaultMix(43, ("upgrade", "kill", "power"), first_turn=_EARLY, preferred=_SERIAL),
+    _FaultMix(95, ("upgrade", "partition"), first_turn=_FIRST, preferred=_SERIAL),
+    _FaultMix(92, ("upgrade:rolling",), first_turn=_FIRST, always=_SERIAL, preferred={NODES: "3"}),
+    _FaultMix(76, ("upgrade",), first_turn=_EARLY, extra=1),
+    _FaultMix(50, ("upgrade", "kill", "power"), first_turn=_EARLY, preferred=_SERIAL),
     _FaultMix(32, ("upgrade:back", "partition"), first_turn=_NEXT, preferred=_SERIAL),
 )
 

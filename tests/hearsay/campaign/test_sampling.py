@@ -89,7 +89,9 @@ def test_the_first_runs_cover_what_matters_and_all_can_be_made(tmp_path: Path) -
     assert values(first, "at_events") == {None, True}
     assert values(first, "operation_timeout_ms") == {1000, 8000}
     assert values(first, "nodes") >= {1, 3}
-    assert {"clients": "roaming"} in [task.given_options.get("workload_options") for task in first]
+    assert "roaming" in [
+        it.given_options.get("workload_options", {}).get("clients") for it in first
+    ]
     assert kinds(first[:2]) == {"partition", "power"}
     assert any("batch_size" not in task.given_options.get("settings", {}) for task in first)
     assert any("weak" in task.given_options.get("settings", {}) for task in tasks)
