@@ -137,7 +137,8 @@ class MongoDB(Replicated, Reconfigurable):
     promises = "strong-snapshot-isolation"  # For a single document, that is linearizability.
     files = Files(targets=("journal/WiredTigerLog.*",))
     # The severity "fatal", since and before version 4.4.
-    logs = Logs(alarms=('"s":"F"', r"^\S+ F "))
+    # Other fatal lines are right on a full disk, and the crash that follows them is seen anyway.
+    logs = Logs(alarms=("Invariant failure",))
 
     w: str = "majority"
     reads: Literal["linearizable", "majority", "local"] = "linearizable"
