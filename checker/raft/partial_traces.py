@@ -95,13 +95,13 @@ def record_partial_traces(
 
 
 def _leader_terms(traces: Mapping[str, Sequence[PartialEvent]]) -> list[int] | None:
-    """Return the terms that had a leader, in order; ``None`` if some node would not have said."""
+    """Return the terms that had a leader, in order; ``None`` if a node may not record its own."""
     terms: set[int] = set()
     for events in traces.values():
-        telling = [it for it in events if it.type in ("role_changed", "appended") and it.term]
-        if not telling:
+        evidence = [it for it in events if it.type in ("role_changed", "appended") and it.term]
+        if not evidence:
             return None
-        terms |= {it.term or 0 for it in telling if it.role in (None, LEADER)}
+        terms |= {it.term or 0 for it in evidence if it.role in (None, LEADER)}
     return sorted(terms)
 
 
