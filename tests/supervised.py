@@ -59,7 +59,7 @@ def supervised(directory: Path, *handlers: Handler, before: str = "") -> Iterato
     with closing(Supervisor("n0", handlers, failures.append)) as supervisor:
         arguments = (str(ROOT), str(supervisor.channel), supervisor.filter.hex(), before)
         with subprocess.Popen(
-            (sys.executable, "-S", "-c", _PROGRAM, *arguments),
+            (sys.executable, "-c", _PROGRAM, *arguments),
             cwd=directory,
             pass_fds=[supervisor.channel],
             stdin=subprocess.PIPE,

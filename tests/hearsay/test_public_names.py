@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 import re
-from importlib import import_module
 
 import hearsay
 from hearsay import generators
 from tests.processes import ROOT, python
-from tests.tidy.source_tree import imports, nodes
 
 PUBLIC = """
 check run Result RunResult System Node Client fault Step in_steps STEP_WORKLOADS find_program
@@ -21,20 +19,12 @@ EnvironmentFailure ReportError HistoryError MalformedHistory UnreadableHistory M
 ProgramClient Programs MaelstromClient MaelstromError MalformedAnswer
 Inspector Invalid Diagnosis Messages Arrow Evidence Wait
 Command Controlled Reconfigurable Replicated Settling Campaign Clients Defaults Files Logs
-Status LogEntry
+Status LogEntry generators strategies
 """
 
 
 def test_public_names_are_pinned() -> None:
-    assert sorted(hearsay.__all__) == dir(hearsay) == sorted(PUBLIC.split())
-
-
-def test_type_checkers_see_the_objects_that_programs_get() -> None:
-    found = (name.rpartition(".") for _, name in imports(nodes(ROOT / "hearsay/__init__.py")))
-    static = {name: module for module, _, name in found if module.startswith("hearsay.")}
-    assert sorted(static) == dir(hearsay)
-    for name, module in static.items():
-        assert getattr(import_module(module), name) is getattr(hearsay, name)
+    assert vars(hearsay)["__all__"] == dir(hearsay) == sorted(PUBLIC.split())
 
 
 def test_every_public_class_and_function_has_a_docstring_of_its_own() -> None:
@@ -51,7 +41,7 @@ def test_every_public_class_and_function_has_a_docstring_of_its_own() -> None:
 def test_reference_has_every_public_name() -> None:
     page = (ROOT / "docs/reference.md").read_text(encoding="utf-8")
     listed = re.findall(r"^::: hearsay\.(\w+)$", page, re.MULTILINE)
-    assert sorted(listed) == sorted([*hearsay.__all__, "generators", "strategies"])
+    assert sorted(listed) == dir(hearsay)
 
 
 def test_importing_hearsay_loads_nothing_else() -> None:

@@ -18,7 +18,7 @@ from tests.tidy.source_tree import ROOT, imports, module_name, nodes, parsed, py
 NEMESIS, RAFT = "hearsay.nemesis", "hearsay.system_under_test.gossip_raft"
 SIMULATION, TABLE = f"{RAFT}.simulation", "hearsay.runs.system_table"
 FOR_ALL = {"msgspec", *sys.stdlib_module_names}
-PUBLIC = {f"hearsay.{name}" for name in (*hearsay.__all__, "generators", "strategies")}
+PUBLIC = {f"hearsay.{name}" for name in dir(hearsay)}
 DRIVERS = {"duckdb", "grpc", "psycopg", "redis"}
 # The folders outside the package, which import-linter does not read.
 MAY_IMPORT = {
