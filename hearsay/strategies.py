@@ -20,7 +20,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from os import PathLike
-from pkgutil import resolve_name
 from typing import Any, Final
 
 from hypothesis import strategies as st
@@ -29,6 +28,7 @@ from msgspec.structs import replace
 from hearsay.base.errors import BadOption
 from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.library.run import live_options_of, simulated_options_of, user_objects
+from hearsay.library.simulator import simulator_of
 from hearsay.nemesis.errors import ImpossiblePlan
 from hearsay.nemesis.faults.process import Kill
 from hearsay.nemesis.kinds import FaultSeries, FaultTemplate, steps_of
@@ -38,7 +38,7 @@ from hearsay.planning.faults import fault_kinds, node_names, options_for_schedul
 from hearsay.planning.system_file import load_catalogue
 from hearsay.runs.options import RunOptions
 from hearsay.runs.parsing import validate_options
-from hearsay.runs.system_table import BUILT_IN, SYSTEMS
+from hearsay.runs.system_table import BUILT_IN
 from hearsay.system_under_test.system import System
 
 __all__ = ["schedules"]
@@ -73,7 +73,7 @@ def schedules(
     objects = user_objects(system, options.get("workload"))
     if simulated:
         run_options = RunOptions(**{"seed": 0, **simulated_options_of(system, options, objects)})
-        catalogue = resolve_name(SYSTEMS[BUILT_IN].simulated_faults)
+        catalogue = simulator_of(BUILT_IN).faults
     else:
         # Not ``resolve``: the default workload need not fit the system, as runs may name another.
         run_options = live_options_of(system, options, objects)

@@ -2,15 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from contextlib import AbstractContextManager, nullcontext
-from pkgutil import resolve_name
-from typing import TYPE_CHECKING, NamedTuple, Protocol
+from typing import TYPE_CHECKING, NamedTuple, Protocol, cast
 
-from hearsay.base.errors import BadInput
-from hearsay.checker.verdict import Verdict
+from hearsay.library.simulator import Simulator, can_simulate, simulator_of
 from hearsay.runs.store import RunDirectory, RunStore
-from hearsay.runs.system_table import BUILT_IN, SYSTEMS
+from hearsay.runs.system_table import BUILT_IN
 
 if TYPE_CHECKING:
     from hearsay.campaign.jobs import ShrinkJob, WorkerSettings
@@ -31,8 +28,8 @@ class ShrunkRun(NamedTuple):
     trials: int = 1
 
 
-class Simulator(Protocol):
-    """Runs a system in virtual time, where the same seed gives the same run."""
+class CampaignSimulator(Simulator, Protocol):
+    """The methods with which a simulator does the tasks and jobs of a campaign."""
 
     def validate(self, task: Task) -> None:
         """Raise ``BadInput`` if an option of a simulated run is wrong."""
@@ -52,24 +49,12 @@ class Simulator(Protocol):
     def shrink(self, settings: WorkerSettings, job: ShrinkJob) -> ShrunkRun | str:
         """Shrink a failed run, live or simulated, and store the result; or say why not."""
 
-    def run_mutant(self, bug: str, seed: int, check_seconds: float) -> Mapping[str, Verdict]:
-        """Return the verdicts on a random run with a planted ``bug``."""
-
 
 def has_simulator(task: Task) -> bool:
-    entry = SYSTEMS.get(task.given_options.get("system", BUILT_IN))
-    return entry is not None and bool(entry.simulator) and not task.is_deterministic
+    return can_simulate(task.given_options.get("system", BUILT_IN)) and not task.is_deterministic
 
 
-def simulator_for(task: Task) -> Simulator:
+def simulator_for(task: Task) -> CampaignSimulator:
     """Return the simulator of the task's system; raise ``BadInput`` if it has none."""
-    return simulator_of(task.given_options.get("system", BUILT_IN) if task.live else BUILT_IN)
-
-
-def simulator_of(system: str) -> Simulator:
-    """Return the simulator of ``system``; raise ``BadInput`` if it has none."""
-    entry = SYSTEMS.get(system)
-    if entry is None or not entry.simulator:
-        raise BadInput(f"this run tested {system}, but only the built-in cluster can be simulated")
-    simulator: Simulator = resolve_name(entry.simulator)()
-    return simulator
+    system = task.given_options.get("system", BUILT_IN) if task.live else BUILT_IN
+    return cast("CampaignSimulator", simulator_of(system))

@@ -1,4 +1,4 @@
-"""The simulator of the built-in cluster, as campaigns and ``hearsay.run`` use it."""
+"""The simulator of the built-in cluster, as commands, campaigns and ``hearsay.run`` use it."""
 
 from __future__ import annotations
 
@@ -11,14 +11,17 @@ from typing import Final
 
 from hearsay.base.wall_clock import deadline_after
 from hearsay.campaign.jobs import ShrinkJob, WorkerSettings
-from hearsay.campaign.simulator import ShrunkRun, Simulator
+from hearsay.campaign.simulator import CampaignSimulator, ShrunkRun
 from hearsay.campaign.task import Task
 from hearsay.checker.base import Budget
 from hearsay.checker.signature import signatures
 from hearsay.checker.verdict import Verdict
 from hearsay.histories.cluster.event import FaultBegan
+from hearsay.lab.cli.replay import debug_simulated, replay_simulated, simulate_future
+from hearsay.lab.cli.shrink import shrink_simulated
 from hearsay.lab.exploration.explorers import explorer_of
 from hearsay.lab.exploration.swarm import sample_plan
+from hearsay.lab.faults import SIMULATED_FAULTS
 from hearsay.lab.shrinking.from_live_run import plan_from_live_run, reseeded_plans
 from hearsay.lab.shrinking.regression import (
     Regression,
@@ -39,8 +42,14 @@ SIMILAR_RUNS_MAX: Final = 10
 """To be shrunk, a live failure must be reproduced in simulation; this limits the attempts."""
 
 
-class RaftSimulator(Simulator):
+class RaftSimulator(CampaignSimulator):
     """Simulates the built-in cluster; options that a task leaves open are sampled from its seed."""
+
+    faults = SIMULATED_FAULTS
+    run_future = staticmethod(simulate_future)
+    replay = staticmethod(replay_simulated)
+    debug = staticmethod(debug_simulated)
+    shrink_run = staticmethod(shrink_simulated)
 
     def validate(self, task: Task) -> None:
         _plan(task)
@@ -86,12 +95,12 @@ class RaftSimulator(Simulator):
     def run_mutant(self, bug: str, seed: int, check_seconds: float) -> Mapping[str, Verdict]:
         return simulate(sample_plan(seed, {"bug": bug})).verdicts(_budget(check_seconds))
 
-
-def run_seed(store: RunStore, given: GivenOptions, objects: UserObjects, seed: int) -> RunResult:
-    """Simulate and check one run outside a campaign; store it unless it is valid."""
-    task = Task(number=0, live=False, seed=seed, given_options=dict(given))
-    simulated = simulate(sample_plan(seed, given, objects=objects))
-    return analyze_simulated(store, simulated, task.command(), check_seconds=CHECK_SECONDS)
+    def run_seed(
+        self, store: RunStore, given: GivenOptions, objects: UserObjects, seed: int
+    ) -> RunResult:
+        task = Task(number=0, live=False, seed=seed, given_options=dict(given))
+        simulated = simulate(sample_plan(seed, given, objects=objects))
+        return analyze_simulated(store, simulated, task.command(), check_seconds=CHECK_SECONDS)
 
 
 def _plan(task: Task) -> Plan:

@@ -7,7 +7,6 @@ from contextlib import contextmanager
 from functools import partial
 from itertools import takewhile, zip_longest
 from pathlib import Path
-from pkgutil import resolve_name
 
 import msgspec
 from msgspec import structs
@@ -21,13 +20,13 @@ from hearsay.histories.journal import encode_event, read_journal
 from hearsay.library.run import make_run
 from hearsay.library.run_result import RunResult
 from hearsay.library.shrink import scratch_dir
+from hearsay.library.simulator import can_simulate, simulator_of
 from hearsay.live.deterministic import read_machine
 from hearsay.live.replay_diff import journal_lag_ns
 from hearsay.planning.resolve import resolve
 from hearsay.runs.options import RunOptions
 from hearsay.runs.pool import Pool
 from hearsay.runs.store import RunDirectory, RunStore
-from hearsay.runs.system_table import SYSTEMS
 from hearsay.shrinking.bisection import Bisection, BranchPoint, FutureOutcome, outcome_of
 from hearsay.shrinking.target_failure import main_phase_start_ns
 
@@ -46,21 +45,20 @@ class Futures:
         self.original = original
         record = original.read_record()
         self._options = record.options
-        entry = SYSTEMS.get(record.options.system)
-        simulate = entry.future if entry else ""
+        system = record.options.system
         interrupt_ns = None
         if record.options.deterministic and not record.is_simulated:
             self._make = _deterministic_future
             self._lag_ns = journal_lag_ns(original)
             interrupt_ns = read_machine(original).interrupt_ns
-        elif record.is_simulated and simulate:
-            self._make = resolve_name(simulate)
+        elif record.is_simulated and can_simulate(system):
+            self._make = simulator_of(system).run_future
             self._lag_ns = 0
         else:
             similar = f", or simulate it: {original.command('replay', '--simulated')}"
             raise BadInput(
                 f"{original.path} is a live run, so it cannot be replayed up to a given time;"
-                f" repeat it with --deterministic{similar if simulate else ''}"
+                f" repeat it with --deterministic{similar if can_simulate(system) else ''}"
             )
         events = read_journal(original.journal).events
         self._events = [it for it in events if not isinstance(it, JournalHeader)]

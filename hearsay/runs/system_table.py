@@ -21,20 +21,12 @@ BUILT_IN: Final = "gossip-raft"
 class SystemEntry:
     """Where the parts of a system are found.
 
+    Each part has its own import path, because a command that needs one must not wait for the rest.
+
     Attributes:
         module: The module whose variable ``system`` is the ``System``.
         inspector: Its ``System.inspector``, as "MODULE:NAME" like the following ones.
-        simulator: Its ``campaign.simulator.Simulator``.
-        simulate: A function that makes one simulated run for ``hearsay.run``, from a store, the
-            given options, the ``UserObjects`` and a seed.
-        simulated_faults: The ``Catalogue`` of the faults that its simulator injects.
-        shrinker: A function that does the work of ``hearsay shrink`` in its simulator, and returns
-            the exit code; or ``None`` if the failure does not show there.
-        replay: A function that does the work of ``hearsay replay`` in its simulator, and returns
-            the exit code.
-        debugger: A function that does the work of ``hearsay replay --pdb`` for a stored run.
-        future: A function that simulates a future of a run, from a store, the original, the
-            future's options and its command, and returns the ``RunResult``.
+        simulator: The class of its ``library.simulator.Simulator``.
         bugs: The bugs that ``--bug`` can plant in it: a ``Bug`` by name.
         commands: A ``typer.Typer`` with its commands.  ``--help`` loads it, so it must be light.
         needs_proxies: True if it cannot run with ``--network hosts``.
@@ -45,12 +37,6 @@ class SystemEntry:
     module: str
     inspector: str = ""
     simulator: str = ""
-    simulate: str = ""
-    simulated_faults: str = ""
-    shrinker: str = ""
-    replay: str = ""
-    debugger: str = ""
-    future: str = ""
     bugs: str = ""
     commands: str = ""
     needs_proxies: bool = False
@@ -82,12 +68,6 @@ SYSTEMS: Final[Mapping[str, SystemEntry]] = {
         module="hearsay.lab.cluster.system",
         inspector="hearsay.lab.diagnosis.inspector:RaftInspector",
         simulator="hearsay.lab.simulator:RaftSimulator",
-        simulate="hearsay.lab.simulator:run_seed",
-        simulated_faults="hearsay.lab.faults:SIMULATED_FAULTS",
-        shrinker="hearsay.lab.cli.shrink:shrink_simulated",
-        replay="hearsay.lab.cli.replay:replay_simulated",
-        debugger="hearsay.lab.cli.replay:debug_simulated",
-        future="hearsay.lab.cli.replay:simulate_future",
         bugs="hearsay.system_under_test.gossip_raft.runtime.planted_bugs:BUGS",
         commands="hearsay.lab.cli.commands:app",
         needs_proxies=True,

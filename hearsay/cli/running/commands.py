@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import sys
 from pathlib import Path
-from pkgutil import resolve_name
 from typing import Annotated, Any, Literal
 
 import typer
@@ -26,7 +25,7 @@ from hearsay.cli.options import (
     with_system_argument,
 )
 from hearsay.runs.options import DEFAULT_STORE, ONLY_BUILT_IN, RUN
-from hearsay.runs.system_table import BUILT_IN, SYSTEMS
+from hearsay.runs.system_table import BUILT_IN
 
 app = typer.Typer(rich_markup_mode=None)
 
@@ -126,7 +125,8 @@ def shrink(
     press Ctrl-C, it keeps the smallest run so far. The built-in cluster is shrunk in its simulator,
     which is much faster, provided that the failure also happens there.
     """
-    from hearsay.cli.running.shrink import ShrinkOptions, shrink_run
+    from hearsay.cli.running.shrink import shrink_run
+    from hearsay.shrinking.options import ShrinkOptions
 
     options = ShrinkOptions(run=run, anomaly=anomaly, seconds=budget, runs=runs, jobs=jobs)
     raise typer.Exit(shrink_run(options, store, system))
@@ -357,6 +357,7 @@ def replay(
     from hearsay.cli.running.deterministic import replay_and_compare, replay_and_inspect
     from hearsay.cli.running.futures import run_futures
     from hearsay.cli.running.run import replay_live
+    from hearsay.library.simulator import simulator_of
     from hearsay.planning.system_file import code_overrides
     from hearsay.runs.project import resolve_for_rerun
     from hearsay.runs.store import RunStore
@@ -373,7 +374,7 @@ def replay(
             )
         if record.options.system != BUILT_IN:
             raise BadOption("--pdb", "it needs a simulated run of the built-in cluster")
-        raise typer.Exit(resolve_name(SYSTEMS[BUILT_IN].debugger)(first))
+        raise typer.Exit(simulator_of(BUILT_IN).debug(first))
     if simulated and until is not None:
         raise BadOption("--simulated", "it cannot be combined with --until")
     if command is not None and then is not None:
@@ -388,8 +389,9 @@ def replay(
         raise typer.Exit(replay_and_compare(first, store))
     if not simulated and not record.is_simulated:
         raise typer.Exit(replay_live(first, store).exit_code)
-    replay_simulated = resolve_name(SYSTEMS[BUILT_IN].replay)
-    raise typer.Exit(replay_simulated(first, store, arguments, simulated_flag=simulated))
+    raise typer.Exit(
+        simulator_of(BUILT_IN).replay(first, store, arguments, simulated_flag=simulated)
+    )
 
 
 @app.command(epilog=EPILOG, rich_help_panel=YOUR_SYSTEM)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from pathlib import Path
-from pkgutil import resolve_name
 
 from rich.console import Console
 
@@ -17,22 +16,12 @@ from hearsay.cli.signals import interrupted_once
 from hearsay.cli.terminal import Terminal
 from hearsay.histories.formatting import format_count
 from hearsay.library.shrink import DEFAULT_BUDGET_S, ShrinkResult, shrink_live
+from hearsay.library.simulator import can_simulate, simulator_of
 from hearsay.planning.system_file import code_overrides
 from hearsay.runs.project import resolve_for_rerun
 from hearsay.runs.store import RunStore
-from hearsay.runs.system_table import SYSTEMS
+from hearsay.shrinking.options import ShrinkOptions
 from hearsay.shrinking.reproduction import describe_size
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class ShrinkOptions:
-    """The options of ``hearsay shrink`` as they were typed."""
-
-    run: str
-    anomaly: str | None
-    seconds: float | None
-    runs: int
-    jobs: int
 
 
 def shrink_run(shrink_options: ShrinkOptions, store: Path, system: str | None) -> ExitCode:
@@ -43,12 +32,9 @@ def shrink_run(shrink_options: ShrinkOptions, store: Path, system: str | None) -
     original = runs.find(shrink_options.run)
     original = resolve_for_rerun(original, code_overrides(system, original))
     options = original.read_record().options
-    entry = SYSTEMS.get(options.system)
     with interrupted_once():
-        if entry is not None and entry.shrinker and not options.deterministic:
-            code: ExitCode | None = resolve_name(entry.shrinker)(
-                runs, original, shrink_options, console
-            )
+        if can_simulate(options.system) and not options.deterministic:
+            code = simulator_of(options.system).shrink_run(runs, original, shrink_options)
             if code is not None:
                 return code
         seconds = shrink_options.seconds or DEFAULT_BUDGET_S

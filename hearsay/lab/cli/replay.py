@@ -15,12 +15,11 @@ from hearsay.base.wall_clock import deadline_after
 from hearsay.checker.base import Budget
 from hearsay.cli.run_summary import print_run_summary
 from hearsay.cli.terminal import Terminal
-from hearsay.lab.cli.simulate import CHECK_SECONDS
 from hearsay.lab.diagnosis.steps import debug, find_step
 from hearsay.lab.shrinking.from_live_run import plan_from_live_run
 from hearsay.lab.simulated.plan import Plan, read_plan
 from hearsay.lab.simulated.run import simulate
-from hearsay.lab.simulated.store import analyze_simulated, write_run
+from hearsay.lab.simulated.store import CHECK_SECONDS, analyze_simulated, write_run
 from hearsay.library.run_result import RunResult, analyze_run
 from hearsay.runs.options import RunOptions
 from hearsay.runs.provenance import new_record

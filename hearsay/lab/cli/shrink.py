@@ -17,9 +17,8 @@ from hearsay.checker.base import Budget
 from hearsay.checker.signature import Signature
 from hearsay.checker.verdict import Verdict
 from hearsay.cli.run_summary import print_run_summary
-from hearsay.cli.running.shrink import ShrinkOptions
+from hearsay.cli.terminal import Terminal
 from hearsay.histories.formatting import format_count
-from hearsay.lab.cli.simulate import CHECK_SECONDS
 from hearsay.lab.shrinking.from_live_run import plan_from_live_run, reseeded_plans
 from hearsay.lab.shrinking.regression import (
     MEASURING_SHARE,
@@ -31,8 +30,10 @@ from hearsay.lab.shrinking.regression import (
 from hearsay.lab.shrinking.shrink import BudgetExhausted, Shrinker, count_steps, failures_in
 from hearsay.lab.simulated.plan import Plan, read_plan
 from hearsay.lab.simulated.run import simulate
+from hearsay.lab.simulated.store import CHECK_SECONDS
 from hearsay.runs.record import RunRecord
 from hearsay.runs.store import RunDirectory, RunStore
+from hearsay.shrinking.options import ShrinkOptions
 from hearsay.shrinking.target_failure import stored_verdicts, target_signatures
 
 TRIAL_CHECK_SECONDS: Final = 30.0
@@ -41,12 +42,13 @@ DEFAULT_BUDGET_S: Final = 120.0
 
 
 def shrink_simulated(
-    runs: RunStore, original: RunDirectory, options: ShrinkOptions, console: Console
+    runs: RunStore, original: RunDirectory, options: ShrinkOptions
 ) -> ExitCode | None:
     """Shrink a failing run and store the result; return the exit code of ``hearsay shrink``.
 
     Return ``None`` if ``original`` is a live run, and no similar simulated run fails like it.
     """
+    console = Terminal()
     record = original.read_record()
     seconds = options.seconds or DEFAULT_BUDGET_S
     is_out_of_time = cpu_deadline_after(seconds * (1 - MEASURING_SHARE))

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import Final
 
 from hearsay.base.errors import BadInput, BadOption
 from hearsay.base.exit_codes import ExitCode
@@ -14,10 +13,9 @@ from hearsay.cli.planted_bugs import describe_missed_bug
 from hearsay.cli.running.campaign import CampaignOptions, execute_campaign
 from hearsay.cli.running.campaign_output import print_summary
 from hearsay.cli.terminal import Terminal
+from hearsay.lab.simulated.store import CHECK_SECONDS
 from hearsay.report.text import COLOURS
 from hearsay.runs.limits import LIMITS, parse_seeds
-
-CHECK_SECONDS: Final = 60.0
 
 
 def run_seeds(

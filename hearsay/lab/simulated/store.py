@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from typing import Final
 
 from msgspec import structs
 
@@ -23,6 +24,9 @@ from hearsay.runs.provenance import new_record
 from hearsay.runs.record import RunRecord
 from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.runs.trace_digests import write_trace_digests
+
+CHECK_SECONDS: Final = 60.0
+"""The time that the commands give to the check of one simulated run."""
 
 
 def write_run(store: RunStore, record: RunRecord, simulated: SimulationResult) -> RunDirectory:

@@ -88,7 +88,6 @@ def test_table_names_every_bundled_system_and_only_what_exists() -> None:
     assert set(SYSTEMS) == {BUILT_IN, *(path.stem for path in bundled)}
     entry = SYSTEMS[BUILT_IN]
     assert all(map(resolve_name, (entry.inspector, entry.simulator, entry.bugs, entry.commands)))
-    assert all(map(resolve_name, (entry.replay, entry.future)))
 
 
 def test_reads_that_can_be_requested_are_those_of_the_built_in_cluster() -> None:
