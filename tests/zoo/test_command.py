@@ -47,10 +47,9 @@ def test_hunts_and_directed_schedules_are_counted() -> None:
     [
         (
             ("--explore", "luck"),
-            "--explore: 'luck' is not one of random, pct, alone, pairs, long, aged, branches,"
-            " resizes",
+            "--explore: 'luck' is not one of random, alone, pairs, long, aged, branches, resizes",
         ),
-        (("--explore", "pct", "--live"), "--explore: pct needs simulated runs; omit --live"),
+        (("--explore", "pairs", "--live"), "--explore: pairs needs simulated runs; omit --live"),
     ],
 )
 def test_an_explorer_that_would_change_nothing_is_refused(

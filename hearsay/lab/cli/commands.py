@@ -23,9 +23,9 @@ from hearsay.runs.options import DEFAULT_STORE, RUN
 ExploreOption = Annotated[
     str,
     typer.Option(
-        help="How to choose the runs: random; pct (random priorities for messages); or alone,"
-        " pairs or long, which try the faults systematically; or aged, branches or resizes, for"
-        " long logs, diverged logs and changing voters.",
+        help="How to choose the runs: random; alone, pairs or long, which try the faults"
+        " systematically; or aged, branches or resizes, for long logs, diverged logs and changing"
+        " voters.",
         autocompletion=completer_for("lab.exploration.explorers:EXPLORERS"),
         metavar="STRATEGY",
     ),

@@ -63,7 +63,7 @@ def guarantees_of(simulation: ClusterOptions | None) -> Guarantees:
 
 def _time_limits(simulation: ClusterOptions, node: NodeConfig) -> AvailabilityLimits | None:
     network, disk = simulation.network, simulation.disk
-    if simulation.rare or disk.hiccup or not network.link_noise.is_zero or network.priorities:
+    if simulation.rare or disk.hiccup or not network.link_noise.is_zero:
         return None  # Chance alone may delay nodes without any bound.
     if simulation.churn is not None:
         return None  # Leaders change, and refuse writes, without any fault.

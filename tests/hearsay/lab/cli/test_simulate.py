@@ -11,6 +11,7 @@ from typing import Final
 import pytest
 
 from hearsay.base.exit_codes import ExitCode
+from hearsay.lab.exploration.ordered import CASES
 from hearsay.lab.simulated.plan import read_plan
 from hearsay.runs.store import RunStore
 from tests.commands import command, hearsay, hearsay_here
@@ -74,15 +75,15 @@ def test_no_run_is_left_half_checked_when_enough_have_failed(tmp_path: Path) -> 
 
 @pytest.mark.full
 def test_seeds_form_a_campaign_whose_failures_can_be_repeated(tmp_path: Path) -> None:
-    options = (*FAILING, "--explore", "pct", "--store", tmp_path)
+    options = (*FAILING, "--explore", "alone", "--store", tmp_path)
     done = hearsay("simulate", "--seeds", "5", *options)
     assert done.returncode == ExitCode.INVALID, done
     assert done.stdout.startswith("This runs only the seed 5; --seeds 0..4 runs 5 seeds.")
     (page,) = tmp_path.glob("campaigns/simulate/*/summary.html")
     assert f"summary {page}" in done.stdout
     run = RunStore(tmp_path).find("latest-failed")
-    assert run.read_record().command.endswith(" --explore pct")
-    assert read_plan(run).simulation.network.priorities is not None
+    assert run.read_record().command.endswith(" --explore alone")
+    assert read_plan(run).options.faults == CASES[5]
 
 
 @pytest.mark.parametrize(
@@ -91,8 +92,7 @@ def test_seeds_form_a_campaign_whose_failures_can_be_repeated(tmp_path: Path) ->
         (("--seeds", "0..1000000"), "--seeds: '0..1000000' holds more than 1,000,000 seeds"),
         (
             ("--explore", "luck"),
-            "--explore: 'luck' is not one of random, pct, alone, pairs, long, aged, branches,"
-            " resizes",
+            "--explore: 'luck' is not one of random, alone, pairs, long, aged, branches, resizes",
         ),
     ],
 )

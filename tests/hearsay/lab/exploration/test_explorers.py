@@ -9,7 +9,7 @@ import pytest
 from hearsay.base.errors import BadInput
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Invalid
-from hearsay.lab.exploration.explorers import EXPLORERS, explorer_of, with_priorities
+from hearsay.lab.exploration.explorers import EXPLORERS, explorer_of
 from hearsay.lab.exploration.ordered import PAIRED
 from hearsay.lab.exploration.swarm import sample_plan
 from hearsay.lab.simulated.plan import read_plan
@@ -23,10 +23,8 @@ GIVEN = {"workload": "register", "time_s": 5.0, "rate_hz": 50.0}
 
 @pytest.mark.deep
 @pytest.mark.parametrize("seed", full_after(1, range(20)))
-def test_correct_nodes_bear_priorities_and_a_stored_run_can_be_run_again(
-    seed: int, tmp_path: Path
-) -> None:
-    last = simulate(with_priorities(seed, GIVEN))
+def test_correct_nodes_pass_and_a_stored_run_can_be_run_again(seed: int, tmp_path: Path) -> None:
+    last = simulate(sample_plan(seed, GIVEN))
     assert not isinstance(last.verdict(Budget()), Invalid)
     stored = read_plan(store_run(tmp_path, last))
     assert stored == last.plan
@@ -53,21 +51,6 @@ def test_a_stored_run_with_broken_simulation_options_is_bad_input(tmp_path: Path
         read_plan(run)
 
 
-@pytest.mark.deep
-def test_low_priorities_make_other_runs_and_end_with_the_faults() -> None:
-    plan = next(
-        plan
-        for plan in (with_priorities(seed, GIVEN) for seed in range(100))
-        if plan.simulation.network.priorities is not None
-        and plan.simulation.network.priorities.delay_max_ns > 500_000_000
-    )
-    assert plan.simulation.network.priorities is not None
-    assert plan.simulation.network.priorities.until_ns == plan.schedule.steps[-1].at_ns
-    assert list(lines(simulate(plan))) != list(
-        lines(simulate(sample_plan(plan.options.seed, GIVEN)))
-    )
-
-
 def test_an_explorer_that_there_is_not_is_refused() -> None:
-    with pytest.raises(BadInput, match="--explore: 'luck' is not one of random, pct"):
+    with pytest.raises(BadInput, match="--explore: 'luck' is not one of random, alone"):
         explorer_of("luck")
