@@ -69,6 +69,7 @@ nav:
       - cluster.md
   - Reference:
       - commands.md
+      - system-file.md
       - verdicts.md
       - reference.md
       - glossary.md

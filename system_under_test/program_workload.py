@@ -63,7 +63,7 @@ class Programs(Workload):
     The system then needs no ``connect``.  Each of the ``--concurrency`` clients runs one program at
     a time.  The run is invalid if a program violates an assertion, or ends with an exit code other
     than 0.  A repeated program may also end with 75, to say that the system was unavailable.
-    ``hearsay docs your-own-system`` lists the environment variables that the programs get.
+    ``hearsay docs system-file`` lists the environment variables that the programs get.
     """
 
     name = "programs"

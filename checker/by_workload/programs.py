@@ -82,7 +82,7 @@ class ProgramsChecker:
             return Inconclusive(
                 Cause.NOTHING_TO_CHECK,
                 "your test programs evaluated no assertion that held, so they may have checked"
-                " nothing; 'hearsay docs your-own-system' shows how a program reports one",
+                " nothing; 'hearsay docs system-file' shows how a program reports one",
             )
         return None
 

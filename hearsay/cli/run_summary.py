@@ -57,7 +57,7 @@ def print_run_summary(
     for line in warnings if verbose else first_warnings(warnings):
         console.print(line, style="yellow")
     if run.has_user_error:
-        console.print("If the system's answer caused this, see: hearsay docs your-own-system")
+        console.print("If the system's answer caused this, see: hearsay docs system-file")
     elif run.incomplete is not None:
         console.print(f"The run is incomplete: {run.incomplete.reason}.", style="yellow")
     if run.unsaved:
