@@ -109,9 +109,8 @@ def test_commands_that_are_not_run_can_be_parsed(page: Path) -> None:
     for step in steps_of(text):
         if isinstance(step, ShellCommand) and step.exemption and step.argv[0] == "hearsay":
             parse(step.argv[1:], values=True)
-    if page.name != "CHANGELOG.md":  # It also names the commands that were removed.
-        for mention in _IN_PROSE.findall(text):
-            parse(mention.split()[1:], values=False)
+    for mention in _IN_PROSE.findall(text):
+        parse(mention.split()[1:], values=False)
 
 
 @pytest.mark.parametrize("typed", ["walk", "run --nodez 3", "shrink --budget soon"])
