@@ -121,7 +121,7 @@ def _stage_bar() -> AbstractContextManager[progress.Progress]:
 
 
 def _print_errors(*lines: str) -> None:
-    from hearsay.cli.terminal import print_error
+    from hearsay.cli.printing import print_error
 
     for line in lines:
         print_error(line)

@@ -14,7 +14,8 @@ from hearsay.base.errors import BadInput
 from hearsay.base.exit_codes import ExitCode
 from hearsay.base.spelling import did_you_mean
 from hearsay.cli.markdown import MarkdownPage
-from hearsay.cli.terminal import Terminal, print_columns, print_text
+from hearsay.cli.printing import print_text
+from hearsay.cli.terminal import Terminal, print_columns
 
 _PACKAGE: Final = Path(__file__).parents[1]
 _EXAMPLE_GLOBS: Final = (

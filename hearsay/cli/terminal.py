@@ -1,13 +1,7 @@
-"""The console through which all text for people is printed.
-
-Histories, logs and users' programs contain untrusted text: an escape sequence in it could clear
-the screen, and a carriage return or a direction mark could hide what was printed.
-"""
+"""The console for tables and live displays; it escapes and wraps text as ``printing`` does."""
 
 from __future__ import annotations
 
-import json
-import re
 import sys
 from collections.abc import Iterable, Sequence
 from typing import Any, Final
@@ -17,9 +11,9 @@ from rich.segment import Segment
 from rich.table import Table
 from rich.text import Text
 
+from hearsay.cli.printing import fit_text
 from hearsay.cli.table import table_lines
 from hearsay.report.wording import printable
-from hearsay.report.wrapping import wrap
 
 NON_TTY_WIDTH: Final = 1_000
 """The width of a console that writes to a file or pipe, and wraps nothing."""
@@ -49,8 +43,7 @@ class Terminal(Console):
         if isinstance(renderable, Table):
             return Text("\n").join(table_lines(renderable, width))
         if isinstance(renderable, str):
-            lines = map(printable, renderable.expandtabs().split("\n"))
-            return "\n".join(row for line in lines for row in wrap(line, width))
+            return fit_text(renderable, width)
         return renderable
 
     def render(
@@ -64,16 +57,6 @@ class Terminal(Console):
                 yield segment._replace(text="\n".join(map(printable, segment.text.split("\n"))))
 
 
-def print_text(text: str = "") -> None:
-    """Print a message to standard output."""
-    Terminal().print(text)
-
-
-def print_docstring(text: str) -> None:
-    """Print text whose sentences were broken into lines for a source file."""
-    print_text(re.sub(r"(?<![.:\n])\n(?=[\w(`])", " ", text).replace(".  ", ". "))
-
-
 def print_columns(rows: Iterable[Sequence[str]]) -> None:
     """Print a table without a header."""
     table = Table(show_header=False)
@@ -81,14 +64,3 @@ def print_columns(rows: Iterable[Sequence[str]]) -> None:
         table.add_row(*row)
     if table.rows:
         Terminal().print(table)
-
-
-def print_json(text: str) -> None:
-    """Print JSON text, replacing unprintable characters other than newlines by JSON escapes."""
-    escaped = (c if c.isprintable() or c == "\n" else json.dumps(c)[1:-1] for c in text)
-    print(text if text.isprintable() else "".join(escaped))
-
-
-def print_error(line: str) -> None:
-    """Print one message to standard error."""
-    Terminal(stderr=True).print(printable(line))

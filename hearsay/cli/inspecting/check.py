@@ -18,7 +18,7 @@ from hearsay.base.exit_codes import ExitCode, worst
 from hearsay.base.garbage_collection import suspend_gc
 from hearsay.cli.check_progress import show_progress
 from hearsay.cli.errors import explain_failure
-from hearsay.cli.terminal import Terminal, print_error, print_json, print_text
+from hearsay.cli.printing import print_error, print_headline, print_json, print_text
 from hearsay.histories.formats.times import UNTIMED_NOTE
 from hearsay.histories.formatting import format_count
 from hearsay.library.check import check
@@ -107,6 +107,7 @@ def check_run(
 ) -> ExitCode:
     """Check a run again and store the new verdict; with ``as_json``, only print it."""
     from hearsay.cli.run_summary import print_run_summary
+    from hearsay.cli.terminal import Terminal
     from hearsay.library.run_result import RunResult
 
     with show_progress() as progress:
@@ -144,15 +145,14 @@ def _print_result(result: Result, footer: list[str], explain: str, label: str) -
     """Print the verdict, its explanation, and then the lines in ``footer``."""
     verdicts = result.verdicts
     history = result.history
-    console = Terminal()
     lines = (
         failure_lines(verdicts, history, explain)
         if explain
         else explanation_lines(verdicts, history)
     )
-    console.print(label + result.message, style=f"bold {COLOURS[result.word]}")
+    print_headline(label + result.message, COLOURS[result.word])
     for line in (*lines, *footer):
-        console.print(line)
+        print_text(line)
 
 
 _EXIT_CODE_LABELS: Final = {

@@ -22,7 +22,8 @@ from hearsay.checker.stats import stats
 from hearsay.checker.verdict import Valid
 from hearsay.cli.check_progress import show_progress
 from hearsay.cli.planted_bugs import style_verdict
-from hearsay.cli.terminal import Terminal, print_json
+from hearsay.cli.printing import print_json
+from hearsay.cli.terminal import Terminal
 from hearsay.histories.formatting import list_names
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.journal import read_journal

@@ -16,7 +16,7 @@ from hearsay.base.wall_clock import deadline_after
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Invalid, combine
 from hearsay.cli.inspecting.source import LoadedHistory, codec_of, read_source
-from hearsay.cli.terminal import print_error
+from hearsay.cli.printing import print_error
 from hearsay.export.dot import dot
 from hearsay.export.perfetto import perfetto
 from hearsay.export.shiviz import shiviz

@@ -12,7 +12,8 @@ from hearsay.base.errors import BadInput
 from hearsay.base.exit_codes import ExitCode
 from hearsay.base.names import NodeId
 from hearsay.base.units import Nanos
-from hearsay.cli.terminal import print_columns, print_text
+from hearsay.cli.printing import print_text
+from hearsay.cli.terminal import print_columns
 from hearsay.nemesis.catalogue import Catalogue
 from hearsay.nemesis.kinds import (
     SAMPLE_NODES,

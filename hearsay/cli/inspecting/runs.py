@@ -21,7 +21,8 @@ from hearsay.base.exit_codes import ExitCode
 from hearsay.base.spelling import not_one_of
 from hearsay.base.wall_clock import utc_now
 from hearsay.cli.inspecting.no_match import print_no_match
-from hearsay.cli.terminal import Terminal, print_text
+from hearsay.cli.printing import print_text
+from hearsay.cli.terminal import Terminal
 from hearsay.histories.formatting import format_count
 from hearsay.nemesis.kinds import FAULT_KINDS, unknown_kind_message
 from hearsay.report.text import COLOURS

@@ -12,7 +12,8 @@ from hearsay.base.exit_codes import ExitCode
 from hearsay.base.loading import is_import_path
 from hearsay.base.spelling import not_one_of
 from hearsay.base.units import SECOND, Nanos
-from hearsay.cli.terminal import print_columns, print_docstring, print_text
+from hearsay.cli.printing import print_docstring, print_text
+from hearsay.cli.terminal import print_columns
 from hearsay.histories.call import Call, Txn, functions_of
 from hearsay.histories.op import ProcessId
 from hearsay.runs.workload_file import load_workload, stock_name, validate_workload, workloads_of

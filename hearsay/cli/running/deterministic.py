@@ -12,9 +12,10 @@ from hearsay.base.errors import BadOption
 from hearsay.base.exit_codes import ExitCode
 from hearsay.base.files import short_path
 from hearsay.checker.verdict import Invalid
+from hearsay.cli.printing import print_text
 from hearsay.cli.progress_bar import stage_bar
 from hearsay.cli.running.run import replay_live
-from hearsay.cli.terminal import Terminal, print_text
+from hearsay.cli.terminal import Terminal
 from hearsay.histories.cluster.event import JournalHeader
 from hearsay.histories.formatting import format_count, format_seconds
 from hearsay.histories.journal import read_journal

@@ -12,7 +12,8 @@ from rich.table import Table
 from rich.text import Text
 
 from hearsay import cli
-from hearsay.cli.terminal import Terminal, print_error, print_json
+from hearsay.cli.printing import print_error, print_headline, print_json
+from hearsay.cli.terminal import Terminal
 
 NASTY = "a\x1b]0;owned\x07\x1b[2Jb\rc\x9b31md\u202ee\x00\u2028[/red]:bomb:"
 SHOWN = r"a\x1b]0;owned\x07\x1b[2Jb\rc\x9b31md\u202ee\x00\u2028[/red]:bomb:"
@@ -78,6 +79,27 @@ def test_a_table_loses_nothing_in_a_narrow_terminal(
     table.add_row("7", "read k1 k2", "unknown, as the connection to n2 broke")
     Terminal().print(table)
     assert capsys.readouterr().out == expected
+
+
+@pytest.mark.parametrize(
+    ("variables", "expected"),
+    [
+        ({}, SHOWN),
+        ({"FORCE_COLOR": "1"}, f"\x1b[31m\x1b[1m{SHOWN}\x1b[0m"),
+        ({"FORCE_COLOR": "1", "NO_COLOR": "1"}, f"\x1b[1m{SHOWN}\x1b[0m"),
+        ({"FORCE_COLOR": "1", "TERM": "dumb"}, SHOWN),
+    ],
+)
+def test_a_headline_has_a_colour_only_where_that_is_wanted(
+    capsys: pytest.CaptureFixture[str],
+    monkeypatch: pytest.MonkeyPatch,
+    variables: dict[str, str],
+    expected: str,
+) -> None:
+    for name, value in {"TERM": "xterm", **variables}.items():
+        monkeypatch.setenv(name, value)
+    print_headline(NASTY, "red")
+    assert capsys.readouterr().out == f"{expected}\n"
 
 
 def test_json_keeps_its_meaning(capsys: pytest.CaptureFixture[str]) -> None:

@@ -1,0 +1,62 @@
+"""Print plain messages. Tables and live displays need ``terminal``, which is slow to import.
+
+Histories, logs and users' programs contain untrusted text: an escape sequence in it could clear
+the screen, and a carriage return or a direction mark could hide what was printed.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import sys
+from typing import TextIO
+
+import typer
+
+from hearsay.report.wording import printable
+from hearsay.report.wrapping import wrap
+
+
+def fit_text(text: str, width: int) -> str:
+    """Return ``text`` with control characters escaped, and lines wrapped between words."""
+    lines = map(printable, text.expandtabs().split("\n"))
+    return "\n".join(row for line in lines for row in wrap(line, width))
+
+
+def print_text(text: str = "") -> None:
+    """Print a message to standard output."""
+    print(fit_text(text, _width_of(sys.stdout)), flush=True)
+
+
+def print_headline(text: str, colour: str) -> None:
+    """Print a message to standard output; a terminal shows it in bold and in ``colour``."""
+    text = fit_text(text, _width_of(sys.stdout))
+    if (sys.stdout.isatty() or os.environ.get("FORCE_COLOR")) and os.environ.get("TERM") != "dumb":
+        text = typer.style(text, fg=None if os.environ.get("NO_COLOR") else colour, bold=True)
+    print(text, flush=True)
+
+
+def print_docstring(text: str) -> None:
+    """Print text whose sentences were broken into lines for a source file."""
+    print_text(re.sub(r"(?<![.:\n])\n(?=[\w(`])", " ", text).replace(".  ", ". "))
+
+
+def print_json(text: str) -> None:
+    """Print JSON text, replacing unprintable characters other than newlines by JSON escapes."""
+    escaped = (c if c.isprintable() or c == "\n" else json.dumps(c)[1:-1] for c in text)
+    print(text if text.isprintable() else "".join(escaped))
+
+
+def print_error(line: str) -> None:
+    """Print one message to standard error."""
+    print(fit_text(printable(line), _width_of(sys.stderr)), file=sys.stderr, flush=True)
+
+
+def _width_of(stream: TextIO) -> int:
+    """Return the columns of ``stream``; a file or pipe keeps each message on one line, for grep."""
+    if (columns := os.environ.get("COLUMNS", "")).isdecimal() and int(columns):
+        return int(columns)
+    if stream.isatty():
+        return os.get_terminal_size(stream.fileno()).columns or sys.maxsize
+    return sys.maxsize
