@@ -11,6 +11,7 @@ import os
 import sys
 import threading
 from contextlib import AbstractContextManager
+from functools import cache
 from pkgutil import resolve_name
 from typing import Annotated, Final, NoReturn
 
@@ -20,10 +21,8 @@ from hearsay.base import progress
 from hearsay.base.garbage_collection import relax_gc
 from hearsay.base.jit_cache import pre_compile_hooks
 from hearsay.cli.command_classes import CommandGroup, install_command_classes
-from hearsay.cli.init_ci import commands as init_commands
-from hearsay.cli.inspecting import commands as inspect_commands
+from hearsay.cli.inspecting import check_commands as checking
 from hearsay.cli.maelstrom_flags import translate_maelstrom_args
-from hearsay.cli.running import commands as running
 from hearsay.cli.streams import ignore_broken_pipes, redirect_to_devnull
 from hearsay.runs.system_table import SYSTEMS
 
@@ -42,21 +41,38 @@ COMPILING_MESSAGE: Final = (
 EXIT_TIMEOUT_S: Final = 3.0
 """Seconds to wait at exit for threads and exit handlers that a user's code left behind."""
 
-app = typer.Typer(
-    name="hearsay",
-    cls=CommandGroup,
-    context_settings={"help_option_names": ["--help", "-h"]},
-    epilog="If you are new, read 'hearsay docs tutorial'. 'hearsay COMMAND -h' explains a command.",
-    rich_markup_mode=None,
-    pretty_exceptions_enable=False,
-)
-app.add_typer(init_commands.app)
-app.add_typer(running.app)
-app.add_typer(inspect_commands.app)
-for entry in SYSTEMS.values():
-    if entry.commands:
-        app.add_typer(resolve_name(entry.commands))
-install_command_classes(app)
+
+@cache
+def create_app(*, only_check: bool = False) -> typer.Typer:
+    """Return the command ``hearsay`` with all subcommands, or only with ``check`` and ``explain``.
+
+    Typer builds every subcommand at each start, which takes longer than checking a small file.
+    """
+    app = typer.Typer(
+        name="hearsay",
+        cls=CommandGroup,
+        callback=_options,
+        add_completion=not only_check,
+        context_settings={"help_option_names": ["--help", "-h"]},
+        epilog="If you are new, read 'hearsay docs tutorial'."
+        " 'hearsay COMMAND -h' explains a command.",
+        rich_markup_mode=None,
+        pretty_exceptions_enable=False,
+    )
+    app.add_typer(checking.app)
+    for commands in () if only_check else _other_commands():
+        app.add_typer(commands)
+    install_command_classes(app)
+    return app
+
+
+def _other_commands() -> list[typer.Typer]:
+    from hearsay.cli.init_ci import commands as init_ci
+    from hearsay.cli.inspecting import commands as inspecting
+    from hearsay.cli.running import commands as running
+
+    of_systems = (resolve_name(entry.commands) for entry in SYSTEMS.values() if entry.commands)
+    return [init_ci.app, running.app, inspecting.app, *of_systems]
 
 
 def _print_version(wanted: bool) -> None:
@@ -67,7 +83,6 @@ def _print_version(wanted: bool) -> None:
         raise typer.Exit
 
 
-@app.callback()
 def _options(
     *,
     _version: Annotated[
@@ -83,7 +98,7 @@ def _options(
     """
 
 
-def main(commands: typer.Typer = app) -> None:
+def main(commands: typer.Typer | None = None) -> None:
     """Run a command and end the process with its exit code.
 
     Every command ends here. Exit codes 0 and 1 mean "valid" and "invalid", so a crash or an
@@ -95,10 +110,11 @@ def main(commands: typer.Typer = app) -> None:
     pre_compile_hooks.append(lambda: _print_errors(COMPILING_MESSAGE))
     progress.displays.append(_stage_bar)
     relax_gc()
+    app = commands or create_app(only_check=sys.argv[1:2] in (["check"], ["explain"]))
     if COMPLETION_ENV_VAR in os.environ or "".join(sys.argv[1:2]).endswith("-completion"):
         app(prog_name="hearsay")  # Typer answers by itself, and exits.
     try:
-        exit_code = commands(standalone_mode=False)
+        exit_code = app(standalone_mode=False)
     except KeyboardInterrupt:
         _exit(EXIT_INTERRUPTED)
     except BaseException as error:  # noqa: BLE001  Python's exit code 1 would mean "invalid".

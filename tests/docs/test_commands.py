@@ -17,7 +17,7 @@ import pytest
 import typer.main
 
 from hearsay.base.wall_clock import deadline_after
-from hearsay.cli.main import app
+from hearsay.cli.main import create_app
 from tests.commands import hearsay, hearsay_here
 from tests.docs.shell import PAGES, ShellCommand, ShownFile, shortened, steps_of
 from tests.processes import ROOT, TIMEOUT_S
@@ -69,7 +69,7 @@ def attempt(command: ShellCommand, folder: Path) -> subprocess.CompletedProcess[
 
 @cache
 def command_tree() -> Any:
-    return typer.main.get_command(app)
+    return typer.main.get_command(create_app())
 
 
 def parse(arguments: Sequence[str], *, values: bool) -> None:

@@ -9,7 +9,7 @@ import pytest
 from typer.main import get_command
 
 from hearsay.base.errors import BadInput
-from hearsay.cli.main import app
+from hearsay.cli.main import create_app
 from hearsay.planning.defaults import with_defaults
 from hearsay.planning.faults import describe_omitted_faults
 from hearsay.planning.repeat_command import command_for
@@ -117,7 +117,7 @@ def test_options_that_agree_are_accepted() -> None:
 def test_the_repeat_command_makes_the_same_run(typed: dict[str, Any]) -> None:
     options = options_of(**typed)
     args = shlex.split(command_for(options, system_for(options)))
-    parsed = get_command(app).commands["run"].make_context("run", args[2:]).params  # type: ignore[attr-defined]
+    parsed = get_command(create_app()).commands["run"].make_context("run", args[2:]).params  # type: ignore[attr-defined]
     again = {one.identifier: parsed[one.identifier] for one in OPTIONS.values()}
     assert options_of(**again) == options
     assert typed.get("workload", "lin-kv") in args

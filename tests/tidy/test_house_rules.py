@@ -8,7 +8,7 @@ from typing import Any
 
 import typer
 
-from hearsay.cli.main import app
+from hearsay.cli.main import create_app
 from tests.tidy.committed import unwanted
 from tests.tidy.source_tree import nodes, python_files, relative
 
@@ -37,7 +37,7 @@ def test_hash_is_called_only_to_define_a_hash() -> None:
 def test_every_command_and_option_has_help() -> None:
     assert [
         (command.name, part.name)
-        for command in _commands(typer.main.get_command(app))
+        for command in _commands(typer.main.get_command(create_app()))
         for part in (command, *command.params)
         if not part.help
     ] == []

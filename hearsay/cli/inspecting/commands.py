@@ -1,20 +1,17 @@
-"""Commands that check or show recorded runs and histories."""
+"""Commands that show recorded runs and histories."""
 
 from __future__ import annotations
 
-from functools import partial
 from pathlib import Path
 from typing import Annotated
 
 import typer
 
-from hearsay.base.errors import BadOption
 from hearsay.cli.completion import (
     OPTION_COMPLETERS,
     complete_bug,
     complete_faults,
     complete_page,
-    complete_run,
     complete_system,
     complete_workload,
     completer_for,
@@ -26,31 +23,15 @@ from hearsay.cli.help import (
     YOUR_SYSTEM,
 )
 from hearsay.cli.options import (
-    EPILOG,
     AroundOption,
     BeginOption,
-    BudgetOption,
-    CheckJobsOption,
-    ConsistencyOption,
-    DrawOption,
     EndOption,
-    FormatOption,
-    InitialOption,
     JsonOption,
     KeepOption,
-    LinearizableKeysOption,
     ModelOption,
-    NilReadsOption,
-    OptionsOption,
     PruneOption,
-    RenameOption,
-    ReportOption,
-    SequentialKeysOption,
-    StalenessOption,
     StoreOption,
-    SystemOption,
     TargetArgument,
-    TimeUnitOption,
     UnderOption,
     WithinOption,
     WorkloadOption,
@@ -62,87 +43,6 @@ list_app = typer.Typer(
     help="List workloads, faults or systems, or describe one.", rich_markup_mode=None
 )
 app.add_typer(list_app, name="list", rich_help_panel=YOUR_SYSTEM)
-
-
-@app.command(
-    "explain",
-    help="Explain the verdict on a run or a history file.\n\n"
-    "This prints all violations in full, and for a run also its statistics and faults.",
-    rich_help_panel=HISTORIES,
-)
-@app.command(
-    help="Check history files, or check stored runs again.",
-    epilog=EPILOG,
-    rich_help_panel=HISTORIES,
-)
-def check(
-    context: typer.Context,
-    targets: Annotated[
-        list[str] | None,
-        typer.Argument(
-            help="History file, '-' for standard input, or name or directory of a run. If there "
-            "are several, the worst verdict decides the exit code. [default: latest]",
-            metavar="FILE|RUN",
-            autocompletion=complete_run,
-        ),
-    ] = None,
-    model: ModelOption = None,
-    initial: InitialOption = None,
-    nil_reads: NilReadsOption = None,
-    file_format: FormatOption = None,
-    time_unit: TimeUnitOption = None,
-    consistency_model: ConsistencyOption = None,
-    staleness_max: StalenessOption = None,
-    jobs: CheckJobsOption = 1,
-    workload: WorkloadOption = None,
-    option: OptionsOption = None,
-    rename: RenameOption = None,
-    sequential_keys: SequentialKeysOption = False,
-    linearizable_keys: LinearizableKeysOption = False,
-    draw: DrawOption = None,
-    report: ReportOption = False,
-    budget: BudgetOption = 300.0,
-    json: JsonOption = False,
-    system: SystemOption = None,
-    store: StoreOption = DEFAULT_STORE,
-) -> None:
-    """Check a history, or explain its verdict: ``check`` and ``explain`` share their options."""
-    from msgspec import UNSET, Raw
-
-    from hearsay.analysis.check_spec import parse_renames
-    from hearsay.cli.inspecting.check import check_target
-
-    options = {
-        "model": model,
-        "workload": workload,
-        "system": system,
-        "options": option,
-        "initial": UNSET if initial is None else Raw(initial.encode(errors="replace")),
-        "nil_reads": nil_reads,
-        "staleness_max": staleness_max,
-        "consistency_model": consistency_model,
-        "sequential_keys": sequential_keys,
-        "linearizable_keys": linearizable_keys,
-        "format": file_format,
-        "time_unit": time_unit,
-        "rename": parse_renames(rename or ()),
-        "jobs": jobs,
-        "budget": budget,
-        "report": report,
-        "draw": draw,
-    }
-    check_one = partial(check_target, context, options, store=store, as_json=json)
-    first, *others = targets or ["latest"]
-    if not others:
-        raise typer.Exit(check_one(first, ""))
-    if draw is not None:
-        raise BadOption(
-            "--draw",
-            "the pictures of several files would overwrite each other; check one file at a time",
-        )
-    from hearsay.cli.inspecting.check import check_several
-
-    raise typer.Exit(check_several([first, *others], check_one, as_json=json))
 
 
 @app.command(rich_help_panel=HISTORIES)

@@ -9,7 +9,7 @@ from typing import Any, get_args
 import pytest
 from typer.main import get_command
 
-from hearsay.cli.main import app
+from hearsay.cli.main import create_app
 from hearsay.runs.options import RunOptions
 from tests.checker.verdicts import valid
 from tests.commands import command
@@ -54,7 +54,7 @@ OPEN_ENDED = {
 
 
 def test_every_option_with_a_fixed_set_of_values_is_completed() -> None:
-    commands: list[Any] = [get_command(app)]
+    commands: list[Any] = [get_command(create_app())]
     without = set()
     for each in commands:
         if hasattr(each, "commands"):

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 from typer.main import get_command
 
-from hearsay.cli.main import app
+from hearsay.cli.main import create_app
 from hearsay.runs.parsing import parse_options
 from tests.commands import hearsay_here
 
@@ -20,7 +20,7 @@ def walk(command: Any, *path: str) -> Iterator[tuple[tuple[str, ...], Any]]:
         yield from walk(below, *path, name)
 
 
-COMMANDS = dict(walk(get_command(app)))
+COMMANDS = dict(walk(get_command(create_app())))
 OPTIONS = [(path, one) for path, command in COMMANDS.items() for one in command.params]
 
 

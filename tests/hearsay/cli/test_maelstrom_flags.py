@@ -8,7 +8,7 @@ import pytest
 from typer.main import get_command
 
 from hearsay.cli.maelstrom_flags import translate_maelstrom_args
-from hearsay.cli.main import app
+from hearsay.cli.main import create_app
 from hearsay.runs.options import OPTIONS
 from hearsay.runs.parsing import parse_options
 
@@ -21,7 +21,7 @@ def test_maelstroms_command_is_translated_to_one_that_is_accepted(command: str) 
         " --key-count 3 --max-txn-length 2 --max-writes-per-key 9 --latency 100"
     )
     _, ours, remark = translate_maelstrom_args([command, *shlex.split(typed)])
-    parsed = get_command(app).commands["run"].make_context("run", shlex.split(ours)[2:])  # type: ignore[attr-defined]
+    parsed = get_command(create_app()).commands["run"].make_context("run", shlex.split(ours)[2:])  # type: ignore[attr-defined]
     given = parse_options(
         {one.identifier: parsed.params[one.identifier] for one in OPTIONS.values()}
     )

@@ -37,12 +37,12 @@ def ended(tmp_path_factory: pytest.TempPathFactory) -> dict[str, tuple[int, str]
 import contextlib, io, json, os, sys, tempfile, typer
 import hearsay.cli.errors
 import hearsay.cli.inspecting.faults as catalogues
-from hearsay.cli.main import app, main
+from hearsay.cli.main import create_app, main
 from hearsay.base.errors import BadInput, EnvironmentFailure
 
 # What a command imports is imported here, and not by each process.
 with contextlib.redirect_stdout(io.StringIO()):
-    app(["list", "faults"], standalone_mode=False)
+    create_app()(["list", "faults"], standalone_mode=False)
 
 def raise_it(*_, **__):
     raise eval(text)

@@ -97,8 +97,8 @@ def test_a_wrong_configuration_file_exits_2(tmp_path: Path, text: str, problem: 
 def test_help_imports_nothing_heavy() -> None:
     watch = (
         "import sys; sys.argv = ['hearsay', '--help']\n"
-        "from hearsay.cli.main import app\n"
-        "try: app()\n"
+        "from hearsay.cli.main import create_app\n"
+        "try: create_app()()\n"
         "except SystemExit: pass\n"
         "heavy = {'numpy', 'grpc', 'numba', 'rich.console', 'jinja2', 'networkx', 'pydantic'}\n"
         "print(sorted(heavy & set(sys.modules)))\n"

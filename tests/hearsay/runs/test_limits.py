@@ -10,7 +10,7 @@ import pytest
 import typer
 
 from hearsay.base.errors import BadInput
-from hearsay.cli.main import app
+from hearsay.cli.main import create_app
 from hearsay.runs.limits import SEEDS_MAX, check_number, parse_seeds
 from hearsay.runs.option_types import AllowedRange
 
@@ -34,7 +34,7 @@ def numeric_options(group: Any, *path: str) -> Iterator[list[str]]:
 
 @pytest.mark.deep
 def test_every_option_that_is_a_number_is_looked_at_before_its_command_begins() -> None:
-    commands = typer.main.get_command(app)
+    commands = typer.main.get_command(create_app())
     requested = list(numeric_options(commands))
     assert len(requested) > 30
     for args in requested:

@@ -12,7 +12,7 @@ from typer.main import get_command
 
 from hearsay.base.errors import BadInput
 from hearsay.campaign.spec import Matrix, combinations
-from hearsay.cli.main import app
+from hearsay.cli.main import create_app
 from hearsay.lab.cluster.system import GossipRaft
 from hearsay.planning.resolve import live_options, resolve
 from hearsay.runs.option_types import SECONDS
@@ -57,7 +57,8 @@ TYPED = {one.identifier for one in OPTIONS.values()}
 def test_the_replay_command_says_every_choice(unset: str) -> None:
     # Parsed as the command line parses it, the command gives the same options again.
     options = structs.replace(EVERY, **{unset: OPTIONS[unset].default})
-    typed = get_command(app).commands["run"].make_context("run", shlex.split(options.command())[2:])  # type: ignore[attr-defined]
+    run = get_command(create_app()).commands["run"]  # type: ignore[attr-defined]
+    typed = run.make_context("run", shlex.split(options.command())[2:])
     again = {name: value for name, value in typed.params.items() if name in TYPED}
     assert RunOptions(**parse_options(again)) == options
     assert "--faults" not in EVERY.command()
@@ -66,7 +67,7 @@ def test_the_replay_command_says_every_choice(unset: str) -> None:
 
 
 def test_commands_and_campaigns_take_the_same_options() -> None:
-    commands = get_command(app).commands  # type: ignore[attr-defined]
+    commands = get_command(create_app()).commands  # type: ignore[attr-defined]
     sampled = {one.identifier for one in OPTIONS.values() if not one.only_live} - {"seed"}
     assert {one.name for one in commands["run"].params} >= TYPED
     assert sampled <= {one.name for one in commands["simulate"].params}

@@ -9,12 +9,12 @@ from typer.main import get_command
 
 from hearsay.base.errors import BadInput
 from hearsay.base.exit_codes import ExitCode
-from hearsay.cli.main import app
+from hearsay.cli.main import create_app
 from hearsay.lab.exploration.swarm import sample_plan
 from hearsay.lab.simulated.run import simulate
 from tests.hearsay.stored import store_run, without_audits
 
-COMMANDS = get_command(app)
+COMMANDS = get_command(create_app())
 HISTORY = "0: txn { read a; read b } -> 7 | 3 [0, 1]\n0: txn { read a; read b } -> 4 | 6 [2, 3]\n"
 
 
