@@ -91,22 +91,6 @@ def stats(history: History) -> Stats:
     )
 
 
-def peak_concurrency(invoked: Int64s, completed: Int64s) -> int:
-    """Return the largest number of operations in flight at one instant.
-
-    If one operation ends at the instant when another begins, both count as in flight.
-
-    Args:
-        invoked: Shape (n,), nanoseconds, any order.
-        completed: Shape (n,), nanoseconds.
-    """
-    if not invoked.size:
-        return 0
-    invoked = np.sort(invoked)
-    ended_before = np.searchsorted(np.sort(completed), invoked, side="left")
-    return int((np.arange(1, invoked.size + 1) - ended_before).max())
-
-
 def _counts(outcomes: _Outcomes) -> Counts:
     ok, failed, unknown = np.bincount(outcomes, minlength=len(OUTCOMES)).tolist()
     return Counts(ok=ok, failed=failed, unknown=unknown)

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+from bisect import bisect_left
+from collections.abc import Iterable
 from dataclasses import dataclass
 
 from hearsay.checker.base import Budget, count_observations
 from hearsay.checker.causes import Cause
 from hearsay.checker.verdict import Inconclusive, Verdict, conclude
+from hearsay.histories.call import Ok
 from hearsay.histories.history import History
 
 
@@ -26,13 +29,12 @@ class VacuityChecker:
     name: str = "vacuity"
 
     def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  This check is cheap.
-        from hearsay.checker.stats import peak_concurrency  # noqa: PLC0415  It needs numpy.
-
-        answered = history.answered()
-        acknowledged = len(answered.invoked)
-        concurrency = peak_concurrency(answered.invoked, answered.completed)
+        answered = [op for op in history.ops if isinstance(op.outcome, Ok)]
+        concurrency = peak_concurrency(
+            (op.invoked for op in answered), (op.completed for op in answered)
+        )
         for number, minimum, what in (
-            (acknowledged, self.acknowledged_min, "operations were answered"),
+            (len(answered), self.acknowledged_min, "operations were answered"),
             (history.observations(), self.observed_min, "answers showed any stored data"),
             (
                 concurrency,
@@ -49,3 +51,13 @@ class VacuityChecker:
         return conclude(
             (), count_observations(history), f"up to {concurrency} concurrent operations"
         )
+
+
+def peak_concurrency(invoked_ns: Iterable[int], completed_ns: Iterable[int]) -> int:
+    """Return the largest number of operations in flight at one instant; times come in any order.
+
+    If one operation ends at the instant when another begins, both count as in flight.
+    """
+    ends_ns = sorted(completed_ns)
+    starts = enumerate(sorted(invoked_ns), start=1)
+    return max((begun - bisect_left(ends_ns, at_ns) for begun, at_ns in starts), default=0)

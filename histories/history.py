@@ -38,7 +38,7 @@ from hearsay.histories.values import (
 )
 
 if TYPE_CHECKING:
-    from hearsay.histories.columns import Columns, Int64s
+    from hearsay.histories.columns import Columns
 
 _PROCESS_MAX: Final = 2**63 - 1
 
@@ -81,14 +81,6 @@ class FaultWindow:
         processes of its nodes all the same.
         """
         return self.effect is not False or self.is_power_loss
-
-
-@dataclass(frozen=True, slots=True)
-class Intervals:
-    """The start and end times of the answered operations, as two arrays of nanoseconds."""
-
-    invoked: Int64s
-    completed: Int64s
 
 
 @dataclass(frozen=True, slots=True)
@@ -211,16 +203,6 @@ class History:
         """Return how many operations are answered, failed and indeterminate.  Cost: O(n)."""
         outcomes = Counter[type[Outcome]](type(op.outcome) for op in self.ops)
         return outcomes[Ok], outcomes[Failed], outcomes[Indeterminate]
-
-    def answered(self) -> Intervals:
-        """Return when the answered operations began and ended.  Cost: O(n)."""
-        import numpy as np  # noqa: PLC0415  Slow to import.
-
-        answered = [op for op in self.ops if isinstance(op.outcome, Ok)]
-        return Intervals(
-            np.fromiter((op.invoked for op in answered), np.int64, len(answered)),
-            np.fromiter((op.completed for op in answered), np.int64, len(answered)),
-        )
 
     def observations(self) -> int:
         """Return how many operations are observations (see ``call.observes``).

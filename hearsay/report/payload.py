@@ -16,7 +16,8 @@ from hearsay.analysis.messages import CLIENTS, MESSAGE_KINDS, Messages
 from hearsay.base.units import MS
 from hearsay.checker.anomalies import name_of_kind
 from hearsay.checker.raft.timeline import FOLLOWER, ClusterTimeline, Point
-from hearsay.checker.stats import TimeSpan, peak_concurrency
+from hearsay.checker.stats import TimeSpan
+from hearsay.checker.vacuity import peak_concurrency
 from hearsay.checker.verdict import Anomaly, AnomalySpan, Invalid, Verdict
 from hearsay.histories.call import Call, function_of
 from hearsay.histories.cluster.fault_effects import Effect, effects_of
@@ -177,8 +178,7 @@ def clients_of(ops: Sequence[Op]) -> list[int]:
     ends = {op.process: op.invoked if op.completed == FOREVER else op.completed for op in ops}
     retired = {op.process for op in ops if op.completed == FOREVER}
     # Subtract 1, so that a process that begins just as another ends does not overlap with it.
-    before_end = np.fromiter(ends.values(), np.int64) - 1
-    clients = peak_concurrency(np.fromiter(begins.values(), np.int64), before_end)
+    clients = peak_concurrency(begins.values(), (end - 1 for end in ends.values()))
     client_of: dict[int, int] = {}
     idle_from: dict[int, int] = {}
     longest_idle: list[tuple[int, int]] = []

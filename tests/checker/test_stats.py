@@ -7,9 +7,10 @@ import pytest
 from hearsay.base.units import SECOND, Nanos
 from hearsay.checker.base import Budget
 from hearsay.checker.causes import Cause
-from hearsay.checker.stats import Counts, TimeSpan, peak_concurrency, stats
-from hearsay.checker.vacuity import VacuityChecker
+from hearsay.checker.stats import Counts, TimeSpan, stats
+from hearsay.checker.vacuity import VacuityChecker, peak_concurrency
 from hearsay.checker.verdict import Inconclusive, Valid
+from hearsay.histories.call import Ok
 from hearsay.histories.history import History
 from hearsay.histories.notation_parser import parse_history
 
@@ -106,8 +107,10 @@ def test_nothing_has_no_metrics() -> None:
     ],
 )
 def test_peak_concurrency_counts_answered_operations(text: str, peak: int) -> None:
-    answered = parse_history(text).answered()
-    assert peak_concurrency(answered.invoked, answered.completed) == peak
+    answered = [op for op in parse_history(text).ops if isinstance(op.outcome, Ok)]
+    assert (
+        peak_concurrency([op.invoked for op in answered], [op.completed for op in answered]) == peak
+    )
 
 
 RUN = """
