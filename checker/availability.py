@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from math import inf
 from typing import Final
 
-from hearsay.checker.fault_timeline import FaultTimeline
+from hearsay.checker.fault_timeline import AVAILABILITY_SOURCE, FaultTimeline
 from hearsay.checker.raft.timeline import SeriesByNode, cluster_timeline, value_at
 from hearsay.checker.verdict import Anomaly, Observations, Verdict, conclude
 from hearsay.histories.cluster.event import Event
@@ -27,8 +27,6 @@ from hearsay.histories.cluster.trace import (
     TermAdopted,
     Voted,
 )
-
-SOURCE: Final = "Ongaro 2014, sections 3.9, 6.2, 9.6; Howard & Abraham 2020"
 
 ELECTION_TIMEOUTS_MIN: Final = 5
 """The traces must show this many election time-outs before their randomness is checked.
@@ -418,7 +416,7 @@ def _anomaly(
 ) -> Anomaly:
     return Anomaly(
         kind=kind,
-        source=SOURCE,
+        source=AVAILABILITY_SOURCE,
         evidence=(),
         explanation=explanation,
         nodes=nodes,

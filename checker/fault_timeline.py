@@ -43,6 +43,9 @@ INJECTION_MAX_NS: Final = 10_000_000_000
 Such a fault can keep the system from serving while it is being injected, but the journal records it
 only afterwards. So availability is not checked for this long before the recorded time.
 """
+AVAILABILITY_SOURCE: Final = "Ongaro 2014, sections 3.9, 6.2, 9.6; Howard & Abraham 2020"
+"""The literature that says when a cluster must serve in spite of faults."""
+
 FAULT_ONSET_SLACK_NS: Final = SECOND // 2
 """A fault may act this long before its beginning is confirmed."""
 RECOVERY_MIN_NS: Final = 2 * SECOND

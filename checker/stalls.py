@@ -12,8 +12,12 @@ from dataclasses import dataclass, replace
 from itertools import pairwise
 from typing import Final, NamedTuple
 
-from hearsay.checker.availability import SOURCE
-from hearsay.checker.fault_timeline import FAULT_ONSET_SLACK_NS, INJECTION_MAX_NS, fault_periods
+from hearsay.checker.fault_timeline import (
+    AVAILABILITY_SOURCE,
+    FAULT_ONSET_SLACK_NS,
+    INJECTION_MAX_NS,
+    fault_periods,
+)
 from hearsay.checker.verdict import Anomaly, Observations, Verdict, conclude
 from hearsay.histories.call import Ok, lacks_answer
 from hearsay.histories.cluster.event import (
@@ -111,7 +115,7 @@ def check_stalls(stalls: Sequence[Stall], history: History, stall_max_s: float) 
             f" {join_names(stall.nodes or ['the system'])} received"
             f" {format_count(stall.calls, 'call')}",
             symptom=stall.service or "",
-            source=SOURCE,
+            source=AVAILABILITY_SOURCE,
             rule="while a majority of its nodes is healthy, the system must not stall for more than"
             f" {stall_max_s:g} s (stall_max_s)",
             details=tuple(

@@ -10,6 +10,7 @@ import os
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import cache
 from io import BytesIO
 from pathlib import Path
 from types import TracebackType
@@ -34,7 +35,6 @@ _QUOTED_CHARS_MAX: Final = 60
 
 
 _ENCODER: Final = msgspec.json.Encoder()
-_EVENT_DECODER: Final[msgspec.json.Decoder[Event]] = msgspec.json.Decoder(Event)
 
 
 class JournalWriter:
@@ -266,7 +266,7 @@ def _decode_event(line: bytes) -> tuple[Event, Iterable[str]]:
     """Return the event in ``line``, and the names of the fields that no event has."""
     event: Event
     try:
-        event = _EVENT_DECODER.decode(line)
+        event = _event_decoder().decode(line)
         reencoded = _ENCODER.encode(event)
     except msgspec.ValidationError:  # Users' calls and nested values take the slow way.
         event = convert(msgspec.json.decode(line), Event)
@@ -301,7 +301,7 @@ def _decode_block_fast(block: bytes) -> list[Event] | None:
     Nothing in it can then be wrong or unused, and reading it at once is much faster.
     """
     try:
-        events = _EVENT_DECODER.decode_lines(block)
+        events = _event_decoder().decode_lines(block)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
         return None
     is_plain = len(block) <= LINE_BYTES_MAX and _ENCODER.encode_lines(events) == block
@@ -356,3 +356,9 @@ def describe_torn_line(number: int, line: bytes) -> str:
 def _quoted(line: bytes) -> str:
     text = line.rstrip(b"\n").decode("utf-8", "backslashreplace")
     return ascii(text if len(text) <= _QUOTED_CHARS_MAX else text[:_QUOTED_CHARS_MAX] + "...")
+
+
+@cache
+def _event_decoder() -> msgspec.json.Decoder[Event]:
+    """Build the decoder on first use, because that is slow and other formats do not need it."""
+    return msgspec.json.Decoder(Event)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from html import escape
 from os import PathLike
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
@@ -157,6 +156,8 @@ class Result:
         return f"<{type(self).__name__}: {self.exit_code.name.lower()}>"
 
     def _repr_html_(self) -> str:
+        from html import escape
+
         evidence = escape("\n".join(self._lines()))
         shown = (
             f'<p><strong style="color: {_HTML_COLOURS[self.word]}">'

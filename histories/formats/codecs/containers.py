@@ -36,7 +36,6 @@ from hearsay.histories.formats.entry import Data, HistoryEntry
 from hearsay.histories.values import value_key
 
 
-@dataclass(frozen=True, slots=True)
 class SetCodec(ObjectCodec):
     """The codec of sets: ``:add 3``, ``:remove 3``, ``:contains 3``, and ``:read`` of the set.
 
@@ -79,10 +78,9 @@ class SetCodec(ObjectCodec):
             case Add(element=element), False if entry.is_return_value:
                 return decoded_ok(Contains(call.key, element), True)  # It was there already.
             case _:
-                return super(SetCodec, self).decode_answer(call, argument, output, entry)
+                return super().decode_answer(call, argument, output, entry)
 
 
-@dataclass(frozen=True, slots=True)
 class ListCodec(ObjectCodec):
     """The codec of lists: ``:append 3``, and ``:read`` of the whole list."""
 
@@ -102,7 +100,7 @@ class ListCodec(ObjectCodec):
         self, call: Call, argument: Data, output: Data, entry: HistoryEntry
     ) -> Iterable[Decoded]:
         if not isinstance(call, Read):
-            return super(ListCodec, self).decode_answer(call, argument, output, entry)
+            return super().decode_answer(call, argument, output, entry)
         return decoded_ok(call, to_ordered_elements(output, entry))
 
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
 from typing import ClassVar, Final
 
 from hearsay.histories.call import Acquire, Call, GenerateId, Increment, Ok, Read, Release, Txn
@@ -29,7 +28,6 @@ _DIGITS: Final = re.compile(r"-?[0-9]{1,18}")
 _TOKENS: Final = ("fence", "token", "fencing-token")
 
 
-@dataclass(frozen=True, slots=True)
 class CounterCodec(ObjectCodec):
     """The codec of counters: ``:add 3``, ``:increment``, ``:decrement``, and ``:read`` of the sum.
 
@@ -60,7 +58,7 @@ class CounterCodec(ObjectCodec):
                 if not {read.key for read in reads}.issuperset(map(to_text, named)):
                     yield from unused_argument(invocation.value, invocation)
             case _:
-                yield from super(CounterCodec, self).read(invocation, completion)
+                yield from super().read(invocation, completion)
 
     def decode_call(self, key: str, value: Data, invocation: HistoryEntry) -> Call:
         match invocation.f:
@@ -83,7 +81,7 @@ class CounterCodec(ObjectCodec):
         if is_number and (isinstance(call, Read) or argument is None):
             return decoded_ok(call, to_scalar(normalize_number(output)))
         if isinstance(call, Increment):
-            return super(CounterCodec, self).decode_answer(
+            return super().decode_answer(
                 call, normalize_number(argument), normalize_number(output), entry
             )
         if output is None:
@@ -92,7 +90,6 @@ class CounterCodec(ObjectCodec):
         return (NON_NUMERIC_READ,)
 
 
-@dataclass(frozen=True, slots=True)
 class LockCodec(ObjectCodec):
     """The codec of lock tests: a process calls ``:acquire``, owns the lock, calls ``:release``.
 
@@ -126,12 +123,11 @@ class LockCodec(ObjectCodec):
             case _ if isinstance(call, Acquire) and argument is None and is_integer(output):
                 yield from decoded_ok(call, output)
             case _:
-                yield from super(LockCodec, self).decode_answer(call, argument, output, entry)
+                yield from super().decode_answer(call, argument, output, entry)
         if argument != call.permits:
             yield from unused_argument(argument, entry)
 
 
-@dataclass(frozen=True, slots=True)
 class UniqueIdCodec(ObjectCodec):
     """The codec of unique-ID tests, in which each ``:generate`` call returns a new identifier."""
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import ClassVar
 
 from hearsay.histories.call import Call, Read, Txn, Write
@@ -13,7 +13,6 @@ from hearsay.histories.formats.codecs.transactions import REGISTER_TXNS
 from hearsay.histories.formats.entry import Data, HistoryEntry
 
 
-@dataclass(frozen=True, slots=True)
 class EchoCodec(ObjectCodec):
     """The codec of echo tests: the call ``:echo "a"`` must return ``"a"`` or ``{:echo "a"}``.
 
@@ -28,7 +27,7 @@ class EchoCodec(ObjectCodec):
     def read(self, invocation: HistoryEntry, completion: HistoryEntry | None) -> Iterable[Decoded]:
         if invocation.f == "txn":
             return replace(REGISTER_TXNS, keys=self.keys).read(invocation, completion)
-        return super(EchoCodec, self).read(invocation, completion)
+        return super().read(invocation, completion)
 
     def decode_call(self, key: str, value: Data, invocation: HistoryEntry) -> Call:
         if invocation.f != "echo":

@@ -124,7 +124,6 @@ class KafkaCodec:
         yield DecodedOp(Txn(DEFAULT_STORE, (*steps, *polls)), outcome)
 
 
-@dataclass(frozen=True, slots=True)
 class LogCodec(KafkaCodec):
     """The codec for histories of Hearsay's ``log`` workload.
 

@@ -17,7 +17,6 @@ _PLACEHOLDER_READ: Final = Txn("", ())
 """A read of subkeys before its answer says which they are."""
 
 
-@dataclass(frozen=True, slots=True)
 class SnapshotCodec(ObjectCodec):
     """The base class for parsing histories in which one read returns many registers.
 
@@ -32,7 +31,7 @@ class SnapshotCodec(ObjectCodec):
     def read(self, invocation: HistoryEntry, completion: HistoryEntry | None) -> Iterable[Decoded]:
         if invocation.f == "txn":
             return replace(REGISTER_TXNS, keys=self.keys).read(invocation, completion)
-        return super(SnapshotCodec, self).read(invocation, completion)
+        return super().read(invocation, completion)
 
     def register_name(self, key: str, value: Data) -> str:
         """Return the name of the register for ``value`` at ``key``."""

@@ -224,7 +224,6 @@ class RegisterCodec(ObjectCodec):
         yield from unused_answer(argument, output, entry)
 
 
-@dataclass(frozen=True, slots=True)
 class StringCodec(RegisterCodec):
     """The codec of strings, as in Porcupine's key-value tests: registers with ``:append``.
 
@@ -238,19 +237,19 @@ class StringCodec(RegisterCodec):
     def decode_call(self, key: str, value: Data, invocation: HistoryEntry) -> Call:
         if invocation.f in ("append", "get-and-append"):
             return Append(key, to_scalar(value))
-        return super(StringCodec, self).decode_call(key, value, invocation)
+        return super().decode_call(key, value, invocation)
 
     def decode_answer(
         self, call: Call, argument: Data, output: Data, entry: HistoryEntry
     ) -> Iterable[Decoded]:
         if entry.f == "get-and-append" and not isinstance(output, dict):
             return self.as_cas(call, to_scalar(output))
-        return super(StringCodec, self).decode_answer(call, argument, output, entry)
+        return super().decode_answer(call, argument, output, entry)
 
     def as_cas(self, call: Call, old: Scalar) -> Iterable[Decoded]:
         if isinstance(call, Append):
             call = Write(call.key, f"{old or ''}{call.element}")
-        return super(StringCodec, self).as_cas(call, old)
+        return super().as_cas(call, old)
 
 
 def _is_previous(output: Data) -> TypeGuard[dict[Data, Data]]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import ClassVar, Final, Self
 
 from hearsay.histories.call import Call, Ok, Put, Read
@@ -27,7 +27,6 @@ from hearsay.histories.formats.entry import Data, HistoryEntry, is_over
 NO_VERSION: Final = LeftOut("reads whose answer is not a value with its version")
 
 
-@dataclass(frozen=True, slots=True)
 class VersionedRegisterCodec(ObjectCodec):
     """The codec of versioned registers: ``:put [value version]`` and ``:get``.
 
@@ -59,7 +58,7 @@ class VersionedRegisterCodec(ObjectCodec):
                     return self.keys.of(key), None
                 case _:
                     pass
-        return super(VersionedRegisterCodec, self).split_key(entry)
+        return super().split_key(entry)
 
     def read(self, invocation: HistoryEntry, completion: HistoryEntry | None) -> Iterator[Decoded]:
         key, argument = self.split_key(invocation)
