@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
 from types import MappingProxyType
 from typing import Final
+
+from msgspec import Struct
 
 from hearsay.checker.verdict import Anomaly, Invalid
 from hearsay.histories.formatting import capitalize, format_count
@@ -213,8 +214,7 @@ _LABELS: Final = {
 """The kinds that say what the whole history is not."""
 
 
-@dataclass(frozen=True, slots=True)
-class Headline:
+class Headline(Struct, frozen=True):
     """The title of an anomaly.
 
     ``summary`` is a sentence about what happened; ``label`` names the broken rule or the anomaly.

@@ -7,9 +7,10 @@ Code that makes a run inconclusive names a ``Cause``.  Only ``RULES`` says what 
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
 from enum import Enum
 from typing import Final
+
+from msgspec import Struct
 
 from hearsay.base.exit_codes import WORST_FIRST, ExitCode
 
@@ -43,8 +44,7 @@ class Tolerance(Enum):
     IN_ANY_RUN = 2
 
 
-@dataclass(frozen=True, slots=True)
-class Rule:
+class Rule(Struct, frozen=True):
     """What a cause means, and the exit code of its run and, unless tolerated, of its campaign."""
 
     description: str

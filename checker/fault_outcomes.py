@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import dataclass
+
+from msgspec import Struct
 
 from hearsay.checker.causes import Cause
 from hearsay.checker.verdict import Inconclusive, Observations, Verdict, conclude
@@ -19,8 +20,7 @@ from hearsay.histories.cluster.event import (
 REASONS_MAX = 3
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class FaultOutcome:
+class FaultOutcome(Struct, frozen=True, kw_only=True):
     """One fault of a schedule, and what became of it.
 
     Attributes:

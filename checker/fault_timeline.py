@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass
 from math import inf
 from typing import Final
+
+from msgspec import Struct
 
 from hearsay.base.units import SECOND
 from hearsay.histories.call import Ok
@@ -53,8 +54,7 @@ RECOVERY_MAX_NS: Final = 30 * SECOND
 """A system recovers from a fault until its nodes answer calls again, but within these limits."""
 
 
-@dataclass(frozen=True, slots=True)
-class FaultPeriod:
+class FaultPeriod(Struct, frozen=True):
     """A period [since, until) in which the set of active faults stays the same.
 
     ``unavailable`` holds the nodes that are unavailable; ``must_serve`` is true if the other nodes

@@ -7,6 +7,8 @@ from dataclasses import dataclass, replace
 from types import MappingProxyType
 from typing import Final
 
+from msgspec import Struct
+
 from hearsay.checker.causes import Cause
 from hearsay.checker.reasons import reasons_of
 from hearsay.checker.verdict import Anomaly, Inconclusive, Invalid, Observations, Valid, Verdict
@@ -52,8 +54,7 @@ class Metric:
 NO_METRICS: Final[Mapping[str, Metric]] = MappingProxyType({})
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class MetricLimit:
+class MetricLimit(Struct, frozen=True, kw_only=True):
     """The most that a metric may be, or the least if ``is_minimum``; ``option`` has set it."""
 
     option: str

@@ -7,9 +7,11 @@ that start at 0.  Reads of that data are not a violation.
 from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import replace
 from itertools import chain
 from typing import Final
+
+from msgspec import Struct, field
 
 from hearsay.histories.call import (
     UNREPORTED,
@@ -254,16 +256,14 @@ def external_steps(op: Op) -> Iterator[tuple[Call | MicroOp, Value]]:
             overwritten.add(step.key)
 
 
-@dataclass(slots=True)
-class _CounterSums:
+class _CounterSums(Struct):
     """Two sums of a counter's increments: those invoked so far, and those completed so far."""
 
     invoked: int = 0
     completed: int = 0
 
 
-@dataclass(slots=True)
-class _InitialValueInference:
+class _InitialValueInference(Struct):
     """Infers the initial value of each key from calls and answers, given to it in time order.
 
     Attributes:

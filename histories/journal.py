@@ -9,7 +9,6 @@ from __future__ import annotations
 import os
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
-from dataclasses import dataclass
 from functools import cache
 from io import BytesIO
 from pathlib import Path
@@ -17,6 +16,7 @@ from types import TracebackType
 from typing import Final, Self, TypeVar
 
 import msgspec
+from msgspec import Struct
 from msgspec.structs import replace
 
 from hearsay.histories.cluster.event import SCHEMA_VERSION, Completed, Event, Invoked, JournalHeader
@@ -95,8 +95,7 @@ class JournalWriter:
         self.close()
 
 
-@dataclass(frozen=True, slots=True)
-class Journal:
+class Journal(Struct, frozen=True):
     """The contents of a journal.
 
     Attributes:
@@ -113,8 +112,7 @@ class Journal:
     unknown_fields: tuple[str, ...] = ()
 
 
-@dataclass(frozen=True, slots=True)
-class Trace:
+class Trace(Struct, frozen=True):
     """The contents of one node's trace file.  ``events[i]`` is line ``i + 1`` of that file.
 
     ``torn`` describes the unfinished last line, which was left out; ``None`` if there is none.

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass, field
 from itertools import count
 from typing import Final, assert_never
 
+from msgspec import Struct, field
 from msgspec.structs import force_setattr, replace
 
 from hearsay.base.units import Nanos
@@ -97,8 +97,7 @@ def pair_events(
     return pairing.history()
 
 
-@dataclass(slots=True)
-class _HistoryBuilder:
+class _HistoryBuilder(Struct):
     """The invocations, completions and faults that were read so far."""
 
     file: str | None

@@ -8,16 +8,16 @@ checked by the options of its run. In both cases, workload options and ``--initi
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
 from types import MappingProxyType
 from typing import Final
+
+from msgspec import Struct, field
 
 from hearsay.histories.call import Value
 from hearsay.workloads.options import Setting
 
 
-@dataclass(frozen=True, slots=True)
-class WorkloadAlias:
+class WorkloadAlias(Struct, frozen=True):
     """One of the tests that Jepsen, Elle or Maelstrom offers, expressed as a workload of ours.
 
     Attributes:

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Hashable, Iterable, Iterator
-from dataclasses import dataclass, field
 from typing import TypeAlias
+
+from msgspec import Struct, field
 
 from hearsay.checker.base import count_by_outcome
 from hearsay.checker.verdict import Anomaly, Observations
@@ -16,8 +17,7 @@ from hearsay.histories.op import Op
 from hearsay.histories.values import are_ints, fast_value_key, strict_equal
 
 
-@dataclass(slots=True)
-class Tally:
+class Tally(Struct):
     """Counts the observations that a checker uses, and those left out for each reason.
 
     ``what`` names the observations in the plural ("snapshots"). Each reason in ``left_out`` is a

@@ -8,9 +8,10 @@ that shows one of them. Until then it may take effect at any time, even between 
 from __future__ import annotations
 
 from collections.abc import Hashable, Iterable, Iterator, Sequence
-from dataclasses import dataclass, field
 from itertools import combinations
 from typing import Final, Literal, TypeAlias
+
+from msgspec import Struct, field
 
 from hearsay.checker.by_workload.common import anomaly, elements_of, identities_of
 from hearsay.checker.by_workload.missed_writes import Access, Miss, with_short_proof
@@ -153,8 +154,7 @@ _FinalReads = Sequence[tuple[Op, Value]]
 """The final reads of one key, each with the value that it returned."""
 
 
-@dataclass(slots=True)
-class _KeyHistory:
+class _KeyHistory(Struct):
     """The calls on one key: the steps that may have changed it, and its late reads by index.
 
     ``overwrites`` has, for the identity of a value, the writes whose clients knew of that value.

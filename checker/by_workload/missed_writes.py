@@ -10,9 +10,11 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Collection, Hashable, Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from operator import attrgetter
 from typing import Final, NamedTuple
+
+from msgspec import Struct
 
 from hearsay.checker.anomaly_times import visible_at
 from hearsay.checker.by_workload.common import elements_of, identities_of
@@ -220,8 +222,7 @@ def _first_missing_element(
     return None
 
 
-@dataclass(frozen=True, slots=True)
-class _Register:
+class _Register(Struct, frozen=True):
     """The writes of one register by their value, and the first read of it by each operation."""
 
     initial: Value

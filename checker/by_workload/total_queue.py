@@ -8,8 +8,10 @@ checked for losses, and if no queue was, the verdict is inconclusive.
 from __future__ import annotations
 
 from collections.abc import Hashable
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from typing import Final
+
+from msgspec import Struct, field
 
 from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.common import Tally, anomaly
@@ -27,8 +29,7 @@ _LABELS: Final = OriginLabels.with_one_kind("Jepsen, total-queue", "enqueued", "
 _UNDRAINED: Final = "elements whose queue was not drained"
 
 
-@dataclass(slots=True)
-class _Element:
+class _Element(Struct):
     """One element of a queue, with its enqueues and dequeues.
 
     ``attempted`` lists the enqueues that did not fail, and ``failed`` the others. ``acknowledged``

@@ -13,6 +13,8 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Final, Self
 
+from msgspec import Struct
+
 from hearsay.analysis.check_spec import CheckOptions, check_spec_of
 from hearsay.checker.by_workload.common import elements_of
 from hearsay.histories.call import Failed, Ok, Read, Txn, Write, functions_of
@@ -31,8 +33,7 @@ _ENTRIES_MAX: Final = 20_000
 """Suggestions are tried on at most this many entries, from the beginning of a file."""
 
 
-@dataclass(frozen=True, slots=True)
-class _FileFeatures:
+class _FileFeatures(Struct, frozen=True):
     """A file's format, the names of its calls, and its history as some codec reads it."""
 
     format: str
@@ -62,8 +63,7 @@ class _FileFeatures:
         return len(set(written)) < len(written)
 
 
-@dataclass(frozen=True, slots=True)
-class _Suggestion:
+class _Suggestion(Struct, frozen=True):
     """A kind of test: options that read its files, how to recognize them, and what to suggest."""
 
     options: CheckOptions

@@ -3,17 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass
 from os.path import commonprefix
 from typing import Final
+
+from msgspec import Struct
 
 from hearsay.checker.log_diff import ExcerptEntry, LogDiff
 
 _DIGEST_MAX: Final = 8
 
 
-@dataclass(frozen=True, slots=True)
-class LogCell:
+class LogCell(Struct, frozen=True):
     """One entry in words: "term 3" and "5fa1c0de"; both are empty if it is not shown."""
 
     term: str = ""
@@ -24,8 +24,7 @@ class LogCell:
         return f"{self.term}  {self.digest}".rstrip()
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class LogRow:
+class LogRow(Struct, frozen=True, kw_only=True):
     """The entries of both logs at one index; ``remark`` compares them.
 
     ``index`` is "..." in a row that stands for entries that are left out.

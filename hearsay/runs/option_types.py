@@ -5,10 +5,10 @@ from __future__ import annotations
 import math
 import re
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
 from typing import Any, Final
 
 import msgspec
+from msgspec import Struct
 
 from hearsay.base.durations import parse_duration, parse_whole_duration
 from hearsay.base.errors import BadInput, BadOption
@@ -17,8 +17,7 @@ NODES_MAX: Final = 50
 DAY_S: Final = 24 * 3600
 
 
-@dataclass(frozen=True, slots=True)
-class AllowedRange:
+class AllowedRange(Struct, frozen=True):
     """The allowed range of a number: ``minimum`` to ``maximum``, both included.
 
     ``exclusive_min`` excludes ``minimum`` itself.  ``unit`` follows the number in messages.
@@ -47,8 +46,7 @@ class AllowedRange:
         return f"{shown} is too small; it must be {rule} {self.minimum:g}{self.unit}"
 
 
-@dataclass(frozen=True, slots=True)
-class OptionParser:
+class OptionParser(Struct, frozen=True):
     """Converts what users give for an option to the value of its field.
 
     Attributes:

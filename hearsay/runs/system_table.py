@@ -7,9 +7,10 @@ that nobody who tests one system loads the code, or needs the libraries, of anot
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
 from pkgutil import resolve_name
 from typing import Final, Protocol
+
+from msgspec import Struct
 
 from hearsay.base.errors import BadOption
 
@@ -17,8 +18,7 @@ BUILT_IN: Final = "gossip-raft"
 """The name of the built-in cluster, which is tested unless ``--system`` names another system."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class SystemEntry:
+class SystemEntry(Struct, frozen=True, kw_only=True):
     """Where the parts of a system are found.
 
     Each part has its own import path, because a command that needs one must not wait for the rest.

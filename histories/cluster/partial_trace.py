@@ -6,7 +6,6 @@ beside this file is their JSON Schema; a test makes it from these types.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Annotated, Final, TypeAlias, get_args
 
 import msgspec
@@ -79,8 +78,7 @@ class PartialEvent(Struct, frozen=True, kw_only=True, omit_defaults=True):
     violation: str | None = None
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class PartialTrace:
+class PartialTrace(Struct, frozen=True, kw_only=True):
     """The steps of one node in its own order, and what else its ``file`` had.
 
     Attributes:

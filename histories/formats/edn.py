@@ -20,10 +20,10 @@ import json
 import math
 import re
 from collections.abc import Iterator
-from dataclasses import dataclass, field
 from typing import Any, Final
 
 import msgspec
+from msgspec import Struct, field
 
 from hearsay.histories.formats.codecs.base import to_edn
 from hearsay.histories.formats.entry import Data, EdnSet
@@ -211,8 +211,7 @@ def _map(items: list[Data]) -> dict[Data, Data]:
 # --- exact -------------------------------------------------------------------------
 
 
-@dataclass(slots=True)
-class Span:
+class Span(Struct):
     """The beginning and end of a value in a text.
 
     If the value is a map, ``fields`` maps each key (without quotes and colons) to the offset at
@@ -224,8 +223,7 @@ class Span:
     fields: dict[str, int] = field(default_factory=dict)
 
 
-@dataclass(slots=True)
-class _OpenCollection:
+class _OpenCollection(Struct):
     """A collection that is not closed yet: its bracket, its position, and its items so far."""
 
     opening: str

@@ -5,9 +5,10 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass, field
 from itertools import chain
 from typing import Final
+
+from msgspec import Struct, field
 
 from hearsay.histories.cluster.event import Event
 from hearsay.histories.formats import dbcop, plume, porcupine
@@ -28,8 +29,7 @@ _UNORDERED_FORMATS: Final = ("porcupine-json", "porcupine-page", "etcd-report")
 """Formats with one record per whole call; only timestamps, not file order, show what came first."""
 
 
-@dataclass(slots=True)
-class _Parsed:
+class _Parsed(Struct):
     """The entries of a file, what was left out of them, and sentences about how they were read."""
 
     entries: list[HistoryEntry] = field(default_factory=list)

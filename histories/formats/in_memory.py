@@ -12,11 +12,11 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
 from datetime import datetime
 from numbers import Real
 from typing import Any, Final, Self
 
+from msgspec import Struct
 from msgspec.structs import replace
 
 from hearsay.base.units import Nanos
@@ -221,12 +221,11 @@ def _completion_type(fields: Mapping[Any, Any], number: int) -> str:
     return kind
 
 
-@dataclass(frozen=True, slots=True)
-class _CallObjectCodec:
+class _CallObjectCodec(Struct, frozen=True):
     """The codec for dicts that hold their ``call`` as an object."""
 
     operations: Sequence[Mapping[Any, Any]]
-    vocabulary: Vocabulary = Vocabulary(frozenset())  # noqa: RUF009  It is immutable.
+    vocabulary: Vocabulary = Vocabulary(frozenset())
 
     def adapt_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:
         del entries, nil_is_absent

@@ -10,9 +10,9 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass, field
 from typing import Final
 
+from msgspec import Struct, field
 from msgspec.structs import replace
 
 from hearsay.histories.formats.codecs.base import to_text
@@ -33,8 +33,7 @@ class MalformedRecord(Exception):
         self.field = field
 
 
-@dataclass(slots=True)
-class JepsenReader:
+class JepsenReader(Struct):
     """A reader that converts the records of a Jepsen history to ``HistoryEntry`` objects.
 
     Attributes:

@@ -14,9 +14,10 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, field
 from itertools import islice
 from typing import Final, cast
+
+from msgspec import Struct, field
 
 from hearsay.base.units import SECOND
 from hearsay.histories.formats.edn import parse_values
@@ -36,8 +37,7 @@ _BROKEN_LOG_ENTRY: Final = re.compile(_LOG_PREFIX + _BROKEN_ENTRY.pattern)
 _BATCH_LINES: Final = 4096
 
 
-@dataclass(frozen=True, slots=True)
-class LogFile:
+class LogFile(Struct, frozen=True):
     """A file with one entry per line.
 
     Attributes:

@@ -12,8 +12,9 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
 from typing import Final
+
+from msgspec import Struct
 
 from hearsay.base.units import Nanos
 from hearsay.histories.formats.codecs.base import to_text
@@ -37,8 +38,7 @@ _FAULT_KINDS: Final = {
 }
 
 
-@dataclass(slots=True)
-class _OpenFault:
+class _OpenFault(Struct):
     """A fault whose entries are still being read.
 
     Jepsen logs a nemesis action twice: when it is invoked, and when it completes.

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
-from dataclasses import dataclass
 from itertools import chain
 from typing import Final, NamedTuple
+
+from msgspec import Struct
 
 from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.formats.edn import (
@@ -41,8 +42,7 @@ class Chunk(NamedTuple):
     values: list[Data]
 
 
-@dataclass(frozen=True, slots=True)
-class RecordFile:
+class RecordFile(Struct, frozen=True):
     """An EDN or JSON file of history entries, which may be enclosed in one pair of brackets."""
 
     source: TextFile

@@ -7,9 +7,10 @@ import gzip
 import zlib
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
 from pathlib import Path
 from typing import IO, Final, NamedTuple, TypeAlias, cast
+
+from msgspec import Struct
 
 from hearsay.histories.errors import MalformedHistory, UnreadableHistory
 
@@ -88,8 +89,7 @@ def sources_of(path: Path) -> list[TextFile]:
     ]
 
 
-@dataclass(frozen=True, slots=True)
-class TextFile:
+class TextFile(Struct, frozen=True):
     """A file of text in UTF-8, perhaps compressed with gzip."""
 
     path: Path

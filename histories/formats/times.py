@@ -12,11 +12,12 @@ The entries of a file come in some order, and usually have timestamps.  There ar
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
 from itertools import accumulate, islice
 from operator import le, lt
 from statistics import median_low
 from typing import Final
+
+from msgspec import Struct
 
 from hearsay.histories.formats.codec import CodecError
 from hearsay.histories.formats.entry import HistoryEntry
@@ -34,8 +35,7 @@ Disorder that is longer than the calls concerned is not jitter either, however s
 UNTIMED_NOTE: Final = "The file gives no times: events are numbered in file order, from 0."
 
 
-@dataclass(frozen=True, slots=True)
-class Times:
+class Times(Struct, frozen=True):
     """The time of each entry.
 
     Attributes:

@@ -8,10 +8,12 @@ from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Hashable, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import replace
 from itertools import accumulate
 from operator import attrgetter
 from typing import Final
+
+from msgspec import Struct, field
 
 from hearsay.base.units import Nanos
 from hearsay.checker.base import count_observations
@@ -163,8 +165,7 @@ def bounded_staleness(bound: Nanos) -> ReadRule:
     return rule
 
 
-@dataclass(slots=True)
-class _ReadProgress:
+class _ReadProgress(Struct):
     """The newest value that one process has seen of one key, for checking monotonic reads.
 
     Attributes:
