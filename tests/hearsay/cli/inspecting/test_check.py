@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from hearsay.analysis.checks import run_checker
+from hearsay.base.exit_codes import ExitCode
 from hearsay.base.units import Nanos
 from hearsay.checker.base import Budget, Checker
 from hearsay.checker.verdict import Verdict
@@ -16,7 +17,10 @@ from hearsay.histories.cluster.event import Completed, Invoked
 from hearsay.histories.history import History
 from hearsay.histories.journal import JournalWriter
 from hearsay.histories.op import ProcessId
+from hearsay.lab.exploration.swarm import sample_plan
+from hearsay.lab.simulated.run import simulate
 from tests.commands import hearsay_here
+from tests.hearsay.stored import store_run
 from tests.processes import python
 
 
@@ -218,7 +222,8 @@ def test_explain_takes_files_and_says_where_times_are_none(tmp_path: Path) -> No
 
 
 NEVER_NEEDED = (
-    *("numba", "scipy", "networkx", "hypothesis", "grpc", "rich.progress"),
+    *("numba", "scipy", "networkx", "hypothesis", "grpc", "rich.console"),
+    *("hearsay.cli.running", "hearsay.lab", "hearsay.checker.raft"),
     *("hearsay.analysis.stored_run", "hearsay.nemesis", "hearsay.workloads.bank"),
     "hearsay.system_under_test.gossip_raft.runtime.planted_bugs",
 )
@@ -240,25 +245,41 @@ TRANSACTIONS = """
 """
 
 
+def imported_by_check(path: Path, *options: str, code: ExitCode) -> set[str]:
+    """Return the modules that the whole command imports; it must end with ``code``."""
+    program = (
+        "import sys\n"
+        "from hearsay.cli.main import main\n"
+        "try: main()\n"
+        "except SystemExit as end: print(int(end.code), *sys.modules)\n"
+    )
+    printed = python("-c", program, "check", str(path), *options)
+    actual_code, *modules = printed.splitlines()[-1].split()
+    assert int(actual_code) == code
+    return set(modules)
+
+
 @pytest.mark.deep
 @pytest.mark.parametrize(
-    ("text", "workload", "without"),
-    [(OBJECT, None, NEVER_NEEDED + NOT_FOR_OBJECTS), (TRANSACTIONS, "append", NEVER_NEEDED)],
+    ("text", "options", "without"),
+    [
+        (OBJECT, (), NEVER_NEEDED + NOT_FOR_OBJECTS),
+        (TRANSACTIONS, ("--workload", "append"), NEVER_NEEDED),
+    ],
 )
 def test_a_small_file_is_checked_without_what_takes_long_to_import(
-    tmp_path: Path, text: str, workload: str | None, without: tuple[str, ...]
+    tmp_path: Path, text: str, options: tuple[str, ...], without: tuple[str, ...]
 ) -> None:
     path = tmp_path / "history.edn"
     path.write_text(text)
-    program = (
-        "import sys\n"
-        "from pathlib import Path\n"
-        "from hearsay.cli.inspecting.check import check_file\n"
-        f"options = {{'workload': {workload!r}}}\n"
-        f"code = check_file(Path({str(path)!r}), options, as_json=True, explain='')\n"
-        f"print(code, [name for name in {without} if name in sys.modules])\n"
-    )
-    assert python("-c", program).splitlines()[-1] == "1 []"
+    assert not imported_by_check(path, *options, code=ExitCode.INVALID) & set(without)
+
+
+@pytest.mark.deep
+def test_a_small_journal_is_checked_without_what_takes_long_to_import(tmp_path: Path) -> None:
+    plan = sample_plan(1, {"workload": "register", "time_s": 3.0, "rate_hz": 50.0})
+    journal = store_run(tmp_path, simulate(plan)).journal
+    assert not imported_by_check(journal, code=ExitCode.VALID) & {"numpy", *NEVER_NEEDED}
 
 
 @pytest.mark.parametrize("command", ["check", "explain"])
