@@ -222,7 +222,7 @@ def test_explain_takes_files_and_says_where_times_are_none(tmp_path: Path) -> No
 
 
 NEVER_NEEDED = (
-    *("numba", "scipy", "networkx", "hypothesis", "grpc", "rich.console"),
+    *("numba", "scipy", "networkx", "hypothesis", "grpc", "pydantic", "rich.console"),
     *("hearsay.cli.running", "hearsay.lab", "hearsay.checker.raft"),
     *("hearsay.analysis.stored_run", "hearsay.nemesis", "hearsay.workloads.bank"),
     "hearsay.system_under_test.gossip_raft.runtime.planted_bugs",
