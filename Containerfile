@@ -6,9 +6,5 @@ RUN python -m venv /opt/hearsay/venv
 ENV PATH=/opt/hearsay/venv/bin:$PATH
 RUN pip install --quiet --no-cache-dir /opt/hearsay/source
 
-# The image may run on another processor than the one that compiles its checkers.
-ENV NUMBA_CPU_NAME=generic
-RUN python -m hearsay.precompile
-
 # There is no ENTRYPOINT, because GitLab starts a shell.
 WORKDIR /project

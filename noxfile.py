@@ -32,7 +32,6 @@ PYTHON = sys.executable
 PYTEST = (PYTHON, "-m", "pytest", "-n", "auto", "--dist", "worksteal")
 WAITING = ("-n", str(cpu_count() * 2))
 """Options for more pytest workers than cores, because tests of live clusters mostly wait."""
-COMPILE = (PYTHON, "-m", "hearsay.precompile")
 HEARSAY = str(Path(PYTHON).parent / "hearsay")
 LINT_IMPORTS = str(Path(PYTHON).parent / "lint-imports")
 CHROMIUM = ("chromium", "chromium-browser", "google-chrome")
@@ -147,8 +146,6 @@ def deep(session: nox.Session) -> None:
     """Run the slow tests, which CI runs after each push; arguments go to pytest."""
     _pip_install(session, "test")
     _apt_install(session, *TEST_PACKAGES, *DEEP_PACKAGES)
-    # With nothing in the cache, most tests would only interpret their JIT functions.
-    session.run(*COMPILE)
     session.run(*PYTEST, *WAITING, "-m", "deep", *session.posargs)
 
 
@@ -167,7 +164,6 @@ def thorough(session: nox.Session) -> None:
     """Run the tests with the marker ``full``, and the randomized ones with more examples."""
     _pip_install(session, "test")
     _apt_install(session, *TEST_PACKAGES, *DEEP_PACKAGES, *FULL_PACKAGES)
-    session.run(*COMPILE)
     session.run(*PYTEST, *WAITING, "-m", "full", *session.posargs)
     profile = {"HYPOTHESIS_PROFILE": "deep"}
     session.run(*PYTEST, *RANDOMIZED, "--histories", "150", *session.posargs, env=profile)

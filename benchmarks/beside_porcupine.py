@@ -12,7 +12,7 @@ from typing import Annotated, Final
 
 import typer
 
-from benchmarks.commands import HEARSAY, compile_for, execute
+from benchmarks.commands import HEARSAY, execute
 from hearsay.base.exit_codes import ExitCode
 
 ROWS: Final = (
@@ -30,7 +30,6 @@ def main(
 ) -> None:
     """Print the median seconds of both commands, which take turns."""
     tests = tests.resolve()
-    compile_for("cas-register", "kv")
     print("| files | Hearsay | Porcupine | ratio |\n|---|---|---|---|")
     for pattern, model, code, name in ROWS:
         files = sorted((tests.parent / "test_data").glob(pattern))

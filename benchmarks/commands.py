@@ -17,7 +17,6 @@ import tempfile
 from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
-from functools import cache
 from pathlib import Path
 from typing import Annotated, Final
 
@@ -62,6 +61,7 @@ class Finished:
     seconds: float
     peak_gib: float
     output: str
+    exit_code: int
 
     @property
     def answers(self) -> int:
@@ -111,11 +111,11 @@ def verdict(folder: Path, scale: float) -> Iterator[Metric]:
 
 
 def isolation(folder: Path, scale: float) -> Iterator[Metric]:
-    compile_for("wr")
     txns = round(SKEWED_TXNS * scale)
     for keys, skew in (("skewed", 1.0), ("uniform", 0.0)):
         file = write_edn(folder, skewed(txns, skew, reads=0.5))
         check = ("check", file, "--workload", "wr", "--consistency-model", "snapshot-isolation")
+        execute(*HEARSAY, *check)  # The first check may have to compile.
         yield Metric(
             what=f"snapshot isolation of {txns:,} transactions, {keys} keys",
             measured=f"{execute(*HEARSAY, *check).seconds:.1f} s",
@@ -124,11 +124,10 @@ def isolation(folder: Path, scale: float) -> Iterator[Metric]:
 
 
 def clone(folder: Path, scale: float) -> Iterator[Metric]:
-    """Measure README's main job on the last commit, without the caches of pip, uv and numba."""
+    """Measure README's main job on the last commit, without the caches of pip and uv."""
     require("git", package="git")
     execute("git", "clone", "--quiet", ROOT, folder / "clone")
-    environment = {name: text for name, text in os.environ.items() if name != "NUMBA_CACHE_DIR"}
-    environment |= {"PIP_NO_CACHE_DIR": "1", "UV_NO_CACHE": "1"}
+    environment = os.environ | {"PIP_NO_CACHE_DIR": "1", "UV_NO_CACHE": "1"}
     setup, job = (
         execute(*command, cwd=folder / "clone", environment=environment).seconds
         for command in (["./setup"], [".venv/bin/hearsay", "run", "--time", 30 * scale])
@@ -178,7 +177,6 @@ def main(
 
 def highest_rate(folder: Path, seconds: float, *options: str) -> float:
     """Return the answers a second of a run whose clients call as fast as they can."""
-    compile_for("register", "cas-register")  # Or else the compiler takes a core from the run.
     return run(folder, seconds, *options).answers / seconds
 
 
@@ -208,11 +206,6 @@ async def bare_etcd_rate(folder: Path, seconds: float, calls: Iterator[Call]) ->
             return await asyncio.to_thread(sum, threads.map(work, nodes, ends)) / seconds
 
 
-@cache
-def compile_for(*samples: str) -> None:
-    execute(sys.executable, "-m", "hearsay.precompile", *samples)
-
-
 def write_edn(folder: Path, history: History) -> Path:
     path = folder / "history.edn"
     path.write_text("".join(f"{line}\n" for line in jepsen_edn(history)), encoding="utf-8")
@@ -228,9 +221,9 @@ def execute(
     *command: object,
     cwd: Path = ROOT,
     environment: Mapping[str, str] | None = None,
-    expected: ExitCode = ExitCode.VALID,
+    expected: ExitCode | None = ExitCode.VALID,
 ) -> Finished:
-    """Run a command to its end; raise ``NotMeasured`` unless it exits with ``expected``."""
+    """Run a command to its end; raise ``NotMeasured`` if another exit code is ``expected``."""
     args = [str(word) for word in command]
     began = now_ns()
     with subprocess.Popen(  # noqa: S603  The commands are this file's own.
@@ -240,10 +233,10 @@ def execute(
         output = process.stdout.read()
         _, status, usage = os.wait4(process.pid, 0)  # Only this way to wait tells the memory.
         process.returncode = os.waitstatus_to_exitcode(status)
-    if process.returncode != expected:
+    if expected not in {None, process.returncode}:
         sys.stderr.write(output)
         raise NotMeasured(f"{' '.join(args)} ended with exit code {process.returncode}")
-    return Finished((now_ns() - began) / 1e9, usage.ru_maxrss / 2**20, output)
+    return Finished((now_ns() - began) / 1e9, usage.ru_maxrss / 2**20, output, process.returncode)
 
 
 if __name__ == "__main__":

@@ -1,9 +1,8 @@
 """Measure how fast histories are checked: ``python -m benchmarks.linearizability [NAME ...]``.
 
 There are three tables of results. The first shows how the time grows with the size of a history.
-Its histories are built in memory, as columns: concurrent clients each make one call after another,
-and each operation takes effect at one random instant. Only the check is timed, with compiled
-JIT functions.
+Its histories are built in memory: concurrent clients each make one call after another,
+and each operation takes effect at one random instant. Only the check is timed.
 
 Each row of that table shows CPU seconds (the best of several tries), operations per second, memory
 beyond that of the history, and the growth: the exponent k in time ~ operations^k, estimated from a
@@ -30,43 +29,29 @@ import os
 import resource
 import sys
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from types import MappingProxyType
 from typing import Final, TypeAlias
 from unittest.mock import patch
 
 import numpy as np
 from msgspec import Struct, json
 
-from benchmarks.linearizability_histories import (
-    Run,
-    cas_register,
-    list_lengths,
-    lists,
-    queue,
-    register,
-    semaphore,
-    set_by_element,
-    set_read_whole,
-)
 from benchmarks.object_histories import Case, Fault, object_history
 from benchmarks.objects import OBJECTS
 from benchmarks.porcupine.rival import Timed, build, porcupine
 from hearsay.checker.base import Budget
 from hearsay.checker.linearizability import check as checking
-from hearsay.checker.linearizability.answer import Answer, Linearizable
+from hearsay.checker.linearizability.engines import compiled_search
+from hearsay.checker.linearizability.explanation import violations
 from hearsay.checker.linearizability.explanation.explain import KIND, SOURCE
-from hearsay.checker.linearizability.near_linear.base import PatternCounterexample, Rows
-from hearsay.checker.linearizability.near_linear.dispatch import dispatch_all
 from hearsay.checker.models.catalogue import CODECS, MODELS
 from hearsay.checker.verdict import Anomaly, Invalid, Valid, Verdict
 from hearsay.histories.formats.read import read_history
 from hearsay.histories.history import History
-from hearsay.precompile import precompile
 
 CHECKED: Final = (
     Case(ops=10_000, clients=5),
@@ -90,10 +75,20 @@ CHECKED: Final = (
     Case(ops=100_000, clients=25),
 )
 """Hard register histories to time: repeated values, crashed clients or wrong answers."""
+NEAR_LINEAR: Final = tuple(
+    Case(model=model, ops=100_000, clients=10, values=None, keys=keys)
+    for model, keys in (
+        ("cas-register", 10_000),
+        ("list-append", 10_000),
+        *((model, 1) for model in OBJECTS if model not in {"counter", "mutex"}),
+    )
+)
+"""Histories with unique values, for measuring how the time grows with their length."""
+_RACED_MODELS: Final = ("cas-register", "kv", "set", "queue", "stack", "counter", "mutex")
 RACED: Final = tuple(
     dataclasses.replace(case, fault=fault)
     for case in (
-        *(Case(model=model, ops=2_000, clients=n) for model in OBJECTS for n in (5, 15, 50)),
+        *(Case(model=model, ops=2_000, clients=n) for model in _RACED_MODELS for n in (5, 15, 50)),
         Case(model="set", ops=50_000, clients=10, values=5_000),
         Case(model="kv", ops=20_000, clients=50, values=None),
     )
@@ -148,7 +143,7 @@ def _checked(case: Case, limit: float) -> Prepare:
     def prepare(ops: int) -> Prepared:
         history = object_history(dataclasses.replace(case, ops=ops), seed=1)
         wrong = {Fault.NOTHING: Invalid, Fault.MIXED_UP: None}.get(case.fault, Valid)
-        return _prepared(history, case.model, limit, wrong)
+        return _prepared(history, case.model_name, limit, wrong)
 
     return prepare
 
@@ -172,47 +167,6 @@ def _prepared(history: History, model: str, limit: float, wrong: type | None) ->
         return None if type(verdict) is wrong else verdict
 
     return Prepared(check, model, history)
-
-
-def _near_linear(make: Callable[[int], Run], model: str) -> Prepare:
-    def prepare(ops: int) -> Prepared:
-        columns = make(ops).columns()
-        return Prepared(lambda: _all_linearizable(dispatch_all(columns, model)))
-
-    return prepare
-
-
-def _from_lengths(ops: int) -> Prepared:
-    from hearsay.checker.linearizability.near_linear.lists import decide_from_positions  # noqa: PLC0415  numba
-
-    run, position = list_lengths(ops)
-    columns = run.columns()
-    return Prepared(lambda: _all_linearizable(decide_from_positions(Rows.of(columns), position)))
-
-
-def _all_linearizable(answers: Sequence[Answer[PatternCounterexample]]) -> bool:
-    return all(isinstance(answer, Linearizable) for answer in answers)
-
-
-CASES: Final[Mapping[str, Prepare]] = MappingProxyType(
-    {
-        "register": _near_linear(register, "register"),
-        "register, 10,000 keys": _near_linear(lambda ops: register(ops, keys=10_000), "register"),
-        "cas-register": _near_linear(cas_register, "cas-register"),
-        "queue": _near_linear(lambda ops: queue(ops, "first"), "queue"),
-        "stack": _near_linear(lambda ops: queue(ops, "last"), "stack"),
-        "priority-queue": _near_linear(lambda ops: queue(ops, "least"), "priority-queue"),
-        "unordered-queue": _near_linear(lambda ops: queue(ops, "first"), "unordered-queue"),
-        "set by element": _near_linear(set_by_element, "set"),
-        "set with 5 full reads": _near_linear(set_read_whole, "set"),
-        "list-append, 10,000 keys": _near_linear(
-            lambda ops: lists(ops, keys=10_000), "list-append"
-        ),
-        "list-append, lengths only": _from_lengths,
-        "semaphore": _near_linear(semaphore, "semaphore"),
-    }
-)
-"""The histories for measuring how the time grows with size, by their command-line names."""
 
 
 def measure(
@@ -247,7 +201,7 @@ def measure(
 
 def _measure_here(prepare: Prepare, ops: int, program: Path | None, limit: float) -> Cost:
     found = Anomaly(kind=KIND, source=SOURCE, evidence=(0,), explanation="left out")
-    unexplained = patch.object(checking, "explain", lambda *_, **__: found)
+    unexplained = patch.object(violations, "explain", lambda *_, **__: found)
     with unexplained:
         prepare(1000).check()
     prepared = prepare(ops)
@@ -345,7 +299,7 @@ def _peak_bytes() -> int:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("names", nargs="*", help=f"cases to measure: {', '.join(CASES)}")
+    parser.add_argument("names", nargs="*", help="measure only the growth of these models")
     parser.add_argument(
         "--checked", action="store_true", help="print only the second table (registers)"
     )
@@ -360,14 +314,15 @@ def main() -> None:
     parser.add_argument("--porcupine", action="store_true", help="measure Porcupine, too")
     chosen = parser.parse_args()
     print(f"python {sys.version.split()[0]}, numpy {np.__version__}, {os.cpu_count()} cores")
-    precompile()
+    for case in CHECKED[1], CHECKED[6]:  # Load the JIT functions before any measurement.
+        compiled_search(object_history(case, seed=1).ops, MODELS[case.model](None), Budget())
     with TemporaryDirectory() as directory:
         program = build(Path(directory)) if chosen.porcupine else None
         if chosen.files:
             _check_files(chosen.files[0], chosen.files[1:], program, chosen.limit)
             return
         if not chosen.checked and not chosen.objects:
-            _grow(chosen.names or tuple(CASES), chosen.ops)
+            _grow(chosen.names or tuple(OBJECTS), chosen.ops)
         if not chosen.names and not chosen.objects:
             _check_all(CHECKED, program, chosen.limit)
         if not chosen.names and not chosen.checked:
@@ -377,8 +332,9 @@ def main() -> None:
 def _grow(names: Sequence[str], ops: int) -> None:
     """Print each named case's speed, and how its time grows with the length of the history."""
     print(f"{'history':28}{'ops':>11}{'s':>9}{'ops/s':>13}{'MB':>8}{'growth':>8}")
-    for name in names:
-        small, large = (measure(CASES[name], count) for count in (ops // 10, ops))
+    for case in (case for case in NEAR_LINEAR if case.model in names):
+        name = f"{case.model}, {case.keys:,} keys" if case.keys > 1 else case.model
+        small, large = (measure(_checked(case, math.inf), count) for count in (ops // 10, ops))
         growth = math.log10(large.seconds / small.seconds)
         print(
             f"{name:28}{ops:11,}{large.seconds:9.3f}{ops / large.seconds:13,.0f}"

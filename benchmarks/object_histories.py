@@ -68,6 +68,19 @@ class Case:
     values: int | None = 5
     crashed: float = 0.0
     fault: Fault = Fault.NOTHING
+    keys: int = 1
+
+    @property
+    def model_name(self) -> str:
+        return self.model.split()[-1]
+
+    def __str__(self) -> str:
+        keys = f", {self.keys:,} keys" if self.keys > 1 else ""
+        crashed = f", {self.crashed:.1%} crashed" if self.crashed else ""
+        return (
+            f"{self.model}, {self.ops:,} ops{keys}, {self.clients} clients,"
+            f" {self.values or 'unique'} values{crashed}, {self.fault.value}"
+        )
 
 
 def object_history(case: Case, seed: int) -> History:
@@ -155,14 +168,16 @@ def simulate_history(case: Case, rng: random.Random) -> History:
             waiting, (ended + 1 + rng.randrange(_SPAN // 100), fresh if crashed else client)
         )
         fresh += crashed
-    held, take_turn = OBJECTS[case.model]
+    initial, take_turn = OBJECTS[case.model]
+    held: dict[str, object] = {}
     calls: dict[int, tuple[Call, Outcome]] = {}
     for interval in sorted(intervals):
-        turn = Turn(rng, interval.client, interval.number, case.values)
-        call, answer, after = take_turn(held, turn)
+        key = f"k{interval.number * case.keys // case.ops}" if case.keys > 1 else "x"
+        turn = Turn(rng, interval.client, interval.number, case.values, key)
+        call, answer, after = take_turn(held.get(key, initial), turn)
         calls[interval.number] = call, answer
         if interval.effect != FOREVER:
-            held = after
+            held[key] = after
     return History(tuple([_op(interval, *calls[interval.number]) for interval in intervals]))
 
 

@@ -1,10 +1,12 @@
-"""Generate random calls, and their correct answers, for each model that Porcupine also has."""
+"""Generate random calls, and their correct answers, for the stock models."""
 
 from __future__ import annotations
 
 import random
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
+from functools import partial
+from heapq import heappop, heappush
 from types import MappingProxyType
 from typing import Any, Final, TypeAlias
 
@@ -39,6 +41,7 @@ class Turn:
     client: int
     number: int
     values: int | None
+    key: str
 
     def value(self) -> int:
         """Return a value to write: a unique one if ``self.values`` is None, else a random one."""
@@ -56,62 +59,80 @@ Taken: TypeAlias = tuple[Call, Ok | Failed, Any]
 def _cas_register(held: Scalar, turn: Turn) -> Taken:
     written, chance = turn.value(), turn.rng.random()
     if chance < 0.4:
-        return Read("x"), Ok(held), held
+        return Read(turn.key), Ok(held), held
     if chance < 0.7:
-        return Write("x", written), Ok(), written
+        return Write(turn.key, written), Ok(), written
     any_value = turn.old_value()
     expected = held if turn.rng.random() < 0.5 else any_value
     after = written if expected == held else held
-    return CompareAndSet("x", expected, written), Ok(held), after
+    return CompareAndSet(turn.key, expected, written), Ok(held), after
 
 
 def _text(held: str, turn: Turn) -> Taken:
     piece, chance = f"{turn.value()},", turn.rng.random()
     if chance < 0.5:
-        return Read("x"), Ok(held), held
+        return Read(turn.key), Ok(held), held
     if chance < 0.9 and len(held) < 10 * FULL:
-        return Append("x", piece), Ok(), held + piece
-    return Write("x", piece), Ok(), piece
+        return Append(turn.key, piece), Ok(), held + piece
+    return Write(turn.key, piece), Ok(), piece
 
 
 def _set(held: frozenset[int], turn: Turn) -> Taken:
     element, chance = turn.value(), turn.rng.random()
     if chance < 0.4:
-        return Add("x", element), Ok(), held | {element}
+        return Add(turn.key, element), Ok(), held | {element}
     element = turn.old_value()
     if chance < 0.7:
-        return Contains("x", element), Ok(element in held), held
-    return Remove("x", element), Ok(element in held), held - {element}
+        return Contains(turn.key, element), Ok(element in held), held
+    return Remove(turn.key, element), Ok(element in held), held - {element}
 
 
 def _queue(held: tuple[int, ...], turn: Turn) -> Taken:
     if len(held) < FULL and turn.rng.random() < 0.5:
         element = turn.value()
-        return Enqueue("x", element), Ok(), (*held, element)
-    return Dequeue("x"), Ok(*held[:1]), held[1:]
+        return Enqueue(turn.key, element), Ok(), (*held, element)
+    return Dequeue(turn.key), Ok(*held[:1]), held[1:]
 
 
 def _stack(held: tuple[int, ...], turn: Turn) -> Taken:
     if len(held) < FULL and turn.rng.random() < 0.5:
         element = turn.value()
-        return Enqueue("x", element), Ok(), (*held, element)
-    return Dequeue("x"), Ok(*held[-1:]), held[:-1]
+        return Enqueue(turn.key, element), Ok(), (*held, element)
+    return Dequeue(turn.key), Ok(*held[-1:]), held[:-1]
+
+
+def _priority_queue(held: list[int] | None, turn: Turn) -> Taken:
+    """Let the queue grow to thousands of elements. It changes in place, so no call may crash."""
+    held = held or []
+    if turn.rng.random() < 0.55:
+        heappush(held, element := turn.rng.getrandbits(48))
+        return Enqueue(turn.key, element), Ok(), held
+    return Dequeue(turn.key), Ok(heappop(held)) if held else Ok(), held
+
+
+def _growing(call: type[Add | Append], held: list[int] | None, turn: Turn) -> Taken:
+    """Add to a set or list, and read it the less often the longer it is; no call may crash."""
+    held = held or []
+    if turn.rng.random() < FULL / (2 * FULL + 10 * len(held)):
+        return Read(turn.key), Ok(tuple(held)), held
+    held.append(turn.value())
+    return call(turn.key, held[-1]), Ok(), held
 
 
 def _counter(held: int, turn: Turn) -> Taken:
     if turn.rng.random() < 0.5:
-        return Read("x"), Ok(held), held
+        return Read(turn.key), Ok(held), held
     by = 1 + turn.value() % 5
-    return Increment("x", by), Ok(), held + by
+    return Increment(turn.key, by), Ok(), held + by
 
 
 def _mutex(held: int | None, turn: Turn) -> Taken:
     """Let a client release the lock if it holds it, and acquire it otherwise."""
     if held == turn.client:
-        return Release("x", turn.client), Ok(), None
+        return Release(turn.key, turn.client), Ok(), None
     if held is None:
-        return Acquire("x", turn.client), Ok(), turn.client
-    return Acquire("x", turn.client), Failed("taken"), held
+        return Acquire(turn.key, turn.client), Ok(), turn.client
+    return Acquire(turn.key, turn.client), Failed("taken"), held
 
 
 OBJECTS: Final[Mapping[str, tuple[Any, Callable[[Any, Turn], Taken]]]] = MappingProxyType(
@@ -123,6 +144,12 @@ OBJECTS: Final[Mapping[str, tuple[Any, Callable[[Any, Turn], Taken]]]] = Mapping
         "stack": ((), _stack),
         "counter": (0, _counter),
         "mutex": (None, _mutex),
+        "semaphore": (None, _mutex),
+        "unordered-queue": ((), _queue),
+        "priority-queue": (None, _priority_queue),
+        "list-append": (None, partial(_growing, Append)),
+        "growing set": (None, partial(_growing, Add)),
     }
 )
-"""Maps each model's name to (initial state, function that draws and executes the next call)."""
+"""Maps a model's name, perhaps after an adjective, to its first state and a function that
+chooses and executes the next call."""

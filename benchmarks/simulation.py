@@ -86,7 +86,7 @@ def main(
     table.add_column("events/s")
     table.add_column("virtual s per CPU s")
     for nodes in (3, 5):
-        measure(plan_of(nodes, 0, rate))  # Compiles the JIT functions of the checkers.
+        measure(plan_of(nodes, 0, rate))  # This imports the checkers.
         best = min(
             (measure(plan_of(nodes, seed, rate)) for seed in range(runs)),
             key=lambda m: m.simulating_s / m.events,

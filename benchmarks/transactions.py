@@ -43,7 +43,6 @@ from hearsay.histories.formats.read import read_history
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER, Op, ProcessId
 from hearsay.histories.txn_columns import READ, WRITE, TxnColumns
-from hearsay.precompile import precompile
 
 KEYS_ACTIVE: Final = 5
 WRITES_PER_KEY: Final = 40
@@ -332,8 +331,7 @@ def _timed(what: str, txns: int, work: Callable[[], str]) -> Measured:
 
 def measure(largest: int, *, journal: bool) -> Iterator[Measured]:
     # Warm up, so that no measurement includes loading the JIT functions.
-    precompile(("append", "wr"))
-    analyze(synthetic(40_000), "append", DEFAULT_MODELS, Budget())
+    analyze(stale(synthetic(40_000), 400, range(40_000)), "append", DEFAULT_MODELS, Budget())
     for model in BLIND_MODELS:
         analyze(blind(10_000, 1_000), "wr", [model], Budget())
     analyze(columns_of(skewed(SKEWED_TXNS, 0.5, 0.5), "wr"), "wr", BLIND_MODELS, Budget())

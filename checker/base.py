@@ -41,6 +41,10 @@ class Budget:
     deadline: Deadline = no_deadline
     on_violation: Callable[[], Deadline] | None = None
 
+    def with_states_max(self, states_max: int) -> Budget:
+        """Return this budget, limited to at most ``states_max`` configurations."""
+        return replace(self, states_max=min(self.states_max, states_max))
+
     def for_evidence(self) -> Budget:
         """Return the budget for explaining a violation, and announce that it is certain."""
         if self.on_violation is None:

@@ -427,7 +427,7 @@ EMPTY_VALUES: Final[tuple[Value, ...]] = (None, (), "")
 
 def function_of(call: Call | MicroOp) -> str:
     """Return the function of a call, as a journal names it: "read", "write" ..."""
-    if (stock := _FUNCTIONS.get(type(call))) is not None:
+    if (stock := STOCK_FUNCTIONS.get(type(call))) is not None:
         return stock
     return call.f if isinstance(call, StoredCall) else function_name(type(call))
 
@@ -439,7 +439,7 @@ def function_name(kind: type[Call]) -> str:
     return _hyphenate(kind.__name__)
 
 
-_FUNCTIONS: Final = {kind: function_name(kind) for kind in get_args(StockCall | MicroOp)}
+STOCK_FUNCTIONS: Final = {kind: function_name(kind) for kind in get_args(StockCall | MicroOp)}
 
 
 @cache

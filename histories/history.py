@@ -1,8 +1,4 @@
-"""A finished history: the operations of all clients, and the faults that were active meanwhile.
-
-Only large histories use arrays.  A small one is checked without numpy, because importing numpy
-would take longer than the whole check.
-"""
+"""A finished history: the operations of all clients, and the faults that were active meanwhile."""
 
 from __future__ import annotations
 
@@ -235,7 +231,7 @@ class History:
         return to_frame(self.ops)
 
     def columns(self) -> Columns:
-        """Return the history as arrays, for JIT functions and statistics.  Cost: O(n), once."""
+        """Return the history as arrays, for statistics.  Cost: O(n), once."""
         from hearsay.histories.columns import to_columns  # noqa: PLC0415  Slow to import.
 
         if (columns := self._columns) is None:

@@ -14,7 +14,6 @@ from tests.hearsay.test_installed import GENERATED
 from tests.processes import ROOT
 
 LITTER: Final = (
-    ".jit_cache/function.nbi",
     "checker/__pycache__/base.cpython-311.pyc",
     "examples/__pycache__/client.cpython-311.pyc",
     "hearsay/report/script/node_modules/tool/index.js",

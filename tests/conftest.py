@@ -12,7 +12,6 @@ from __future__ import annotations
 
 import os
 import shlex
-import sys
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -84,12 +83,7 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
             item.add_marker("golden")
 
 
-def pytest_collection_finish(session: pytest.Session) -> None:
-    if not session.config.option.markexpr:
-        # Compiling would take longer than the quick tests. No case should pay for this import.
-        from hearsay.base import jit  # noqa: PLC0415
-
-        jit.INTERPRETED_LINES_MAX = sys.maxsize
+def pytest_collection_finish() -> None:
     # Make garbage collection rare, so that it does not keep scanning all modules and tests.
     relax_gc()
 

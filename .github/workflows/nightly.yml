@@ -44,38 +44,12 @@ jobs:
           sudo -n sysctl kernel.apparmor_restrict_unprivileged_userns=0 ||
             echo "The setting is unchanged; only --network hosts may need it."
 
-      - name: Name the cache of JIT functions
-        id: jit
-        # Runners differ in their processors, and "generic" machine code suits all of them.
-        run: |
-          echo "NUMBA_CPU_NAME=generic" >> "$GITHUB_ENV"
-          echo "NUMBA_CACHE_DIR=$RUNNER_TEMP/jit" >> "$GITHUB_ENV"
-          digest=$(python -c '
-          import importlib.metadata, sys
-          for name in "hearsay", "numba", "numpy":
-              print(sys.version, importlib.metadata.distribution(name).read_text("RECORD"))
-          ' | sha256sum | cut -c 1-16)
-          echo "key=hearsay-jit-$(uname -m)-$digest" >> "$GITHUB_OUTPUT"
-
-      - uses: actions/cache/restore@v5
-        with:
-          path: ${{ runner.temp }}/jit
-          # Each job saves under a key of its own, because it may compile more functions.
-          key: ${{ steps.jit.outputs.key }}-${{ github.run_id }}
-          restore-keys: ${{ steps.jit.outputs.key }}-
-
       - name: Run the campaign
         env:
           LIMIT: ${{ inputs.limit || '1h' }}
         run: |
           python -m nox -s nightly -- --budget "$LIMIT" \
             --markdown "$GITHUB_STEP_SUMMARY" --junit "$RUNNER_TEMP/nightly/junit.xml"
-
-      - if: always() && steps.jit.outcome == 'success'
-        uses: actions/cache/save@v5
-        with:
-          path: ${{ runner.temp }}/jit
-          key: ${{ steps.jit.outputs.key }}-${{ github.run_id }}
 
       - name: Pack the summary, the failed runs and their shrunk tests
         if: always()

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, TypeAlias, TypeVar
+from typing import Protocol, TypeAlias, TypeVar
 
+from hearsay.checker.base import Budget
 from hearsay.checker.causes import Cause
-
-if TYPE_CHECKING:
-    from hearsay.histories.columns import Int64s
+from hearsay.histories.op import Op
 
 
 @dataclass(frozen=True, slots=True)
@@ -17,14 +16,12 @@ class Linearizable:
     """The operations have a linearization.
 
     Attributes:
-        order: Computes one linearization when it is called: every answered operation, and the
-            indeterminate ones that it assumes to have happened. Searches identify operations by
-            ``Op.index``, and record an order only if run with ``traced=True`` (else it is empty);
-            near-linear algorithms identify them by their row in ``Columns``.
+        order: Every answered operation, and the indeterminate ones that are assumed to have
+            happened, in the order in which they took effect.
         configurations: Number of configurations that a search explored.
     """
 
-    order: Callable[[], Int64s]
+    order: Sequence[Op]
     configurations: int = 0
 
 
@@ -35,6 +32,66 @@ class NotLinearizable:
     Each engine adds its own proof in a subclass: ``SearchCounterexample`` for the searches,
     ``PatternCounterexample`` for the near-linear algorithms.
     """
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class DeadEnd:
+    """A state that was possible when the search got stuck, and why the next op does not fit it.
+
+    ``state`` describes the state, and ``reason`` says why ``SearchCounterexample.op`` cannot
+    follow. ``order`` has the op indices of a linearization that leads there, if the search recorded
+    it. ``answer`` is that of ``Inconsistent``.
+    """
+
+    state: str
+    reason: str
+    order: tuple[int, ...]
+    answer: str = ""
+
+
+class Excerpt(Protocol):
+    """A time interval whose operations have no linearization, whatever the initial value.
+
+    An operation in flight at the start of the interval may have taken effect before the start.
+    """
+
+    @property
+    def ops(self) -> Sequence[Op]:
+        """Return the ops by index; one that may fall outside the interval is made indeterminate."""
+        ...
+
+    @property
+    def gave_up(self) -> bool:
+        """Return whether any check of a subset of the ops ran out of time or memory."""
+        ...
+
+    def counterexample(
+        self, positions: Sequence[int], budget: Budget
+    ) -> SearchCounterexample | None:
+        """Try to prove that ``self.ops`` at these sorted positions are not linearizable."""
+        ...
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class SearchCounterexample(NotLinearizable):
+    """A search's proof of a violation: no configuration was left when ``op`` returned.
+
+    Attributes:
+        op: The operation at which the search stopped. Its own answer may be fine: a search that
+            looks ahead stops as soon as it sees that a later answer cannot be explained.
+        explained: Number of operations that had completed before ``op``.
+        dead_ends: States that were possible at that moment, and why ``op`` fits none of them.
+        excerpt: An excerpt of the history that is not linearizable by itself, if one was found.
+        has_all_dead_ends: True if ``dead_ends`` covers all states that were possible.
+        configurations: Number of configurations that the search explored.
+    """
+
+    op: Op
+    explained: int
+    dead_ends: tuple[DeadEnd, ...] = ()
+    excerpt: Excerpt | None = None
+    has_all_dead_ends: bool = True
+    configurations: int = 0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -1,92 +1,160 @@
-"""Choose between the two searches: plain Python for small histories, numba for large ones."""
+"""The engines that decide whether one object's operations are linearizable, cheapest first.
+
+1. A near-linear algorithm (``near_linear/``), if the model has one and the history suits it.
+2. The searches in plain Python (``search/``): depth first, and then breadth first.
+3. The compiled search (``search/compiled/``), for what Python has not finished within its budget.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Hashable, Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING, Final
+from heapq import merge
+from typing import Any, Final, TypeAlias
 
 from hearsay.checker.base import Budget
 from hearsay.checker.causes import Cause
-from hearsay.checker.linearizability.answer import Answer, Undecided
-from hearsay.checker.linearizability.search.ordered_look_ahead import with_look_ahead
-from hearsay.checker.linearizability.search.search import SearchCounterexample, search
-from hearsay.checker.model import Model, State
+from hearsay.checker.linearizability.answer import (
+    Answer,
+    Linearizable,
+    SearchCounterexample,
+    Undecided,
+)
+from hearsay.checker.linearizability.near_linear.base import PatternCounterexample
+from hearsay.checker.linearizability.near_linear.dispatch import decide_near_linear
+from hearsay.checker.linearizability.search.breadth_first import search_breadth_first
+from hearsay.checker.linearizability.search.depth_first import DepthFirstSearch
+from hearsay.checker.linearizability.search.look_ahead import with_look_ahead
+from hearsay.checker.linearizability.witness import verify
+from hearsay.checker.model import Model
+from hearsay.checker.models.sets import SetModel
+from hearsay.checker.verdict import Inconclusive
+from hearsay.histories.call import Add, Contains, Remove
 from hearsay.histories.op import Op
+from hearsay.histories.values import value_key
 
-if TYPE_CHECKING:
-    from hearsay.checker.linearizability.search.compiled.search import Refuter
-    from hearsay.histories.columns import Columns
+Search: TypeAlias = Callable[[Sequence[Op], Model[Any], Budget], Answer[SearchCounterexample]]
 
-SEARCH: Final = "search"
-WINDOW: Final = "windowed search"
-NEAR_LINEAR: Final = "near-linear algorithm"
-
+PYTHON_STATES_MAX: Final = 50_000
+"""Python explores this many configurations, in about the time that numba needs to start."""
+FREE_STATES: Final = 500
+"""Any search may explore this many besides, since setting up a compiled one has its cost, too."""
+FREE_STATES_PER_OP: Final = 2
+"""A search earns this many for each op that it gets past, so that easy histories of any length
+stay in Python. Five clients on a register with five values need 0.7 for each op."""
 SMALL_OPS_MAX: Final = 500
-"""Histories of up to this many operations are first searched for a linearization in Python.
+"""An object with up to this many operations is small, as those of the stock workloads are."""
+SMALL_STATES_MAX: Final = 2_000
+"""The compiled search cannot keep to a budget of this many configurations, or fewer."""
 
-That may take less time than importing numba.  On longer histories, the compiled search is a hundred
-times as fast.
-"""
-
-TINY_OPS_MAX: Final = 20
-"""Histories of up to this many ops are searched in Python even if numba is already imported.
-
-On so few ops, plain Python is faster than the compiled search.
-"""
-
-SMALL_STATES_MAX: Final = 20_000
-"""The limit on configurations for a first try at each key that needs the compiled search.
-
-Undecided keys get the full budget only after every key has had its first try, so that one hard key
-cannot starve the others.
-"""
-
-EASY_STATES_MAX: Final = 2_000
-"""The search in Python gives up after this many configurations.  The key then counts as *hard*,
-and is left to the compiled algorithms."""
+_BREADTH_FIRST_COST: Final = 4
+"""A configuration takes the breadth-first search this many times as long as the depth-first one."""
 
 
-def run_search(
-    ops: Sequence[Op],
-    model: Model[State],
-    budget: Budget,
-    *,
-    traced: bool = False,
-    looks_ahead: bool = True,
-    columns: Callable[[], Columns] | None = None,
-    small_ops_max: int | None = None,
-) -> tuple[Answer[SearchCounterexample], str]:
-    """Search with the engine that is likely to finish first; return its answer and its name.
+def decide(
+    ops: Sequence[Op], model: Model[Any], budget: Budget, search: Search
+) -> tuple[Answer[PatternCounterexample | SearchCounterexample], str]:
+    """Return the answer of the near-linear algorithm or else of ``search``, and who gave it.
 
-    The arguments are those of ``search``, plus two. ``columns`` is a callback that returns ``ops``
-    as ``Columns``, so that the caller can cache them. The search in Python goes first if there are
-    at most ``small_ops_max`` operations, by default ``SMALL_OPS_MAX``.
+    Raises:
+        WrongWitness: The engine has a bug: the order that it found is no linearization.
     """
-    if looks_ahead:
+    answer = decide_near_linear(ops, model)
+    if isinstance(answer, Undecided):
+        name = "compiled search" if search is compiled_search else "search"
+        return _search_by_element(search, ops, model, budget), name
+    if isinstance(answer, Linearizable):
+        verify(ops, model, answer.order)
+    return answer, "near-linear algorithm"
+
+
+class PythonSearch:
+    """A ``Search`` in plain Python. All calls of one instance share ``PYTHON_STATES_MAX``."""
+
+    def __init__(self) -> None:
+        self._states_left = PYTHON_STATES_MAX
+
+    def __call__(
+        self, ops: Sequence[Op], model: Model[Any], budget: Budget
+    ) -> Answer[SearchCounterexample]:
         model = with_look_ahead(model, ops)
-    if len(ops) <= (SMALL_OPS_MAX if small_ops_max is None else small_ops_max):
-        small = replace(budget, states_max=min(budget.states_max, EASY_STATES_MAX))
-        answer = search(ops, model, small, traced=traced, looks_ahead=looks_ahead)
-        if not isinstance(answer, Undecided) or answer.cause is not Cause.MEMORY_LIMIT:
-            return answer, SEARCH
-        if budget.states_max <= EASY_STATES_MAX:
-            return answer, SEARCH
-    # Imported late: numba takes half a second to load, and small histories rarely need it.
+        search = DepthFirstSearch(ops, model)
+        while True:  # Each round spends what the progress of the one before has earned.
+            free = FREE_STATES + FREE_STATES_PER_OP * search.progress
+            explored = search.explored
+            answer = search.run(budget.with_states_max(free + self._states_left // 2))
+            if not is_hard(answer) or search.explored == explored:
+                break
+        spent = search.explored - FREE_STATES - FREE_STATES_PER_OP * search.progress
+        self._states_left -= max(spent, 0)
+        # Where many ops are indeterminate, the breadth-first search rules out all orders sooner.
+        if is_hard(answer) and (states_max := self._states_left // _BREADTH_FIRST_COST) > len(ops):
+            answer = search_breadth_first(ops, model, budget.with_states_max(states_max))
+            self._states_left -= _BREADTH_FIRST_COST * answer.configurations
+        return answer
+
+
+def compiled_search(
+    ops: Sequence[Op], model: Model[Any], budget: Budget, *, looks_ahead: bool = True
+) -> Answer[SearchCounterexample]:
+    """Import numba, and call ``search_compiled``."""
     from hearsay.checker.linearizability.search.compiled.search import search_compiled  # noqa: PLC0415
 
-    op_columns = None if columns is None else columns()
-    answer = search_compiled(
-        ops, model, budget, traced=traced, looks_ahead=looks_ahead, columns=op_columns
-    )
-    return answer, WINDOW
+    model = with_look_ahead(model, ops) if looks_ahead else model
+    return search_compiled(ops, model, budget, looks_ahead=looks_ahead)
 
 
-def make_refuter(ops: Sequence[Op], model: Model[State]) -> Refuter[State]:
-    """Return a ``Refuter``, which checks subsets of ``ops`` for violations.
+def is_hard(answer: object) -> bool:
+    """Return whether an engine has run out of configurations, so that another may do better."""
+    return isinstance(answer, Undecided | Inconclusive) and answer.cause is Cause.MEMORY_LIMIT
 
-    The first call may be slow, because it imports numba.
+
+def search_exactly(
+    ops: Sequence[Op], model: Model[Any], budget: Budget, *, may_compile: bool = True
+) -> Answer[SearchCounterexample]:
+    """Search so that a counterexample has the first impossible answer, and the states before it."""
+    may_compile &= budget.states_max > SMALL_STATES_MAX
+    in_python = budget.with_states_max(PYTHON_STATES_MAX // 2) if may_compile else budget
+    answer = search_breadth_first(ops, model, in_python)
+    if is_hard(answer) and may_compile:
+        return compiled_search(ops, model, budget, looks_ahead=False)
+    return answer
+
+
+def _search_by_element(
+    search: Search, ops: Sequence[Op], model: Model[Any], budget: Budget
+) -> Answer[SearchCounterexample]:
+    """Apply ``search`` to an object, or to each element of a set, and verify the orders found."""
+    parts = split_by_element(ops, model)
+    # Only a search of the whole set sees the order of tied ops on different elements.
+    if len(parts) > 1 and len(ops) <= SMALL_OPS_MAX:
+        whole = DepthFirstSearch(ops, model).run(budget.with_states_max(SMALL_STATES_MAX))
+        if isinstance(whole, SearchCounterexample):
+            return whole
+    orders, undecided = [], None
+    for part in parts:
+        match answer := search(part, model, budget):
+            case Linearizable():
+                verify(part, model, answer.order)
+                orders.append(answer.order)
+            case Undecided():
+                undecided = undecided or answer
+            case SearchCounterexample() if len(parts) > 1:  # Its states lack the other elements.
+                return replace(answer, dead_ends=(), has_all_dead_ends=False)
+            case SearchCounterexample():
+                return answer
+    # Among the first ops of all orders, the one that began first cannot follow another in time.
+    return undecided or Linearizable(list(merge(*orders, key=lambda op: op.index)))
+
+
+def split_by_element(ops: Sequence[Op], model: Model[Any]) -> list[Sequence[Op]]:
+    """Return the ops of each element of a set; ``[ops]`` if it is no set, or is read as a whole.
+
+    Each element is then an object of its own (P-compositionality, Horn & Kroening 2015).
     """
-    from hearsay.checker.linearizability.search.compiled.search import Refuter  # noqa: PLC0415
-
-    return Refuter(ops, model)
+    parts: dict[Hashable, list[Op]] = {}
+    for op in ops:
+        if type(model) is not SetModel or not isinstance(op.call, Add | Remove | Contains):
+            return [ops]
+        parts.setdefault(value_key(op.call.element), []).append(op)
+    return list(parts.values())

@@ -80,7 +80,9 @@ def prepare_model(model: Model[Any]) -> Model[Any]:
     if not is_stock(model):
         return GuardedModel(model, _trusted_hints(model), ordered=True)
     if type(model) is UnorderedQueue:  # The only one that makes choices.
-        return ModelProxy(model, frozenset({"observes_only", "offers", "relies_on"}))
+        return ModelProxy(
+            model, frozenset({"observes_only", "offers", "relies_on", "mutable_initial"})
+        )
     return model
 
 

@@ -5,8 +5,9 @@ A dequeue returns the element that it took, or nothing when there was none.
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections.abc import Hashable, Iterable
-from typing import Any, Final, TypeAlias
+from typing import Any, Final, TypeAlias, TypeVar
 
 from hearsay.checker.errors import UnknownCall
 from hearsay.checker.model import Choice, Inconsistent, Model
@@ -19,6 +20,8 @@ from hearsay.histories.values import value_from_key, value_key
 QueueState: TypeAlias = tuple[Hashable, ...]
 """The elements as (type, value) pairs, in the order in which they come out, if there is one."""
 
+_Elements = TypeVar("_Elements", QueueState, list[Hashable])
+
 _ANY: Final = "any"
 
 
@@ -26,6 +29,8 @@ class _Container(Model[QueueState]):
     """The base class of the queue models, with the methods that do not depend on element order."""
 
     independent_keys = True
+    mutable_initial = list
+    """Returns a first state that ``step`` changes in place, for a replay that never goes back."""
 
     def observes_only(self, call: Call, outcome: Ok | None) -> bool:
         """Return whether this is a dequeue that found nothing."""
@@ -76,7 +81,7 @@ class Queue(_Container):
                 return self._insert(state, value_key(element))
             case Dequeue():
                 reason = _wrong_answer(state[:1], outcome)
-                return state[1:] if reason is None else Inconsistent(reason)
+                return _splice(state, 0, 1) if reason is None else Inconsistent(reason)
             case _:
                 raise UnknownCall(self.name, call)
 
@@ -84,7 +89,7 @@ class Queue(_Container):
         return f"[{excerpt([describe_value_key(element) for element in state])}]"
 
     def _insert(self, state: QueueState, element: Hashable) -> QueueState:
-        return *state, element
+        return _splice(state, len(state), 0, element)
 
 
 class Stack(Queue):
@@ -93,7 +98,7 @@ class Stack(Queue):
     name = "stack"
 
     def _insert(self, state: QueueState, element: Hashable) -> QueueState:
-        return element, *state
+        return _splice(state, 0, 0, element)
 
 
 class PriorityQueue(Queue):
@@ -105,7 +110,7 @@ class PriorityQueue(Queue):
     name = "priority-queue"
 
     def _insert(self, state: QueueState, element: Hashable) -> QueueState:
-        return tuple(sorted([*state, element], key=_sort_key))
+        return _splice(state, _position(state, element), 0, element)
 
 
 class UnorderedQueue(_Container):
@@ -120,16 +125,18 @@ class UnorderedQueue(_Container):
     ) -> QueueState | Choice[QueueState] | Inconsistent:
         match call:
             case Enqueue(element=element):
-                return tuple(sorted([*state, value_key(element)], key=_sort_key))
+                return _splice(state, _position(state, value_key(element)), 0, value_key(element))
             case Dequeue():
                 if outcome is None:
-                    return Choice(frozenset([_remove(state, each) for each in state] or [state]))
+                    positions = range(max(len(state), 1))
+                    return Choice(frozenset(_splice(tuple(state), at, 1) for at in positions))
                 if not outcome.values:
                     reason = _wrong_answer(state[:1], outcome)
                     return state if reason is None else Inconsistent(reason)
                 taken = value_key(outcome.values[0])
-                if taken in state:
-                    return _remove(state, taken)
+                at = _position(state, taken)
+                if taken in state[at : at + 1]:
+                    return _splice(state, at, 1)
                 return Inconsistent(f"{describe_value(outcome.values[0])} was not in the queue")
             case _:
                 raise UnknownCall(self.name, call)
@@ -147,16 +154,24 @@ def _wrong_answer(first: QueueState, outcome: Ok | None) -> str | None:
 
     ``first`` holds the next element to come out, or nothing if the queue is empty.
     """
-    if outcome is None or tuple(value_key(value) for value in outcome.values) == first:
+    if outcome is None or tuple(value_key(value) for value in outcome.values) == tuple(first):
         return None
     actual = f"the dequeue took {describe_value(outcome.values[0])}" if outcome.values else ""
     expected = f"{describe_value_key(first[0])} was next" if first else "the queue was empty"
     return f"{expected}, {actual or 'the dequeue found nothing'}"
 
 
-def _remove(state: QueueState, element: Hashable) -> QueueState:
-    index = state.index(element)
-    return state[:index] + state[index + 1 :]
+def _splice(state: _Elements, at: int, removed: int, *added: Hashable) -> _Elements:
+    """Replace ``removed`` elements at a position by ``added``: in a list, or in a tuple's copy."""
+    if isinstance(state, tuple):
+        return state[:at] + added + state[at + removed :]
+    state[at : at + removed] = added
+    return state
+
+
+def _position(state: QueueState, element: Hashable) -> int:
+    """Return where ``element`` belongs in a sorted state."""
+    return bisect_left(state, _sort_key(element), key=_sort_key)
 
 
 def _sort_key(element: Hashable) -> tuple[str, Any]:

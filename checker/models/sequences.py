@@ -25,13 +25,16 @@ class AppendList(Model[ListState]):
     name = "list-append"
     independent_keys = True
     initial: ListState = ()
+    mutable_initial = list
+    """Returns a first state that ``step`` changes in place, for a replay that never goes back."""
 
     def step(self, state: ListState, call: Call, outcome: Ok | None) -> ListState | Inconsistent:
         match call:
             case Append(element=element):
-                return *state, value_key(element)
+                state += (value_key(element),)
+                return state
             case Read():
-                if outcome is None or _elements(outcome) == state:
+                if outcome is None or _elements(outcome) == tuple(state):
                     return state
                 return read_mismatch("list", outcome.values[0], state)
             case _:

@@ -39,16 +39,19 @@ class SetModel(Model[SetState]):
     name = "set"
     independent_keys = True
     initial: SetState = frozenset()
+    mutable_initial = set
+    """Returns a first state that ``step`` changes in place, for a replay that never goes back."""
 
     def step(self, state: SetState, call: Call, outcome: Ok | None) -> SetState | Inconsistent:
         match call:
             case Add(element=element):
-                return state | {value_key(element)}
+                state |= {value_key(element)}
+                return state
             case Remove(element=element):
                 found = value_key(element) in state
-                after: SetState | Inconsistent = state - {value_key(element)}
+                state -= {value_key(element)}
                 return (
-                    after
+                    state
                     if _answer_matches(outcome, found)
                     else _membership_mismatch(element, found)
                 )
@@ -122,6 +125,8 @@ class UniqueIds(Model[SetState]):
     name = "unique-ids"
     independent_keys = True
     initial: SetState = frozenset()
+    mutable_initial = set
+    """Returns a first state that ``step`` changes in place, for a replay that never goes back."""
 
     def step(self, state: SetState, call: Call, outcome: Ok | None) -> SetState | Inconsistent:
         if not isinstance(call, GenerateId):
@@ -131,7 +136,8 @@ class UniqueIds(Model[SetState]):
         given = value_key(outcome.values[0])
         if given in state:
             return Inconsistent(f"{describe_value(outcome.values[0])} had been given out already")
-        return state | {given}
+        state |= {given}
+        return state
 
     def observes_only(self, call: Call, outcome: Ok | None) -> bool:
         if not isinstance(call, GenerateId):
@@ -159,4 +165,4 @@ def _membership_mismatch(element: Scalar, was_found: bool) -> Inconsistent:
 def _equals_state(answer: Value, state: SetState) -> bool:
     if not isinstance(answer, tuple) or len(answer) != len(state):
         return answer is None and not state
-    return {value_key(element) for element in answer} == state
+    return set(map(value_key, answer)) == state

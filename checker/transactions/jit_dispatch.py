@@ -49,6 +49,6 @@ def jit_functions(steps: int) -> Any:
 
 @cache
 def _compiled() -> Any:
-    from hearsay.checker.jit.decorators import jit  # noqa: PLC0415  numba takes long to import
+    from hearsay.base.jit import jit  # noqa: PLC0415  numba takes long to import
 
     return SimpleNamespace(**{name: jit(plain) for name, plain in _JIT_FUNCTIONS.items()})

@@ -7,8 +7,12 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from datetime import UTC, datetime
+from typing import Final
 
 from hearsay.base.units import Nanos
+
+STARTED: Final = datetime.now(UTC)
+"""About when this process began to import Hearsay."""
 
 
 class RunClock:

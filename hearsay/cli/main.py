@@ -19,7 +19,6 @@ import typer
 
 from hearsay.base import progress
 from hearsay.base.garbage_collection import relax_gc
-from hearsay.base.jit_cache import pre_compile_hooks
 from hearsay.cli.command_classes import CommandGroup, install_command_classes
 from hearsay.cli.inspecting import check_commands as checking
 from hearsay.cli.maelstrom_flags import translate_maelstrom_args
@@ -32,11 +31,6 @@ EXIT_INTERRUPTED: Final = 130
 
 COMPLETION_ENV_VAR: Final = "_HEARSAY_COMPLETE"
 """The environment variable that the shell sets when it asks for tab completions."""
-
-COMPILING_MESSAGE: Final = (
-    "Compiling the checker's inner loops. This happens once, takes up to half a minute, and does"
-    " not count towards time limits."
-)
 
 EXIT_TIMEOUT_S: Final = 3.0
 """Seconds to wait at exit for threads and exit handlers that a user's code left behind."""
@@ -107,7 +101,6 @@ def main(commands: typer.Typer | None = None) -> None:
     # Our faults break connections all the time, so gRPC's messages about them are noise.
     os.environ.setdefault("GRPC_VERBOSITY", "ERROR")
     ignore_broken_pipes()
-    pre_compile_hooks.append(lambda: _print_errors(COMPILING_MESSAGE))
     progress.displays.append(_stage_bar)
     relax_gc()
     app = commands or create_app(only_check=sys.argv[1:2] in (["check"], ["explain"]))

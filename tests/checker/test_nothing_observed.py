@@ -20,13 +20,25 @@ from hearsay.checker.model import is_value_model
 from hearsay.checker.models.catalogue import MODELS
 from hearsay.checker.verdict import Inconclusive, Valid, Verdict
 from hearsay.histories.call import (
+    Acquire,
+    Add,
     Append,
     Call,
+    CompareAndSet,
+    Contains,
+    Dequeue,
+    Enqueue,
     Failed,
+    GenerateId,
+    Increment,
     Indeterminate,
     Ok,
     Outcome,
+    Put,
     Read,
+    Release,
+    Remove,
+    Transfer,
     Txn,
     Value,
     Write,
@@ -35,13 +47,30 @@ from hearsay.histories.call import (
     is_valid_answer_count,
     observes,
 )
-from hearsay.histories.columns import SAMPLE_CALLS
 from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.history import History
 from hearsay.workloads.aliases import WORKLOAD_ALIASES
 from hearsay.workloads.catalogue import WORKLOADS, all_checkers
 from tests.ops import op_of
 
+SAMPLE_CALLS: tuple[Call, ...] = (
+    Read(""),
+    Write("", 0),
+    CompareAndSet("", 0, 0),
+    Append("", 0),
+    Add("", 0),
+    Remove("", 0),
+    Contains("", 0),
+    Enqueue("", 0),
+    Dequeue(""),
+    Increment("", 0),
+    Acquire("", 0),
+    Release("", 0),
+    GenerateId(""),
+    Put("", 0, 0),
+    Transfer("", "", "", 0),
+    Txn("", ()),
+)
 CALLS = (
     *SAMPLE_CALLS,
     Txn("", (Read("x"), Read("y"))),

@@ -17,9 +17,8 @@ from tests.processes import python
 COMPILES = """
 import os
 from hearsay.base import jit
-jit.INTERPRETED_LINES_MAX = 0
-assert jit.lazy_jit(lambda: 7)() == 7
-print(repr(jit.config.CHROME_TRACE), os.getcwd())
+assert jit.jit(lambda: 7)() == 7
+print(repr(jit.numba.config.CHROME_TRACE), os.getcwd())
 """
 
 

@@ -20,6 +20,7 @@ from tests.hearsay.memory_cluster import (
     draw_run,
     run_in_memory,
 )
+from tests.processes import python
 from tests.tiers import deep_after
 
 OF_EVERY_RUN = frozenset({"answers", "liveness", "vacuity"})
@@ -72,6 +73,23 @@ def shows(defect: Defect, workload: str) -> bool:
 def test_a_simple_defect_shows_in_most_short_runs(workload: str) -> None:
     # This shows that the short runs above exercise the checkers enough to reveal false alarms.
     assert any(shows(defect, workload) for defect in Defect)
+
+
+DEFAULT_RUNS = """
+import sys
+from hearsay.runs.options import RunOptions
+from tests.hearsay.memory_cluster import MS, Behaviour, Defect, checked_in_memory
+for workload in sys.argv[1:]:
+    for behaviour in Behaviour(), Behaviour(defect=Defect.LOSES, wrong=0.005, latency=100 * MS):
+        checked_in_memory(RunOptions(seed=1, workload=workload, faults=()), behaviour)
+        assert "numba" not in sys.modules, (workload, behaviour)
+"""
+
+
+@pytest.mark.deep
+@pytest.mark.parametrize("part", range(8))
+def test_no_run_of_the_default_size_imports_numba(part: int) -> None:
+    python("-c", DEFAULT_RUNS, *list(WORKLOADS)[part::8])
 
 
 @pytest.mark.parametrize("workload", WORKLOADS)

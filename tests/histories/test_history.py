@@ -18,7 +18,6 @@ from hearsay.histories.call import (
     Write,
     function_of,
 )
-from hearsay.histories.columns import FUNCTIONS
 from hearsay.histories.errors import HistoryError, MalformedHistory
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.notation_parser import parse_history
@@ -124,7 +123,7 @@ def test_only_keeps_the_chosen_ops_in_order() -> None:
         whole.only([3])
 
 
-def test_columns_tell_types_apart_and_are_read_only() -> None:
+def test_columns_hold_functions_and_outcomes_and_are_read_only() -> None:
     history = parse_history(
         """
         0: write x 1               [1, 2]
@@ -136,42 +135,12 @@ def test_columns_tell_types_apart_and_are_read_only() -> None:
         """
     )
     columns = history.columns()
-    assert columns.keys == ("x", "y")
-    assert [(type(value), value) for value in columns.values] == [
-        (int, 1),
-        (bool, True),
-        (type(None), None),
-        (float, 1.0),
-        (int, 9),
-    ]
-    assert columns.f.tolist() == [1, 1, 0, 2, 1, 0]
+    assert [columns.functions[f] for f in columns.f] == [function_of(op.call) for op in history]
+    assert list(columns.by_function()) == ["read", "write", "cas"]
     assert columns.outcome.tolist() == [0, 0, 0, 0, 1, 2]
-    assert columns.key.tolist() == [0, 1, 0, 0, 0, 0]
-    assert columns.argument.tolist() == [0, 1, -1, 2, 4, -1]
-    assert columns.expected.tolist() == [-1, -1, -1, 0, -1, -1]
-    assert columns.result.tolist() == [-1, -1, 0, 3, -1, -1]
     assert columns.completed[-1] == FOREVER
     with pytest.raises(ValueError, match="read-only"):
         columns.invoked[0] = 5
-
-
-def test_columns_hold_what_each_call_brings() -> None:
-    history = parse_history(
-        """
-        0: append l 7: ok                [1, 2]
-        0: read l -> [7]                 [3, 4]
-        0: dequeue q: nothing            [5, 6]
-        0: increment c 7 -> 9            [7, 8]
-        0: acquire m "p" 2 -> 7          [9, 10]
-        0: txn { read l; write x 1 } -> [7]  [11, 12]
-        """
-    )
-    columns = history.columns()
-    assert [FUNCTIONS[f] for f in columns.f] == [function_of(op.call) for op in history.ops]
-    assert columns.values == (7, (7,), 9, "p", 2)
-    assert columns.argument.tolist() == [0, -1, -1, 0, 3, -1]
-    assert columns.expected.tolist() == [-1, -1, -1, -1, 4, -1]
-    assert columns.result.tolist() == [-1, 1, -1, 2, 0, -1]
 
 
 def test_columns_of_nothing_are_empty() -> None:

@@ -6,13 +6,14 @@ enough to rule out every linearization.
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.common import elements_of
-from hearsay.checker.linearizability.engines import SMALL_OPS_MAX, run_search
+from hearsay.checker.linearizability.answer import DeadEnd, SearchCounterexample
+from hearsay.checker.linearizability.engines import SMALL_OPS_MAX, search_exactly, split_by_element
 from hearsay.checker.linearizability.explanation import symptoms
 from hearsay.checker.linearizability.explanation.elements import (
     explain_duplicate,
@@ -42,9 +43,9 @@ from hearsay.checker.linearizability.explanation.values import (
     explain_unwritten_values,
     explain_value,
 )
-from hearsay.checker.linearizability.search.search import DeadEnd, SearchCounterexample
+from hearsay.checker.linearizability.near_linear.base import PatternCounterexample
+from hearsay.checker.linearizability.near_linear.dispatch import decide_near_linear
 from hearsay.checker.model import ElementModel, Model, State
-from hearsay.checker.models.catalogue import identify_stock_model
 from hearsay.checker.models.locks import OwnedMutex
 from hearsay.checker.models.register import CasRegister
 from hearsay.checker.models.sequences import AppendList
@@ -55,16 +56,13 @@ from hearsay.checker.verdict import Anomaly
 from hearsay.histories.abridging import abridge
 from hearsay.histories.call import (
     Acquire,
-    Add,
     CompareAndSet,
-    Contains,
     Dequeue,
     Failed,
     Ok,
     Put,
     Read,
     Release,
-    Remove,
 )
 from hearsay.histories.final_reads import values_read
 from hearsay.histories.history import History
@@ -78,7 +76,6 @@ from hearsay.histories.notation import (
     time_formatter_for,
 )
 from hearsay.histories.op import Op
-from hearsay.histories.values import value_key
 
 KIND: Final = "nonlinearizable"
 SOURCE: Final = "Herlihy & Wing 1990"
@@ -142,12 +139,14 @@ def explain(
     )
     within = element_ops or within
     is_hard = within is not None and is_text  # Texts have many long states.
+    # If a small key has a near-linear algorithm's proof, a better one is not worth the compiler.
+    answered, _, _ = part.counts()
+    may_compile = counterexample is not None or answered > SMALL_OPS_MAX
     prefix = None
     # Do not search all elements of a large collection together: they would form one huge state.
     if element_ops is None or len(part.ops) <= SMALL_OPS_MAX:
-        prefix = _first_impossible_answer(
-            part.ops, model, budget, _EASY_STATES_MAX if is_hard else None
-        )
+        limits = budget.with_states_max(_EASY_STATES_MAX) if is_hard else budget
+        prefix = _first_impossible_answer(part.ops, model, limits, may_compile=may_compile)
     from_excerpt = (
         None
         if counterexample is None
@@ -171,7 +170,7 @@ def explain(
             from_excerpt  # This proof blames a later answer, but the first one is too long to read.
         )
     evidence = reduced.ops
-    culprit = _first_impossible_answer(evidence, model, budget)
+    culprit = _first_impossible_answer(evidence, model, budget, may_compile=may_compile)
     if culprit is None:
         # A search that looks ahead gets stuck early, perhaps at an answer that is not wrong.
         last = _blame_last_answer(evidence)
@@ -222,19 +221,14 @@ def explain_loss(miss: symptoms.MissedWrite) -> Anomaly:
     return _anomaly(miss.key, explanation, ops, miss.answer)
 
 
-def _ops_on_same_element(ops: Sequence[Op], culprit: Op, model: Model[Any]) -> list[Op] | None:
+def _ops_on_same_element(ops: Sequence[Op], culprit: Op, model: Model[Any]) -> Sequence[Op] | None:
     """Return all ops on the same set element as ``culprit``.
 
     Return None if the model is not a set, or if some op, such as a read, involves the whole set.
     """
-    if type(model) is not SetModel:
-        return None
-    by_element: dict[Hashable, list[Op]] = {}
-    for op in ops:
-        if not isinstance(op.call, Add | Remove | Contains):
-            return None
-        by_element.setdefault(value_key(op.call.element), []).append(op)
-    return next(each for each in by_element.values() if culprit in each)
+    return next(
+        (each for each in split_by_element(ops, model) if each is not ops and culprit in each), None
+    )
 
 
 def _anomaly_from_excerpt(
@@ -306,15 +300,11 @@ def _blame_last_answer(evidence: Sequence[Op]) -> SearchCounterexample:
 
 
 def _first_impossible_answer(
-    ops: Sequence[Op], model: Model[State], budget: Budget, limit: int | None = None
+    ops: Sequence[Op], model: Model[State], budget: Budget, *, may_compile: bool
 ) -> SearchCounterexample | None:
-    """Find the earliest answer that no order of ``ops`` explains; None if none is found in budget.
-
-    The search explores at most ``limit`` configurations; the default limit grows with ``len(ops)``.
-    """
-    states_max = limit or max(_PREFIX_STATES_MAX, len(ops))
-    bounded = replace(budget, states_max=min(budget.states_max, states_max))
-    found, _ = run_search(ops, model, bounded, traced=True, looks_ahead=False)
+    """Find the earliest answer that no order of ``ops`` explains; None if that takes too long."""
+    bounded = budget.with_states_max(max(_PREFIX_STATES_MAX, len(ops)))
+    found = search_exactly(ops, model, bounded, may_compile=may_compile)
     return found if isinstance(found, SearchCounterexample) else None
 
 
@@ -431,17 +421,12 @@ class _Explainer:
 
         Return None if no such algorithm applies, or if it finds no violation in the evidence.
         """
-        stock_model = identify_stock_model(model)
-        if stock_model is None or isinstance(model, CasRegister):
+        if isinstance(model, CasRegister):
             return None
-        # Imported late, as it imports numba, which most explanations do not need.
-        from hearsay.checker.linearizability.near_linear.base import PatternCounterexample  # noqa: PLC0415
-        from hearsay.checker.linearizability.near_linear.dispatch import dispatch  # noqa: PLC0415
-
-        answer = dispatch(History(tuple(self.evidence)).columns(), *stock_model)
+        answer = decide_near_linear(self.evidence, model)
         if not isinstance(answer, PatternCounterexample):
             return None
-        culprits = [self.evidence[row] for row in answer.culprits]
+        culprits = answer.culprits
         described = "; ".join(
             dict.fromkeys(OpDescriber(self.clock).timed_action(op) for op in culprits)
         )

@@ -13,7 +13,8 @@ from dataclasses import dataclass
 from typing import Final
 
 from hearsay.checker.base import Budget
-from hearsay.checker.linearizability.engines import run_search
+from hearsay.checker.linearizability.answer import SearchCounterexample
+from hearsay.checker.linearizability.engines import search_exactly
 from hearsay.checker.linearizability.explanation.phrases import (
     OpDescriber,
     call_noun,
@@ -21,7 +22,6 @@ from hearsay.checker.linearizability.explanation.phrases import (
     describe_seen,
     unknown_outcome_suffix,
 )
-from hearsay.checker.linearizability.search.search import SearchCounterexample
 from hearsay.checker.model import Model, ValueModel
 from hearsay.histories.call import CompareAndSet, Failed, Ok
 from hearsay.histories.op import Op, ProcessId, answer_of, precedes, replace_fields
@@ -139,7 +139,7 @@ class _OldValueExplainer:
             for index, op in enumerate(rest)
         ]
         model: Model[object] = self.model  # type: ignore[assignment]  # every value model is one
-        found, _ = run_search(moved, model, self.budget, looks_ahead=False)
+        found = search_exactly(moved, model, self.budget)
         if not isinstance(found, SearchCounterexample):
             return None
         which = f"{self.describer.noun_phrase(source)}{unknown_outcome_suffix(source)}"

@@ -4,36 +4,37 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, Final, Generic, Protocol
+from typing import Final, Generic, Protocol
 
 from hearsay.base.units import Nanos
 from hearsay.checker.base import Budget
-from hearsay.checker.linearizability.answer import NotLinearizable, Undecided
-from hearsay.checker.linearizability.engines import SMALL_OPS_MAX, make_refuter, run_search
+from hearsay.checker.linearizability.answer import (
+    Answer,
+    Excerpt,
+    NotLinearizable,
+    SearchCounterexample,
+    Undecided,
+)
+from hearsay.checker.linearizability.engines import (
+    SMALL_STATES_MAX,
+    PythonSearch,
+    compiled_search,
+    is_hard,
+)
 from hearsay.checker.linearizability.explanation.dependencies import dependencies
-from hearsay.checker.linearizability.search.search import Excerpt, SearchCounterexample
+from hearsay.checker.linearizability.near_linear.dispatch import decide_near_linear
 from hearsay.checker.model import Model, State
-from hearsay.checker.models.catalogue import identify_stock_model
 from hearsay.histories.call import Indeterminate, Ok
-from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER, Op, replace_fields
-
-if TYPE_CHECKING:
-    from hearsay.histories.columns import Columns
 
 NOT_MINIMAL: Final = "the evidence may not be minimal: reducing it further took too long"
 _INDETERMINATE: Final = Indeterminate("answered only after this prefix of the history ends")
 _INITIAL_WINDOW: Final = 64
 _STATES_MAX: Final = 5_000
-_EASY_STATES_MAX: Final = 500
-"""A search in Python may try this many configurations; then compiled code takes over."""
 _WORK_MAX: Final = 1_000_000
 """Shrinking stops after examining this many ops and configurations: a few seconds of work."""
-_WORK_IN_PYTHON_MAX: Final = 100_000
-"""After examining this many ops and configurations, switch to the compiled search.
-
-It is slow to import, but a hundred times as fast.
-"""
+_EXCERPT_WORK_MAX: Final = 100_000
+"""Shrinking an excerpt stops after examining this many ops."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -122,7 +123,7 @@ class _ExcerptOracle:
         return self._excerpt.counterexample(positions, self._budget) is not None
 
     def is_exhausted(self) -> bool:
-        return self._work > _WORK_IN_PYTHON_MAX or self._budget.deadline()
+        return self._work > _EXCERPT_WORK_MAX or self._budget.deadline()
 
 
 def _reduce(
@@ -154,68 +155,33 @@ def _prefix_until(ops: Sequence[Op], until: Nanos) -> list[Op]:
 
 
 class _Oracle(Generic[State]):
-    """Decides whether a subset of an object's operations is certainly not linearizable.
-
-    It searches in Python first.  Once that takes too many configurations, it asks the
-    near-linear algorithm, if there is one, and then the compiled search.
-    """
+    """Decides whether a subset of an object's operations is certainly not linearizable."""
 
     def __init__(self, ops: Sequence[Op], model: Model[State], budget: Budget) -> None:
         self._ops = ops
         self._model = model
         # Cap the search: a proof that needs more states would be too hard for a reader to follow.
-        self._budget = replace(budget, states_max=min(budget.states_max, _STATES_MAX))
-        self._stock_model = identify_stock_model(model)
-        self._refuter = make_refuter(ops, model) if len(ops) > SMALL_OPS_MAX else None
-        self._is_hard = self._refuter is not None
-        self._columns: Columns | None = None
+        self._budget = budget.with_states_max(_STATES_MAX)
+        self._search = PythonSearch()
         self.gave_up = False
         """True if some subset of the ops was too hard to check."""
         self._work = 0
 
     def is_violation(self, positions: Sequence[int]) -> bool:
         self._work += len(positions)
-        if not self._is_hard:
-            part = [self._ops[i] for i in positions]
-            easy = replace(self._budget, states_max=_EASY_STATES_MAX)
-            found, _ = run_search(part, self._model, easy)
-            if not isinstance(found, Undecided):
-                return isinstance(found, NotLinearizable)
-            self._work += found.configurations
-            self._is_hard = True
-        decided = self._near_linear(positions)
-        if decided is None:
-            decided = self._search(positions)
-        self.gave_up |= decided is None
-        return bool(decided)
+        part = [self._ops[i] for i in positions]
+        answer: Answer[NotLinearizable] = decide_near_linear(part, self._model)
+        if isinstance(answer, Undecided):
+            answer = searched = self._search(part, self._model, self._budget)
+            self._work += searched.configurations
+        if is_hard(answer) and self._budget.states_max > SMALL_STATES_MAX:
+            answer = searched = compiled_search(part, self._model, self._budget)
+            self._work += searched.configurations
+        self.gave_up |= isinstance(answer, Undecided)
+        return isinstance(answer, NotLinearizable)
 
     def is_exhausted(self) -> bool:
-        work = self._work + (0 if self._refuter is None else self._refuter.work)
-        return work > _WORK_MAX or self._budget.deadline()
-
-    def _near_linear(self, positions: Sequence[int]) -> bool | None:
-        if self._stock_model is None:
-            return None
-        import numpy as np  # noqa: PLC0415
-
-        from hearsay.checker.linearizability.near_linear.dispatch import dispatch  # noqa: PLC0415
-
-        if self._columns is None:
-            self._columns = History(tuple(self._ops)).columns()
-        part = self._columns.take(np.array(positions, dtype=np.int64))
-        answer = dispatch(part, *self._stock_model)
-        return None if isinstance(answer, Undecided) else isinstance(answer, NotLinearizable)
-
-    def _search(self, positions: Sequence[int]) -> bool | None:
-        if self._refuter is None and self._work > _WORK_IN_PYTHON_MAX:
-            self._refuter = make_refuter(self._ops, self._model)
-        if self._refuter is not None:
-            return self._refuter.refutes(positions, self._budget)
-        found, _ = run_search([self._ops[i] for i in positions], self._model, self._budget)
-        if isinstance(found, Undecided):
-            self._work += found.configurations
-            return None
-        return isinstance(found, NotLinearizable)
+        return self._work > _WORK_MAX or self._budget.deadline()
 
 
 class Oracle(Protocol):

@@ -15,8 +15,8 @@ from typing import Any, Final
 
 from hearsay.checker.base import Budget
 from hearsay.checker.delta_debugging import ddmin
-from hearsay.checker.linearizability.answer import Undecided
-from hearsay.checker.linearizability.engines import run_search
+from hearsay.checker.linearizability.answer import DeadEnd, SearchCounterexample, Undecided
+from hearsay.checker.linearizability.engines import search_exactly
 from hearsay.checker.linearizability.explanation import symptoms
 from hearsay.checker.linearizability.explanation.explain import (
     KIND,
@@ -25,7 +25,6 @@ from hearsay.checker.linearizability.explanation.explain import (
     prefix_lines,
 )
 from hearsay.checker.linearizability.explanation.shrink import NOT_MINIMAL
-from hearsay.checker.linearizability.search.search import DeadEnd, SearchCounterexample
 from hearsay.checker.model import Inconsistent, Model
 from hearsay.checker.verdict import Anomaly
 from hearsay.histories.abridging import abridge
@@ -52,7 +51,7 @@ def explain_by_states(
     key: str, part: History, found: SearchCounterexample, model: Model[Any], budget: Budget
 ) -> Anomaly:
     """Build the ``Anomaly`` of an object whose operations, ``part``, a search has refuted."""
-    first, _ = run_search(part.ops, model, budget, traced=True, looks_ahead=False)
+    first = search_exactly(part.ops, model, budget)
     where = f" on {describe_key(key)}" if key else ""
     if not isinstance(first, SearchCounterexample) or not first.dead_ends:
         return Anomaly(
@@ -132,7 +131,7 @@ def _conflicting_ops(
     overlapping = _overlapping(part, culprit)
     begun = [op for op in part.ops if op.invoked <= culprit.completed]
     unused_process = max(op.process for op in begun) + 1
-    budget = replace(budget, states_max=min(budget.states_max, _STATES_MAX))
+    budget = budget.with_states_max(_STATES_MAX)
     decided: list[bool] = []
 
     @cache
@@ -149,7 +148,7 @@ def _conflicting_ops(
             else op
             for op in begun
         ]
-        found, _ = run_search(ops, model, budget, traced=True, looks_ahead=False)
+        found = search_exactly(ops, model, budget)
         decided.append(not isinstance(found, Undecided))
         # An answer that comes later may need operations that were cut off.
         return isinstance(found, SearchCounterexample) and found.op.index == culprit.index

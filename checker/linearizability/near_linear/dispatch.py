@@ -1,116 +1,78 @@
-"""Choose the near-linear algorithm for a model.
-
-An algorithm is imported when it is first needed, because importing numba takes longer than
-searching a small history.
-"""
+"""Choose the near-linear algorithm for a model, and run it."""
 
 from __future__ import annotations
 
-from typing import Final
+from collections.abc import Callable, Mapping, Sequence
+from functools import partial
+from typing import Any, Final, TypeAlias
 
-from hearsay.checker.linearizability.answer import Answer, Undecided
-from hearsay.checker.linearizability.near_linear.base import PatternCounterexample
-from hearsay.checker.linearizability.near_linear.runner import Algorithm, run_algorithm
-from hearsay.histories.call import Scalar
-from hearsay.histories.columns import Columns
+from hearsay.checker.linearizability.answer import Answer, Linearizable, Undecided
+from hearsay.checker.linearizability.near_linear.base import Decision, PatternCounterexample
+from hearsay.checker.linearizability.near_linear.identifiers import decide_identifiers
+from hearsay.checker.linearizability.near_linear.lists import decide_list
+from hearsay.checker.linearizability.near_linear.locks import decide_mutex, decide_semaphore
+from hearsay.checker.linearizability.near_linear.priority_queues import decide_priority_queue
+from hearsay.checker.linearizability.near_linear.queues import decide_queue, decide_unordered_queue
+from hearsay.checker.linearizability.near_linear.registers import decide_register
+from hearsay.checker.linearizability.near_linear.sets import decide_set
+from hearsay.checker.linearizability.near_linear.stacks import decide_stack
+from hearsay.checker.linearizability.near_linear.texts import decide_text
+from hearsay.checker.linearizability.near_linear.ties import break_ties, keeps_process_order
+from hearsay.checker.model import Model
+from hearsay.checker.models.catalogue import identify_stock_model
+from hearsay.histories.call import Failed
+from hearsay.histories.op import Op
 
-MODELS: Final = frozenset(
-    {
-        "register",
-        "cas-register",
-        "set",
-        "list-append",
-        "unique-ids",
-        "queue",
-        "stack",
-        "priority-queue",
-        "unordered-queue",
-        "kv",
-        "owned-mutex",
-        "reentrant-mutex",
-        "fenced-mutex",
-        "semaphore",
-    }
-)
-"""The models with a near-linear algorithm, named as in ``hearsay.checker.models.catalogue``."""
+_Algorithm: TypeAlias = Callable[[Sequence[Op]], Decision]
+
+_WITHOUT_PARAMETER: Final[Mapping[str, _Algorithm]] = {
+    "list-append": decide_list,
+    "set": decide_set,
+    "unique-ids": decide_identifiers,
+    "queue": decide_queue,
+    "unordered-queue": decide_unordered_queue,
+    "priority-queue": decide_priority_queue,
+    "stack": decide_stack,
+    "owned-mutex": decide_mutex,
+    "reentrant-mutex": partial(decide_mutex, is_reentrant=True),
+    "fenced-mutex": partial(decide_mutex, is_fenced=True),
+}
 
 
-def dispatch(
-    columns: Columns, model_name: str, initial: Scalar = None
-) -> Answer[PatternCounterexample]:
-    """Check the operations on one object with the algorithm for its model.
+def decide_near_linear(ops: Sequence[Op], model: Model[Any]) -> Answer[PatternCounterexample]:
+    """Check the operations on one object, ascending by index, with the algorithm for its model.
 
-    Args:
-        columns: Operations on one key; for several keys see ``dispatch_all``.
-        model_name: The name as users type it; if it is not in ``MODELS``, the answer is
-            ``Undecided``.
-        initial: The initial state of the object, as the model's factory takes it.
+    An algorithm sees intervals only, so it may swap two operations of one process that touch. It
+    thus allows more orders than the history does, and a violation that it finds is certain. If its
+    order has such a swap, it runs again with the times from ``break_ties``. These allow fewer
+    orders than the history does, so a linearization found with them is certain.
     """
-    assert len(columns.keys) <= 1, "dispatch takes one key; use dispatch_all for several"
-    return dispatch_all(columns, model_name, initial)[0]
-
-
-def dispatch_all(
-    columns: Columns, model_name: str, initial: Scalar = None
-) -> tuple[Answer[PatternCounterexample], ...]:
-    """Check each key as ``dispatch`` does, all in one pass.
-
-    The results are in the order of ``columns.keys``, and name ops by their position in ``columns``.
-    """
-    algorithm = _algorithm(model_name, initial)
+    algorithm = _algorithm_for(model)
     if algorithm is None:
-        reason = f"no near-linear algorithm for a {model_name} with this initial value"
-        return (Undecided(reason=reason),) * max(len(columns.keys), 1)
-    return run_algorithm(columns, algorithm)
+        return Undecided(reason="the model has no near-linear algorithm")
+    answer = algorithm(_without_failed(ops))
+    if not isinstance(answer, Linearizable) or keeps_process_order(answer.order):
+        return answer
+    answer = algorithm(_without_failed(break_ties(ops)))
+    if not isinstance(answer, Linearizable):
+        return Undecided(reason="the verdict depends on the order of operations that touch")
+    originals = {op.index: op for op in ops}
+    return Linearizable([originals[op.index] for op in answer.order])
 
 
-def _algorithm(model_name: str, initial: Scalar) -> Algorithm | None:
-    match model_name, initial:
-        case "register" | "cas-register", _:
-            from hearsay.checker.linearizability.near_linear import registers
-
-            return lambda rows: registers.decide_keys(rows, initial)
-        case "semaphore", None | int():
-            from hearsay.checker.linearizability.near_linear.locks import decide_keys
-
-            return lambda rows: decide_keys(rows, permits=initial or 1)
-        case "owned-mutex" | "reentrant-mutex" | "fenced-mutex", None:
-            from hearsay.checker.linearizability.near_linear.locks import LockKind, decide_keys
-
-            locks = {"reentrant-mutex": LockKind.REENTRANT, "fenced-mutex": LockKind.FENCED}
-            lock = locks.get(model_name, LockKind.PERMITS)
-            return lambda rows: decide_keys(rows, lock)
-        case "list-append", None:
-            from hearsay.checker.linearizability.near_linear import lists
-
-            return lists.decide_keys
-        case "kv", None | str():
-            from hearsay.checker.linearizability.near_linear import texts
-
-            return lambda rows: texts.decide_keys(rows, initial)
-        case "set", None:
-            from hearsay.checker.linearizability.near_linear import sets
-
-            return sets.decide_keys
-        case "queue", None:
-            from hearsay.checker.linearizability.near_linear import queues
-
-            return queues.decide_keys
-        case "unordered-queue", None:
-            from hearsay.checker.linearizability.near_linear import queues
-
-            return queues.decide_unordered_keys
-        case "stack", None:
-            from hearsay.checker.linearizability.near_linear import stacks
-
-            return stacks.decide_keys
-        case "priority-queue", None:
-            from hearsay.checker.linearizability.near_linear import priority_queues
-
-            return priority_queues.decide_keys
-        case "unique-ids", None:
-            from hearsay.checker.linearizability.near_linear import identifiers
-
-            return identifiers.decide_keys
+def _algorithm_for(model: Model[Any]) -> _Algorithm | None:
+    match identify_stock_model(model):
+        case "cas-register", initial:
+            return partial(decide_register, initial=initial)
+        case "kv", str(text):
+            return partial(decide_text, initial=text)
+        case "semaphore", int(permits):
+            return partial(decide_semaphore, permits=permits)
+        case name, None:
+            return _WITHOUT_PARAMETER.get(name)
         case _:
             return None
+
+
+def _without_failed(ops: Sequence[Op]) -> list[Op]:
+    return [op for op in ops if type(op.outcome) is not Failed]

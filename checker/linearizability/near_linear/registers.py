@@ -15,501 +15,219 @@ Li & Shah, "Analyzing consistency properties for fun and profit" (PODC 2011).
 
 from __future__ import annotations
 
+from collections import defaultdict, deque
+from collections.abc import Hashable, Sequence
+from itertools import chain
 from typing import Final
 
-import numpy as np
+from msgspec import Struct
 
-from hearsay.checker.jit.decorators import inner_jit, jit
-from hearsay.checker.linearizability.answer import Answer, Linearizable, Undecided
+from hearsay.checker.linearizability.answer import Linearizable, Undecided
 from hearsay.checker.linearizability.near_linear.bad_patterns import find_bad_pattern
 from hearsay.checker.linearizability.near_linear.base import (
-    FAILED,
-    MIN_TIME,
-    OK,
-    UNKNOWN,
+    UNSUPPORTED,
+    Decision,
     PatternCounterexample,
-    Rows,
     counterexample_of,
+    find_inversion,
 )
-from hearsay.histories.call import Scalar
-from hearsay.histories.columns import Int64s
+from hearsay.histories.call import UNREPORTED, CompareAndSet, Ok, Read, Scalar, Write
+from hearsay.histories.op import Op
+from hearsay.histories.values import fast_value_key
 
-_READ, _WRITE, _CAS = range(3)
-
-# Codes for what the JIT function found on a key.
-(
-    _VALID,
-    _UNWRITTEN,
-    _DOUBLE_CAS,
-    _CYCLE,
-    _CHAIN_ORDER,
-    _ZONE_CONFLICT,
-    _AMBIGUOUS,
-    _UNSUPPORTED,
-    _NO_RESULT,
-) = range(9)
-
-_REASONS: Final = {
-    _AMBIGUOUS: "cannot tell which write an operation saw: its value has several possible sources",
-    _UNSUPPORTED: "the history has an operation that a register does not support",
-    _NO_RESULT: "a read or compare-and-set did not return the value that it found",
-}
-_HINTS: Final = {
-    _UNWRITTEN: "nothing wrote the value that was seen",
-    _DOUBLE_CAS: "both compare-and-sets replaced the same value, which was written only once",
-    _CYCLE: "these compare-and-sets form a cycle: each needs the value that another one wrote",
-    _CHAIN_ORDER: (
-        "the second operation ended before the first began, but the values imply the opposite"
-    ),
-    _ZONE_CONFLICT: "each of the two values would have to come before the other",
-}
+_AMBIGUOUS: Final = Undecided(reason="a value that was seen has several possible sources")
+_UNWRITTEN: Final = "nothing wrote the value that was seen"
+_DOUBLE_CAS: Final = "both compare-and-sets replaced the same value, which was written only once"
+_CYCLE: Final = "these compare-and-sets form a cycle: each needs the value that another one wrote"
+_CHAIN_ORDER: Final = (
+    "the second operation ended before the first began, but the values imply the opposite"
+)
+_ZONE_CONFLICT: Final = "each of the two values would have to come before the other"
 
 
-def decide_keys(rows: Rows, initial: Scalar = None) -> list[Answer[PatternCounterexample]]:
-    """Decide for each key whether the operations on its register are linearizable.
+class Access(Struct, frozen=True, gc=False):
+    """An op with the keys of the values that it found and installed, if it took effect.
 
-    The algorithm covers reads, writes, and compare-and-sets that return the value they found. Each
-    value that was seen must have only one possible source; otherwise the algorithm can still find
-    some violations (see ``find_bad_pattern``), but cannot prove linearizability.
-
-    Correctness: An operation that saw a value follows the one that installed it, without another
-    installation in between. A compare-and-set follows all operations that saw the value it
-    replaced. So the operations on values that are linked by compare-and-sets form one block, and
-    their order within it is known, except among reads of one value. That order must not contradict
-    real time. A single pass over the block checks this.
-
-    It remains to order the blocks. Let f(A) be the earliest completion and s(A) the latest
-    invocation within block A. Then A must precede B if f(A) < s(B). An order exists unless this
-    relation has a cycle, and it is enough to look for cycles of two blocks. To see why, take any
-    cycle, and let A be its block with the least f. Every other block B in it has a predecessor P,
-    so f(A) <= f(P) < s(B). Thus A must precede all of them, even its own predecessor.
-
-    If nobody saw what an indeterminate operation installed, it can be left out. Otherwise it did
-    happen, and so did whatever installed the value that it found.
-
-    Cost: O(n log n), for one binary search per value; all else is O(n).
+    ``found`` is None for a write, and ``installed`` is None for an op that changes nothing.
     """
-    kind = rows.kinds("read", "write", "cas")
-    initial_id = rows.value_index(initial)
-    if rows.key_count == 1 and _is_ambiguous(rows, kind, initial_id):
-        return [_answer(rows, 0, initial_id, _AMBIGUOUS, [])]
-    codes = np.zeros(rows.key_count, dtype=np.int64)
-    culprits = np.full((rows.key_count, 4), -1, dtype=np.int64)
-    _decide(
-        rows.starts,
-        kind,
-        rows.outcome,
-        rows.invoked,
-        rows.completed,
-        rows.argument,
-        rows.expected,
-        rows.result,
-        len(rows.values),
-        initial_id,
-        codes,
-        culprits,
-    )
-    return [
-        _answer(rows, key, initial_id, code, culprits)
-        for key, (code, culprits) in enumerate(zip(codes.tolist(), culprits.tolist(), strict=True))
-    ]
+
+    op: Op
+    found: Hashable
+    installed: Hashable
 
 
-def _is_ambiguous(rows: Rows, kind: Int64s, initial_id: int) -> bool:
-    """Return whether some op saw a value that may have been written more than once.
-
-    The JIT function ``_decide`` also detects this, but checking here first can spare us compiling
-    it. Return False if the history has an unsupported operation or answer, which the JIT function
-    reports.
-    """
-    is_reader = (rows.outcome == OK) & (kind != _WRITE)
-    if (kind < 0).any() or (rows.result[is_reader] < 0).any():
-        return False
-    found = np.where(rows.outcome == OK, rows.result, rows.expected)
-    swaps = (kind == _CAS) & (found == rows.expected) & (rows.expected != rows.argument)
-    installs = ((kind == _WRITE) | swaps) & (rows.outcome != FAILED) & (rows.argument >= 0)
-    writers = np.bincount(rows.argument[installs], minlength=len(rows.values))
-    if initial_id >= 0:
-        writers[initial_id] += 1
-    return bool((writers[rows.result[is_reader]] > 1).any())
-
-
-def _answer(
-    rows: Rows, key: int, initial_id: int, code: int, culprits: list[int]
-) -> Answer[PatternCounterexample]:
-    if code == _VALID:
-        return Linearizable(lambda: _linearization(rows, key, initial_id))
-    if code == _AMBIGUOUS:
-        return find_bad_pattern(rows, key, initial_id) or Undecided(reason=_REASONS[code])
-    if code in _REASONS:
-        return Undecided(reason=_REASONS[code])
-    return _violation(rows, key, initial_id, code, culprits)
+def decide_register(ops: Sequence[Op], initial: Scalar) -> Decision:
+    """Decide whether the reads, writes and compare-and-sets of a register are linearizable."""
+    accesses: list[Access] = []
+    for op in ops:
+        call, outcome = op.call, op.outcome
+        if type(call) is Write:
+            accesses.append(Access(op, None, fast_value_key(call.value)))
+        elif type(call) is Read:
+            if type(outcome) is Ok:
+                accesses.append(Access(op, fast_value_key(outcome.values[0]), None))
+        elif type(call) is CompareAndSet:
+            answer = outcome.values[0] if type(outcome) is Ok else call.expected
+            if answer == UNREPORTED:
+                return UNSUPPORTED
+            found, replacement = fast_value_key(answer), fast_value_key(call.replacement)
+            if found == fast_value_key(call.expected) and found != replacement:
+                accesses.append(Access(op, found, replacement))
+            elif type(outcome) is Ok:
+                accesses.append(Access(op, found, None))
+        else:
+            return UNSUPPORTED
+    return RegisterHistory(accesses, fast_value_key(initial)).decide()
 
 
-def _violation(
-    rows: Rows, key: int, initial_id: int, code: int, contradicting: list[int]
-) -> PatternCounterexample:
-    """Return a counterexample; ``contradicting`` has the indices of its ops, ``code`` the reason.
+class RegisterHistory:
+    """The accesses to one register, indexed by the values that they found and installed."""
 
-    The evidence must be a violation by itself, so more ops are added to it. Each op that saw a
-    value brings in the write of that value. Each indeterminate write brings in an op that saw its
-    value, as proof that it happened.
-    """
-    low, high = rows.span(key)
-    kind, outcome = rows.kinds("read", "write", "cas")[low:high], rows.outcome[low:high]
-    argument, expected = rows.argument[low:high], rows.expected[low:high]
-    answered = outcome == OK
-    read_value = np.where(answered, rows.result[low:high], expected)
-    swaps = (kind == _CAS) & (read_value == expected) & (expected != argument)
-    installs = ((kind == _WRITE) | swaps) & (outcome != FAILED)
-    writer = np.full(len(rows.values) + 1, -1, dtype=np.int64)
-    writer[argument[installs]] = np.flatnonzero(installs)
-    culprits = [i - low for i in contradicting if i >= 0]
-    evidence: set[int] = set()
-    work = list(culprits)
-    while work:
-        i = work.pop()
-        if i in evidence:
-            continue
-        evidence.add(i)
-        if kind[i] != _WRITE and read_value[i] != initial_id and writer[read_value[i]] >= 0:
-            work.append(int(writer[read_value[i]]))
-        if outcome[i] == UNKNOWN:
-            readers = (kind != _WRITE) & (read_value == argument[i]) & (answered | installs)
-            certain = readers & answered
-            work.extend(np.flatnonzero(certain)[:1].tolist() or np.flatnonzero(readers).tolist())
-    return counterexample_of({i + low for i in evidence}, [i + low for i in culprits], _HINTS[code])
-
-
-def _linearization(rows: Rows, key: int, initial_id: int) -> Int64s:
-    low, high = rows.span(key)
-    kind = rows.kinds("read", "write", "cas")
-    sort_key = np.full((high - low, 4), -1, dtype=np.int64)
-    _fill_sort_keys(
-        low,
-        high,
-        kind,
-        rows.outcome,
-        rows.invoked,
-        rows.completed,
-        rows.argument,
-        rows.expected,
-        rows.result,
-        len(rows.values),
-        initial_id,
-        sort_key,
-    )
-    order = np.lexsort((sort_key[:, 3], sort_key[:, 2], sort_key[:, 1], sort_key[:, 0]))
-    return np.asarray(order[sort_key[order, 3] >= 0] + low)
-
-
-@jit
-def _decide(  # type: ignore[no-untyped-def]
-    starts, kind, outcome, invoked, completed, argument, expected, result, value_count, initial_id,
-    codes, culprits,
-):  # fmt: skip
-    scratch = np.full((6, value_count + 3), -1, dtype=np.int64)
-    zones = np.empty((5, kind.size), dtype=np.int64)
-    for key in range(starts.size - 1):
-        low, high = starts[key], starts[key + 1]
-        code = _index_values(
-            low, high, kind, outcome, completed, argument, expected, result,
-            initial_id, scratch, culprits[key],
-        )  # fmt: skip
-        if code == _VALID:
-            code = _check_chains(
-                low, high, kind, outcome, invoked, completed, argument, expected, initial_id,
-                scratch, zones, culprits[key],
-            )  # fmt: skip
-        if code == _VALID:
-            code = _check_zones(low, high, invoked, zones, culprits[key])
-        codes[key] = code
-        _reset_scratch(low, high, argument, expected, result, scratch)
-
-
-# The rows of ``scratch``, which has a column for each value. They hold an op that saw the value
-# (_SEEN), the op that installed it (_WRITER), the number of such ops minus one (_EXTRA_WRITERS),
-# the op that replaced it (_REPLACER), its first read to complete (_EARLIEST) and its last read to
-# be invoked (_LATEST). The last two columns are for the value numbers -1 (no value) and -2 (an
-# initial value that no operation names).
-_SEEN, _WRITER, _EXTRA_WRITERS, _REPLACER, _EARLIEST, _LATEST = range(6)
-
-
-@inner_jit
-def _reset_scratch(low, high, argument, expected, result, scratch):  # type: ignore[no-untyped-def]
-    for i in range(low, high):
-        for row in range(6):
-            scratch[row, argument[i]] = -1
-            scratch[row, expected[i]] = -1
-            scratch[row, result[i]] = -1
-
-
-@inner_jit
-def _index_values(  # type: ignore[no-untyped-def]
-    low, high, kind, outcome, completed, argument, expected, result, initial_id, scratch, culprits
-):
-    """Fill ``scratch`` with the operations that wrote, replaced and saw each value.
-
-    Return ``_VALID`` if each value that was seen was written exactly once, and replaced by at most
-    one compare-and-set. Otherwise return another code; the output array ``culprits`` then receives
-    the indices of any offending ops.
-    """
-    seen, writer, writers = scratch[_SEEN], scratch[_WRITER], scratch[_EXTRA_WRITERS]
-    replacer, earliest, latest = scratch[_REPLACER], scratch[_EARLIEST], scratch[_LATEST]
-    work = np.empty(high - low + 1, dtype=np.int64)
-    todo = 0
-    for i in range(low, high):
-        if outcome[i] == FAILED:
-            continue
-        if kind[i] < 0:
-            return _UNSUPPORTED
-        answered = outcome[i] == OK
-        if answered and kind[i] != _WRITE:
-            value = result[i]
-            if value < 0:
-                return _NO_RESULT
-            if seen[value] < 0:
-                seen[value] = i
-                work[todo] = value
-                todo += 1
-        installs = kind[i] == _WRITE
-        if kind[i] == _CAS:
-            found = result[i] if answered else expected[i]
-            installs = found == expected[i] and expected[i] != argument[i]
-        if installs:
-            writers[argument[i]] += 1
-            writer[argument[i]] = i
-        elif answered:
-            value = result[i]
-            if earliest[value] < 0 or completed[i] < completed[earliest[value]]:
-                earliest[value] = i
-            latest[value] = i
-    while todo > 0:
-        todo -= 1
-        value = work[todo]
-        # ``writers`` counts from -1, and the initial value counts as installed once.
-        if writers[value] > 0 or (value == initial_id and writers[value] >= 0):
-            return _AMBIGUOUS
-        if value == initial_id:
-            continue
-        i = writer[value]
-        if i < 0:
-            culprits[0] = seen[value]
-            return _UNWRITTEN
-        # Since its value was seen, the compare-and-set happened and saw what it expected.
-        if kind[i] == _CAS and seen[expected[i]] < 0:
-            seen[expected[i]] = i
-            work[todo] = expected[i]
-            todo += 1
-    for i in range(low, high):
-        if kind[i] == _CAS and outcome[i] != FAILED and expected[i] != argument[i]:
-            if outcome[i] == OK:
-                happened = result[i] == expected[i]
+    def __init__(self, accesses: Sequence[Access], initial: Hashable) -> None:
+        self._accesses = accesses
+        self._initial = initial
+        self._reads: dict[Hashable, list[Op]] = {}
+        self._writer: dict[Hashable, Access] = {}
+        self._repeated: set[Hashable] = set()
+        self._seen_by: dict[Hashable, Op] = {}
+        """Maps each value that the register certainly held to an op that found it."""
+        for access in accesses:
+            op, found, installed = access.op, access.found, access.installed
+            if installed is None:
+                self._reads.setdefault(found, []).append(op)
+            elif installed in self._writer or installed == initial:
+                self._repeated.add(installed)
             else:
-                happened = seen[argument[i]] >= 0
-            if happened:
-                if replacer[expected[i]] >= 0:
-                    culprits[0], culprits[1] = replacer[expected[i]], i
-                    return _DOUBLE_CAS
-                replacer[expected[i]] = i
-    return _VALID
+                self._writer[installed] = access
+            if found is not None and type(op.outcome) is Ok:
+                self._seen_by.setdefault(found, op)
 
+    def decide(self) -> Decision:
+        """Decide whether the accesses are linearizable.
 
-@inner_jit
-def _check_chains(  # type: ignore[no-untyped-def]
-    low, high, kind, outcome, invoked, completed, argument, expected, initial_id,
-    scratch, zones, culprits,
-):  # fmt: skip
-    """Check the order of ops within each chain; return ``_VALID`` or the code of a violation.
+        Each value that was seen must have only one possible source. Otherwise the algorithm can
+        still find some violations, but cannot prove linearizability.
 
-    A *chain* is a write, the compare-and-sets that build on it, and the reads of their values. For
-    example: write 1, read 1, cas 1 to 2, read 2. Real time must not contradict that order.
+        Correctness: An op that saw a value follows the one that installed it, without another
+        installation in between. A compare-and-set follows all reads of the value that it replaced.
+        So a write, the compare-and-sets that build on it, and the reads of their values form one
+        *chain*, which no other op interrupts, and whose order is known.
 
-    The output ``zones`` has one column per op. Rows 0 to 2 describe a whole chain, and are set in
-    the column of the op that began last in that chain:
+        It remains to order the chains. Let f(A) be the first completion and s(A) the last
+        invocation in chain A. Then A must precede B if f(A) < s(B). Unless B must also precede A,
+        s(A) <= f(B), and so f(A) + s(A) < f(B) + s(B). Sorting by that sum therefore gives a
+        linearization, if there is any.
 
-    - Row 0: the chain's first op to complete (-2 in columns that describe no chain).
-    - Row 1: the time of that completion.
-    - Row 2: the chain's write. The initial value counts as written by op -1 at the time
-      ``MIN_TIME``.
+        If nobody saw what an indeterminate op installed, it can be left out. Otherwise it did
+        happen, and so did whatever installed the value that it found.
 
-    Rows 3 and 4 are set for each write and cas: its chain's write, and its position in the chain.
-    """
-    seen, replacer = scratch[_SEEN], scratch[_REPLACER]
-    earliest, latest = scratch[_EARLIEST], scratch[_LATEST]
-    for i in range(low, high):
-        zones[0, i] = -2
-    for start in range(low - 1, high):
-        if start < low:
-            if initial_id < 0 or seen[initial_id] < 0:
+        Cost: O(n log n).
+        """
+        if unwritten := self._trace_sources():
+            return unwritten
+        if not self._repeated.isdisjoint(self._seen_by):
+            return self._find_bad_pattern() or _AMBIGUOUS
+        chains = self._build_chains()
+        if isinstance(chains, PatternCounterexample):
+            return chains
+        chains[1:] = sorted(chains[1:], key=_zone_sum)
+        order = list(chain.from_iterable(chains))
+        if inversion := find_inversion(order):
+            return self._explain_inversion(chains, inversion)
+        return Linearizable(order)
+
+    def _trace_sources(self) -> PatternCounterexample | None:
+        """Look for a value without a source, and complete ``_seen_by`` on the way."""
+        values = deque(self._seen_by)
+        while values:
+            value = values.popleft()
+            if value == self._initial or value in self._repeated:
                 continue
-            root, value = -1, initial_id
-        else:
-            root, value = start, argument[start]
-            if kind[root] != _WRITE or outcome[root] == FAILED:
+            writer = self._writer.get(value)
+            if writer is None:
+                return self._violation([self._seen_by[value]], _UNWRITTEN)
+            if writer.found is not None and writer.found not in self._seen_by:
+                self._seen_by[writer.found] = writer.op
+                values.append(writer.found)
+        return None
+
+    def _build_chains(self) -> list[list[Op]] | PatternCounterexample:
+        """Return the chain of the initial value, followed by that of each write."""
+        starts: list[tuple[list[Op], Hashable]] = [([], self._initial)]
+        replacer: dict[Hashable, Access] = {}
+        for access in self._accesses:
+            op, installed = access.op, access.installed
+            if installed is None or (type(op.outcome) is not Ok and installed not in self._seen_by):
                 continue
-            if seen[value] < 0 and outcome[root] != OK:
-                continue
-        i = root
-        head = -1
-        tail = -1
-        depth = 0
-        while True:
-            if i >= 0:
-                if tail >= 0 and completed[i] < invoked[tail]:
-                    culprits[0], culprits[1] = tail, i
-                    return _CHAIN_ORDER
-                if tail < 0 or invoked[i] > invoked[tail]:
-                    tail = i
-                if head < 0 or completed[i] < completed[head]:
-                    head = i
-                zones[3, i], zones[4, i] = root, depth
-            if seen[value] < 0:
-                break
-            reader = earliest[value]
-            if reader >= 0:
-                if tail >= 0 and completed[reader] < invoked[tail]:
-                    culprits[0], culprits[1] = tail, reader
-                    return _CHAIN_ORDER
-                if tail < 0 or invoked[latest[value]] > invoked[tail]:
-                    tail = latest[value]
-                if head < 0 or completed[reader] < completed[head]:
-                    head = reader
-            i = replacer[value]
-            if i < 0:
-                break
-            replacer[value] = -1
-            value = argument[i]
-            depth += 1
-        zones[0, tail], zones[1, tail], zones[2, tail] = head, completed[head], root
-        if root < 0:
-            zones[0, tail], zones[1, tail] = -1, MIN_TIME
-    # A compare-and-set that no chain reached belongs to a cycle of compare-and-sets.
-    for i in range(low, high):
-        if kind[i] == _CAS and replacer[expected[i]] == i:
-            culprits[0] = i
-            return _CYCLE
-    return _VALID
+            if access.found is None:
+                starts.append(([op], installed))
+            elif (rival := replacer.setdefault(access.found, access)) is not access:
+                return self._violation([rival.op, op], _DOUBLE_CAS)
+        for ops, first_value in starts:
+            value = first_value
+            ops.extend(self._reads.get(value, ()))
+            while cas := replacer.pop(value, None):
+                value = cas.installed
+                ops.extend((cas.op, *self._reads.get(value, ())))
+        if unreached := next(iter(replacer.values()), None):
+            return self._violation([unreached.op], _CYCLE)
+        return [ops for ops, _ in starts]
+
+    def _explain_inversion(
+        self, chains: list[list[Op]], inversion: tuple[Op, Op]
+    ) -> PatternCounterexample:
+        """Blame a chain that contradicts real time, or else the two chains of ``inversion``."""
+        for ops in chains:
+            if within := find_inversion(ops):
+                return self._violation(within, _CHAIN_ORDER)
+        one, other = (next(ops for ops in chains if op in ops) for op in inversion)
+        if one is chains[0]:  # No op has to show that the initial value came first.
+            return self._violation([inversion[0], *_zone(other)], _ZONE_CONFLICT)
+        earlier, later = sorted((_zone(one), _zone(other)), key=lambda zone: zone[0].completed)
+        return self._violation([*earlier, *later], _ZONE_CONFLICT)
+
+    def _find_bad_pattern(self) -> PatternCounterexample | None:
+        unique = self._writer.keys() - self._repeated
+        readers: defaultdict[Hashable, list[Op]] = defaultdict(list)
+        for access in self._accesses:
+            if access.found in unique and type(access.op.outcome) is Ok:
+                readers[access.found].append(access.op)
+        sources = ((self._writer[value], ops) for value, ops in readers.items())
+        return find_bad_pattern(
+            (access.op for access in self._accesses if access.found is None),
+            ((writer.op, ops) for writer, ops in sources if writer.found is None),
+        )
+
+    def _violation(self, culprits: Sequence[Op], hint: str) -> PatternCounterexample:
+        """Return a counterexample whose evidence is a violation by itself.
+
+        Each op that saw a value brings in the op that installed it. Each indeterminate op brings in
+        one that saw its value, as proof that it happened.
+        """
+        unvisited = {access.op.index: access for access in self._accesses}
+        evidence: list[Op] = []
+        pending = list(culprits)
+        while pending:
+            if access := unvisited.pop(pending.pop().index, None):
+                evidence.append(access.op)
+                if access.found in self._writer:
+                    pending.append(self._writer[access.found].op)
+                if type(access.op.outcome) is not Ok:
+                    pending.append(self._seen_by[access.installed])
+        return counterexample_of(culprits, hint, evidence)
 
 
-@inner_jit
-def _check_zones(low, high, invoked, zones, culprits):  # type: ignore[no-untyped-def]
-    """Return ``_ZONE_CONFLICT`` if two chains must each precede the other, else ``_VALID``.
-
-    A *chain* is a write and the ops that depend on its value. Let f be its first completion and s
-    its last invocation. If f < s, the register must hold the chain's values from f to s: a *forward
-    zone*. Otherwise one moment between s and f is enough: a *backward zone*. Forward zones must not
-    overlap, and no backward zone may lie inside a forward zone.
-    """
-    ends = np.empty(high - low, dtype=np.int64)
-    forward = 0
-    for tail in range(low, high):
-        if zones[0, tail] != -2 and zones[1, tail] < invoked[tail]:
-            if forward > 0 and zones[1, tail] < invoked[ends[forward - 1]]:
-                before = ends[forward - 1]
-                culprits[0], culprits[1] = zones[0, before], before
-                culprits[2], culprits[3] = zones[0, tail], tail
-                return _ZONE_CONFLICT
-            ends[forward] = tail
-            forward += 1
-    for tail in range(low, high):
-        if zones[0, tail] != -2 and zones[1, tail] >= invoked[tail]:
-            enclosing = _first_ending_after(zones[1, tail], ends, forward, invoked)
-            if enclosing < forward and zones[1, ends[enclosing]] < invoked[tail]:
-                outer = ends[enclosing]
-                culprits[0], culprits[1] = zones[0, outer], outer
-                culprits[2], culprits[3] = zones[0, tail], tail
-                return _ZONE_CONFLICT
-    return _VALID
+def _zone(ops: Sequence[Op]) -> tuple[Op, Op]:
+    """Return the op that completed first, and the op that was invoked last."""
+    first = last = ops[0]
+    for op in ops:  # Most chains are so short that ``min`` and ``max`` take much longer.
+        if op.completed < first.completed:
+            first = op
+        if op.invoked > last.invoked:
+            last = op
+    return first, last
 
 
-@inner_jit
-def _first_ending_after(time, ends, forward, invoked):  # type: ignore[no-untyped-def]
-    left, right = 0, forward
-    while left < right:
-        middle = (left + right) // 2
-        if invoked[ends[middle]] > time:
-            right = middle
-        else:
-            left = middle + 1
-    return left
-
-
-@jit
-def _fill_sort_keys(  # type: ignore[no-untyped-def]
-    low, high, kind, outcome, invoked, completed, argument, expected, result,
-    value_count, initial_id,
-    sort_key,
-):  # fmt: skip
-    """Fill ``sort_key`` with a four-part sort key for each op; sorting by it gives a linearization.
-
-    A *chain* is a write and the ops that depend on its value; these stay together. If all its ops
-    overlap, a chain can happen in one instant. Otherwise it spans a period, and is called *forward*
-    (Gibbons & Korach's term). The four parts are:
-
-    1. The chain's time: its first completion if it is forward, else its last invocation. If that
-       invocation falls within the period of a forward chain, the end of that period is used.
-    2. 1 for a forward chain, else 0.
-    3. The chain's number.
-    4. The op's rank within the chain, or -1 if the op is left out of the linearization.
-    """
-    scratch = np.full((6, value_count + 3), -1, dtype=np.int64)
-    zones = np.empty((5, kind.size), dtype=np.int64)
-    culprits = np.empty(4, dtype=np.int64)
-    _index_values(
-        low,
-        high,
-        kind,
-        outcome,
-        completed,
-        argument,
-        expected,
-        result,
-        initial_id,
-        scratch,
-        culprits,
-    )
-    writer, replacer = scratch[_WRITER], scratch[_REPLACER]
-    happened = np.zeros(high - low, dtype=np.bool_)
-    for i in range(low, high):
-        if kind[i] == _CAS:
-            happened[i - low] = replacer[expected[i]] == i
-        elif kind[i] == _WRITE and outcome[i] != FAILED:
-            happened[i - low] = outcome[i] == OK or scratch[_SEEN, argument[i]] >= 0
-    _check_chains(
-        low, high, kind, outcome, invoked, completed, argument, expected, initial_id,
-        scratch, zones, culprits,
-    )  # fmt: skip
-    time = np.empty(high - low + 1, dtype=np.int64)
-    forward = np.zeros(high - low + 1, dtype=np.bool_)
-    ends = np.empty(high - low, dtype=np.int64)
-    count = 0
-    for tail in range(low, high):
-        if zones[0, tail] != -2 and zones[1, tail] < invoked[tail]:
-            chain = zones[2, tail] - low if zones[2, tail] >= 0 else high - low
-            time[chain], forward[chain] = zones[1, tail], True
-            ends[count] = tail
-            count += 1
-    for tail in range(low, high):
-        if zones[0, tail] != -2 and zones[1, tail] >= invoked[tail]:
-            enclosing = _first_ending_after(invoked[tail], ends, count, invoked)
-            moved = invoked[tail]
-            if enclosing < count and zones[1, ends[enclosing]] < invoked[tail]:
-                moved = invoked[ends[enclosing]]
-            time[zones[2, tail] - low] = moved
-    for i in range(low, high):
-        if kind[i] == _WRITE or (kind[i] == _CAS and happened[i - low]):
-            if not happened[i - low]:
-                continue
-            root = zones[3, i]
-            depth = 2 * zones[4, i]
-        elif outcome[i] == OK:
-            root, depth = -1, 1
-            if result[i] != initial_id:
-                root = zones[3, writer[result[i]]]
-                depth = 2 * zones[4, writer[result[i]]] + 1
-        else:
-            continue
-        chain = root - low if root >= 0 else high - low
-        sort_key[i - low, 0], sort_key[i - low, 1] = time[chain], int(forward[chain])
-        sort_key[i - low, 2], sort_key[i - low, 3] = chain, depth
+def _zone_sum(ops: Sequence[Op]) -> int:
+    first, last = _zone(ops)
+    return first.completed + last.invoked

@@ -8,12 +8,8 @@ from typing import Annotated
 import typer
 
 from hearsay.base.errors import BadOption
-from hearsay.cli.completion import (
-    complete_run,
-)
-from hearsay.cli.help import (
-    HISTORIES,
-)
+from hearsay.cli.completion import complete_run
+from hearsay.cli.help import HISTORIES
 from hearsay.cli.options import (
     EPILOG,
     BudgetOption,

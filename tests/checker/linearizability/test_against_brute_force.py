@@ -8,9 +8,10 @@ from collections.abc import Callable
 import pytest
 
 from hearsay.checker.base import Budget
-from hearsay.checker.linearizability.answer import Linearizable
+from hearsay.checker.linearizability.answer import Linearizable, SearchCounterexample
 from hearsay.checker.linearizability.explanation.shrink import shrink_history
-from hearsay.checker.linearizability.search.search import SearchCounterexample, search
+from hearsay.checker.linearizability.search.breadth_first import search_breadth_first
+from hearsay.checker.linearizability.search.depth_first import DepthFirstSearch
 from hearsay.checker.models.register import CasRegister
 from hearsay.histories.call import Failed, Ok, Value
 from hearsay.histories.history import History
@@ -45,18 +46,18 @@ def test_the_verdict_is_that_of_the_definition(
     for _ in range(histories):
         history = make(rng, shape)
         expected = is_linearizable(history.ops, MODEL)
-        found = search(history.ops, MODEL, Budget(), traced=True)
+        found = DepthFirstSearch(history.ops, MODEL).run(Budget())
         assert isinstance(found, Linearizable if expected else SearchCounterexample), print_history(
             history
         )
-        plain = search(history.ops, MODEL, Budget(), looks_ahead=False)
+        plain = search_breadth_first(history.ops, MODEL, Budget())
         assert isinstance(plain, Linearizable if expected else SearchCounterexample), print_history(
             history
         )
         linearizable += expected
         if isinstance(found, Linearizable):
-            assert is_linearization(found.order().tolist(), history.ops, MODEL), print_history(
-                history
+            assert is_linearization([op.index for op in found.order], history.ops, MODEL), (
+                print_history(history)
             )
         elif isinstance(found, SearchCounterexample):
             require_minimal(history, shrink_history(history.ops, found, MODEL, Budget()).ops)

@@ -178,7 +178,8 @@ def test_a_history_without_an_observation_proves_nothing_and_says_what_it_has() 
     assert verdict == Inconclusive(
         Cause.NOTHING_TO_CHECK,
         "there were no answers that revealed state (left out: 1 answer that revealed "
-        "nothing, 1 failed call, 1 call of unknown outcome; 1 key, 1 answered op (by search))",
+        "nothing, 1 failed call, 1 call of unknown outcome; 1 key, 1 answered op"
+        " (by near-linear algorithm))",
     )
 
 
@@ -193,6 +194,7 @@ def hard_key(key: str, writers: int, first: int = 0) -> str:
     lines += [
         f"{first + 50 + number}: read {key} -> {number} [1, 2000]" for number in range(writers)
     ]
+    lines.append(f"{first + 48}: read {key} -> 1 [2001, 2002]")  # So this write came last.
     return "\n".join(lines)
 
 

@@ -3,28 +3,28 @@
 from __future__ import annotations
 
 import random
-from unittest.mock import Mock
 
 import pytest
 
 from hearsay.checker.base import Budget
 from hearsay.checker.causes import Cause
-from hearsay.checker.linearizability.answer import Linearizable, Undecided
+from hearsay.checker.linearizability.answer import Linearizable, SearchCounterexample, Undecided
 from hearsay.checker.linearizability.check import check
 from hearsay.checker.linearizability.explanation.explain import explain
 from hearsay.checker.linearizability.explanation.shrink import shrink_excerpt
+from hearsay.checker.linearizability.search.breadth_first import search_breadth_first
 from hearsay.checker.linearizability.search.compiled import engine
-from hearsay.checker.linearizability.search.compiled.depth_first import DepthFirst
+from hearsay.checker.linearizability.search.compiled.answer import CompiledOrder
 from hearsay.checker.linearizability.search.compiled.encode import encode
 from hearsay.checker.linearizability.search.compiled.engine import decide_from_any_value
 from hearsay.checker.linearizability.search.compiled.layout import cut_excerpt
 from hearsay.checker.linearizability.search.compiled.search import search_compiled
-from hearsay.checker.linearizability.search.search import SearchCounterexample, search
+from hearsay.checker.linearizability.search.depth_first import DepthFirstSearch
+from hearsay.checker.linearizability.witness import verify
 from hearsay.checker.models.counter import Counter
 from hearsay.checker.models.register import CasRegister
-from hearsay.checker.models.sets import SetModel
-from hearsay.checker.verdict import Inconclusive, Invalid, Valid
-from hearsay.histories.call import Add, Call, Contains, Increment, Ok, Read, Remove, Write
+from hearsay.checker.verdict import Inconclusive, Invalid
+from hearsay.histories.call import Call, Increment, Ok, Read, Write
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER
 from tests.checker.oracle import is_linearization
@@ -42,26 +42,9 @@ MODEL = CasRegister()
 def test_a_long_history_is_decided_with_a_witness(processes: int) -> None:
     shape = Shape(ops=2500, processes=processes, values=4, unknown=0.01, failed=0.02)
     history = correct_history(random.Random(processes), shape)
-    found = search_compiled(history.ops, MODEL, Budget(), traced=True)
+    found = search_compiled(history.ops, MODEL, Budget())
     assert isinstance(found, Linearizable)
-    assert is_linearization_quickly(found.order().tolist(), history)
-
-
-def is_linearization_quickly(order: tuple[int, ...], history: History) -> bool:
-    """Check in linear time that ``order`` respects real time and explains every answer."""
-    latest_began = -1
-    answered = {op.index for op in history.ops if isinstance(op.outcome, Ok)}
-    assert answered <= set(order)
-    assert len(set(order)) == len(order)
-    state = MODEL.initial
-    for index in order:
-        op = history.ops[index]
-        assert op.completed >= latest_began, "real time is kept"
-        latest_began = max(latest_began, op.invoked)
-        after = MODEL.step(state, op.call, op.outcome if isinstance(op.outcome, Ok) else None)
-        assert isinstance(after, tuple)
-        state = after
-    return True
+    verify(history.ops, MODEL, found.order)
 
 
 @pytest.mark.deep
@@ -74,9 +57,9 @@ def test_more_than_sixty_four_operations_at_once() -> None:
         op_of(150 + number, 1000, Read("x"), Ok(value), (1000 + 2 * number, 1001 + 2 * number))
         for number, value in enumerate((3, 149, 70, 66))
     ]
-    found = search_compiled(ops, MODEL, Budget(), traced=True)
+    found = search_compiled(ops, MODEL, Budget())
     assert isinstance(found, Linearizable)
-    assert is_linearization(found.order().tolist(), ops, MODEL)
+    assert is_linearization([op.index for op in found.order], ops, MODEL)
     again = op_of(154, 1000, Read("x"), Ok(149), (2000, 2001))
     assert isinstance(search_compiled([*ops, again], MODEL, Budget()), SearchCounterexample)
 
@@ -117,9 +100,9 @@ def test_the_searches_agree_on_long_histories_with_rare_writes_and_slow_calls(se
             seen = rng.randrange(3) if rng.random() < wrong_share else held
             steps.append((Read("x"), Ok(seen), span))
     ops = [op_of(at, at, *step) for at, step in enumerate(sorted(steps, key=lambda it: it[2]))]
-    expected = type(search(ops, MODEL, Budget())) if wrong_share else Linearizable
-    for traced in (False, True):  # Depth first, and breadth first.
-        assert type(search_compiled(ops, MODEL, Budget(), traced=traced)) is expected
+    expected = type(search_breadth_first(ops, MODEL, Budget())) if wrong_share else Linearizable
+    assert type(search_compiled(ops, MODEL, Budget())) is expected
+    assert type(DepthFirstSearch(ops, MODEL).run(Budget())) is expected
 
 
 @pytest.mark.deep
@@ -193,18 +176,6 @@ def hard_sums() -> History:
 
 
 @pytest.mark.deep
-def test_a_large_history_says_which_algorithm_decided_it() -> None:
-    shape = Shape(ops=3000, processes=5, values=None, unknown=0.01)
-    verdict = check(correct_history(random.Random(1), shape), MODEL)
-    assert isinstance(verdict, Valid)
-    assert verdict.note.endswith("answered ops (by near-linear algorithm)")
-    shape = Shape(ops=3000, processes=5, values=3, unknown=0.01)
-    verdict = check(correct_history(random.Random(1), shape), MODEL)
-    assert isinstance(verdict, Valid)
-    assert verdict.note.endswith("answered ops (by windowed search)")
-
-
-@pytest.mark.deep
 @pytest.mark.parametrize("name", ["cas-register", "queue", "list-append", "counter"])
 def test_a_large_bad_history_is_explained_by_a_small_part(name: str) -> None:
     vocabulary = VOCABULARIES[name]
@@ -231,7 +202,7 @@ def test_no_excerpt_of_a_good_history_is_refuted_by_itself(histories: int) -> No
         if answered:
             size, beyond = rng.randrange(1, 12), rng.randrange(12)
             _, part = cut_excerpt(operations, rng.choice(answered), size, beyond)
-            assert isinstance(decide_from_any_value(part, Budget()), Linearizable)
+            assert isinstance(decide_from_any_value(part, Budget()), CompiledOrder)
 
 
 @pytest.mark.deep
@@ -275,8 +246,8 @@ def test_an_excerpt_shows_the_same_first_answer_as_everything_before(histories: 
     shown = 0
     for _ in range(histories // 4):
         ops = wide_and_bad(rng).ops
-        found = search_compiled(ops, MODEL, Budget(), traced=True, looks_ahead=False)
-        exact = search(ops, MODEL, Budget(), looks_ahead=False)
+        found = search_compiled(ops, MODEL, Budget(), looks_ahead=False)
+        exact = search_breadth_first(ops, MODEL, Budget())
         assert type(found) is type(exact)
         if isinstance(found, SearchCounterexample) and isinstance(exact, SearchCounterexample):
             assert (found.op, found.explained) == (exact.op, exact.explained)
@@ -300,25 +271,8 @@ def test_evidence_from_an_excerpt_is_bad_by_itself_and_small(histories: int) -> 
         shown += 1
         reduced, counterexample = shrink_excerpt(found.excerpt, history.ops, MODEL, Budget())
         assert counterexample is not None
-        assert isinstance(search(reduced.ops, MODEL, Budget()), SearchCounterexample)
+        assert isinstance(search_breadth_first(reduced.ops, MODEL, Budget()), SearchCounterexample)
         assert len(reduced.ops) <= len(found.excerpt.ops)
         explanation = explain("k0", history, found, MODEL, Budget())
         assert explanation.evidence == tuple(op.index for op in reduced.ops)
     assert shown > histories / 100, "else nothing of this was tested"
-
-
-@pytest.mark.parametrize("wrong", [None, 0, 37, 63])
-def test_the_elements_of_a_set_share_a_search(
-    wrong: int | None, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    steps: list[tuple[Call, Ok]] = [(Contains("x", n), Ok(n == wrong)) for n in range(64)]
-    steps += [(Add("x", n), Ok()) for n in range(64)]
-    steps += [(Remove("x", n), Ok(True)) for n in range(0, 64, 2)]
-    history = History.of(
-        op_of(at, 0, call, outcome, (at, at + 1)) for at, (call, outcome) in enumerate(steps)
-    )
-    searches = Mock(wraps=DepthFirst)
-    monkeypatch.setattr(engine, "DepthFirst", searches)
-    found = search_compiled(history.ops, SetModel(), Budget())
-    assert (found.op.index if isinstance(found, SearchCounterexample) else None) == wrong
-    assert searches.call_count <= (1 if wrong is None else 13)

@@ -9,18 +9,21 @@ import pytest
 from benchmarks.object_histories import Case, Fault, object_history
 from hearsay.base.units import Nanos
 from hearsay.checker.base import Budget
-from hearsay.checker.linearizability.answer import Linearizable, Undecided
+from hearsay.checker.linearizability.answer import (
+    Linearizable,
+    SearchCounterexample,
+    Undecided,
+)
 from hearsay.checker.linearizability.check import check
-from hearsay.checker.linearizability.search.compiled.counterexample import CompiledCounterexample
+from hearsay.checker.linearizability.search.breadth_first import (
+    _Entry,
+    _Search,
+    search_breadth_first,
+)
+from hearsay.checker.linearizability.search.compiled.answer import CompiledCounterexample
 from hearsay.checker.linearizability.search.compiled.encode import encode
 from hearsay.checker.linearizability.search.compiled.engine import decide
 from hearsay.checker.linearizability.search.compiled.search import search_compiled
-from hearsay.checker.linearizability.search.search import (
-    SearchCounterexample,
-    _Entry,
-    _Search,
-    search,
-)
 from hearsay.checker.models.register import CasRegister
 from hearsay.checker.verdict import Invalid
 from hearsay.histories.call import Call, CompareAndSet, Ok, Write
@@ -81,7 +84,7 @@ def test_writes_are_kept_where_a_compare_and_set_does() -> None:
     ops = crashed(calls)
     round_about: list[int | None] = [value for _ in range(6) for value in (3, 2, 1, 0)]
     history = [*ops, *late_reads([*round_about, 9], len(ops))]
-    answer = decide(encode(history, MODEL).operations, Budget(), traced=True)
+    answer = decide(encode(history, MODEL).operations, Budget())
     assert isinstance(answer, CompiledCounterexample)
     assert answer.row == len(history) - 1
     assert answer.configurations < 1_000
@@ -111,6 +114,6 @@ def test_comparing_configurations_counts_against_the_budget(
     calls: list[Call] = [Write("x", 0), *(CompareAndSet("x", *pair) for pair in pairs)]
     ops = crashed(calls)
     history = [*ops, *late_reads([0, 1, 2, 3, 4, 3, 2, 1, 0, 2, 4, 1, 3, 0], len(ops))]
-    found = search(history, MODEL, Budget(states_max=2_000))
+    found = search_breadth_first(history, MODEL, Budget(states_max=2_000))
     assert isinstance(found, Undecided)
     assert compared < 200 * 2_000

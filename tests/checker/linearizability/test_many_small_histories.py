@@ -14,10 +14,11 @@ from typing import Any
 import pytest
 
 from hearsay.checker.base import Budget
-from hearsay.checker.linearizability.answer import Linearizable
+from hearsay.checker.linearizability.answer import Linearizable, SearchCounterexample
 from hearsay.checker.linearizability.search.compiled import engine
 from hearsay.checker.linearizability.search.compiled.search import search_compiled
-from hearsay.checker.linearizability.search.search import SearchCounterexample
+from hearsay.checker.linearizability.search.depth_first import DepthFirstSearch
+from hearsay.checker.linearizability.witness import verify
 from hearsay.checker.model import Inconsistent, Model
 from hearsay.histories.call import Call, Ok
 from hearsay.histories.notation import describe_call
@@ -68,13 +69,15 @@ def test_the_searches_say_what_the_definition_says(
         shape = SHAPES[number % len(SHAPES)]
         history = random_history(rng, shape, vocabulary, remembered, rng.choice(ERRS))
         expected = is_linearizable(history.ops, remembered)
-        # The settings select the depth-first search, the breadth-first search, and both in turn.
-        for guesses, work in ((4, 1), (0, 1_000_000), (0, 1)):
-            monkeypatch.setattr(engine, "DFS_WORK_PER_OP", guesses)
+        answers = [DepthFirstSearch(history.ops, model).run(Budget())]
+        for work in (1, 1_000_000):  # The compiled search may pause anywhere.
             monkeypatch.setattr(engine, "WORK_QUANTUM", work)
-            found = search_compiled(history.ops, model, Budget())
+            answers.append(search_compiled(history.ops, model, Budget()))
+        for found in answers:
             assert isinstance(found, Linearizable if expected else SearchCounterexample), (
                 print_history(history)
             )
+            if isinstance(found, Linearizable):
+                verify(history.ops, model, found.order)
         bad += not expected
     assert histories // 20 <= bad < histories * 19 / 20, "the histories must be of both sorts"

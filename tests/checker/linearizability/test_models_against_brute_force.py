@@ -11,12 +11,13 @@ from typing import Any
 import pytest
 
 from hearsay.checker.base import Budget
-from hearsay.checker.linearizability.answer import Answer, Linearizable
+from hearsay.checker.linearizability.answer import Answer, Linearizable, SearchCounterexample
 from hearsay.checker.linearizability.explanation.dependencies import dependencies
 from hearsay.checker.linearizability.explanation.shrink import shrink_history
+from hearsay.checker.linearizability.search.breadth_first import search_breadth_first
 from hearsay.checker.linearizability.search.compiled.search import search_compiled
-from hearsay.checker.linearizability.search.ordered_look_ahead import with_look_ahead
-from hearsay.checker.linearizability.search.search import SearchCounterexample, search
+from hearsay.checker.linearizability.search.depth_first import DepthFirstSearch
+from hearsay.checker.linearizability.search.look_ahead import with_look_ahead
 from hearsay.checker.model import Model
 from hearsay.checker.verdict import Invalid
 from hearsay.histories.call import Add, Append, Call, Enqueue, Put, Value, Write
@@ -53,15 +54,13 @@ def test_the_verdict_is_that_of_the_definition(name: str, histories: int) -> Non
         expected = is_linearizable(history.ops, model)
         assert expected or errs, "a correct object raised an alarm"
         of_each_sort[expected] += 1
-        found = search(history.ops, model, Budget(), traced=True)
+        found = search_breadth_first(history.ops, model, Budget())
         require(history, model, found, expected)
-        plain = search_compiled(history.ops, model, Budget(), traced=True, looks_ahead=False)
+        plain = search_compiled(history.ops, model, Budget(), looks_ahead=False)
         require(history, model, plain, expected)
-        require(
-            history, model, search_compiled(history.ops, model, Budget(), traced=True), expected
-        )
+        require(history, model, search_compiled(history.ops, model, Budget()), expected)
         knowing = with_look_ahead(model, history.ops)
-        require(history, model, search(history.ops, knowing, Budget(), traced=True), expected)
+        require(history, model, DepthFirstSearch(history.ops, knowing).run(Budget()), expected)
         if isinstance(found, SearchCounterexample) and isinstance(plain, SearchCounterexample):
             require_minimal(history, model, shrink_history(history.ops, found, model, Budget()).ops)
             first = shrink_history(history.ops, plain, model, Budget(), is_first=True).ops
@@ -101,7 +100,9 @@ def require(
         history
     )
     if isinstance(found, Linearizable):
-        assert is_linearization(found.order().tolist(), history.ops, model), print_history(history)
+        assert is_linearization([op.index for op in found.order], history.ops, model), (
+            print_history(history)
+        )
 
 
 def require_minimal(history: History, model: Model[Any], part: tuple[Op, ...]) -> None:
@@ -154,12 +155,15 @@ def test_the_searches_get_stuck_at_the_same_completion(name: str, histories: int
         if number >= histories // 3 and counterexample:
             break
         history = random_history(rng, shape, vocabulary, model, 0.05)
-        slow = search(history.ops, model, Budget(), looks_ahead=False)
+        slow = search_breadth_first(history.ops, model, Budget())
         fast = search_compiled(history.ops, model, Budget(), looks_ahead=False)
         assert type(slow) is type(fast), print_history(history)
         if isinstance(slow, SearchCounterexample) and isinstance(fast, SearchCounterexample):
             counterexample += 1
             assert (slow.op, slow.explained) == (fast.op, fast.explained), print_history(history)
+            deep = DepthFirstSearch(history.ops, model).run(Budget())
+            assert isinstance(deep, SearchCounterexample)
+            assert deep.op == slow.op, print_history(history)
             states = {end.state for end in fast.dead_ends}
             assert states <= {end.state for end in slow.dead_ends}, print_history(history)
             assert states or not fast.has_all_dead_ends, print_history(history)

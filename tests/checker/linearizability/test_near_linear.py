@@ -1,28 +1,28 @@
 """The near-linear algorithms agree with a brute-force check wherever they give an answer.
 
 Each data type (queue, set ...) gets ten times as many small histories as the option ``--histories``
-says. That is affordable because they are checked in batches.
+says.
 """
 
 from __future__ import annotations
 
 import random
 from collections import Counter
-from collections.abc import Sequence
-from typing import Any, Final, assert_never, cast
+from typing import Any, Final
 
 import pytest
-from msgspec.structs import replace
 
 from hearsay.checker.linearizability.answer import Answer, Linearizable, Undecided
 from hearsay.checker.linearizability.near_linear.base import PatternCounterexample
-from hearsay.checker.linearizability.near_linear.dispatch import MODELS, dispatch, dispatch_all
+from hearsay.checker.linearizability.near_linear.dispatch import decide_near_linear
+from hearsay.checker.linearizability.witness import verify
 from hearsay.checker.model import Model
-from hearsay.histories.call import Scalar
-from hearsay.histories.columns import Int64s, to_columns
+from hearsay.checker.models.catalogue import MODELS
+from hearsay.checker.models.queues import Queue
+from hearsay.histories.call import Call, Dequeue, Enqueue, Ok, Scalar
 from hearsay.histories.history import History
 from hearsay.histories.notation_parser import parse_history
-from tests.checker.linearizability.witness import verify
+from hearsay.histories.op import replace_fields
 from tests.checker.oracle import is_linearizable
 from tests.checker.oracles.histories import random_history
 from tests.checker.oracles.vocabulary import VOCABULARIES
@@ -33,9 +33,8 @@ from tests.checker.random_objects import (
     corrupted_history,
     shuffled_history,
 )
-from tests.ops import print_history
+from tests.ops import op_of, print_history
 
-BATCH: Final = 200
 SHAPES: Final = (
     Shape(ops=6, values=None, failed=0.05),
     Shape(ops=8, values=None, spread=12, unknown=0.3),
@@ -57,15 +56,13 @@ def test_whatever_is_decided_is_so_by_the_definition(name: str, histories: int) 
     subject = SUBJECTS[name]
     counts: Counter[str] = Counter()
     makers = (correct_history, corrupted_history, shuffled_history)
-    for begin in range(0, histories_max, BATCH):
-        rng = random.Random(f"{name} {begin}")
-        batch = [
-            makers[number % len(makers)](rng, SHAPES[number // len(makers) % len(SHAPES)], subject)
-            for number in range(begin, min(begin + BATCH, histories_max))
-        ]
-        for history, answer in zip(batch, _answers(batch, name), strict=True):
-            _require_right(history, answer, subject.model)
-            counts[type(answer).__name__] += 1
+    rng = random.Random(name)
+    for number in range(histories_max):
+        shape = SHAPES[number // len(makers) % len(SHAPES)]
+        history = makers[number % len(makers)](rng, shape, subject)
+        answer = _decide(history, name, INITIAL.get(name))
+        _require_right(history, answer, subject.model)
+        counts[type(answer).__name__] += 1
     assert counts["Linearizable"] > histories_max // 10, counts
     assert counts["PatternCounterexample"] > histories_max // 25, counts
 
@@ -78,47 +75,38 @@ def test_large_correct_histories_have_a_witness(name: str) -> None:
     decided = 0
     for _ in range(4):
         history = correct_history(rng, shape, SUBJECTS[name])
-        (answer,) = _answers([history], name)
+        answer = _decide(history, name, INITIAL.get(name))
         assert not isinstance(answer, PatternCounterexample), answer
-        if isinstance(answer, Linearizable):
-            decided += 1
-            order = answer.order().tolist()
-            assert verify(history.ops, SUBJECTS[name].model, order) is None
+        _require_right(history, answer, SUBJECTS[name].model)
+        decided += isinstance(answer, Linearizable)
     assert decided or name in {"queue", "stack", "priority-queue", "unordered-queue"}
 
 
-def _answers(batch: Sequence[History], name: str) -> list[Answer[PatternCounterexample]]:
-    """Check all histories in one pass, combined into one in which each has a separate key.
+@pytest.mark.deep
+@pytest.mark.parametrize("name", ["queue", "stack", "priority-queue", "unordered-queue"])
+def test_items_that_come_and_go_at_random_times_are_always_decided(
+    name: str, histories: int
+) -> None:
+    # Wrong answers mostly invent or repeat an item. Here, only the order can be wrong.
+    rng = random.Random(name)
+    for _ in range(3 * histories):
+        calls: list[tuple[int, Call, Ok]] = [(rng.randrange(60), Dequeue("q"), Ok())]
+        for item in range(5):
+            put_at = rng.randrange(20)
+            calls.append((put_at, Enqueue("q", item), Ok()))
+            calls.append((put_at + rng.randrange(20), Dequeue("q"), Ok(item)))
+        calls.sort(key=lambda each: each[0])
+        history = History.of(
+            op_of(index, index, call, outcome, (at, at + rng.randrange(8)))
+            for index, (at, call, outcome) in enumerate(calls)
+        )
+        answer = _decide(history, name)
+        assert not isinstance(answer, Undecided), print_history(history)
+        _require_right(history, answer, SUBJECTS[name].model)
 
-    Each answer refers to operations by their index in their own history.
-    """
-    ops = [
-        replace(op, call=replace(cast("Any", op.call), key=f"h{number}"))
-        for number, history in enumerate(batch)
-        for op in history.ops
-    ]
-    columns = to_columns(sorted(ops, key=lambda op: op.invoked))
-    answers = dispatch_all(columns, MODEL_OF.get(name, name), INITIAL.get(name))
-    of_key = dict(zip(columns.keys, answers, strict=True))
-    return [_in_history(of_key[f"h{number}"], columns.index) for number in range(len(batch))]
 
-
-def _in_history(
-    answer: Answer[PatternCounterexample], index: Int64s
-) -> Answer[PatternCounterexample]:
-    match answer:
-        case Linearizable():
-            return Linearizable(lambda: index[answer.order()])
-        case PatternCounterexample(evidence=evidence, culprits=core, hint=hint):
-            return PatternCounterexample(
-                evidence=tuple(index[list(evidence)].tolist()),
-                culprits=tuple(index[list(core)].tolist()),
-                hint=hint,
-            )
-        case Undecided():
-            return answer
-        case _:
-            assert_never(answer)
+def _decide(history: History, name: str, initial: Scalar = None) -> Answer[PatternCounterexample]:
+    return decide_near_linear(history.ops, MODELS[MODEL_OF.get(name, name)](initial))
 
 
 def _require_right(
@@ -126,19 +114,18 @@ def _require_right(
 ) -> None:
     match answer:
         case Linearizable():
-            problem = verify(history.ops, model, answer.order().tolist())
-            assert problem is None, f"{problem}\n{print_history(history)}"
+            assert all(op is history.ops[op.index] for op in answer.order)
+            verify(history.ops, model, answer.order)
         case PatternCounterexample(evidence=evidence, culprits=core):
             assert not is_linearizable(history.ops, model), print_history(history)
             assert set(core) <= set(evidence)
-            part = [history.ops[at] for at in evidence]
-            assert not is_linearizable(part, model), f"{answer}\n{print_history(history)}"
+            assert not is_linearizable(evidence, model), f"{answer}\n{print_history(history)}"
         case Undecided(reason=reason):
             assert reason
 
 
 @pytest.mark.deep
-@pytest.mark.parametrize("name", sorted(MODELS))
+@pytest.mark.parametrize("name", sorted({*NEAR_LINEAR, "cas-register"} - MODEL_OF.keys()))
 def test_few_values_and_strange_owners_are_checked_as_by_the_models(
     name: str, histories: int
 ) -> None:
@@ -149,7 +136,7 @@ def test_few_values_and_strange_owners_are_checked_as_by_the_models(
     for _ in range(histories):
         shape = Shape(ops=rng.choice((4, 5, 7)), spread=rng.choice((1, 4)), unknown=0.1)
         history = random_history(rng, shape, vocabulary, model, rng.choice((0, 0.3)))
-        answer = dispatch(history.columns(), name, vocabulary.initial)
+        answer = _decide(history, name, vocabulary.initial)
         _require_right(history, answer, model)
         decided += not isinstance(answer, Undecided)
     assert decided > histories // 3
@@ -162,32 +149,47 @@ def test_values_of_other_types_are_other_elements(name: str) -> None:
     right = parse_history(lines + "0: read k -> [1, true] [4, 5]\n")
     wrong = parse_history(lines + "0: read k -> [1, 1] [4, 5]\n")
     early = parse_history(lines + "2: read k -> [true] [0, 3]\n")
-    assert isinstance(dispatch(right.columns(), name), Linearizable)
-    assert isinstance(dispatch(wrong.columns(), name), PatternCounterexample)
-    assert isinstance(dispatch(early.columns(), name), PatternCounterexample)
+    assert isinstance(_decide(right, name), Linearizable)
+    assert isinstance(_decide(wrong, name), PatternCounterexample)
+    assert isinstance(_decide(early, name), PatternCounterexample)
 
 
-@pytest.mark.deep
-def test_one_key_is_checked_like_many() -> None:
-    rng = random.Random("one")
-    for number in range(40):
-        history = corrupted_history(rng, SHAPES[number % 4], SUBJECTS["register"])
-        one = dispatch(history.columns(), "register")
-        (many,) = _answers([history], "register")
-        assert type(one) is type(many)
-        if isinstance(one, PatternCounterexample):
-            assert one == many
+class OwnQueue(Queue):
+    """A user's model, which may behave unlike the stock model that it inherits from."""
 
 
 @pytest.mark.parametrize(
-    ("initial", "model", "applies"),
-    [(3, "queue", False), ("a", "counter", False), (7, "register", True), (None, "no such", False)],
+    ("model", "expected"),
+    [
+        (OwnQueue(), Undecided),
+        (MODELS["counter"](0), Undecided),
+        (MODELS["register"](7), Linearizable),
+    ],
 )
-def test_history_that_no_algorithm_covers_is_left_alone(
-    initial: Scalar, model: str, applies: bool
-) -> None:
-    columns = to_columns(())
-    assert isinstance(dispatch(columns, model, initial), Linearizable) is applies
+def test_model_that_no_algorithm_covers_is_left_alone(model: Model[Any], expected: type) -> None:
+    assert isinstance(decide_near_linear((), model), expected)
+
+
+@pytest.mark.parametrize("shift_ns", [-6, 0, 2**62])
+def test_calls_that_touch_keep_their_order_at_any_time(shift_ns: int) -> None:
+    history = parse_history("0: acquire m 0 [0, 5]\n0: release m 0 [5, 5]\n0: acquire m 0 [5, 9]")
+    ops = [
+        replace_fields(op, invoked=op.invoked + shift_ns, completed=op.completed + shift_ns)
+        for op in history.ops
+    ]
+    assert decide_near_linear(ops, MODELS["owned-mutex"](None)) == Linearizable(ops)
+
+
+@pytest.mark.parametrize(("pop_ends", "expected"), [(9, Linearizable), (8, PatternCounterexample)])
+def test_the_bottom_of_a_stack_waits_for_all_items_above(pop_ends: int, expected: type) -> None:
+    # Item 3 has to go under item 2 but cannot go under item 1, so item 1 must leave last.
+    history = parse_history(
+        "0: enqueue s 1 [0, 1]\n1: enqueue s 2 [0, 3]\n2: enqueue s 3 [2, 6]\n"
+        f"0: dequeue s -> 1 [4, {pop_ends}]\n1: dequeue s -> 2 [7, 8]\n2: dequeue s -> 3 [9, 10]"
+    )
+    answer = _decide(history, "stack")
+    assert isinstance(answer, expected)
+    _require_right(history, answer, SUBJECTS["stack"].model)
 
 
 @pytest.mark.parametrize(
@@ -196,13 +198,13 @@ def test_history_that_no_algorithm_covers_is_left_alone(
 def test_priorities_that_are_digits_are_ordered_as_text(first: str, expected: type) -> None:
     puts = '0: enqueue q "9": ok [0, 1]\n0: enqueue q "10": ok [2, 3]\n'
     history = parse_history(f"{puts}0: dequeue q -> {first} [4, 5]")
-    assert isinstance(dispatch(history.columns(), "priority-queue"), expected)
+    assert isinstance(_decide(history, "priority-queue"), expected)
 
 
 def test_a_text_that_was_written_twice_needs_no_search() -> None:
     calls = ['write x "a"', 'append x "b"', 'read x -> "ab"', 'append x "c"', 'read x -> "abc"'] * 3
     lines = [f"0: {call} [{2 * n}, {2 * n + 1}]" for n, call in enumerate(calls)]
-    assert isinstance(dispatch(parse_history("\n".join(lines)).columns(), "kv"), Linearizable)
+    assert isinstance(_decide(parse_history("\n".join(lines)), "kv"), Linearizable)
 
 
 def test_a_wrong_guess_of_the_writer_is_no_violation() -> None:
@@ -211,7 +213,7 @@ def test_a_wrong_guess_of_the_writer_is_no_violation() -> None:
         '0: write x "a" [0, 1]\n0: append x "c" [2, 3]\n1: read x -> "ac" [4, 20]\n'
         '0: write x "b" [5, 6]\n0: write x "a" [7, 8]'
     )
-    assert isinstance(dispatch(history.columns(), "kv"), Undecided)
+    assert isinstance(_decide(history, "kv"), Undecided)
 
 
 def test_one_append_cannot_extend_two_texts() -> None:
@@ -219,14 +221,14 @@ def test_one_append_cannot_extend_two_texts() -> None:
         '0: write x "a" [0, 9]\n1: write x "b" [0, 9]\n2: append x "c" [0, 9]\n'
         '3: read x -> "ac" [0, 9]\n4: read x -> "bc" [0, 9]'
     )
-    assert isinstance(dispatch(history.columns(), "kv"), PatternCounterexample)
+    assert isinstance(_decide(history, "kv"), PatternCounterexample)
 
 
 def test_appends_may_produce_the_initial_text_again() -> None:
     history = parse_history(
         '0: write x "a" [0, 1]\n0: append x "b" [2, 3]\n0: read x -> "ab" [4, 5]'
     )
-    assert not isinstance(dispatch(history.columns(), "kv", "ab"), PatternCounterexample)
+    assert not isinstance(_decide(history, "kv", "ab"), PatternCounterexample)
 
 
 @pytest.mark.parametrize(
@@ -245,4 +247,4 @@ def test_a_text_is_decided_if_it_is_stale_or_has_only_one_composition(
 ) -> None:
     lines = [f'0: append x "{piece}" [{2 * n}, {2 * n + 1}]' for n, piece in enumerate(pieces)]
     history = parse_history("\n".join([*lines, f'1: read x -> "{read}" [8, 9]']))
-    assert isinstance(dispatch(history.columns(), "kv"), expected)
+    assert isinstance(_decide(history, "kv"), expected)

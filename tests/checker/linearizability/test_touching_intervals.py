@@ -7,10 +7,10 @@ import random
 import pytest
 
 from hearsay.checker.base import Budget
-from hearsay.checker.linearizability.answer import Linearizable
+from hearsay.checker.linearizability.answer import Linearizable, SearchCounterexample
 from hearsay.checker.linearizability.check import check
+from hearsay.checker.linearizability.search.breadth_first import search_breadth_first
 from hearsay.checker.linearizability.search.compiled.search import search_compiled
-from hearsay.checker.linearizability.search.search import SearchCounterexample, search
 from hearsay.checker.models.register import CasRegister
 from hearsay.checker.verdict import Valid
 from hearsay.histories.call import Call, Ok, Outcome, Read, Write
@@ -37,7 +37,7 @@ be the last one. The timestamps alone do not show that, because the intervals to
 def test_like_writes_are_not_swapped_where_one_is_followed_at_the_instant_it_ends() -> None:
     history = parse_history(CALLED_AT_ONCE)
     assert isinstance(search_compiled(history.ops, MODEL, Budget()), Linearizable)
-    assert isinstance(search(history.ops, MODEL, Budget()), Linearizable)
+    assert isinstance(search_breadth_first(history.ops, MODEL, Budget()), Linearizable)
     assert isinstance(check(history, MODEL), Valid)
 
 
@@ -70,7 +70,7 @@ def test_both_searches_agree_where_intervals_touch(histories: int) -> None:
     of_each_sort = [0, 0]
     for _ in range(20 * histories):
         history = touching_history(rng)
-        slow = search(history.ops, MODEL, Budget())
+        slow = search_breadth_first(history.ops, MODEL, Budget())
         assert isinstance(slow, Linearizable | SearchCounterexample)
         fast = search_compiled(history.ops, MODEL, Budget())
         assert type(fast) is type(slow), print_history(history)

@@ -1,4 +1,4 @@
-"""JIT functions are interpreted until compiling pays; compiling counts against no deadline."""
+"""JIT functions are compiled once and shared safely, and that counts against no deadline."""
 
 from __future__ import annotations
 
@@ -11,88 +11,101 @@ from typing import Any
 import numba
 import numpy as np
 import pytest
+from numba.extending import overload
 
 from hearsay.base import jit, jit_cache
 from hearsay.base.wall_clock import deadline_after, deadlines_suspended
 
 
-@jit.callee_jit
+@jit.inner_jit
 def _double(number: int) -> int:
     return 2 * number
 
 
-def _add_up(totals: Any, count: int) -> tuple[int, bool]:
+def _add_up(totals: Any, count: int) -> Any:
     for number in range(count):
         totals[0] += _double(number)
-    return totals[0], totals[0] > 0
+    return totals[0]
 
 
-@pytest.fixture
-def fresh(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Callable[[], Any]:
-    """Return a function that makes a JIT function as a new process would; the cache is shared."""
-    monkeypatch.setenv("NUMBA_CACHE_DIR", str(tmp_path))
-    monkeypatch.setattr(jit, "INTERPRETED_LINES_MAX", 5_000)
-    return lambda: jit.lazy_jit(_add_up)
+def add_up_anew() -> None:
+    """Call a JIT function as a new process would."""
+    jit._announce.cache_clear()
+    assert jit.jit(_add_up)(np.zeros(1, np.int64), 10) == 90
 
 
-@pytest.mark.cpu_allowance(1)
-def test_a_jit_function_is_interpreted_until_it_takes_too_long(
-    fresh: Callable[[], Any], monkeypatch: pytest.MonkeyPatch
+@pytest.fixture(autouse=True)
+def _own_cache(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(jit, "_FOLDER", tmp_path)
+
+
+@pytest.mark.deep
+def test_the_user_is_told_only_if_a_function_is_not_cached(
+    caplog: pytest.LogCaptureFixture,
 ) -> None:
-    message: list[str] = []
-    monkeypatch.setattr(jit_cache, "pre_compile_hooks", [lambda: message.append("compiling")])
-    jitted, totals = fresh(), np.zeros(1, np.int64)
-    assert repr(jitted(totals, 10)) == "(90, True)"
-    assert not jitted.signatures
-    assert not message
-
-    # What the interpreter has added before it gives up must not be added twice.
-    assert jitted(totals, 10_000) == (90 + 9_999 * 10_000, True)
-    assert jitted.signatures
-    assert message == ["compiling"]
-
-    jit_cache.pre_compile_hooks.append(lambda: message.append("again"))
-    later = fresh()
-    assert later(np.zeros(1, np.int64), 10) == (90, True)
-    assert later.stats.cache_hits
-    assert message == ["compiling"]
+    theirs = vars(numba.config)["CACHE_DIR"]
+    for _ in range(2):
+        add_up_anew()
+        assert caplog.messages == [jit.COMPILING_MESSAGE]
+    assert vars(numba.config)["CACHE_DIR"] == theirs
 
 
-def test_a_jit_function_is_compiled_at_once_if_numba_lacks_a_private_method(
-    fresh: Callable[[], Any], monkeypatch: pytest.MonkeyPatch
+@pytest.mark.deep
+@pytest.mark.parametrize("folder", [None, Path("/proc/not writable")])
+def test_numbas_own_cache_is_not_used_in_place_of_ours(
+    folder: Path | None, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
-    monkeypatch.setattr(jit, "_NUMBA_INTERNALS", (*jit._NUMBA_INTERNALS, (numba.njit, "_renamed")))
-    jitted = fresh()
-    assert jitted(np.zeros(1, np.int64), 10) == (90, True)
-    assert jitted.signatures
-    assert jitted.stats.cache_path is None, "numba's own cache would miss a changed callee"
+    monkeypatch.setattr(jit, "_FOLDER", folder)
+    add_up_anew()
+    add_up_anew()
+    assert caplog.messages == [jit.COMPILING_MESSAGE] * 2
 
 
-@pytest.mark.cpu_allowance(2)
+@pytest.mark.deep
+@pytest.mark.parametrize("pattern", ["*.nbc", "*.nbi"])
 def test_a_damaged_file_or_a_lock_that_is_never_released_only_costs_time(
-    fresh: Callable[[], Any], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    pattern: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(jit, "INTERPRETED_LINES_MAX", 0)
-    monkeypatch.setattr(jit, "_LOCK_TIMEOUT_S", 0.01)
-    fresh()(np.zeros(1, np.int64), 10)
-    (stored,) = tmp_path.rglob("*.nbc")
+    monkeypatch.setattr(jit_cache, "_LOCK_TIMEOUT_S", 0.01)
+    add_up_anew()
+    (stored,) = tmp_path.rglob(pattern)
     stored.write_bytes(stored.read_bytes()[:100])
-    assert fresh()(np.zeros(1, np.int64), 10) == (90, True)
-    stored.unlink()
-    with stored.with_suffix(".lock").open("w") as lock:
+    add_up_anew()
+    with (tmp_path / "lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
-        assert fresh()(np.zeros(1, np.int64), 10) == (90, True)
-    assert stored.exists()
+        add_up_anew()
+    assert stored.stat().st_size > 100
 
 
-@pytest.mark.cpu_allowance(1)
-def test_cached_code_is_not_used_once_a_callee_has_changed(
-    fresh: Callable[[], Any], monkeypatch: pytest.MonkeyPatch
+def _slow_to_compile() -> int:
+    raise NotImplementedError
+
+
+@pytest.mark.deep
+def test_the_compiler_holds_the_lock_and_uses_up_no_deadline(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(jit, "INTERPRETED_LINES_MAX", 0)
-    assert fresh()(np.zeros(1, np.int64), 10) == (90, True)
-    monkeypatch.setitem(globals(), "_double", jit.callee_jit(lambda number: 3 * number))
-    assert fresh()(np.zeros(1, np.int64), 10) == (135, True)
+    now = [10**15]
+    monkeypatch.setattr(time, "monotonic_ns", lambda: now[0])
+    monkeypatch.setattr("hearsay.base.wall_clock._STOPWATCH.suspended_ns", 0)
+
+    def while_compiling() -> Callable[[], int]:
+        now[0] += 60 * 10**9
+        with (tmp_path / "lock").open("w") as lock, pytest.raises(BlockingIOError):
+            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        return lambda: 7
+
+    overload(_slow_to_compile)(while_compiling)
+    is_over = deadline_after(2)
+    assert jit.jit(lambda: _slow_to_compile() + 1)() == 8
+    assert not is_over()
+
+
+@pytest.mark.deep
+def test_an_inner_function_counts_no_references_and_so_cannot_allocate() -> None:
+    zeros = jit.inner_jit(lambda size: np.zeros(size + 1))
+    with pytest.raises(numba.NumbaError, match=r"NRT|returning of array"):
+        jit.jit(lambda: zeros(1).size)()
 
 
 def test_suspended_time_does_not_count_towards_a_deadline(monkeypatch: pytest.MonkeyPatch) -> None:

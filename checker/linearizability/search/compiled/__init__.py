@@ -3,14 +3,7 @@
 The idea
 --------
 
-Wing & Gong (1993) decide linearizability depth first: they pick an operation that can come next,
-step the model, go on, and go back where an answer does not fit.  Lowe (2017) remembers which
-*configurations* (what is linearized so far, and the state) were tried before.  Porcupine does the
-same.  ``depth_first.py`` is our version; its docstring has a picture and an example of its own.  It
-is fast where the first choices are good, and slow where many configurations must be ruled out.
-
-That search alternates with a second one until either is done.  The second works breadth first, and
-the rest of this page explains it.  It is another algorithm of Lowe's, just-in-time linearization.
+Like ``search/breadth_first.py``, this is just-in-time linearization (Lowe 2017).
 It goes through the events in time order and keeps all configurations that explain them so far.
 Only when an operation returns must each configuration have linearized it, possibly after other open
 operations.  This has three consequences:
@@ -72,7 +65,7 @@ These rows are kept after each event, with the bits of c, b and a from left to r
   b, so c still waits for the state 1.  The other linearizes b and then a, and now c fits too.  The
   bit of b is cleared in both rows, as its slot is free again.  The bit of a stays, as a is still
   open.  (The order "a, c, b" fits too, but ends in the state 2, which nobody reads.  "b, a, c" has
-  linearized the same operations, so it is at least as good: rule 7 in ``breadth_first.py``.)
+  linearized the same operations, so it is at least as good: rule 6 in ``breadth_first.py``.)
 * c returns.  The first row has linearized it.  The second row must linearize a for that, and then
   equals the first, so one row is left.
 * a returns.  The row has linearized it, and its bit is cleared.  A row is left after the last
@@ -90,12 +83,11 @@ A search goes through them in this order:
 
 * ``search.py`` is the entry: operations and a model go in, an answer comes out.
 * ``encode.py`` turns the operations into numbers, ``layout.py`` makes events, slots and lanes.
-  ``precomputed.py`` has the transitions of texts and sets; ``steps.py`` gets those of other
+  ``precomputed.py`` has the transitions of texts; ``steps.py`` gets those of other
   models on demand.
 * ``problem.py`` lists all arrays that the JIT functions share.
 * ``engine.py`` decides how many configurations to keep, and gives the JIT function more memory or
   model steps when it needs them.
-* ``depth_first.py`` is the depth-first search.
 * ``breadth_first.py`` goes through the events.  It calls ``expand.py``, which linearizes one more
   operation after a row, and ``rows.py``, which compares rows and stores them.
 

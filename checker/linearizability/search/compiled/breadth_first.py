@@ -2,15 +2,14 @@
 
 The events are invocations and completions. Each configuration is stored as a *row* of 64-bit words;
 the package's docstring has a picture and an example. Pruning rules keep the number of rows small.
-Rules 1 to 5 are those of the search in Python (``hearsay.checker.linearizability.search.search``);
-these are added:
+Rules 1 to 4 are those of the search in Python (``search/breadth_first.py``); these are added:
 
-6. If operations in flight have the same effect, the one that returns first is linearized first, and
+5. If operations in flight have the same effect, the one that returns first is linearized first, and
    an answered one before an indeterminate one.
-7. An answered write whose value no op can have read is *hidden*: it is linearized right before the
+6. An answered write whose value no op can have read is *hidden*: it is linearized right before the
    next *blind* operation, one that replaces the value whatever it was.
-8. A value is not overwritten if some op still has to see it and no op can write it again.
-9. An indeterminate "write 5" can do anything that an indeterminate "cas 1 to 5" can.  So of two
+7. A value is not overwritten if some op still has to see it and no op can write it again.
+8. An indeterminate "write 5" can do anything that an indeterminate "cas 1 to 5" can.  So of two
    otherwise equal rows, the one that has used up the cas is kept, and the one that has used up the
    write is dropped.
 
@@ -22,7 +21,7 @@ from __future__ import annotations
 
 import numpy as np
 
-from hearsay.checker.jit.decorators import noalloc_inner_jit, noalloc_jit
+from hearsay.base.jit import inner_jit, jit
 from hearsay.checker.linearizability.search.compiled.expand import expand, is_linearized, is_ready
 from hearsay.checker.linearizability.search.compiled.problem import (
     ANY,
@@ -71,7 +70,7 @@ from hearsay.checker.linearizability.search.compiled.rows import (
 )
 
 
-@noalloc_inner_jit
+@inner_jit
 def _add_in_flight(mode: int, problem: Problem, window: Window, op: int) -> None:
     """Add a newly invoked op to ``window``, the record of the ops in flight."""
     slot = problem.slot[op]
@@ -96,7 +95,7 @@ def _add_in_flight(mode: int, problem: Problem, window: Window, op: int) -> None
     if problem.observer[op]:
         window.masks[OBSERVERS, word] |= bit
         return
-    # Rule 6 swaps two ops of one kind.  The swap must not break process order: the op that moves
+    # Rule 5 swaps two ops of one kind.  The swap must not break process order: the op that moves
     # earlier must have no predecessor (``predecessor``), and the other no successor
     # (``has_successor``).
     for other in range(window.slot_op.size):
@@ -115,12 +114,12 @@ def _add_in_flight(mode: int, problem: Problem, window: Window, op: int) -> None
         window.masks[UNREAD, word] |= bit
 
 
-@noalloc_inner_jit
+@inner_jit
 def _find_writers(problem: Problem, window: Window, lane: int) -> None:
     """Note which indeterminate writes can stand in for which other ops, now that ``lane`` is new.
 
     A lane is a group of indeterminate ops with equal calls. "Write 5" can do whatever "cas 1 to 5"
-    can, so ``window.lane_writer`` maps the lane of the cas to the lane of the write (rule 9 in the
+    can, so ``window.lane_writer`` maps the lane of the cas to the lane of the write (rule 8 in the
     module's docstring). Ops that must wait for an earlier op of their process are left out.
     """
     op = window.lane_op[lane]
@@ -139,7 +138,7 @@ def _find_writers(problem: Problem, window: Window, lane: int) -> None:
             window.lane_writer[lane] = other
 
 
-@noalloc_inner_jit
+@inner_jit
 def _remove_in_flight(problem: Problem, window: Window, op: int) -> None:
     """Remove a completed op from ``window``, the record of the ops in flight."""
     slot = problem.slot[op]
@@ -154,10 +153,8 @@ def _remove_in_flight(problem: Problem, window: Window, op: int) -> None:
         window.preferred[slot, i] = 0
 
 
-@noalloc_inner_jit
-def _invoke(
-    mode: int, problem: Problem, window: Window, memory: Memory, op: int, traced: bool
-) -> int:
+@inner_jit
+def _invoke(mode: int, problem: Problem, window: Window, memory: Memory, op: int) -> int:
     """Handle the invocation of ``op``; if it is read-only, linearize it wherever it fits already.
 
     Return ``FINISHED`` on success. Two other results mean that nothing was done, and that the call
@@ -170,7 +167,7 @@ def _invoke(
     words = window.masks.shape[1]
     kind = problem.kind[op]
     if observer:
-        if traced and memory.trail_op.size - scalars[TRAILS] < scalars[FRONTIER_SIZE]:
+        if memory.trail_op.size - scalars[TRAILS] < scalars[FRONTIER_SIZE]:
             return TRAILS_FULL
         # Look for missing steps before changing anything, as this call is then repeated.
         if mode == TABLE:
@@ -191,14 +188,13 @@ def _invoke(
         after = step(mode, problem, memory, memory.frontier[i, 0], kind)
         if after >= 0:
             memory.frontier[i, word] &= ~bit
-            if traced:
-                memory.frontier_trail[i] = append_to_trail(
-                    memory, np.int64(memory.frontier_trail[i]), op
-                )
+            memory.frontier_trail[i] = append_to_trail(
+                memory, np.int64(memory.frontier_trail[i]), op
+            )
     return FINISHED
 
 
-@noalloc_inner_jit
+@inner_jit
 def _free_lane(window: Window, lane: int) -> None:
     """Remove a lane (a group of equal indeterminate ops) from the record of the ops in flight."""
     window.lane_op[lane] = -1
@@ -208,7 +204,7 @@ def _free_lane(window: Window, lane: int) -> None:
             window.lane_writer[other] = -1
 
 
-@noalloc_inner_jit
+@inner_jit
 def _expire_lane(window: Window, memory: Memory, lane: int) -> None:
     """Forget a lane (a group of equal indeterminate ops) that can no longer affect any answer.
 
@@ -221,7 +217,7 @@ def _expire_lane(window: Window, memory: Memory, lane: int) -> None:
         memory.frontier[i, word] &= mask
 
 
-@noalloc_inner_jit
+@inner_jit
 def _seed_pool(problem: Problem, window: Window, memory: Memory, op: int) -> bool:
     """Begin to handle the completion of ``op``: copy the current configurations to the work list.
 
@@ -251,7 +247,7 @@ def _seed_pool(problem: Problem, window: Window, memory: Memory, op: int) -> boo
     return True
 
 
-@noalloc_inner_jit
+@inner_jit
 def _is_done(problem: Problem, window: Window, memory: Memory, op: int) -> bool:
     """Return whether ``op`` has taken effect in all current configurations."""
     for i in range(memory.scalars[FRONTIER_SIZE]):
@@ -260,16 +256,9 @@ def _is_done(problem: Problem, window: Window, memory: Memory, op: int) -> bool:
     return True
 
 
-@noalloc_inner_jit
+@inner_jit
 def _linearize(
-    mode: int,
-    problem: Problem,
-    window: Window,
-    memory: Memory,
-    op: int,
-    width: int,
-    limit: int,
-    traced: bool,
+    mode: int, problem: Problem, window: Window, memory: Memory, op: int, width: int, limit: int
 ) -> int:
     """Extend each configuration in all possible ways to include ``op``, which is now completing.
 
@@ -291,9 +280,9 @@ def _linearize(
                 break
             if scalars[EXPLORED] >= limit:
                 return PAUSED
-            if traced and memory.trail_op.size - scalars[TRAILS] < trail_entries:
+            if memory.trail_op.size - scalars[TRAILS] < trail_entries:
                 return TRAILS_FULL
-            if not expand(mode, problem, window, memory, i, op, traced):
+            if not expand(mode, problem, window, memory, i, op):
                 return POOL_FULL
             if scalars[MISSES]:
                 return STEPS_MISSING
@@ -311,7 +300,7 @@ def _linearize(
     return FINISHED
 
 
-@noalloc_inner_jit
+@inner_jit
 def _clear_slot(problem: Problem, memory: Memory, op: int) -> None:
     """Clear the bit of a completed op in all configurations, which have all linearized it already.
 
@@ -323,16 +312,9 @@ def _clear_slot(problem: Problem, memory: Memory, op: int) -> None:
         memory.frontier[i, word] &= mask
 
 
-@noalloc_jit
+@jit
 def advance(
-    mode: int,
-    problem: Problem,
-    window: Window,
-    memory: Memory,
-    width: int,
-    work: int,
-    until: int,
-    traced: bool,
+    mode: int, problem: Problem, window: Window, memory: Memory, width: int, work: int, until: int
 ) -> int:
     """Advance the search; return why it stopped, as a status code of ``problem.py``.
 
@@ -341,7 +323,6 @@ def advance(
             answer; 0 means find all.
         work: Pause after making this many configurations.
         until: Pause before the event (invocation, completion or expiry) with this number.
-        traced: If true, record the linearization that leads to each configuration.
     """
     scalars = memory.scalars
     limit = scalars[EXPLORED] + work
@@ -352,13 +333,13 @@ def advance(
         op = np.int64(problem.event_op[scalars[EVENT]])
         status = FINISHED
         if problem.event_type[scalars[EVENT]] == INVOKE:
-            status = _invoke(mode, problem, window, memory, op, traced)
+            status = _invoke(mode, problem, window, memory, op)
         elif problem.event_type[scalars[EVENT]] == EXPIRE:
             _expire_lane(window, memory, op)
         else:
             # Usually all rows have linearized the op already, and no new row is needed.
             if scalars[IN_EXPANSION] or not _is_done(problem, window, memory, op):
-                status = _linearize(mode, problem, window, memory, op, width, limit, traced)
+                status = _linearize(mode, problem, window, memory, op, width, limit)
             else:
                 _clear_slot(problem, memory, op)
             if status == FINISHED:
@@ -370,7 +351,7 @@ def advance(
     return FINISHED
 
 
-@noalloc_jit
+@jit
 def rebuild_window(mode: int, problem: Problem, window: Window, event: int) -> None:
     """Fill the empty ``window`` with the ops in flight just before event number ``event``."""
     for i in range(event):

@@ -1,33 +1,30 @@
-"""Run the compiled searches, and decide how many configurations they keep.
+"""Run the compiled search, and decide how many configurations it keeps.
 
 The JIT functions return to this module when they need more memory, or a state transition from the
-Python model. The depth-first search goes first, and then alternates with the breadth-first search
-until one of them finishes. A *traced* search, which records the linearization, is breadth first
-only.
+Python model.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
-from typing import Final, assert_never
+from typing import Final
 
 import numpy as np
 
 from hearsay.checker.base import Budget
 from hearsay.checker.causes import Cause
-from hearsay.checker.linearizability.answer import Answer, Linearizable, Undecided
+from hearsay.checker.linearizability.answer import Undecided
 from hearsay.checker.linearizability.search.compiled import breadth_first
-from hearsay.checker.linearizability.search.compiled.counterexample import (
+from hearsay.checker.linearizability.search.compiled.answer import (
+    CompiledAnswer,
     CompiledCounterexample,
-    count_completed_before,
+    CompiledOrder,
 )
-from hearsay.checker.linearizability.search.compiled.depth_first import DepthFirst
 from hearsay.checker.linearizability.search.compiled.layout import (
     KnownSteps,
     Layout,
     Operations,
-    concatenate_objects,
     cut_excerpt,
     lay_out,
 )
@@ -64,7 +61,6 @@ from hearsay.checker.linearizability.search.compiled.steps import (
     add_missing_steps,
 )
 from hearsay.histories.columns import Int32s, Int64s
-from hearsay.histories.op import FOREVER
 
 _INITIAL_WIDTH: Final = 16
 """The initial beam width: how many configurations the search keeps after each completion."""
@@ -91,10 +87,6 @@ _INITIAL_ROWS: Final = 1 << 12
 _INITIAL_TRAILS: Final = 1 << 18
 WORK_QUANTUM: Final = 1 << 17
 """The deadline is checked after this many configurations, which take tens of milliseconds."""
-DFS_WORK_PER_OP: Final = 4
-"""The depth-first search's head start over the breadth-first search, in configurations per op."""
-_DFS_CREDIT_MAX: Final = 100 * MODEL_STEP_COST
-"""The searches also take turns after this much work of a Python model, whose calls may be slow."""
 _WORK_PER_STATE: Final = 50
 """A search gives up after trying ``_WORK_PER_STATE * Budget.states_max`` configurations in all."""
 
@@ -104,9 +96,9 @@ def decide(
     budget: Budget,
     *,
     step: Step | None = None,
-    traced: bool = False,
     look_ahead: bool = True,
-) -> Answer[CompiledCounterexample]:
+    on_work: Callable[[int], None] | None = None,
+) -> CompiledAnswer:
     """Decide whether these operations of one object are linearizable.
 
     This is a beam search: it drops all but a few configurations, and retries with more if it gets
@@ -116,94 +108,32 @@ def decide(
         operations: The history of one object, as numbers.
         budget: ``states_max`` and ``bytes_max`` bound what is kept at one time.
         step: The step function of the model, if ``operations.mode`` is ``TABLE``.
-        traced: If true, record the linearization.
         look_ahead: See ``lay_out``.
+        on_work: Is called while the search makes little progress, with the work since its last
+            call, in configurations.
     """
-    if operations.object_id is not None:
-        return _decide_each(operations, operations.object_id, budget, traced=traced)
-    dfs = None if traced else DepthFirst(operations, budget, step)
-    if dfs is not None:
-        dfs_answer = dfs.answer_within(DFS_WORK_PER_OP * operations.kind.size)
-        if dfs_answer is not None:
-            return dfs_answer
     layout = lay_out(operations, look_ahead=look_ahead)
-    run = _BeamSearch(layout, operations.mode, [operations.initial], budget, step, traced)
+    run = _BeamSearch(layout, operations.mode, [operations.initial], budget, step, on_work)
     run.load_steps(operations.steps)
-    run.dfs = dfs
     if operations.mode == REGISTER:
         run.full_history = operations
     run.look_ahead = look_ahead
     return run.answer()
 
 
-def _decide_each(
-    operations: Operations, object_id: Int32s, budget: Budget, *, traced: bool
-) -> Answer[CompiledCounterexample]:
-    """Check several objects separately, and return the worst answer, without a linearization.
-
-    ``object_id`` has the object number of each op. For most objects, setting up a search costs more
-    than running it. So one short depth-first search tries many objects together. If it finds no
-    linearization, the group is halved, down to single objects.
-    """
-    assert not traced, "objects that are judged separately have no joint linearization to record"
-    explored = 0
-    undecided: Undecided | None = None
-    object_of_op = object_id.astype(np.int64)
-    count = int(object_of_op.max(initial=0)) + 1
-    # An indeterminate op would overlap all later objects, so its object is checked last, and alone.
-    object_of_op[np.isin(object_of_op, object_of_op[operations.completed == FOREVER])] += count
-    pending = [np.argsort(object_of_op, kind="stable")] if object_of_op.size else []
-    while pending:
-        rows = pending.pop()
-        objects = object_of_op[rows]
-        if objects[0] == objects[-1]:
-            answer = decide(replace(operations.select(rows), object_id=None), budget)
-        elif objects[-1] < count and (
-            dfs_answer := _try_depth_first(operations, rows, objects, budget)
-        ):
-            answer = dfs_answer
-        else:
-            middle = np.searchsorted(objects, (objects[0] + objects[-1]) // 2, side="right")
-            pending += [rows[middle:], rows[:middle]]
-            continue
-        match answer:
-            case CompiledCounterexample(row=row):
-                row = int(rows[row])
-                returned = count_completed_before(operations, row)
-                return replace(
-                    answer, row=row, returned=returned, dead_ends=(), has_all_dead_ends=False
-                )
-            case Undecided(op_index=row):
-                undecided = undecided or replace(answer, op_index=int(rows[row]))
-            case Linearizable(configurations=configurations):
-                explored += configurations
-            case _:
-                assert_never(answer)
-    return undecided or Linearizable(lambda: np.zeros(0, dtype=np.int64), explored)
-
-
-def _try_depth_first(
-    operations: Operations, rows: Int64s, objects: Int64s, budget: Budget
-) -> Linearizable | None:
-    """Try briefly to linearize several objects in one depth-first search; None if that fails."""
-    chain = concatenate_objects(operations, rows, objects)
-    answer = DepthFirst(chain, budget, None).answer_within(DFS_WORK_PER_OP * chain.kind.size)
-    return answer if isinstance(answer, Linearizable) else None
-
-
 def decide_from_any_value(
     part: Operations, budget: Budget, *, look_ahead: bool = True
-) -> Answer[CompiledCounterexample]:
+) -> CompiledAnswer:
     """Decide whether an excerpt of a register's history is linearizable from some initial value.
 
     An op marked in ``part.early`` was in flight when the excerpt began, so it may be done already.
     """
     layout = lay_out(part, look_ahead=look_ahead)
-    budget = replace(budget, states_max=min(budget.states_max, _EXCERPT_STATES_MAX))
+    budget = budget.with_states_max(_EXCERPT_STATES_MAX)
     needed = np.unique(part.need[part.kind])
     # ``part.values`` stands for every value that no op needs to see.
     initial = [*needed[needed >= 0].tolist(), part.value_count]
-    run = _BeamSearch(layout, part.mode, initial, budget, None, traced=False)
+    run = _BeamSearch(layout, part.mode, initial, budget, None, None)
     run.seed_early_ops(layout.problem.slot[part.early[layout.rows]].tolist())
     run.work_max = _EXCERPT_WORK_MAX
     return run.exact_answer()
@@ -223,13 +153,6 @@ class _Snapshot:
     is_exact: bool
 
 
-class _DfsFinished(Exception):
-    """The depth-first search finished before the breadth-first search."""
-
-    def __init__(self, answer: Answer[CompiledCounterexample]) -> None:
-        self.answer = answer
-
-
 class _OutOfBudget(Exception):
     def __init__(self, cause: Cause) -> None:
         self.cause = cause
@@ -245,18 +168,18 @@ class _BeamSearch:
         initial: Sequence[int],
         budget: Budget,
         step: Step | None,
-        traced: bool,
+        on_work: Callable[[int], None] | None,
     ) -> None:
         self._layout = layout
         self._mode = mode
         self._budget = budget
         self._step = step
-        self._traced = traced
+        self._on_work = on_work
         words = max(1, (layout.slots + 63) // 64)
         self._row_words = 1 + 2 * words + (layout.lanes + LANES_PER_WORD - 1) // LANES_PER_WORD
         self._words = words
         self._window = _new_window(layout, words)
-        self._memory = _new_memory(self._row_words, layout, traced)
+        self._memory = _new_memory(self._row_words, layout)
         while self._memory.pool.shape[0] < len(initial):
             self._memory = _with_rows(self._memory, 2 * self._memory.pool.shape[0])
         self._memory.frontier[: len(initial), 0] = initial
@@ -265,10 +188,6 @@ class _BeamSearch:
         """The search gives up once it has tried this many configurations."""
         self.full_history: Operations | None = None
         """The full history, for trying quick proofs of a violation; set only for registers."""
-        self.dfs: DepthFirst | None = None
-        """The depth-first search that takes turns with this breadth-first search."""
-        self._dfs_credit = 0
-        """The work done since the last turn of ``dfs``, in configurations."""
         self.look_ahead = True
         """True if the search looks ahead at later answers."""
         self._excerpt_proof: CompiledCounterexample | None = None
@@ -296,19 +215,17 @@ class _BeamSearch:
         """Load the model's precomputed state transitions, unless ``steps`` is None."""
         self._memory = add_known_steps(self._memory, steps)
 
-    def answer(self) -> Answer[CompiledCounterexample]:
+    def answer(self) -> CompiledAnswer:
         """Run a beam search that widens whenever it gets stuck, and return the answer."""
         return self._run(self._search)
 
-    def exact_answer(self) -> Answer[CompiledCounterexample]:
+    def exact_answer(self) -> CompiledAnswer:
         """Search without ever dropping a configuration, and return the answer."""
         return self._run(lambda: self._advance(0, until=-1))
 
-    def _run(self, search: Callable[[], int]) -> Answer[CompiledCounterexample]:
+    def _run(self, search: Callable[[], int]) -> CompiledAnswer:
         try:
             status = search()
-        except _DfsFinished as finished:
-            return finished.answer
         except _OutOfBudget as error:
             scalars = self._memory.scalars
             return Undecided(
@@ -317,9 +234,8 @@ class _BeamSearch:
                 configurations=int(scalars[EXPLORED]),
             )
         if status == FINISHED:
-            order = self._order(0) if self._traced else ()
-            explored = int(self._memory.scalars[EXPLORED])
-            return Linearizable(lambda: np.array(order, dtype=np.int64), explored)
+            order = self._trail(int(self._memory.frontier_trail[0]))
+            return CompiledOrder(order, int(self._memory.scalars[EXPLORED]))
         return self._excerpt_proof or self._counterexample()
 
     def _search(self) -> int:
@@ -394,7 +310,7 @@ class _BeamSearch:
             if not self.look_ahead:
                 return replace(self._counterexample(), has_all_dead_ends=False)
             stuck_row = int(rows[found.row])
-            returned = count_completed_before(history, stuck_row)
+            returned = int(np.count_nonzero(history.completed < history.completed[stuck_row]))
             return replace(found, row=stuck_row, returned=returned, excerpt=(rows, part))
         return None
 
@@ -412,17 +328,17 @@ class _BeamSearch:
                 width,
                 WORK_QUANTUM,
                 until,
-                self._traced,
             )
             scalars = self._memory.scalars
             if status in {FINISHED, STUCK} or (status == PAUSED and scalars[EVENT] == until):
                 return int(status)
+            work = 0
             if status == POOL_FULL:
                 self._grow_pool()
             elif status == TRAILS_FULL:
                 self._compact_or_grow_trails()
             elif status == STEPS_MISSING:
-                self._dfs_credit += MODEL_STEP_COST * int(scalars[MISSES])
+                work = MODEL_STEP_COST * int(scalars[MISSES])
                 self._fill_missing_steps()
             elif status == TRUNCATING:
                 self._exact_snapshot = self._snapshot()
@@ -430,14 +346,11 @@ class _BeamSearch:
                 scalars[TRUNCATED] = 1
             else:
                 assert status == PAUSED, "all other statuses are handled above"
-                self._dfs_credit += WORK_QUANTUM
+                work = WORK_QUANTUM
             if scalars[EXPLORED] > self.work_max:
                 raise _OutOfBudget(Cause.MEMORY_LIMIT)
-            if self.dfs is not None and (status == PAUSED or self._dfs_credit >= _DFS_CREDIT_MAX):
-                dfs_answer = self.dfs.answer_within(self._dfs_credit)
-                self._dfs_credit = 0
-                if dfs_answer is not None:
-                    raise _DfsFinished(dfs_answer)
+            if self._on_work is not None:
+                self._on_work(work)
             if self._budget.deadline():
                 raise _OutOfBudget(Cause.TIME_LIMIT)
 
@@ -526,7 +439,8 @@ class _BeamSearch:
         for i in range(int(memory.scalars[POOL_SIZE])):
             state = int(memory.pool[i, 0])
             if state not in ends:
-                ends[state] = self._trail(int(memory.pool_trail[i])) if self._traced else ()
+                # Each order costs O(n). Only explanations need them, and those never look ahead.
+                ends[state] = () if self.look_ahead else self._trail(int(memory.pool_trail[i]))
         return CompiledCounterexample(
             row=self._row_of(int(memory.scalars[EVENT])),
             returned=int(memory.scalars[RETURNED]),
@@ -534,15 +448,12 @@ class _BeamSearch:
             dead_ends=tuple(ends.items()),
         )
 
-    def _order(self, i: int) -> tuple[int, ...]:
-        return self._trail(int(self._memory.frontier_trail[i]))
-
     def _trail(self, trail: int) -> tuple[int, ...]:
         ops: list[int] = []
         while trail >= 0:
             ops.append(int(self._memory.trail_op[trail]))
             trail = int(self._memory.trail_parent[trail])
-        return tuple(int(row) for row in self._layout.rows[ops[::-1]])
+        return tuple(self._layout.rows[ops[::-1]].tolist())
 
     def _row_of(self, event: int) -> int:
         return int(self._layout.rows[self._layout.problem.event_op[event]])
@@ -564,10 +475,10 @@ def _new_window(layout: Layout, words: int) -> Window:
     )
 
 
-def _new_memory(row_words: int, layout: Layout, traced: bool) -> Memory:
+def _new_memory(row_words: int, layout: Layout) -> Memory:
     # The JIT function needs at least this much room for orders to expand a single row.
     trail_entries = (64 * ((layout.slots + 63) // 64) + layout.lanes + 2) ** 2
-    trails = max(_INITIAL_TRAILS, 4 * trail_entries) if traced else 1
+    trails = max(_INITIAL_TRAILS, 4 * trail_entries)
     return Memory(
         scalars=np.zeros(SCALAR_COUNT, dtype=np.int64),
         frontier=np.zeros((_INITIAL_ROWS, row_words), dtype=np.int64),

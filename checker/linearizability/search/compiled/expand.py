@@ -1,15 +1,14 @@
 """Compute the successors of a row (a configuration) by linearizing one more operation.
 
-The package's docstring shows the layout of a row. "Rule 6" and the like are the pruning rules
-listed in ``breadth_first.py``. Editing this file does not invalidate numba's cache of JIT
-functions: see ``rows.py``.
+The package's docstring shows the layout of a row. "Rule 5" and the like are the pruning rules
+listed in ``breadth_first.py``.
 """
 
 from __future__ import annotations
 
 import numpy as np
 
-from hearsay.checker.jit.decorators import noalloc_inner_jit
+from hearsay.base.jit import inner_jit
 from hearsay.checker.linearizability.search.compiled.problem import (
     ANY,
     GOAL,
@@ -36,7 +35,7 @@ from hearsay.checker.linearizability.search.compiled.rows import (
 from hearsay.histories.columns import Int64s
 
 
-@noalloc_inner_jit
+@inner_jit
 def is_ready(problem: Problem, window: Window, slot: int, row: Int64s) -> bool:
     """Return whether the op in ``slot`` need not wait for the previous op of its process.
 
@@ -47,7 +46,7 @@ def is_ready(problem: Problem, window: Window, slot: int, row: Int64s) -> bool:
     return before < 0 or is_linearized(problem, window, before, row)
 
 
-@noalloc_inner_jit
+@inner_jit
 def is_linearized(problem: Problem, window: Window, op: int, row: Int64s) -> bool:
     """Return whether ``op``, already invoked, has taken effect in the configuration ``row``."""
     slot = problem.slot[op]
@@ -59,13 +58,13 @@ def is_linearized(problem: Problem, window: Window, op: int, row: Int64s) -> boo
     return row[1 + (slot >> 6)] & bit_of(slot) != 0
 
 
-@noalloc_inner_jit
+@inner_jit
 def _linearize_reads(
     mode: int, problem: Problem, window: Window, memory: Memory, row: Int64s
 ) -> None:
     """Linearize every read-only op in flight whose answer fits the configuration ``row``.
 
-    This is rule 2 in ``search/search.py``.
+    This is rule 2 in ``search/breadth_first.py``.
     """
     words = window.masks.shape[1]
     again = True
@@ -87,7 +86,7 @@ def _linearize_reads(
                     again = again or window.masks[TIED, 0] != 0 or words > 1
 
 
-@noalloc_inner_jit
+@inner_jit
 def _has_pending_write(problem: Problem, window: Window, row: Int64s, value: int) -> bool:
     """Return whether some write of ``value`` is in flight and not yet linearized in ``row``."""
     words = window.masks.shape[1]
@@ -110,12 +109,12 @@ def _has_pending_write(problem: Problem, window: Window, row: Int64s, value: int
     return False
 
 
-@noalloc_inner_jit
+@inner_jit
 def _is_dead_end(problem: Problem, window: Window, row: Int64s, overwritten: int) -> bool:
     """Return whether the configuration ``row`` is doomed because it has overwritten a value.
 
     ``overwritten`` is that value. The result is true if some op still has to see it, and no op can
-    write it again before that op completes (rule 8 in ``breadth_first.py``).
+    write it again before that op completes (rule 7 in ``breadth_first.py``).
     """
     # ``prior_writes <= installed`` means that no further write of the value is invoked before the
     # op returns, so the op depends on the writes invoked so far.
@@ -138,13 +137,13 @@ def _is_dead_end(problem: Problem, window: Window, row: Int64s, overwritten: int
     return wanted and not _has_pending_write(problem, window, row, overwritten)
 
 
-@noalloc_inner_jit
+@inner_jit
 def _linearize_unread_writes(problem: Problem, window: Window, row: Int64s) -> None:
     """Mark all unread writes in flight as linearized in the configuration ``row``.
 
     A write is unread if no op can have seen its value. The caller is about to linearize a write
     that overwrites them, so they do no harm here and need not be tried later (``breadth_first.py``,
-    rule 7).
+    rule 6).
     """
     for word in range(window.masks.shape[1]):
         unread = window.masks[UNREAD, word] & ~row[1 + word]
@@ -158,7 +157,7 @@ def _linearize_unread_writes(problem: Problem, window: Window, row: Int64s) -> N
         row[1 + word] |= unread
 
 
-@noalloc_inner_jit
+@inner_jit
 def _extend_trail(
     window: Window, memory: Memory, trail: int, first: int, old: Int64s, new: Int64s
 ) -> int:
@@ -186,7 +185,7 @@ def _extend_trail(
         trail = append_to_trail(memory, trail, least)
 
 
-@noalloc_inner_jit
+@inner_jit
 def _add_successor(
     mode: int,
     problem: Problem,
@@ -196,7 +195,6 @@ def _add_successor(
     op: int,
     after: int,
     returning_op: int,
-    traced: bool,
 ) -> bool:
     """Finish a new configuration and add it to ``memory.pool``; return false if the pool is full.
 
@@ -206,19 +204,17 @@ def _add_successor(
     words = window.masks.shape[1]
     row = memory.scratch[0]
     before, settled = memory.scratch[1], memory.scratch[2]
-    if traced:
-        copy(before, row)
+    copy(before, row)
     row[0] = after
     _linearize_reads(mode, problem, window, memory, row)
-    if traced:
-        copy(settled, row)
+    copy(settled, row)
     flag = PENDING
     if is_linearized(problem, window, returning_op, row):
         flag = GOAL
         slot = problem.slot[returning_op]
         row[1 + (slot >> 6)] &= ~bit_of(slot)
     i = insert(window, memory, row, flag, words)
-    if i >= 0 and traced:
+    if i >= 0:
         trail = np.int64(memory.pool_trail[source])
         hidden = memory.scratch[3]
         copy(hidden, before)
@@ -231,15 +227,9 @@ def _add_successor(
     return i != NO_ROOM
 
 
-@noalloc_inner_jit
+@inner_jit
 def expand(
-    mode: int,
-    problem: Problem,
-    window: Window,
-    memory: Memory,
-    i: int,
-    returning_op: int,
-    traced: bool,
+    mode: int, problem: Problem, window: Window, memory: Memory, i: int, returning_op: int
 ) -> bool:
     """Extend the configuration ``memory.pool[i]`` by one op, in every possible way.
 
@@ -271,19 +261,17 @@ def expand(
             row[1 + word] |= bit_of(slot)
             if mode == REGISTER and after != state and _is_dead_end(problem, window, row, state):
                 continue
-            if not _add_successor(
-                mode, problem, window, memory, i, op, after, returning_op, traced
-            ):
+            if not _add_successor(mode, problem, window, memory, i, op, after, returning_op):
                 return False
-    return _expand_lanes(mode, problem, window, memory, i, returning_op, traced)
+    return _expand_lanes(mode, problem, window, memory, i, returning_op)
 
 
-@noalloc_inner_jit
+@inner_jit
 def _is_first_of_kind(window: Window, row: Int64s, slot: int) -> bool:
     """Return whether the op in ``slot`` may come next among the waiting ops of its kind.
 
     Among ops with the same call and answer, the first to complete goes first (``breadth_first.py``,
-    rule 6).
+    rule 5).
     """
     for word in range(window.masks.shape[1]):
         if window.preferred[slot, word] & ~row[1 + word]:
@@ -291,15 +279,9 @@ def _is_first_of_kind(window: Window, row: Int64s, slot: int) -> bool:
     return True
 
 
-@noalloc_inner_jit
+@inner_jit
 def _expand_lanes(
-    mode: int,
-    problem: Problem,
-    window: Window,
-    memory: Memory,
-    i: int,
-    returning_op: int,
-    traced: bool,
+    mode: int, problem: Problem, window: Window, memory: Memory, i: int, returning_op: int
 ) -> bool:
     """Extend the configuration ``memory.pool[i]`` by each indeterminate op that can come next.
 
@@ -335,21 +317,19 @@ def _expand_lanes(
         if mode == REGISTER and _is_dead_end(problem, window, row, state):
             continue
         member = problem.members[problem.member_offset[problem.group[op]] + used]
-        if not _add_successor(
-            mode, problem, window, memory, i, member, after, returning_op, traced
-        ):
+        if not _add_successor(mode, problem, window, memory, i, member, after, returning_op):
             return False
     return True
 
 
-@noalloc_inner_jit
+@inner_jit
 def _has_answered_equivalent(
     mode: int, problem: Problem, window: Window, memory: Memory, i: int, op: int, after: int
 ) -> bool:
     """Return whether an answered op can do the job of the indeterminate ``op``.
 
     It must have the same call, be able to come next in the configuration ``memory.pool[i]``, and
-    lead to the same state, ``after``. The answered op is then preferred (rule 6 in
+    lead to the same state, ``after``. The answered op is then preferred (rule 5 in
     ``breadth_first.py``).
     """
     row = memory.pool[i]

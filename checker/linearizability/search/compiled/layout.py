@@ -10,11 +10,11 @@ later write can supply it.
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
+from heapq import heappop, heappush
 from typing import Final
 
 import numpy as np
 
-from hearsay.checker.jit.decorators import inner_jit, jit
 from hearsay.checker.linearizability.search.compiled.problem import (
     ANY,
     EXPIRE,
@@ -22,7 +22,6 @@ from hearsay.checker.linearizability.search.compiled.problem import (
     LANE_MEMBERS_MAX,
     REGISTER,
     RETURN,
-    DfsProblem,
     Problem,
 )
 from hearsay.histories.columns import Bools, Int32s, Int64s, UInt8s
@@ -66,7 +65,6 @@ class Operations:
             have taken effect before it.
         value_count: The number of distinct values of a register, which are numbered from 0.
         steps: The precomputed state transitions, if any.
-        object_id: Each op's object number, if several objects are checked together.
     """
 
     mode: int
@@ -82,24 +80,16 @@ class Operations:
     call_id: Int32s
     value_count: int
     steps: KnownSteps | None = None
-    object_id: Int32s | None = None
 
     def select(self, rows: Int64s) -> Operations:
-        return Operations(
-            mode=self.mode,
-            initial=self.initial,
+        return replace(
+            self,
             invoked=self.invoked[rows],
             completed=self.completed[rows],
             early=self.early[rows],
             process=self.process[rows],
             kind=self.kind[rows],
             observer=self.observer[rows],
-            need=self.need,
-            put=self.put,
-            call_id=self.call_id,
-            value_count=self.value_count,
-            steps=self.steps,
-            object_id=None if self.object_id is None else self.object_id[rows],
         )
 
 
@@ -155,34 +145,6 @@ def cut_excerpt(
     )
 
 
-def concatenate_objects(operations: Operations, rows: Int64s, objects: Int64s) -> Operations:
-    """Join several objects' histories into one that is linearizable exactly if all are.
-
-    The objects' ops are shifted to disjoint time ranges, with an extra op in between that restores
-    the initial state. ``rows`` has the indices of the ops, which must all be answered. ``objects``
-    has their object numbers, and must be ascending.
-    """
-    part = operations.select(rows)
-    # Times are replaced by counts of invocations, so that shifting them cannot overflow.
-    shift = objects * (operations.kind.size + 1)
-    invoked = shift + np.searchsorted(operations.invoked, part.invoked) + 1
-    completed = shift + np.searchsorted(operations.invoked, part.completed, side="right")
-    firsts = np.flatnonzero(np.diff(objects)) + 1
-    return replace(
-        part,
-        invoked=np.insert(invoked, firsts, shift[firsts]),
-        completed=np.insert(completed, firsts, shift[firsts]),
-        early=np.insert(part.early, firsts, False),
-        process=np.insert(part.process, firsts, 0),
-        kind=np.insert(part.kind, firsts, part.need.size),
-        observer=np.insert(part.observer, firsts, 0),
-        need=np.append(part.need, ANY),
-        put=np.append(part.put, part.initial),
-        call_id=np.append(part.call_id, np.int32(-1)),
-        object_id=None,
-    )
-
-
 def lay_out(operations: Operations, *, look_ahead: bool) -> Layout:
     """Convert the operations to the arrays that the breadth-first JIT function reads.
 
@@ -206,37 +168,6 @@ def lay_out(operations: Operations, *, look_ahead: bool) -> Layout:
     return _assemble(part, rows, invoked_at, returned_at, until, look_ahead)
 
 
-def lay_out_dfs(operations: Operations) -> DfsProblem:
-    """Convert the operations to the arrays that the depth-first JIT function reads."""
-    rows = np.flatnonzero((operations.completed != FOREVER) | (operations.observer == 0))
-    part = operations if rows.size == operations.kind.size else operations.select(rows)
-    begun, ended = _events(part)
-    is_answered = ended != _NEVER
-    # An op's predecessor in its process is always answered: an indeterminate op ends its process.
-    number = np.append(np.cumsum(is_answered, dtype=np.int32) - 1, np.int32(-1))
-    after = number[_tied_predecessors(part)]
-    answered = np.flatnonzero(is_answered)
-    none = np.zeros(part.kind.size, dtype=np.int32)
-    _, member_offset, members, _ = _groups(is_answered.astype(np.uint8), part.kind, after, none)
-    invoked = begun[answered]
-    # While an op is open, only those invoked before its return can be linearized.
-    span = np.searchsorted(invoked, ended[answered]) - np.arange(answered.size)
-    return DfsProblem(
-        invoke_event=invoked,
-        return_event=ended[answered],
-        predecessor=after[answered],
-        op_kind=part.kind[answered],
-        observer=part.observer[answered],
-        member_offset=member_offset,
-        member_invoke_event=begun[members],
-        member_predecessor=after[members],
-        member_kind=part.kind[members],
-        need=part.need,
-        put=part.put,
-        bits=np.zeros((int(span.max(initial=1)) + 63) // 64 * 64, dtype=np.uint8),
-    )
-
-
 def _observable_until(part: Operations, invoked_at: Int32s, returned_at: Int32s) -> Int32s:
     """Return for each op the last event (by number) at which its effect could be observed."""
     if part.mode != REGISTER:
@@ -254,30 +185,11 @@ def _events(part: Operations) -> tuple[Int32s, Int32s]:
     """
     returning = np.flatnonzero(part.completed != FOREVER)
     order = returning[np.argsort(part.completed[returning], kind="stable")]
-    invoked_at = np.empty(part.invoked.size, dtype=np.int32)
+    completed = part.completed[order]
+    invoked_at = np.arange(part.invoked.size) + np.searchsorted(completed, part.invoked)
     returned_at = np.full(part.invoked.size, _NEVER, dtype=np.int32)
-    _number_events(part.invoked, part.completed, order, invoked_at, returned_at)
-    return invoked_at, returned_at
-
-
-@jit
-def _number_events(
-    invoked: Int64s, completed: Int64s, order: Int64s, invoked_at: Int32s, returned_at: Int32s
-) -> None:
-    """Number all invocations and completions in time order.
-
-    The numbers are written to the output arrays ``invoked_at`` and ``returned_at``. ``order`` lists
-    the answered ops in order of completion.
-    """
-    begun = 0
-    for ended in range(order.size):
-        op = order[ended]
-        while begun < invoked.size and invoked[begun] <= completed[op]:
-            invoked_at[begun] = begun + ended
-            begun += 1
-        returned_at[op] = begun + ended
-    for op in range(begun, invoked.size):
-        invoked_at[op] = op + order.size
+    returned_at[order] = np.arange(order.size) + np.searchsorted(part.invoked, completed, "right")
+    return invoked_at.astype(np.int32), returned_at
 
 
 def _tied_predecessors(part: Operations) -> Int32s:
@@ -309,23 +221,28 @@ def _assemble(
     followed[after[after >= 0]] = 1
     is_answered = (returned_at != _NEVER).astype(np.uint8)
     group, member_offset, members, expiry = _groups(is_answered, part.kind, after, until)
-    event_type, event_op, slot, sizes = _allocate_slots(
-        invoked_at, returned_at, is_answered, group, expiry
-    )
+    answered = np.flatnonzero(is_answered)
+    lane = _allocate(invoked_at[members[member_offset[:-1]]], expiry)
+    slot = np.empty(after.size, dtype=np.int32)
+    slot[answered] = _allocate(invoked_at[answered], returned_at[answered])
+    slot[members] = lane[group[members]]
+    expiring = np.flatnonzero(expiry != _NEVER)
+    times = (invoked_at, returned_at[answered], expiry[expiring])
+    order = np.argsort(np.concatenate(times), kind="stable")
+    event_type = np.repeat([INVOKE, RETURN, EXPIRE], [each.size for each in times])[order]
+    event_op = np.concatenate((np.arange(after.size), answered, lane[expiring]))[order]
     prior_writes = np.full(part.kind.size, _NEVER, dtype=np.int32)
     reader_offset = min_prior_writes = np.zeros(0, dtype=np.int32)
     is_unread = np.zeros(part.kind.size, dtype=np.uint8)
     if part.mode == REGISTER:
-        prior_writes, reader_offset, min_prior_writes = _look_ahead(
-            part, is_answered, event_type, event_op
-        )
-        is_unread = _unread_writes(part, event_type, event_op, invoked_at, returned_at)
+        prior_writes, reader_offset, min_prior_writes = _look_ahead(part, invoked_at, returned_at)
+        is_unread = _unread_writes(part, invoked_at, returned_at)
     if not look_ahead:
         prior_writes[:] = _NEVER
         min_prior_writes[:] = _NEVER
     problem = Problem(
-        event_type=event_type,
-        event_op=event_op,
+        event_type=event_type.astype(np.uint8),
+        event_op=event_op.astype(np.int32),
         kind=part.kind,
         is_answered=is_answered,
         observer=part.observer,
@@ -344,7 +261,8 @@ def _assemble(
         member_offset=member_offset,
         members=members,
     )
-    return Layout(problem=problem, rows=rows, slots=int(sizes[0]), lanes=int(sizes[1]))
+    slots, lanes = (int(slot[which].max(initial=-1)) + 1 for which in (group < 0, group >= 0))
+    return Layout(problem=problem, rows=rows, slots=slots, lanes=lanes)
 
 
 def _seen_until(part: Operations, invoked_at: Int32s, returned_at: Int32s) -> Int32s:
@@ -404,196 +322,60 @@ def _groups(
     return group, member_offset, members, until[[ops[-1] for ops in groups]]
 
 
-def _allocate_slots(
-    invoked_at: Int32s, returned_at: Int32s, is_answered: UInt8s, group: Int32s, expiry: Int32s
-) -> tuple[UInt8s, Int32s, Int32s, Int32s]:
-    """Decide where a configuration keeps track of each op, and list the events of the search.
-
-    An answered op gets a *slot* (a bit position), and a group of indeterminate ops a *lane* (a
-    counter). Both are reused. The events are invocations, completions, and the freeing of lanes.
-
-    Return four arrays: the type of each event, the op of each event, the slot or lane of each op,
-    and [number of slots, number of lanes].
-    """
-    returning = np.flatnonzero(is_answered)
-    events = np.zeros(invoked_at.size + returning.size, dtype=np.int32)
-    events[invoked_at] = np.arange(invoked_at.size)
-    events[returned_at[returning]] = ~returning
-    event_type = np.zeros(events.size + expiry.size, dtype=np.uint8)
-    event_op = np.zeros(events.size + expiry.size, dtype=np.int32)
-    slot = np.full(invoked_at.size, -1, dtype=np.int32)
-    lane_of = np.full(expiry.size, -1, dtype=np.int32)
-    used = np.zeros((2, invoked_at.size + 1), dtype=np.uint8)
-    sizes = np.zeros(2, dtype=np.int32)
-    ends = np.argsort(expiry, kind="stable")
-    count = _fill_slots(
-        events, is_answered, group, expiry, ends, used, event_type, event_op, slot, lane_of, sizes
-    )
-    return event_type[:count], event_op[:count], slot, sizes
+def _allocate(starts: Int32s, ends: Int32s) -> Int32s:
+    """Give each interval the lowest number that no overlapping one has; ``starts`` is ascending."""
+    numbers: list[int] = []
+    free: list[int] = []
+    taken: list[tuple[int, int]] = []
+    for start, end in zip(starts.tolist(), ends.tolist(), strict=True):
+        while taken and taken[0][0] < start:
+            heappush(free, heappop(taken)[1])
+        numbers.append(heappop(free) if free else len(taken))
+        heappush(taken, (end, numbers[-1]))
+    return np.array(numbers, dtype=np.int32)
 
 
-@jit
-def _fill_slots(
-    events: Int32s,
-    is_answered: UInt8s,
-    group: Int32s,
-    expiry: Int32s,
-    ends: Int64s,
-    used: UInt8s,
-    event_type: UInt8s,
-    event_op: Int32s,
-    slot: Int32s,
-    lane_of: Int32s,
-    sizes: Int32s,
-) -> int:
-    """List the events, and give each op its position in a configuration; return the event count.
-
-    An answered op gets a free bit (a *slot*). Indeterminate ops with equal calls share a counter (a
-    *lane*). The last five arguments receive the results. ``events`` lists the ops in the order of
-    their events: ``op`` for an invocation, and ``~op`` for a completion.
-    """
-    count, ended = 0, 0
-    for i in range(events.size):
-        op = np.int64(events[i])
-        if op < 0:
-            op = ~op
-            used[0, slot[op]] = 0
-            event_type[count], event_op[count] = RETURN, op
-        else:
-            if is_answered[op]:
-                slot[op] = _first_free(used[0], sizes, 0)
-            else:
-                if lane_of[group[op]] < 0:
-                    lane_of[group[op]] = _first_free(used[1], sizes, 1)
-                slot[op] = lane_of[group[op]]
-            event_type[count], event_op[count] = INVOKE, op
-        count += 1
-        while ended < expiry.size and expiry[ends[ended]] <= i:
-            lane = lane_of[ends[ended]]
-            if lane >= 0:
-                used[1, lane] = 0
-                event_type[count], event_op[count] = EXPIRE, lane
-                count += 1
-            ended += 1
-    return count
-
-
-@inner_jit
-def _first_free(used: UInt8s, sizes: Int32s, which: int) -> int:
-    """Reserve and return the lowest free index of ``used``; keep ``sizes[which]`` above it."""
-    free = 0
-    while used[free]:
-        free += 1
-    used[free] = 1
-    sizes[which] = max(sizes[which], free + 1)
-    return free
+def _pair(values: Int64s, numbers: Int32s | Int64s | int) -> Int64s:
+    """Pack pairs into integers that sort by value first, so that one search serves all values."""
+    return (values << 32) + numbers
 
 
 def _look_ahead(
-    part: Operations, is_answered: UInt8s, event_type: UInt8s, event_op: Int32s
+    part: Operations, invoked_at: Int32s, returned_at: Int32s
 ) -> tuple[Int32s, Int32s, Int32s]:
     """Compute the tables that tell the search when it must not overwrite a register's value.
 
     It must not if a later read returned that value, and no write can restore it before that read
-    completes (rule 8 in ``breadth_first.py``). Return three arrays, which ``Problem`` describes:
-    ``prior_writes``, ``reader_offset`` and ``min_prior_writes``.
+    completes (rule 7 in ``breadth_first.py``). Return three arrays, which ``Problem`` describes:
+    ``prior_writes``, ``reader_offset`` and ``min_prior_writes``. If the reads of 5 have 2, 1 and 3
+    prior writes, their minima are 1, 1 and 3.
     """
     need, put = part.need[part.kind], part.put[part.kind]
-    need[is_answered == 0] = ANY
-    readers = np.bincount(need[need != ANY], minlength=part.value_count + 1)
-    reader_offset = np.concatenate(([0], np.cumsum(readers))).astype(np.int32)
+    readers = np.flatnonzero((need != ANY) & (returned_at != _NEVER))
+    readers = readers[np.argsort(need[readers], kind="stable")]
+    values = need[readers]
+    writes = np.sort(_pair(put, invoked_at))
+    counts = np.searchsorted(writes, _pair(values, returned_at[readers]))
+    counts -= np.searchsorted(writes, _pair(values, 0))
     prior_writes = np.full(need.size, _NEVER, dtype=np.int32)
-    min_prior_writes = np.full(reader_offset[-1], _NEVER, dtype=np.int32)
-    _fill_look_ahead(event_type, event_op, need, put, reader_offset, prior_writes, min_prior_writes)
-    return prior_writes, reader_offset, min_prior_writes
+    prior_writes[readers] = counts
+    minima = np.minimum.accumulate(_pair(values, counts)[::-1])[::-1] - _pair(values, 0)
+    reader_offset = np.searchsorted(values, np.arange(part.value_count + 2))
+    return prior_writes, reader_offset.astype(np.int32), minima.astype(np.int32)
 
 
-@jit
-def _fill_look_ahead(
-    event_type: UInt8s,
-    event_op: Int32s,
-    need: Int64s,
-    put: Int64s,
-    reader_offset: Int32s,
-    prior_writes: Int32s,
-    min_prior_writes: Int32s,
-) -> None:
-    """Count for each read the writes that it may have seen; a cas counts as a read and a write.
-
-    For a read of 5, ``prior_writes`` receives the number of writes of 5 invoked before the read
-    ended. ``min_prior_writes`` receives the suffix minima: if the reads of 5 have the counts 2, 1,
-    3, it gets 1, 1, 3. That tells the search whether some future read of 5 depends on the writes
-    invoked so far.
-    """
-    installed = np.zeros(reader_offset.size, dtype=np.int32)
-    for i in range(event_type.size):
-        op = np.int64(event_op[i])
-        if event_type[i] == INVOKE and put[op] != ANY:
-            installed[put[op]] += 1
-        elif event_type[i] == RETURN and need[op] != ANY:
-            prior_writes[op] = installed[need[op]]
-    free = reader_offset[1:].copy()
-    latest = np.full(reader_offset.size, _NEVER, dtype=np.int32)
-    # Backwards, as ``min_prior_writes`` covers an op and all later ones that need the same value.
-    for reader in range(need.size - 1, -1, -1):
-        if need[reader] != ANY:
-            value = np.int64(need[reader])
-            latest[value] = min(latest[value], prior_writes[reader])
-            free[value] -= 1
-            min_prior_writes[free[value]] = latest[value]
-
-
-def _unread_writes(
-    part: Operations,
-    event_type: UInt8s,
-    event_op: Int32s,
-    invoked_at: Int32s,
-    returned_at: Int32s,
-) -> UInt8s:
+def _unread_writes(part: Operations, invoked_at: Int32s, returned_at: Int32s) -> UInt8s:
     """Return for each op whether it is an answered write (not a cas) that no op can have seen.
-
-    To see the value, an op must return after the write was invoked, and must be invoked before the
-    value was certainly overwritten.
-    """
-    need, put = part.need[part.kind], part.put[part.kind]
-    is_unread = np.zeros(need.size, dtype=np.uint8)
-    _mark_unread_writes(
-        event_type, event_op, need, put, invoked_at, returned_at, part.value_count, is_unread
-    )
-    return is_unread
-
-
-@jit
-def _mark_unread_writes(
-    event_type: UInt8s,
-    event_op: Int32s,
-    need: Int64s,
-    put: Int64s,
-    invoked_at: Int32s,
-    returned_at: Int32s,
-    value_count: int,
-    is_unread: UInt8s,
-) -> None:
-    """Mark in ``is_unread`` the answered writes (not compare-and-sets) that no op can have seen.
 
     A write A is certainly overwritten once a write that began after A ended has ended too. So an op
     can have seen A only if it began before that moment, ended after A began, and saw A's value.
     """
-    needed_until = np.full(value_count + 1, -1, dtype=np.int32)
-    waiting = np.empty(need.size, dtype=np.int32)
-    first, count = 0, 0
-    for i in range(event_type.size):
-        op = np.int64(event_op[i])
-        if event_type[i] == INVOKE and need[op] != ANY:
-            needed_until[need[op]] = max(needed_until[need[op]], returned_at[op])
-        elif event_type[i] == RETURN and put[op] != ANY:
-            while first < count and returned_at[waiting[first]] < invoked_at[op]:
-                blind = np.int64(waiting[first])
-                is_unread[blind] = needed_until[put[blind]] < invoked_at[blind]
-                first += 1
-            if need[op] == ANY:
-                waiting[count] = op
-                count += 1
-    for i in range(first, count):
-        blind = np.int64(waiting[i])
-        is_unread[blind] = needed_until[put[blind]] < invoked_at[blind]
+    need, put = part.need[part.kind], part.put[part.kind]
+    write_ends = np.append(np.where(put != ANY, returned_at, _NEVER), _NEVER)
+    earliest_end = np.minimum.accumulate(write_ends[::-1])[::-1]
+    overwritten_at = earliest_end[np.searchsorted(invoked_at, returned_at)]
+    order = np.argsort(need, kind="stable")
+    begun = np.searchsorted(_pair(need, invoked_at)[order], _pair(put, overwritten_at))
+    latest_end = np.append(-1, np.maximum.accumulate(_pair(need, returned_at)[order]))[begun]
+    is_blind = (need == ANY) & (put != ANY) & (returned_at != _NEVER)
+    return np.array(is_blind & (latest_end < _pair(put, invoked_at)), dtype=np.uint8)

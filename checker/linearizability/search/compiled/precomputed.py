@@ -1,50 +1,29 @@
-"""Precompute what operations on texts and sets do, so that the model need not be asked.
+"""Precompute what operations on texts do, so that the model need not be asked.
 
-Texts: The state is a string that ops write, append to and read. A string matters only if some
+The state is a string that ops write, append to and read. A string matters only if some
 read returned it, or if appends can extend it to one that a read returned. If the state is any
 other string, no read in the history fits until the next write. So all those strings share one
 state, called *lost*.
-
-Sets: If no op reads the whole set, each element is an object of its own, either present or
-absent.
 """
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Any, Final
+from typing import Any
 
 import numpy as np
 
 from hearsay.checker.linearizability.search.compiled.layout import KnownSteps
-from hearsay.checker.linearizability.search.compiled.problem import (
-    ANY,
-    LOOKUP,
-)
-from hearsay.checker.model import Model
+from hearsay.checker.linearizability.search.compiled.problem import ANY, LOOKUP
 from hearsay.checker.models.text import Text, text_of
-from hearsay.histories.call import (
-    UNREPORTED,
-    Add,
-    Append,
-    Contains,
-    Ok,
-    Read,
-    Remove,
-    Value,
-    Write,
-)
-from hearsay.histories.op import Op, answer_of
-
-_ABSENT: Final = 0
-_PRESENT: Final = 1
-_NEITHER: Final = 2
+from hearsay.histories.call import Append, Ok, Read, Write
+from hearsay.histories.op import Op
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Precomputed:
-    """The state transitions of a string or a set, for each kind of op (same call and answer).
+    """The state transitions of a string, for each kind of op (same call and answer).
 
     Attributes:
         initial: The number of the initial state.
@@ -61,20 +40,8 @@ class Precomputed:
     steps: KnownSteps
 
 
-def precompute(
-    examples: Sequence[Op], model: Model[Any], *, per_element: bool
-) -> Precomputed | None:
-    """Compute the state transitions of a ``Text`` or set model in advance; None if not possible.
-
-    ``examples`` has one op for each distinct pair of call and answer. ``per_element`` says that the
-    model is a set whose elements are checked as objects of their own.
-    """
-    if type(model) is Text:
-        return _text_transitions(examples, model)
-    return _element_transitions(examples) if per_element else None
-
-
-def _text_transitions(examples: Sequence[Op], model: Text) -> Precomputed:
+def precompute(examples: Sequence[Op], model: Text) -> Precomputed:
+    """Compute all state transitions; ``examples`` has one op for each pair of call and answer."""
     pieces: dict[str, list[int]] = {}
     for kind, op in enumerate(examples):
         if isinstance(op.call, Append) and op.call.element:
@@ -116,25 +83,3 @@ def _text_read(op: Op) -> str | None:
     if not isinstance(op.call, Read) or not isinstance(op.outcome, Ok):
         return None
     return text_of(op.outcome)
-
-
-def _required_state(answer: Value) -> int:
-    """Map a set's answer True to ``_PRESENT``, False to ``_ABSENT``, others to ``_NEITHER``."""
-    if answer == UNREPORTED:
-        return ANY
-    return _PRESENT if answer is True else _ABSENT if answer is False else _NEITHER
-
-
-def _element_transitions(examples: Sequence[Op]) -> Precomputed:
-    pairs = []
-    for op in examples:
-        assert isinstance(op.call, Add | Remove | Contains), "expected add, remove or contains"
-        answer = answer_of(op)
-        if isinstance(op.call, Add):
-            pairs.append((ANY, _PRESENT))
-        else:
-            found = ANY if answer is None else _required_state(answer.values[0])
-            pairs.append((found, ANY if isinstance(op.call, Contains) else _ABSENT))
-    none = np.zeros(0, dtype=np.int64)
-    known = KnownSteps(none, none, _NEITHER)
-    return Precomputed(initial=_ABSENT, states=(), pairs=pairs, steps=known)

@@ -56,7 +56,7 @@ class Problem(NamedTuple):
         return_event: The event at which it returns.
         predecessor: The previous op of its process if that ended just as this one began, else -1.
         has_successor: True if another op has it as ``predecessor``.
-        is_unread: True if it is a write whose value no op can have seen (rule 7 in
+        is_unread: True if it is a write whose value no op can have seen (rule 6 in
             ``breadth_first.py``).
         prior_writes: If it saw a value, say 5: the number of writes of 5 invoked before it returns.
         group: The number of the group of ops that share its lane, if it is indeterminate.
@@ -102,7 +102,7 @@ class Window(NamedTuple):
     Per slot:
         slot_op: The op, or -1.
         preferred: A bit set of the slots whose ops have the same call and answer, but complete
-            earlier. Those ops are linearized first (rule 6 in ``breadth_first.py``).
+            earlier. Those ops are linearized first (rule 5 in ``breadth_first.py``).
     masks: Four bit sets of slots; see ``MUTATORS``, ``OBSERVERS``, ``UNREAD`` and ``TIED`` below.
     Per lane:
         lane_op: One of the lane's indeterminate ops, or -1 while the lane is unused.
@@ -155,7 +155,7 @@ class Memory(NamedTuple):
     completion gets a new stamp. A bucket counts as empty unless its entry in ``stamps`` is the
     current stamp, so the table never needs clearing.
 
-    A traced search records each row's linearization as a linked list;
+    The search records each row's linearization as a linked list;
     ``frontier_trail`` and ``pool_trail`` point to the last entry.  An entry is an op (``trail_op``)
     and the entry before it (``trail_parent``).
 
@@ -180,67 +180,12 @@ class Memory(NamedTuple):
     scratch: Int64s
 
 
-class DfsProblem(NamedTuple):
-    """The history as read-only arrays for the depth-first search.
-
-    Per answered op, in the order of invocation:
-        invoke_event, return_event: The positions of its invocation and completion in the time order
-            of events.
-        predecessor: The previous op of its process if that ended just as this one began, else -1.
-        op_kind, observer: As in ``Problem``.
-    Per group of indeterminate ops with equal calls:
-        member_offset: The index at which the group's ops begin in the other ``member_`` arrays.
-    Per op in these groups, in the order of invocation:
-        member_invoke_event, member_predecessor, member_kind: Like ``invoke_event``, ``predecessor``
-            and ``op_kind``.
-    Per kind (ops with the same call and answer):
-        need, put: The state before and after, such as 1 and 5 for "cas 1 to 5"; see ``rows.step``.
-
-    Only the length of ``bits`` is used: the size of a configuration's bitmask of linearized ops.
-    """
-
-    invoke_event: Int32s
-    return_event: Int32s
-    predecessor: Int32s
-    op_kind: Int32s
-    observer: UInt8s
-    member_offset: Int32s
-    member_invoke_event: Int32s
-    member_predecessor: Int32s
-    member_kind: Int32s
-    need: Int64s
-    put: Int64s
-    bits: UInt8s
-
-
-class DfsMemory(NamedTuple):
-    """Everything that the depth-first search remembers.
-
-    ``pool`` has all configurations visited so far. ``deadline`` has for each of them the earliest
-    completion among the ops that are not linearized yet. ``buckets`` is a hash table of pool
-    indices plus 1; 0 means empty. ``path`` is the search stack, as pool indices. ``choice`` says
-    what to try next at each stack entry: an answered op, or a group of equal indeterminate ops. The
-    other arrays are as in ``Memory``.
-    """
-
-    scalars: Int64s
-    pool: Int64s
-    deadline: Int32s
-    buckets: Int32s
-    path: Int32s
-    choice: Int32s
-    step_keys: Int64s
-    step_values: Int64s
-    misses: Int64s
-    scratch: Int64s
-
-
 # The values of ``Memory.pool_flag``.
 PENDING: Final = 0  # The row has not linearized the returning op yet.
 GOAL: Final = 1  # The row has linearized it.
 DOMINATED: Final = 2  # The row is redundant: a row at least as good was added later.
 
-# The indices into ``Memory.scalars`` and ``DfsMemory.scalars``.
+# The indices into ``Memory.scalars``.
 EVENT: Final = 0  # The event that comes next.
 FRONTIER_SIZE: Final = 1  # Rows in the frontier.
 IN_EXPANSION: Final = 2  # Set if the pool holds unfinished work for this return.
@@ -256,10 +201,8 @@ TRUNCATED: Final = 11  # Set if configurations were dropped, so that being stuck
 RETURNED: Final = 12  # Operations that have returned.
 KNOWN_STEPS: Final = 13  # Steps of the model in the table.
 DEFAULT_STATE: Final = 14  # The state after steps that are not in the table, or LOOKUP.
-DEPTH: Final = 15  # Rows on the path of the depth-first search.
-DEADLINE: Final = 16  # The latest deadline that the depth-first search has reached.
-SCALAR_COUNT: Final = 17
-"""The length of the arrays ``Memory.scalars`` and ``DfsMemory.scalars``."""
+SCALAR_COUNT: Final = 15
+"""The length of ``Memory.scalars``."""
 
 # The status codes, which say why a JIT function returned.
 FINISHED: Final = 0  # All events are explained.

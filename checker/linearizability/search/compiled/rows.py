@@ -11,7 +11,7 @@ from typing import Final
 
 import numpy as np
 
-from hearsay.checker.jit.decorators import inner_jit, jit, noalloc_inner_jit, noalloc_jit
+from hearsay.base.jit import inner_jit, jit
 from hearsay.checker.linearizability.search.compiled.problem import (
     ANY,
     COUNTER,
@@ -29,8 +29,6 @@ from hearsay.checker.linearizability.search.compiled.problem import (
     POOL_SIZE,
     STAMP,
     TRAILS,
-    DfsMemory,
-    DfsProblem,
     Memory,
     Problem,
     Window,
@@ -53,7 +51,7 @@ _DE_BRUIJN_INDEX: Final = np.zeros(64, dtype=np.int64)
 _DE_BRUIJN_INDEX[[(1 << bit) * 0x03F79D71B4CB0A89 >> 58 & 63 for bit in range(64)]] = np.arange(64)
 
 
-@noalloc_inner_jit
+@inner_jit
 def mix(word: int) -> int:
     """Hash a word to a non-negative number with the finalizer of MurmurHash3."""
     bits = np.uint64(word)
@@ -65,22 +63,20 @@ def mix(word: int) -> int:
     return np.int64(bits & np.uint64(0x7FFF_FFFF_FFFF_FFFF))
 
 
-@noalloc_inner_jit
+@inner_jit
 def lowest_bit(word: int) -> int:
     """Return the index of the lowest set bit. ``word`` must not be zero."""
     return _DE_BRUIJN_INDEX[np.uint64(word & -word) * _DE_BRUIJN >> np.uint64(58)]
 
 
-@noalloc_inner_jit
+@inner_jit
 def bit_of(i: int) -> int:
     """Return the mask for bit ``i`` of a multi-word bitmask, within its 64-bit word."""
     return np.int64(1) << np.int64(i & 63)
 
 
-@noalloc_inner_jit
-def step(
-    mode: int, problem: Problem | DfsProblem, memory: Memory | DfsMemory, state: int, kind: int
-) -> int:
+@inner_jit
+def step(mode: int, problem: Problem, memory: Memory, state: int, kind: int) -> int:
     """Apply an operation of this kind to ``state``, and return the next state.
 
     Return ``_BLOCKED`` if the op's answer does not fit the state. Return ``_MISSING`` if the
@@ -116,19 +112,19 @@ def step(
     return _MISSING
 
 
-@noalloc_inner_jit
+@inner_jit
 def copy(target: Int64s, source: Int64s) -> None:
     """Copy an array word by word, because numba allocates memory for a slice assignment."""
     for i in range(source.size):
         target[i] = source[i]
 
 
-@noalloc_inner_jit
+@inner_jit
 def _dominates(window: Window, better: Int64s, worse: Int64s, words: int) -> bool:
     """Return whether the configuration ``better`` makes the configuration ``worse`` redundant.
 
     The caller has checked that they have the same state and have linearized the same answered
-    writes. Two conditions remain (rules 4 and 9: see ``breadth_first.py``):
+    writes. Two conditions remain (rules 4 and 8: see ``breadth_first.py``):
 
     - ``better`` has linearized every read that ``worse`` has.
     - For each indeterminate op that is still unused in ``worse``, ``better`` has an unused op that
@@ -144,12 +140,12 @@ def _dominates(window: Window, better: Int64s, worse: Int64s, words: int) -> boo
     return True
 
 
-@noalloc_inner_jit
+@inner_jit
 def _has_substitutes(window: Window, better: Int64s, worse: Int64s, words: int) -> bool:
     """Return whether ``better`` has indeterminate ops left that can do all that ``worse``'s can.
 
     Both are configurations, and an op is *left* if it is not linearized yet. For example, if
-    ``worse`` has one "cas 1 to 5" left, ``better`` needs one too, or else a spare "write 5" (rule 9
+    ``worse`` has one "cas 1 to 5" left, ``better`` needs one too, or else a spare "write 5" (rule 8
     in ``breadth_first.py``).
     """
     # ``slack`` counts, per lane of writes, how many more ``better`` has left than ``worse``, minus
@@ -174,7 +170,7 @@ def _has_substitutes(window: Window, better: Int64s, worse: Int64s, words: int) 
     return True
 
 
-@noalloc_inner_jit
+@inner_jit
 def insert(window: Window, memory: Memory, row: Int64s, flag: int, words: int) -> int:
     """Add the configuration ``row`` to ``memory.pool``, unless the pool has one at least as good.
 
@@ -215,7 +211,7 @@ def insert(window: Window, memory: Memory, row: Int64s, flag: int, words: int) -
     return i
 
 
-@noalloc_inner_jit
+@inner_jit
 def _bucket_of(memory: Memory, row: Int64s, flag: int, words: int) -> int:
     """Return the hash bucket of the configuration ``row``; the arguments are as for ``insert``."""
     key = row[0] * 2 + flag
@@ -224,7 +220,7 @@ def _bucket_of(memory: Memory, row: Int64s, flag: int, words: int) -> int:
     return mix(key) & (memory.heads.size - 1)
 
 
-@noalloc_inner_jit
+@inner_jit
 def _has_same_key(one: Int64s, other: Int64s, words: int) -> bool:
     """Return whether two configurations agree on the state and on the answered writes done.
 
@@ -237,7 +233,7 @@ def _has_same_key(one: Int64s, other: Int64s, words: int) -> bool:
     return True
 
 
-@noalloc_jit
+@jit
 def rehash(memory: Memory, words: int) -> None:
     """Rebuild the hash table of the configurations in ``memory.pool``, after the pool has grown."""
     scalars = memory.scalars
@@ -251,8 +247,8 @@ def rehash(memory: Memory, words: int) -> None:
         memory.stamps[bucket] = scalars[STAMP]
 
 
-@noalloc_jit
-def insert_steps(memory: Memory | DfsMemory, keys: Int64s, values: Int64s) -> None:
+@jit
+def insert_steps(memory: Memory, keys: Int64s, values: Int64s) -> None:
     """Add state transitions to the hash table in ``memory``, which must have room for them."""
     mask = memory.step_keys.size - 1
     for number in range(keys.size):
@@ -311,7 +307,7 @@ def _mark(memory: Memory, new_index: Int32s, trail: int) -> None:
         trail = memory.trail_parent[trail]
 
 
-@noalloc_inner_jit
+@inner_jit
 def append_to_trail(memory: Memory, trail: int, op: int) -> int:
     """Append ``op`` to a recorded linearization, and return the index of the new entry.
 

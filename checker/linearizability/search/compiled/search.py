@@ -4,73 +4,105 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
+from functools import cache
 from typing import Final, Generic, assert_never
 
 import numpy as np
 
 from hearsay.checker.base import Budget
-from hearsay.checker.linearizability.answer import Answer, Linearizable, Undecided
-from hearsay.checker.linearizability.search.compiled.counterexample import CompiledCounterexample
+from hearsay.checker.causes import Cause
+from hearsay.checker.linearizability.answer import (
+    Answer,
+    DeadEnd,
+    Linearizable,
+    SearchCounterexample,
+    Undecided,
+)
+from hearsay.checker.linearizability.search.compiled.answer import (
+    CompiledCounterexample,
+    CompiledOrder,
+)
 from hearsay.checker.linearizability.search.compiled.encode import Encoded, encode
 from hearsay.checker.linearizability.search.compiled.engine import decide, decide_from_any_value
 from hearsay.checker.linearizability.search.compiled.layout import Operations
 from hearsay.checker.linearizability.search.compiled.steps import MODEL_STEP_COST
-from hearsay.checker.linearizability.search.search import (
-    DeadEnd,
-    SearchCounterexample,
-)
+from hearsay.checker.linearizability.search.depth_first import DepthFirstSearch
 from hearsay.checker.model import Inconsistent, Model, State
 from hearsay.histories.call import Indeterminate, Ok
-from hearsay.histories.columns import Columns, Int64s
+from hearsay.histories.columns import Int64s
 from hearsay.histories.op import FOREVER, Op, replace_fields
 
 _INDETERMINATE: Final = Indeterminate("in flight at the start or end of the interval shown")
 
 
 def search_compiled(
-    ops: Sequence[Op],
-    model: Model[State],
-    budget: Budget,
-    *,
-    traced: bool = False,
-    looks_ahead: bool = True,
-    columns: Columns | None = None,
+    ops: Sequence[Op], model: Model[State], budget: Budget, *, looks_ahead: bool = True
 ) -> Answer[SearchCounterexample]:
     """Decide whether the operations of one object are linearizable, however many there are.
 
-    The arguments are those of the Python ``search``, plus the ``columns`` of ``ops`` if the caller
-    has them.  Here ``budget.states_max`` bounds the configurations kept at one time; fifty times as
-    many may be made in total.
-
-    Cost: the first call imports numba. The encoded operations take O(n) memory. The search itself
-    needs memory only for the ops in flight at one time, unless ``traced`` asks it to record the
-    linearization.
+    ``budget.states_max`` bounds the configurations kept at one time; fifty times as many may be
+    made in total. If ``looks_ahead`` is true, later answers prune the search, which is much faster.
+    ``SearchCounterexample.op`` is then merely where the search noticed the violation; otherwise it
+    is the first completion that nothing explains.
     """
-    # Objects that are checked separately have no common order, and no first impossible answer.
-    encoded = encode(ops, model, columns, per_element=looks_ahead and not traced)
-    answer = decide(
-        encoded.operations, budget, step=encoded.steps, traced=traced, look_ahead=looks_ahead
-    )
+    encoded = encode(ops, model)
+    take_turn = _DepthFirstTurns(ops, model, budget).take if looks_ahead else None
+    try:
+        answer = decide(
+            encoded.operations,
+            budget,
+            step=encoded.steps,
+            look_ahead=looks_ahead,
+            on_work=take_turn,
+        )
+        if take_turn and isinstance(answer, Undecided) and answer.cause is Cause.MEMORY_LIMIT:
+            take_turn(MODEL_STEP_COST * budget.states_max)  # It may still have room.
+    except _DecidedDepthFirst as decided:
+        return decided.answer
     match answer:
-        case Linearizable(order=order):
-            return replace(
-                answer,
-                order=lambda: np.array(_indices(ops, encoded, order().tolist()), dtype=np.int64),
-            )
+        case CompiledOrder(rows=rows):
+            return Linearizable([encoded.ops[row] for row in rows], answer.configurations)
         case CompiledCounterexample(row=row, returned=returned, excerpt=excerpt):
-            op = ops[encoded.rows[row]]
+            op = encoded.ops[row]
             printable = _with_printable_ends(encoded, answer)
             return SearchCounterexample(
                 op=op,
                 explained=returned,
-                dead_ends=_dead_ends(ops, encoded, model, op, printable),
-                excerpt=None if excerpt is None else CompiledExcerpt(ops, encoded, model, *excerpt),
+                dead_ends=_dead_ends(encoded, model, op, printable),
+                excerpt=None if excerpt is None else CompiledExcerpt(encoded, model, *excerpt),
                 has_all_dead_ends=printable.has_all_dead_ends,
+                configurations=answer.configurations,
             )
         case Undecided(op_index=row):
-            return replace(answer, op_index=ops[encoded.rows[row]].index)
+            return replace(answer, op_index=encoded.ops[row].index)
         case _:
             assert_never(answer)
+
+
+class _DecidedDepthFirst(Exception):
+    def __init__(self, answer: Answer[SearchCounterexample]) -> None:
+        self.answer = answer
+
+
+class _DepthFirstTurns:
+    """Lets the depth-first search take turns with the compiled one, which can lose its way.
+
+    That happens where many states are possible for long, and any of them would do. The search that
+    prefers early returns has failed already, so this one prefers early invocations.
+    """
+
+    def __init__(self, ops: Sequence[Op], model: Model[State], budget: Budget) -> None:
+        self._search = cache(lambda: DepthFirstSearch(ops, model, by_invocation=True))
+        self._budget = budget.with_states_max(budget.states_max // 2)  # Both keep theirs at once.
+        self._states_max = -len(ops)  # Setting it up costs about one configuration for each op.
+
+    def take(self, work: int) -> None:
+        """Search for about as long as ``work`` took; raise ``_DecidedDepthFirst`` on success."""
+        self._states_max += work // MODEL_STEP_COST
+        if self._states_max > 0:
+            answer = self._search().run(self._budget.with_states_max(self._states_max))
+            if not isinstance(answer, Undecided):
+                raise _DecidedDepthFirst(answer)
 
 
 class CompiledExcerpt(Generic[State]):
@@ -81,13 +113,11 @@ class CompiledExcerpt(Generic[State]):
 
     def __init__(
         self,
-        ops: Sequence[Op],
         encoded: Encoded[State],
         model: Model[State],
         rows: Int64s,
         part: Operations,
     ) -> None:
-        self._all_ops = ops
         self._encoded = encoded
         self._model = model
         self._rows = rows
@@ -100,7 +130,7 @@ class CompiledExcerpt(Generic[State]):
         ]
 
     def _original(self, positions: Sequence[int]) -> list[Op]:
-        return [self._all_ops[self._encoded.rows[self._rows[i]]] for i in positions]
+        return [self._encoded.ops[self._rows[i]] for i in positions]
 
     def counterexample(
         self, positions: Sequence[int], budget: Budget
@@ -115,39 +145,9 @@ class CompiledExcerpt(Generic[State]):
         return SearchCounterexample(
             op=op,
             explained=answer.returned,
-            dead_ends=_dead_ends(self._all_ops, self._encoded, self._model, op, printable),
+            dead_ends=_dead_ends(self._encoded, self._model, op, printable),
             has_all_dead_ends=printable.has_all_dead_ends,
         )
-
-
-class Refuter(Generic[State]):
-    """Checks many subsets of one history for linearizability, encoding the history only once."""
-
-    def __init__(self, ops: Sequence[Op], model: Model[State]) -> None:
-        self._encoded = encode(ops, model)
-        self._row_of = np.full(len(ops), -1, dtype=np.int64)
-        self._row_of[self._encoded.rows] = np.arange(self._encoded.rows.size)
-        self.work = 0
-        """The effort so far: 1 per op or configuration, ``MODEL_STEP_COST`` per model call."""
-
-    def refutes(self, positions: Sequence[int], budget: Budget) -> bool | None:
-        """Return whether the ops at these sorted positions are a violation; None if unknown."""
-        rows = self._row_of[list(positions)]
-        # Failed operations have no row.
-        part = self._encoded.operations.select(rows[rows >= 0])
-        steps = self._encoded.steps
-        answer = decide(part, budget, step=None if steps is None else self._step)
-        self.work += rows.size + answer.configurations
-        return None if isinstance(answer, Undecided) else isinstance(answer, CompiledCounterexample)
-
-    def _step(self, state: int, kind: int) -> int:
-        assert self._encoded.steps is not None
-        self.work += MODEL_STEP_COST
-        return self._encoded.steps(state, kind)
-
-
-def _indices(ops: Sequence[Op], encoded: Encoded[State], rows: Sequence[int]) -> tuple[int, ...]:
-    return tuple(ops[encoded.rows[row]].index for row in rows)
 
 
 def _with_printable_ends(
@@ -166,7 +166,6 @@ def _with_printable_ends(
 
 
 def _dead_ends(
-    ops: Sequence[Op],
     encoded: Encoded[State],
     model: Model[State],
     op: Op,
@@ -182,7 +181,7 @@ def _dead_ends(
                 DeadEnd(
                     state=model.describe(state),
                     reason=after.reason,
-                    order=_indices(ops, encoded, order),
+                    order=tuple(encoded.ops[row].index for row in order),
                     answer=after.answer,
                 )
             )

@@ -1,9 +1,9 @@
-"""The table of a model's state transitions (*steps*), which both compiled searches use."""
+"""The table of a model's state transitions (*steps*), in which the JIT functions look them up."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Final, TypeAlias, TypeVar
+from typing import Final, TypeAlias
 
 import numpy as np
 
@@ -13,7 +13,6 @@ from hearsay.checker.linearizability.search.compiled.problem import (
     KNOWN_STEPS,
     LOOKUP,
     MISSES,
-    DfsMemory,
     Memory,
 )
 from hearsay.checker.linearizability.search.compiled.rows import insert_steps
@@ -27,10 +26,8 @@ MISSES_MAX: Final = 1 << 12
 MODEL_STEP_COST: Final = 50
 """Compiled code tries about this many configurations in the time of one call of the model."""
 
-_Table = TypeVar("_Table", Memory, DfsMemory)
 
-
-def add_missing_steps(memory: _Table, kinds: int, step: Step) -> _Table:
+def add_missing_steps(memory: Memory, kinds: int, step: Step) -> Memory:
     """Ask the model for the transitions that the JIT function lacked.
 
     Return ``memory`` with them added.
@@ -48,7 +45,7 @@ def add_missing_steps(memory: _Table, kinds: int, step: Step) -> _Table:
     return _add_steps(memory, keys, values)
 
 
-def add_known_steps(memory: _Table, known: KnownSteps | None) -> _Table:
+def add_known_steps(memory: Memory, known: KnownSteps | None) -> Memory:
     """Load precomputed state transitions into ``memory``, and return it.
 
     If ``known`` is None, the JIT function will instead ask for each transition when it needs it.
@@ -57,7 +54,7 @@ def add_known_steps(memory: _Table, known: KnownSteps | None) -> _Table:
     return memory if known is None else _add_steps(memory, known.keys, known.values)
 
 
-def _add_steps(memory: _Table, keys: Int64s, values: Int64s) -> _Table:
+def _add_steps(memory: Memory, keys: Int64s, values: Int64s) -> Memory:
     """Add transitions to the hash table in ``memory``; return ``memory``, enlarged if necessary.
 
     Each key encodes a state and a kind of op, and its value is the next state.

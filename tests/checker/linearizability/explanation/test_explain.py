@@ -8,11 +8,11 @@ import pytest
 
 from benchmarks.object_histories import Case, Fault, object_history
 from hearsay.checker.base import Budget
+from hearsay.checker.linearizability.answer import SearchCounterexample
 from hearsay.checker.linearizability.check import check
+from hearsay.checker.linearizability.engines import PythonSearch, decide
 from hearsay.checker.linearizability.explanation.explain import explain
 from hearsay.checker.linearizability.explanation.shrink import Reduced, shrink_history
-from hearsay.checker.linearizability.search.compiled.search import search_compiled
-from hearsay.checker.linearizability.search.search import SearchCounterexample
 from hearsay.checker.models.locks import Mutex, OwnedMutex
 from hearsay.checker.models.queues import Queue
 from hearsay.checker.models.register import CasRegister
@@ -559,7 +559,7 @@ def test_a_set_is_explained_by_the_operations_on_one_element() -> None:
     calls = [f"add x {n % 12}" for n in range(600)]
     lines = [f"{n}: {call} [{n}, {n + 11}]" for n, call in enumerate(calls)]
     history = parse_history("\n".join([*lines, "0: contains x 5 -> false [700, 701]"]))
-    found = search_compiled(history.ops, SetModel(), Budget())
+    found, _ = decide(history.ops, SetModel(), Budget(), PythonSearch())
     assert isinstance(found, SearchCounterexample)
     anomaly = explain("x", history, found, SetModel(), Budget(deadline=lambda: True))
     assert all(index % 12 == 5 for index in anomaly.evidence[:-1])

@@ -43,7 +43,7 @@ def test_only_an_address_that_others_reach_is_pinned_and_without_credentials(
 
 
 def test_a_wheel_has_what_links_lead_to_and_no_caches(tmp_path: Path) -> None:
-    for name in ("checker/a.py", "checker/__pycache__/a.pyc", "hearsay/.jit_cache/a.nbc"):
+    for name in ("checker/a.py", "checker/__pycache__/a.pyc", "hearsay/.cache/a.json"):
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / name).touch()
     (tmp_path / "hearsay/checker").symlink_to("../checker")

@@ -1,31 +1,14 @@
-"""Sorting in JIT functions agrees with Python's, and numba can cache it."""
+"""JIT functions call nothing that numba caches wrongly; see ``hearsay/base/jit.py``."""
 
 from __future__ import annotations
 
 import ast
-import random
 
-import numpy as np
 import pytest
 
-from hearsay.checker.jit.sorting import argsort, lower_bound, unique
 from tests.tidy.source_tree import ROOT, parsed, python_files
 
 CACHED_WRONGLY = {"sort", "argsort", "unique", "searchsorted", "median", "partition", "percentile"}
-
-
-@pytest.mark.parametrize("spread", [1, 3, 50, 10**6])
-@pytest.mark.parametrize("count", [0, 1, 2, 15, 16, 17, 33, 70, 100, 1000])
-def test_the_order_is_that_of_a_stable_sort(count: int, spread: int) -> None:
-    rng = random.Random(f"{count} {spread}")
-    for trend in (0, 1, -1):
-        numbers = np.array([trend * at + rng.randrange(spread) for at in range(count)], np.int64)
-        assert argsort(numbers).tolist() == np.argsort(numbers, kind="stable").tolist()
-        assert unique(numbers).tolist() == sorted(set(numbers.tolist()))
-        sorted_numbers = np.sort(numbers)
-        for sought in rng.choices([*numbers.tolist(), -1, spread], k=5):
-            expected = np.searchsorted(sorted_numbers, sought)
-            assert lower_bound(sorted_numbers, sought) == expected
 
 
 def _bad_calls(tree: ast.Module, *, is_jit_module: bool) -> list[tuple[int, str]]:

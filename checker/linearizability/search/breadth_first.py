@@ -1,4 +1,7 @@
-"""Search for a linearization of one object's operations, in plain Python.
+"""Search for a linearization breadth first, in plain Python.
+
+Unlike the depth-first search, this one knows all possible states at each moment. So it can follow a
+run while that is under way, and it can say why an answer is impossible.
 
 The algorithm is just-in-time linearization (Lowe 2017).  It goes through the events of the
 history in time order and keeps the set of all *configurations* that explain the events so far.
@@ -17,89 +20,33 @@ rules keep the set small:
    would not change the state is not used.
 4. Let A and B have the same state and the same mutators linearized. B is dropped if A has
    linearized every observer that B has, and has used no more indeterminate operations of any kind.
-5. For a ``ValueModel``, ``look_ahead`` drops configurations that contradict later answers.
 """
 
 from __future__ import annotations
 
 from collections.abc import Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Final, Generic, Protocol, TypeAlias, TypeVar
+from typing import Final, Generic, TypeAlias, TypeVar
 
-from hearsay.base.units import Nanos
 from hearsay.checker.base import Budget
 from hearsay.checker.causes import Cause
-from hearsay.checker.linearizability.answer import Answer, Linearizable, NotLinearizable, Undecided
-from hearsay.checker.linearizability.search.look_ahead import LookAhead
-from hearsay.checker.model import Inconsistent, Model, State, ValueModel, is_value_model
-from hearsay.histories.call import Failed, Ok, fields_of
-from hearsay.histories.op import FOREVER, Op, ProcessId
-from hearsay.histories.values import value_key
-
-if TYPE_CHECKING:
-    from hearsay.histories.columns import Int64s
-
-Trail: TypeAlias = "tuple[int, Trail] | None"
-"""A linked list of the op indices linearized so far, newest first; None if none are recorded."""
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class DeadEnd:
-    """A state that was possible when the search got stuck, and why the next op does not fit it.
-
-    ``state`` describes the state, and ``reason`` says why ``SearchCounterexample.op`` cannot
-    follow. ``order`` has the op indices of a linearization that leads there, if the search recorded
-    it. ``answer`` is that of ``Inconsistent``.
-    """
-
-    state: str
-    reason: str
-    order: tuple[int, ...]
-    answer: str = ""
-
-
-class Excerpt(Protocol):
-    """A time interval whose operations have no linearization, whatever the initial value.
-
-    An operation in flight at the start of the interval may have taken effect before the start.
-    """
-
-    @property
-    def ops(self) -> Sequence[Op]:
-        """Return the ops by index; one that may fall outside the interval is made indeterminate."""
-        ...
-
-    @property
-    def gave_up(self) -> bool:
-        """Return whether any check of a subset of the ops ran out of time or memory."""
-        ...
-
-    def counterexample(
-        self, positions: Sequence[int], budget: Budget
-    ) -> SearchCounterexample | None:
-        """Try to prove that ``self.ops`` at these sorted positions are not linearizable."""
-        ...
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class SearchCounterexample(NotLinearizable):
-    """A search's proof of a violation: no configuration was left when ``op`` returned.
-
-    Attributes:
-        op: The operation at which the search stopped. Its own answer may be fine: a search that
-            looks ahead stops as soon as it sees that a later answer cannot be explained.
-        explained: Number of operations that had completed before ``op``.
-        dead_ends: States that were possible at that moment, and why ``op`` fits none of them.
-        excerpt: An excerpt of the history that is not linearizable by itself, if one was found.
-        has_all_dead_ends: True if ``dead_ends`` covers all states that were possible.
-    """
-
-    op: Op
-    explained: int
-    dead_ends: tuple[DeadEnd, ...]
-    excerpt: Excerpt | None = None
-    has_all_dead_ends: bool = True
-
+from hearsay.checker.linearizability.answer import (
+    Answer,
+    DeadEnd,
+    Linearizable,
+    SearchCounterexample,
+    Undecided,
+)
+from hearsay.checker.linearizability.search.operations import (
+    Trail,
+    kind_of,
+    relevant_ops,
+    tied_predecessors,
+    unwind,
+)
+from hearsay.checker.model import Inconsistent, Model, State
+from hearsay.histories.call import Ok
+from hearsay.histories.op import Op
 
 _LANE_BITS: Final = 24
 """Bits per counter in ``_Entry.used``, which counts the linearized ops of each group."""
@@ -110,13 +57,8 @@ _COMPARISONS_PER_STATE: Final = 32
 _STATES_PER_DEADLINE_CHECK: Final = 256
 
 
-def search(
-    ops: Sequence[Op],
-    model: Model[State],
-    budget: Budget,
-    *,
-    traced: bool = False,
-    looks_ahead: bool = True,
+def search_breadth_first(
+    ops: Sequence[Op], model: Model[State], budget: Budget
 ) -> Answer[SearchCounterexample]:
     """Decide whether the operations of one object are linearizable.
 
@@ -129,56 +71,17 @@ def search(
         model: The sequential specification of the object.
         budget: ``states_max`` bounds the configurations explored, and the work of comparing
             them.
-        traced: If true, record the linearization, which takes O(n) memory.
-        looks_ahead: If true, prune configurations that contradict later answers, which is much
-            faster. ``SearchCounterexample.op`` is then merely where the search noticed the
-            violation; otherwise it is the first completion that nothing explains.
 
     Cost: exponential in the number of concurrent ops that change state, linear in the history.
     """
-    relevant = _relevant_ops(ops, model)
-    look_ahead = LookAhead(relevant, model) if looks_ahead and is_value_model(model) else None
-    predecessors = _tied_predecessors(relevant)
-    state = _Search(
-        model, budget, traced=traced, look_ahead=look_ahead, has_ties=bool(predecessors)
-    )
+    relevant = relevant_ops(ops, model)
+    predecessors = tied_predecessors(relevant)
+    state = _Search(model, budget, traced=True, has_ties=bool(predecessors))
     return state.run(relevant, predecessors)
 
 
-def _relevant_ops(ops: Sequence[Op], model: Model[State]) -> list[Op]:
-    """Return the answered ops, and the indeterminate ones whose effect may be noticed."""
-    answered = [op for op in ops if isinstance(op.outcome, Ok)]
-    indeterminate = [
-        op
-        for op in ops
-        if not isinstance(op.outcome, Ok | Failed) and not model.observes_only(op.call, None)
-    ]
-    if is_value_model(model):
-        indeterminate = _observed_indeterminate_ops(answered, indeterminate, model)
-    return sorted([*answered, *indeterminate], key=lambda op: op.index)
-
-
-def _observed_indeterminate_ops(
-    answered: Sequence[Op], indeterminate: Sequence[Op], model: ValueModel
-) -> list[Op]:
-    """Return the indeterminate ops whose value an answered op saw, directly or via a cas chain."""
-    seen = {model.needs(op.call, op.outcome) for op in answered if isinstance(op.outcome, Ok)}
-    writers: dict[Hashable, list[Op]] = {}
-    for op in indeterminate:
-        writers.setdefault(model.installs(op.call, None), []).append(op)
-    observed: list[Op] = []
-    work = [value for value in writers if value in seen]
-    while work:
-        for op in writers.pop(work.pop(), ()):
-            observed.append(op)
-            needed = model.needs(op.call, None)
-            if needed is not None:
-                work.append(needed)
-    return observed
-
-
 class IncrementalSearch(Generic[State]):
-    """An incremental form of ``search``, fed one event at a time while the history still grows.
+    """An incremental form of the search, fed one event at a time while the history still grows.
 
     Events must come in time order; at equal times, invocations come first. The caller must hold an
     invocation back until the op's outcome is known. Completed operations are forgotten, and each
@@ -186,7 +89,7 @@ class IncrementalSearch(Generic[State]):
     """
 
     def __init__(self, model: Model[State], budget: Budget) -> None:
-        self._search = _Search(model, budget, traced=False, look_ahead=None, has_ties=True)
+        self._search = _Search(model, budget, traced=False, has_ties=True)
         self._returned = 0
 
     def invoke(self, op: Op, predecessor: int | None) -> None:
@@ -263,16 +166,9 @@ class _OutOfBudget(Exception):
 
 class _Search(Generic[State]):
     def __init__(
-        self,
-        model: Model[State],
-        budget: Budget,
-        *,
-        traced: bool,
-        look_ahead: LookAhead | None,
-        has_ties: bool,
+        self, model: Model[State], budget: Budget, *, traced: bool, has_ties: bool
     ) -> None:
         self._model = model
-        self._look_ahead = look_ahead
         self._budget = budget
         self._traced = traced
         self._explored = 0
@@ -305,7 +201,7 @@ class _Search(Generic[State]):
                 return found
             returned += 1
         trail = next(iter(self._frontier.values()))[0].trail
-        return Linearizable(lambda: _as_array(_order(trail)), self._explored)
+        return Linearizable(unwind(trail), self._explored)
 
     def complete(self, op: Op, returned: int) -> SearchCounterexample | Undecided | None:
         """Handle the completion of ``op``; ``returned`` is the number of earlier completions."""
@@ -324,7 +220,10 @@ class _Search(Generic[State]):
         if self._frontier:
             return None
         return SearchCounterexample(
-            op=op, explained=returned, dead_ends=self._dead_ends(op, before, pending)
+            op=op,
+            explained=returned,
+            dead_ends=self._dead_ends(op, before, pending),
+            configurations=self._explored,
         )
 
     # -- invocations
@@ -336,8 +235,6 @@ class _Search(Generic[State]):
         bit = _lowest_free_bit(self._in_flight)
         self._in_flight[bit] = op
         self._bits[op.index] = bit
-        if self._look_ahead is not None:
-            self._look_ahead.record_invocation(op, bit)
         if predecessor is not None:
             self._predecessors[bit] = self._bits[predecessor]
         if not self._model.observes_only(op.call, op.outcome):
@@ -356,7 +253,7 @@ class _Search(Generic[State]):
 
     def _invoke_indeterminate(self, op: Op, predecessor: int | None) -> None:
         after = 0 if predecessor is None else self._bits[predecessor]
-        signature = (type(op.call), *_fields(op), op.index if after else None)
+        signature = op.index if after else kind_of(op, self._model)
         group = self._groups.get(signature)
         if group is None:
             group = self._groups[signature] = _IndeterminateGroup(len(self._groups), after)
@@ -382,8 +279,6 @@ class _Search(Generic[State]):
         self._mutators.pop(bit, None)
         self._observers &= ~bit
         self._forget_predecessor(bit)
-        if self._look_ahead is not None:
-            self._look_ahead.record_return(op, bit)
         self._frontier = expansion.goal
         return expansion.pending
 
@@ -451,19 +346,11 @@ class _Search(Generic[State]):
             after = step(state, op.call, op.outcome)
             if isinstance(after, Inconsistent):
                 continue
-            unread = self._unread_writes_before(op, done, linearized)
-            if after != state and self._is_dead_end(state, linearized | bit | unread):
-                continue
-            trail = entry.trail
-            for before in _bits_of(unread):
-                trail = self._extend_trail(trail, self._in_flight[before])
-            next_entry = _Entry(entry.pending_reads, entry.used, self._extend_trail(trail, op))
-            next_done = done | bit | unread
-            yield (
-                after,
-                next_done,
-                self._linearize_reads(after, next_done, next_entry, entry.pending_reads),
+            next_entry = _Entry(
+                entry.pending_reads, entry.used, self._extend_trail(entry.trail, op)
             )
+            settled = self._linearize_reads(after, done | bit, next_entry, entry.pending_reads)
+            yield after, done | bit, settled
         for group in self._groups.values():
             taken = entry.used >> (_LANE_BITS * group.number) & ((1 << _LANE_BITS) - 1)
             if taken == len(group.ops) or group.predecessor & ~linearized:
@@ -472,28 +359,9 @@ class _Search(Generic[State]):
             after = step(state, op.call, None)
             if isinstance(after, Inconsistent) or after == state:
                 continue
-            if not self._is_dead_end(state, linearized):
-                used = entry.used + (1 << (_LANE_BITS * group.number))
-                next_entry = _Entry(entry.pending_reads, used, self._extend_trail(entry.trail, op))
-                yield (
-                    after,
-                    done,
-                    self._linearize_reads(after, done, next_entry, entry.pending_reads),
-                )
-
-    def _is_dead_end(self, overwritten: State, linearized: int) -> bool:
-        return self._look_ahead is not None and self._look_ahead.is_dead_end(
-            overwritten, linearized
-        )
-
-    def _unread_writes_before(self, op: Op, done: int, linearized: int) -> int:
-        """Return a bitmask of unread writes to linearize right before ``op`` overwrites them."""
-        if self._look_ahead is None or not self._look_ahead.is_blind(op):
-            return 0
-        unread = self._look_ahead.unread_writes & ~done & ~self._bits[op.index]
-        if not self._predecessors:
-            return unread
-        return sum(bit for bit in _bits_of(unread) if self._is_ready(bit, linearized))
+            used = entry.used + (1 << (_LANE_BITS * group.number))
+            next_entry = _Entry(entry.pending_reads, used, self._extend_trail(entry.trail, op))
+            yield after, done, self._linearize_reads(after, done, next_entry, entry.pending_reads)
 
     def _linearize_reads(
         self, state: State, done: int, entry: _Entry, pending_reads: int
@@ -527,7 +395,7 @@ class _Search(Generic[State]):
         return before is None or bool(linearized & before)
 
     def _extend_trail(self, trail: Trail, op: Op) -> Trail:
-        return (op.index, trail) if self._traced else None
+        return (op, trail) if self._traced else None
 
     # -- failure
 
@@ -544,7 +412,7 @@ class _Search(Generic[State]):
                 ends[state] = DeadEnd(
                     state=self._model.describe(state),
                     reason=after.reason,
-                    order=_order(entries[0].trail),
+                    order=tuple(each.index for each in unwind(entries[0].trail)),
                     answer=after.answer,
                 )
         return tuple(ends.values())
@@ -565,23 +433,6 @@ def _events(ops: Sequence[Op]) -> Iterable[tuple[bool, Op]]:
     return ((is_return, ops[position]) for _, is_return, position in events)
 
 
-def _tied_predecessors(ops: Sequence[Op]) -> dict[int, int]:
-    """Map each op to its process's previous op (by index), if no time passed between the two."""
-    latest: dict[ProcessId, tuple[int, Nanos]] = {}
-    tied: dict[int, int] = {}
-    for op in ops:
-        previous = latest.get(op.process)
-        if previous is not None and previous[1] >= op.invoked:
-            tied[op.index] = previous[0]
-        if op.completed != FOREVER:
-            latest[op.process] = op.index, op.completed
-    return tied
-
-
-def _fields(op: Op) -> tuple[Hashable, ...]:
-    return tuple(map(value_key, fields_of(op.call).values()))
-
-
 def _lowest_free_bit(used: dict[int, Op]) -> int:
     bit = 1
     while bit in used:
@@ -594,17 +445,3 @@ def _bits_of(mask: int) -> Iterable[int]:
         bit = mask & -mask
         yield bit
         mask ^= bit
-
-
-def _order(trail: Trail) -> tuple[int, ...]:
-    indices: list[int] = []
-    while trail is not None:
-        index, trail = trail
-        indices.append(index)
-    return tuple(reversed(indices))
-
-
-def _as_array(order: Sequence[int]) -> Int64s:
-    import numpy as np  # noqa: PLC0415  The import is slow, and few callers need the order.
-
-    return np.array(order, dtype=np.int64)

@@ -1,12 +1,11 @@
-"""The proof, found by a compiled search, that operations have no linearization."""
+"""The answers of the compiled search, which names operations by their rows."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass
+from typing import TypeAlias
 
-import numpy as np
-
-from hearsay.checker.linearizability.answer import NotLinearizable
+from hearsay.checker.linearizability.answer import NotLinearizable, Undecided
 from hearsay.checker.linearizability.search.compiled.layout import Operations
 from hearsay.histories.columns import Int64s
 
@@ -20,7 +19,7 @@ class CompiledCounterexample(NotLinearizable):
         returned: The number of ops that had completed before that op.
         configurations: The number of configurations that the search explored.
         dead_ends: A pair for each possible state at that point: the state's number, and the rows of
-            a linearization that leads to it (empty unless the search recorded it).
+            a linearization that leads to it.
         excerpt: The rows and ops of a time interval that has no linearization from any initial
             value, if the violation was found that way.
         has_all_dead_ends: True if ``dead_ends`` has all states that were possible.
@@ -34,6 +33,12 @@ class CompiledCounterexample(NotLinearizable):
     has_all_dead_ends: bool = True
 
 
-def count_completed_before(operations: Operations, row: int) -> int:
-    """Return the number of ops that completed before the op with index ``row`` did."""
-    return int(np.count_nonzero(operations.completed < operations.completed[row]))
+@dataclass(frozen=True, slots=True)
+class CompiledOrder:
+    """A linearization, and the number of configurations that the search explored for it."""
+
+    rows: tuple[int, ...]
+    configurations: int
+
+
+CompiledAnswer: TypeAlias = CompiledOrder | CompiledCounterexample | Undecided

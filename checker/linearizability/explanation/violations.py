@@ -1,0 +1,100 @@
+"""Choose which of a history's violations to explain, and turn them into anomalies."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from dataclasses import replace
+from functools import partial
+from itertools import islice, takewhile
+from typing import Final, TypeAlias
+
+from hearsay.checker.anomaly_times import visible_at
+from hearsay.checker.base import Budget
+from hearsay.checker.linearizability.answer import SearchCounterexample
+from hearsay.checker.linearizability.explanation import symptoms
+from hearsay.checker.linearizability.explanation.explain import (
+    explain,
+    explain_loss,
+    explain_origins,
+)
+from hearsay.checker.linearizability.explanation.states import explain_by_states
+from hearsay.checker.linearizability.near_linear.base import PatternCounterexample
+from hearsay.checker.model import Model, State
+from hearsay.checker.models.guarded import GuardedModel
+from hearsay.checker.verdict import SHOWN_MAX, Anomaly
+from hearsay.histories.history import History
+from hearsay.histories.op import FOREVER
+
+_Proof: TypeAlias = PatternCounterexample | SearchCounterexample
+
+_EXPLAINED_MAX: Final = 100
+
+
+def explain_violations(
+    history: History,
+    proofs: Mapping[str, _Proof],
+    parts: Mapping[str, History],
+    model: Model[State],
+    budget: Budget,
+) -> list[Anomaly]:
+    """Return an anomaly for each key's proof, and one for each symptom that these would hide.
+
+    Violations beyond those that a verdict shows are not explained. Copies of the last anomaly
+    stand in for them, so that the verdict's count is right.
+    """
+    violations = dict(sorted(proofs.items(), key=lambda item: _noticed_at(item[1])))
+    shown: list[Anomaly] = []
+    earliest_ns: int = FOREVER
+    for key, proof in islice(violations.items(), _EXPLAINED_MAX):
+        # A key that is not shown must not hide the first violation.
+        if len(shown) >= SHOWN_MAX and (_noticed_at(proof) >= earliest_ns or budget.deadline()):
+            break
+        shown.append(_explain(key, parts[key], proof, model, budget))
+        earliest_ns = min(earliest_ns, visible_at(shown[-1], history) or FOREVER)
+    omitted = len(violations) - len(shown)
+    if isinstance(model, GuardedModel):
+        return shown + shown[-1:] * omitted
+
+    def keys_until_deadline() -> Iterator[str]:
+        """Yield the keys that are shown, and then others while there is time."""
+        keys = iter(violations)
+        yield from islice(keys, SHOWN_MAX)
+        yield from takewhile(lambda _: not budget.deadline(), keys)
+
+    reported = {each.symptom for each in shown}
+    hidden: dict[str, Anomaly] = {}
+    if symptoms.LOST_WRITE in reported:
+        misses = symptoms.MissedWrites(
+            history, ((key, parts[key]) for key in keys_until_deadline()), model
+        )
+        if misses.are_stale_reads():
+            stale = partial(replace, symptom=symptoms.STALE_READ)
+            shown = [stale(each) if each.symptom == symptoms.LOST_WRITE else each for each in shown]
+            reported = {each.symptom for each in shown}
+            if loss := misses.lost_in_a_crash():
+                hidden[symptoms.LOST_WRITE] = explain_loss(loss)
+    for key in keys_until_deadline():
+        for anomaly in explain_origins(key, parts[key], model):
+            hidden.setdefault(anomaly.symptom, anomaly)
+    return [
+        *shown,
+        *shown[-1:] * omitted,
+        *(hidden[name] for name in hidden if name not in reported),
+    ]
+
+
+def _noticed_at(proof: _Proof) -> int:
+    """Return about when a violation became visible, in ns; with look-ahead, it may be too early."""
+    ops = proof.culprits if isinstance(proof, PatternCounterexample) else (proof.op,)
+    return max((op.completed for op in ops if op.completed != FOREVER), default=0)
+
+
+def _explain(
+    key: str, part: History, proof: _Proof, model: Model[State], budget: Budget
+) -> Anomaly:
+    if isinstance(proof, PatternCounterexample):
+        return explain(
+            key, part, None, model, budget, within=proof.evidence, culprits=proof.culprits
+        )
+    explainer = explain_by_states if isinstance(model, GuardedModel) else explain
+    return explainer(key, part, proof, model, budget)

@@ -1,0 +1,205 @@
+"""Search for a linearization depth first. Read this search before the others.
+
+This is the algorithm of Wing & Gong (1993) with the memoization of Lowe (2017), as in Porcupine.
+Choose an operation that may come next, apply it to the model, and go on from there. Go back where
+no operation fits, and never visit a *configuration* (a state, and what is linearized) twice.
+
+An operation may come next unless one that is not linearized yet had returned before it began.
+
+    a  write 1    |-------|
+    b  write 2      |---------|
+    c  read -> 1                  |-----|          time -->
+
+    linearized   state   waiting
+    -            nil     a b       c began after both had returned, so it is not waiting yet.
+    a            1       b
+    a b          2       c         c does not fit, and nothing else is left. Go back.
+    b            2       a
+    b a c        1       -         All are linearized.
+
+Three rules spare choices that could not help:
+
+1. An *observer*, such as a read, changes no state. So it is linearized as soon as its answer fits.
+2. Among waiting operations with the same call and answer, the one that returns first goes first.
+3. Indeterminate operations with equal calls are only counted, and are tried last. A configuration
+   counts as visited if an otherwise equal one had used no more of them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Hashable, Iterator, Sequence
+from itertools import chain
+from typing import Any, Final, NamedTuple
+
+from hearsay.checker.base import Budget
+from hearsay.checker.causes import Cause
+from hearsay.checker.linearizability.answer import (
+    Answer,
+    Linearizable,
+    SearchCounterexample,
+    Undecided,
+)
+from hearsay.checker.linearizability.search.operations import (
+    Trail,
+    kind_of,
+    relevant_ops,
+    tied_predecessors,
+    unwind,
+)
+from hearsay.checker.model import Inconsistent, Model
+from hearsay.histories.op import FOREVER, Op, answer_of
+
+_CHOICES_PER_STATE: Final = 16
+"""Looking at this many indeterminate ops or visited configurations costs as much as a new one."""
+_STATES_PER_DEADLINE_CHECK: Final = 64
+_BYTES_PER_STATE: Final = 1_000
+_REFUSED: Final = object()
+
+
+class _Configuration(NamedTuple):
+    """A point of the search. It names operations by their position in ``DepthFirstSearch._ops``."""
+
+    state: Hashable
+    waiting: tuple[int, ...]
+    """The answered operations that may come next."""
+    upcoming: int
+    """The first answered operation that is neither linearized nor waiting."""
+    used: int
+    """A bitmask of the indeterminate operations that are linearized."""
+    trail: Trail
+
+
+class DepthFirstSearch:
+    """A search of one object's operations, which can be resumed with a larger budget.
+
+    It prefers the op that returns first. With ``by_invocation``, it prefers the op that began
+    first, as Porcupine does, and so does without rule 2.
+
+    Cost: about O(n) if its first choices are right, else exponential in the concurrent ops.
+    """
+
+    def __init__(
+        self, ops: Sequence[Op], model: Model[Any], *, by_invocation: bool = False
+    ) -> None:
+        relevant = relevant_ops(ops, model)
+        self._model = model
+        self._by_invocation = by_invocation
+        self._ops = sorted(relevant, key=lambda op: op.completed == FOREVER)  # Answered ones first.
+        self._answered = sum(op.completed != FOREVER for op in relevant)
+        position = {op.index: at for at, op in enumerate(self._ops)}
+        ties = tied_predecessors(relevant).items()
+        self._predecessor = {position[later]: position[earlier] for later, earlier in ties}
+        tied = {*self._predecessor, *self._predecessor.values()}
+        # Ops of one kind are interchangeable, unless they are tied. The first stands for the kind.
+        firsts: dict[Hashable, int] = {}
+        self._kind = [
+            firsts.setdefault(at if at in tied else kind_of(op, model), at)
+            for at, op in enumerate(self._ops)
+        ]
+        self._observers = {
+            kind
+            for kind in firsts.values()
+            if model.observes_only(self._ops[kind].call, answer_of(self._ops[kind]))
+        }
+        self._groups: dict[int, int] = {}
+        """Maps each kind of indeterminate op to the bitmask of its ops."""
+        for bit, kind in enumerate(self._kind[self._answered :]):
+            self._groups[kind] = self._groups.get(kind, 0) | 1 << bit
+        self._steps: dict[tuple[Hashable, int], Hashable] = {}
+        self._visited: dict[Hashable, list[int]] = {}
+        self._stack = [iter([self._with_observers(model.initial, (), 0, 0, None)])]
+        self.explored = 0
+        """The work so far, in configurations."""
+        self._farthest = (-FOREVER, 0)
+        """The time and the op of the latest return that a configuration has been waiting for."""
+
+    @property
+    def progress(self) -> int:
+        """Return about how many answered operations the search has got past."""
+        return self._farthest[1]
+
+    def run(self, budget: Budget) -> Answer[SearchCounterexample]:
+        """Go on until there is an answer, or ``explored`` has reached ``budget.states_max``."""
+        states_max = min(budget.states_max, budget.bytes_max // _BYTES_PER_STATE)
+        while self._stack:
+            if self._visited and self.explored >= states_max:
+                return self._undecided(Cause.MEMORY_LIMIT)
+            here = next(self._stack[-1], None)
+            if here is None:
+                self._stack.pop()
+            elif not here.waiting:
+                self._stack = [iter([here])]  # Its generators would keep all our memory alive.
+                return Linearizable(unwind(here.trail), self.explored)
+            elif self._is_new(here):
+                self._stack.append(self._successors(here))
+                if len(self._visited) % _STATES_PER_DEADLINE_CHECK == 0 and budget.deadline():
+                    return self._undecided(Cause.TIME_LIMIT)
+        stuck = self._ops[self._farthest[1]]
+        explained = sum(op.completed < stuck.completed for op in self._ops)
+        return SearchCounterexample(
+            op=stuck, explained=explained, has_all_dead_ends=False, configurations=self.explored
+        )
+
+    def _is_new(self, here: _Configuration) -> bool:
+        """Return whether the search has not visited this configuration yet, and record it."""
+        earlier = self._visited.setdefault((here.state, here.waiting, here.upcoming), [])
+        self.explored += 1 + (len(earlier) + len(self._groups)) // _CHOICES_PER_STATE
+        if any(used & here.used == used for used in earlier):
+            return False
+        earlier.append(here.used)
+        return True
+
+    def _successors(self, here: _Configuration) -> Iterator[_Configuration]:
+        """Yield the configurations that follow from linearizing one more op that is no observer."""
+        state, waiting, upcoming, used, trail = here
+        returns = sorted([(self._ops[at].completed, at) for at in waiting])
+        self._farthest = max(self._farthest, returns[0])
+        first_of_kind: dict[int, int] = {}
+        for _, at in returns:
+            first_of_kind.setdefault(self._kind[at], at)
+        for at in waiting if self._by_invocation else first_of_kind.values():
+            if self._kind[at] in self._observers:
+                continue
+            if (after := self._step(state, at, waiting)) is not _REFUSED:
+                rest = tuple([other for other in waiting if other != at])
+                yield self._with_observers(after, rest, upcoming, used, (self._ops[at], trail))
+        for members in self._groups.values():
+            unused = members & ~used
+            bit = unused & -unused  # The lowest bit is the op that began first.
+            at = self._answered + bit.bit_length() - 1
+            if bit and self._ops[at].invoked <= returns[0][0]:
+                after = self._step(state, at, waiting)
+                if after is not _REFUSED and after != state:
+                    longer = self._ops[at], trail
+                    yield self._with_observers(after, waiting, upcoming, used | bit, longer)
+
+    def _with_observers(
+        self, state: Hashable, waiting: tuple[int, ...], upcoming: int, used: int, trail: Trail
+    ) -> _Configuration:
+        """Return the configuration after all observers that fit, with the ops that then wait."""
+        left: list[int] = []
+        first_return: int = FOREVER
+        for at in chain(waiting, range(upcoming, self._answered)):
+            op = self._ops[at]
+            if op.invoked > first_return:
+                return _Configuration(state, tuple(left), at, used, trail)
+            if self._kind[at] in self._observers and self._step(state, at, left) is not _REFUSED:
+                trail = op, trail
+            else:
+                left.append(at)
+                first_return = min(first_return, op.completed)
+        return _Configuration(state, tuple(left), self._answered, used, trail)
+
+    def _step(self, state: Hashable, at: int, waiting: Sequence[int]) -> Hashable:
+        """Return the state after an op; ``_REFUSED`` if it does not fit, or must wait its turn."""
+        if self._predecessor and self._predecessor.get(at) in waiting:
+            return _REFUSED
+        key = state, self._kind[at]
+        if (after := self._steps.get(key)) is None:
+            after = self._model.step(state, self._ops[at].call, answer_of(self._ops[at]))
+            after = self._steps[key] = _REFUSED if isinstance(after, Inconsistent) else after
+        return after
+
+    def _undecided(self, cause: Cause) -> Undecided:
+        op = self._ops[self._farthest[1]]
+        return Undecided(cause=cause, op_index=op.index, configurations=self.explored)
