@@ -608,8 +608,7 @@ def _dirty_updates(inferred: Inferred, describer: TxnDescriber) -> Iterator[Find
 
 def _lost_updates(inferred: Inferred, describer: TxnDescriber) -> Iterator[Finding]:
     lost, columns = inferred.lost_updates, inferred.columns
-    triples = zip(lost.one, lost.other, lost.slot, strict=True)
-    for one, other, slot in list(triples)[:EXAMPLES_MAX]:
+    for one, other, slot in lost[:EXAMPLES_MAX]:
         versions = len(columns.values)
         initial = slot >= versions
         key = int(slot) - versions if initial else int(columns.version_key[slot])
@@ -627,7 +626,7 @@ def _lost_updates(inferred: Inferred, describer: TxnDescriber) -> Iterator[Findi
         processes = [describer.processes(row) for row in rows]
         if processes[0] == processes[1]:
             processes[1] = "another transaction of the same process"
-        more = f" (one of {lost.count:,} such pairs)" if lost.count > 1 else ""
+        more = f" (one of {len(lost):,} such pairs)" if len(lost) > 1 else ""
         yield Finding(
             kind="lost-update",
             txns=rows,

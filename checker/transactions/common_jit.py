@@ -1,13 +1,13 @@
 """The loops over all micro-operations, which numba compiles for large histories.
 
-They are plain functions on arrays and numbers, so that a small history needs no compiler;
-``jit_functions`` chooses between plain and compiled. They write into arrays that the caller made,
-and leave unused entries unchanged. No JIT function calls another.
+They are plain functions on named tuples of arrays, so that a small history needs no compiler;
+``jit_dispatch.sized`` chooses between plain and compiled. A JIT function may call only those that
+are marked as ``jit_helper``. Those cannot allocate, so the caller makes the ``EdgeList`` that
+several JIT functions add to.
 
-Arrays are named as in ``hearsay.histories.txn_columns.TxnColumns``. A *version* is a value written
-to a key, and ``writer[v]`` is the micro-operation that wrote version v, or -1. ``problem[m]`` has a
-bit for each thing that is wrong with micro-operation m. A read is *external* if its transaction has
-not written the key before.
+In the code, t is a transaction, m a micro-operation (a *step*), and k a key. A *version* is a value
+written to a key. A *slot* is a version or the initial state of a key; with 10 versions, slot 12 is
+the initial state of key 2.
 
 Example: transaction 0 writes 1 to x; transaction 1 reads 1 and writes 2. The versions 0 and 1 are
 x = 1 and x = 2.
@@ -22,11 +22,13 @@ x = 1 and x = 2.
 
 from __future__ import annotations
 
-from typing import Any, Final
+from typing import Final, NamedTuple
 
-from hearsay.histories.txn_columns import FAILED, OK, READ, WRITE
+import numpy as np
 
-Array = Any  # Numba has no array types that mypy understands.
+from hearsay.checker.transactions.jit_dispatch import jit_helper
+from hearsay.histories.columns import Int32s, Int64s, UInt8s
+from hearsay.histories.txn_columns import FAILED, READ, WRITE
 
 GARBAGE: Final = 1
 ABORTED: Final = 2
@@ -61,277 +63,210 @@ has an unknown outcome, and counts as committed only because its write was read.
 """
 
 
-def index_writes(
-    offset: Array,
-    f: Array,
-    key: Array,
-    argument: Array,
-    outcome: Array,
-    txn_of: Array,
-    writer: Array,
-    final: Array,
-    repeated: Array,
-    stamp: Array,
-) -> None:
+class Steps(NamedTuple):
+    """The part of ``TxnColumns`` that JIT functions read, under the same names.
+
+    Attributes:
+        reads: The steps that are reads of transactions with the outcome ok, ascending.
+        work: Roughly how many array elements it takes to infer the dependencies, for ``sized``.
+    """
+
+    offset: Int64s
+    outcome: UInt8s
+    f: UInt8s
+    key: Int32s
+    argument: Int32s
+    seen_offset: Int64s
+    seen: Int32s
+    reads: Int64s
+    key_count: int
+    version_count: int
+    work: int
+
+
+class WriteIndex(NamedTuple):
+    """The writes of a history, by version and by micro-operation.
+
+    Attributes:
+        txn_of: The transaction of each micro-operation.
+        writer: The micro-operation that wrote each version, or -1.
+        final: 1 for each micro-operation that is the last write of its transaction to the key.
+        repeated: 1 for each version that more than one micro-operation may have written.
+    """
+
+    txn_of: Int32s
+    writer: Int32s
+    final: UInt8s
+    repeated: UInt8s
+
+
+class Marks(NamedTuple):
+    """The flags that the checks of reads set, one check after the other; see ``Inferred``."""
+
+    committed: UInt8s
+    external: UInt8s
+    problem_flags: UInt8s
+    unordered: UInt8s
+
+
+class EdgeList(NamedTuple):
+    """Room for edges of a ``Graph``; ``add_edge`` has filled the first ``size[0]`` entries."""
+
+    src: Int32s
+    dst: Int32s
+    kind: UInt8s
+    key: Int32s
+    size: Int64s
+
+
+class FanOuts(NamedTuple):
+    """Many-to-many dependencies: each source of a group comes before all targets of that group.
+
+    For example, the readers of a version (sources) come before the transactions that overwrote it
+    (targets).
+
+    Attributes:
+        source_group, source_txn, source_kind: The group and transaction of each source, and the
+            kind of its dependencies.
+        target_offset, target_txn: The targets of group g are
+            ``target_txn[target_offset[g] : target_offset[g + 1]]``, strictly ascending.
+        key: The key of each group.
+    """
+
+    source_group: Int32s
+    source_txn: Int32s
+    source_kind: UInt8s
+    target_offset: Int64s
+    target_txn: Int32s
+    key: Int32s
+
+
+@jit_helper
+def add_edge(edges: EdgeList, src: int, dst: int, kind: int, key: int) -> None:
+    at = edges.size[0]
+    edges.src[at], edges.dst[at], edges.kind[at], edges.key[at] = src, dst, kind, key
+    edges.size[0] = at + 1
+
+
+@jit_helper
+def bisect_left(ascending: Int32s, value: int, low: int, high: int) -> int:
+    """Do as ``bisect.bisect_left``, which numba cannot compile."""
+    while low < high:
+        middle = (low + high) // 2
+        if ascending[middle] < value:
+            low = middle + 1
+        else:
+            high = middle
+    return low
+
+
+@jit_helper
+def last_seen(steps: Steps, m: int) -> int:
+    """Return the version that read m saw, or the last one of its list; -1 for the initial state."""
+    end = steps.seen_offset[m + 1]
+    return int(steps.seen[end - 1]) if end > steps.seen_offset[m] else -1
+
+
+def index_writes(steps: Steps) -> WriteIndex:
     """Find the writer of each version, and each transaction's last write to each key.
 
-    The results go into ``writer`` and ``final``. If a version was written more than once, prefer a
-    write that did not fail. If several of its writes did not fail, mark the version in
-    ``repeated``.
+    If a version was written more than once, prefer a write that did not fail. The version is
+    ``repeated`` only if several of its writes did not fail.
     """
-    for t in range(len(offset) - 1):
+    offset, outcome, key = steps.offset, steps.outcome, steps.key
+    txn_of = np.full(len(key), -1, np.int32)
+    writer = np.full(steps.version_count, -1, np.int32)
+    final = np.zeros(len(key), np.uint8)
+    repeated = np.zeros(steps.version_count, np.uint8)
+    last_txn = np.full(steps.key_count, -1, np.int32)
+    for t in range(len(outcome)):
         # Go backward, so that the first write seen of each key is the transaction's last.
         for m in range(offset[t + 1] - 1, offset[t] - 1, -1):
             txn_of[m] = t
-            if f[m] == READ:
+            if steps.f[m] == READ:
                 continue
-            version = argument[m]
+            version = steps.argument[m]
             before = writer[version]
             if before < 0 or (outcome[txn_of[before]] == FAILED and outcome[t] != FAILED):
                 writer[version] = m
             elif outcome[t] != FAILED:
                 repeated[version] = 1
-            if stamp[key[m]] != t:
-                stamp[key[m]] = t
-                final[m] = 1
+            final[m] = last_txn[key[m]] != t
+            last_txn[key[m]] = t
+    return WriteIndex(txn_of, writer, final, repeated)
 
 
-def lost_updates(
-    offset: Array,
-    f: Array,
-    key: Array,
-    seen_offset: Array,
-    seen: Array,
-    outcome: Array,
-    external: Array,
-    repeated: Array,
-    first_updater: Array,
-    one: Array,
-    other: Array,
-    slots: Array,
-) -> int:
-    """Find pairs of transactions that read the same version of a key and then both wrote the key.
+def lost_updates(steps: Steps, writes: WriteIndex, external: UInt8s) -> Int32s:
+    """Find pairs of transactions that read the same slot and then both wrote its key.
 
-    ``one`` and ``other`` receive the pairs, and ``slots`` the version that each pair read. Return
-    the number of pairs, including those that do not fit into the arrays.
+    Return a row (one transaction, the other, slot) for each pair.
     """
-    found = 0
-    for t in range(len(offset) - 1):
-        if outcome[t] != OK:
+    first_updater = np.full(steps.version_count + steps.key_count, -1, np.int32)
+    found = np.empty((len(steps.reads), 3), np.int32)
+    count = 0
+    for m in steps.reads:
+        t, k = writes.txn_of[m], steps.key[m]
+        version = last_seen(steps, m)
+        if not external[m] or (version >= 0 and writes.repeated[version]):
             continue
-        for m in range(offset[t], offset[t + 1]):
-            if f[m] != READ or external[m] == 0:
-                continue
-            writes = False
-            for later in range(m + 1, offset[t + 1]):
-                if key[later] == key[m] and f[later] == WRITE:
-                    writes = True
-                    break
-            if not writes:
-                continue
-            # The initial states of keys are numbered after the versions.
-            slot = len(repeated) + key[m]
-            if seen_offset[m + 1] > seen_offset[m]:
-                slot = seen[seen_offset[m + 1] - 1]
-                if repeated[slot]:
-                    continue
-            earlier = first_updater[slot]
-            if earlier < 0:
-                first_updater[slot] = t
-            elif earlier != t:
-                if found < len(one):
-                    one[found] = earlier
-                    other[found] = t
-                    slots[found] = slot
-                found += 1
-    return found
+        slot = version if version >= 0 else steps.version_count + k
+        for later in range(m + 1, steps.offset[t + 1]):
+            if steps.key[later] == k and steps.f[later] == WRITE:
+                if first_updater[slot] < 0:
+                    first_updater[slot] = t
+                elif first_updater[slot] != t:
+                    found[count, 0], found[count, 1], found[count, 2] = first_updater[slot], t, slot
+                    count += 1
+                break
+    return found[:count]
 
 
-def build_fan_outs(
-    target_start: Array,
-    target_txn: Array,
-    slot_key: Array,
-    node_base: Array,
-    node: int,
-    edges: int,
-    src: Array,
-    dst: Array,
-    kind: Array,
-    edge_key: Array,
-) -> tuple[int, int]:
-    """Add auxiliary nodes (not transactions), through which one edge reaches many transactions.
+def link_fan_outs(fan_outs: FanOuts, node_count: int, edges: EdgeList) -> int:
+    """Add a path from each source to each target of its group; return the new number of nodes.
 
-    Suppose that 100 readers of a version (*sources*) must each precede 100 writers (*targets*).
-    That would take 10,000 direct edges, but takes only a few hundred through auxiliary nodes. Such
-    a group of sources and targets is a *slot*. Slots with fewer than two targets are skipped.
+    Suppose that 100 readers of a version must each precede 100 writers. That would take 10,000
+    direct edges, but takes only a few hundred through auxiliary nodes.
 
-    A source may also be a target, and must not get a path to itself. So a slot gets two rows of
-    auxiliary nodes. For the targets A, B and C, they lead to:
+    A source may also be a target, and must not get a path to itself. So a group with several
+    targets gets two rows of auxiliary nodes. For the targets A, B and C, they lead to:
 
         j        0        1      2
         row 0    A B C    B C    C
         row 1    A        A B    A B C
 
-    ``link_fan_outs`` can then connect B to just "C" and "A". The ID of an auxiliary node is
-    ``node_base[slot] + 2 * j + row``. Return the graph's new totals: (edges, nodes).
+    The source B is then connected to just "C" and "A".
     """
-    for slot in range(len(target_start) - 1):
-        begin = target_start[slot]
-        count = target_start[slot + 1] - begin
-        if count < 2:
+    offset, target = fan_outs.target_offset, fan_outs.target_txn
+    onward = target.copy()  # The node in row 0, or a sole target itself. Row 1 has the next number.
+    for group, k in enumerate(fan_outs.key):
+        if offset[group + 1] - offset[group] < 2:
             continue
-        node_base[slot] = node
-        for j in range(count):
-            for row in range(2):
-                src[edges] = node + 2 * j + row
-                dst[edges] = target_txn[begin + j]
-                edges += 1
-            if j > 0:
-                src[edges] = node + 2 * (j - 1)
-                dst[edges] = node + 2 * j
-                src[edges + 1] = node + 2 * j + 1
-                dst[edges + 1] = node + 2 * j - 1
-                edges += 2
-        node += 2 * count
-        for e in range(edges - 4 * count + 2, edges):
-            kind[e] = AUXILIARY
-            edge_key[e] = slot_key[slot]
-    return edges, node
+        for j in range(offset[group], offset[group + 1]):
+            node = onward[j] = node_count
+            node_count += 2
+            add_edge(edges, node, target[j], AUXILIARY, k)
+            add_edge(edges, node + 1, target[j], AUXILIARY, k)
+            if j > offset[group]:
+                add_edge(edges, node - 2, node, AUXILIARY, k)
+                add_edge(edges, node + 1, node - 1, AUXILIARY, k)
+    for i, group in enumerate(fan_outs.source_group):
+        t, kind = fan_outs.source_txn[i], fan_outs.source_kind[i]
+        begin, end = offset[group], offset[group + 1]
+        j = bisect_left(target, t, begin, end)
+        is_target = j < end and target[j] == t
+        rest = j + 1 if is_target else begin
+        if rest < end:
+            add_edge(edges, t, onward[rest], kind, fan_outs.key[group])
+        if is_target and j > begin:
+            add_edge(edges, t, onward[j - 1] + 1, kind, fan_outs.key[group])
+    return node_count
 
 
-def link_fan_outs(
-    source_slot: Array,
-    source_txn: Array,
-    source_kind: Array,
-    slot_key: Array,
-    sources: int,
-    target_start: Array,
-    target_txn: Array,
-    node_base: Array,
-    edges: int,
-    src: Array,
-    dst: Array,
-    kind: Array,
-    edge_key: Array,
-) -> int:
-    """Connect groups of transactions many-to-many, and return the graph's new total of edges.
-
-    Example: A and B read a version, and B and C overwrote it. This adds the paths A -> B, A -> C
-    and B -> C, but none from B to itself. The readers are the *sources*, the writers are the
-    *targets*, and the whole group is a *slot*.
-
-    The targets of slot s are ``target_txn[target_start[s] : target_start[s + 1]]``, ascending. If
-    there are several, the paths go through the nodes that ``build_fan_outs`` added.
-    """
-    for i in range(sources):
-        slot = source_slot[i]
-        begin = target_start[slot]
-        count = target_start[slot + 1] - begin
-        t = source_txn[i]
-        low = 0
-        high = count
-        while low < high:
-            middle = (low + high) // 2
-            if target_txn[begin + middle] < t:
-                low = middle + 1
-            else:
-                high = middle
-        is_target = low < count and target_txn[begin + low] == t
-        before = low if is_target else 0
-        after = count - low - 1 if is_target else count
-        base = node_base[slot]
-        if after > 0:
-            src[edges] = t
-            dst[edges] = target_txn[begin] if count == 1 else base + 2 * (count - after)
-            kind[edges] = source_kind[i]
-            edge_key[edges] = slot_key[slot]
-            edges += 1
-        if before > 0:
-            src[edges] = t
-            dst[edges] = base + 2 * (before - 1) + 1
-            kind[edges] = source_kind[i]
-            edge_key[edges] = slot_key[slot]
-            edges += 1
-    return edges
-
-
-def link_processes(
-    process: Array,
-    session: Array,
-    committed: Array,
-    latest: Array,
-    edges: int,
-    src: Array,
-    dst: Array,
-    kind: Array,
-    edge_key: Array,
-) -> int:
-    """Add an edge between consecutive transactions of each process; return the number of edges."""
+def previous_in_session(process: Int64s, session: Int64s, process_count: int) -> Int32s:
+    """Return for each transaction the last earlier one of the process ``session[t]``, or -1."""
+    latest = np.full(process_count, -1, np.int32)
+    previous = np.full(len(process), -1, np.int32)
     for t in range(len(process)):
-        if committed[t] == 0:
-            continue
-        before = latest[session[t]]
+        previous[t] = latest[session[t]]
         latest[process[t]] = t
-        if before >= 0:
-            src[edges] = before
-            dst[edges] = t
-            kind[edges] = PROCESS
-            edge_key[edges] = -1
-            edges += 1
-    return edges
-
-
-def link_realtime(
-    invoked: Array,
-    completed: Array,
-    by_completion: Array,
-    committed: Array,
-    node: int,
-    edges: int,
-    src: Array,
-    dst: Array,
-    kind: Array,
-    edge_key: Array,
-) -> tuple[int, int]:
-    """Add a path from each committed transaction to all those that began after it ended.
-
-    Direct edges would be too many, so the paths share a chain of extra nodes, which stand for
-    points in time. If A ends, then B begins and ends, and then C begins, the edges are A -> t1 -> B
-    -> t2 -> C and t1 -> t2. This takes at most three edges per transaction.
-
-    Return the graph's new totals: (edges, nodes).
-    """
-    taken = 0
-    current = -1
-    sealed = True
-    for t in range(len(invoked)):
-        if committed[t] == 0:
-            continue
-        while taken < len(by_completion) and completed[by_completion[taken]] < invoked[t]:
-            done = by_completion[taken]
-            taken += 1
-            if committed[done] == 0:
-                continue
-            if sealed:
-                if current >= 0:
-                    src[edges] = current
-                    dst[edges] = node
-                    kind[edges] = AUXILIARY
-                    edge_key[edges] = -1
-                    edges += 1
-                current = node
-                node += 1
-                sealed = False
-            src[edges] = done
-            dst[edges] = current
-            kind[edges] = REALTIME
-            edge_key[edges] = -1
-            edges += 1
-        if current >= 0:
-            src[edges] = current
-            dst[edges] = t
-            kind[edges] = AUXILIARY
-            edge_key[edges] = -1
-            edges += 1
-            sealed = True
-    return edges, node
+    return previous

@@ -2,53 +2,48 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from functools import cache
-from types import FunctionType, SimpleNamespace
-from typing import Any, Final
+from typing import Any, Final, TypeVar
 
-from hearsay.checker.transactions import common_jit
-from hearsay.checker.transactions.cycles import graph_jit
-from hearsay.checker.transactions.inference import lists_jit, registers_jit
-from hearsay.checker.transactions.polygraph import deduction_jit, order_jit, visibility_jit
+_Function = TypeVar("_Function", bound=Callable[..., object])
 
-COMPILE_STEPS_MIN: Final = 200_000
-"""JIT functions are run compiled if they will visit at least this many array elements.
+COMPILE_STEPS_MIN: Final = 3_000_000
+"""A job of this many steps runs compiled. Plain Python takes about a microsecond for a step.
 
-Below that, plain Python finishes in less time than numba needs to start.
+The stock workloads stay below this number for 45 s at 400 calls a second.
 """
 
-_JIT_FUNCTIONS: Final = {
-    name: function
-    for module in (
-        common_jit,
-        lists_jit,
-        registers_jit,
-        graph_jit,
-        deduction_jit,
-        order_jit,
-        visibility_jit,
-    )
-    for name, function in vars(module).items()
-    if isinstance(function, FunctionType) and function.__module__ == module.__name__
-}
-_INTERPRETED: Final = SimpleNamespace(**_JIT_FUNCTIONS)
+_unregistered_helpers: Final[set[Callable[..., object]]] = set()
 
 
-def jit_functions(steps: int) -> Any:
-    """Return all JIT functions: compiled for a large job, plain Python for a small one.
+def sized(function: _Function, steps: int) -> _Function:
+    """Return a JIT function: compiled for a large job, and as plain Python for a small one.
 
-    Once the compiled ones are loaded, they are used for small jobs too.
+    Once the compiler is loaded, it is used for small jobs too.
 
     Args:
-        steps: The size of the job: roughly how many array elements the JIT functions will visit.
+        function: A function of a module ``*_jit``.
+        steps: Roughly how many array elements the whole job visits, of which this call may be a
+            part. A search cannot know that, and goes by how many it has visited so far.
     """
     if steps < COMPILE_STEPS_MIN and not _compiled.cache_info().currsize:
-        return _INTERPRETED
-    return _compiled()
+        return function
+    compiled: _Function = _compiled(function)
+    return compiled
+
+
+def jit_helper(function: _Function) -> _Function:
+    """Let JIT functions call ``function``, which must not allocate or return arrays."""
+    _unregistered_helpers.add(function)
+    return function
 
 
 @cache
-def _compiled() -> Any:
-    from hearsay.base.jit import jit  # noqa: PLC0415  numba takes long to import
+def _compiled(function: Callable[..., object]) -> Any:
+    from hearsay.base.jit import inner_jit, jit  # noqa: PLC0415  numba takes long to import
 
-    return SimpleNamespace(**{name: jit(plain) for name, plain in _JIT_FUNCTIONS.items()})
+    for helper in tuple(_unregistered_helpers):
+        inner_jit(helper)
+        _unregistered_helpers.discard(helper)  # Only now, as another thread may need it too.
+    return jit(function)

@@ -44,15 +44,22 @@ from hearsay.checker.transactions.cycles.graph import (
     adjacency,
     is_of_kinds,
     strong_components,
+    topological_order,
 )
-from hearsay.checker.transactions.jit_dispatch import jit_functions
+from hearsay.checker.transactions.cycles.graph_jit import (
+    Pattern,
+    SearchGraph,
+    SearchTree,
+    shortest_cycle,
+)
+from hearsay.checker.transactions.jit_dispatch import sized
 from hearsay.histories.columns import Int64s, UInt8s
 
 EXAMPLES_MAX: Final = 5
 """At most this many cycles are shown for each anomaly; no two of them share a transaction."""
 
-_SEARCHES: Final = 50
-"""Roughly how often ``find_cycles`` traverses the graph; used to decide if compiling pays off."""
+_MASK_BITS: Final = 2_048
+"""This many searches for a path share one pass over the graph; each takes a bit at every node."""
 
 _WORK_MAX: Final = 30
 """The work limit, in graph traversals, for more or shorter examples of an anomaly already found."""
@@ -122,16 +129,17 @@ class _CyclicSubgraph:
         self.src: Int64s = number[src]
         self.dst: Int64s = number[dst]
         self.kind = graph.kind[cyclic].astype(np.int64)
-        self.key = graph.key[cyclic].astype(np.int64)
-        self.edges = np.stack([self.src, self.dst, self.kind, self.key])
+        self.key = graph.key[cyclic]
         self.nodes = len(nodes)
         self.original_node = nodes
-        self.auxiliary = (nodes >= graph.txn_count).astype(np.int64)
+        self.auxiliary = nodes >= graph.txn_count
         self.reads_only = np.zeros(self.nodes, dtype=np.uint8)
-        is_txn = self.auxiliary == 0
+        is_txn = ~self.auxiliary
         self.reads_only[is_txn] = 1 - update_txns[nodes[is_txn]]
-        # Each search may look at the whole region.
-        self.jit = jit_functions(_SEARCHES * (self.nodes + len(self.src)))
+        start, by_source = adjacency(self.nodes, self.src, np.arange(len(self.src)))
+        self.arrays = SearchGraph(
+            start, by_source, self.src, self.dst, self.kind, self.key, self.auxiliary
+        )
 
     def edges_of_kinds(self, kinds: Sequence[int]) -> NDArray[np.intp]:
         """Return the indices of the edges that make up the dependencies of these kinds.
@@ -140,6 +148,12 @@ class _CyclicSubgraph:
         such nodes are included.
         """
         return np.flatnonzero(is_of_kinds(self.kind, [*kinds, AUXILIARY]))
+
+    def is_acyclic(self, kinds: Sequence[int]) -> bool:
+        """Return whether the dependencies of these kinds form no cycle."""
+        edges = self.edges_of_kinds(kinds)
+        out = adjacency(self.nodes, self.src[edges], self.dst[edges])
+        return topological_order(out) is not None
 
     def within_components(self, edges: NDArray[np.intp], kind: int) -> Int64s:
         """Return the edges of this kind that lie on a cycle made only of ``edges``."""
@@ -151,14 +165,25 @@ class _CyclicSubgraph:
     def closing_rw_edges(self, kinds: Sequence[int]) -> Int64s:
         """Return each rw edge that closes a cycle whose other edges have a kind in ``kinds``."""
         path_edges = self.edges_of_kinds(kinds)
-        _, component = strong_components(self.nodes, self.src[path_edges], self.dst[path_edges])
-        forward = path_edges[np.argsort(-component[self.src[path_edges]], kind="stable")]
-        candidates = np.flatnonzero(self.kind == RW)
-        closes = np.zeros(len(candidates), dtype=np.uint8)
-        reach = np.zeros(self.nodes, dtype=np.int64)
-        self.jit.mark_closing_edges(self.src, self.dst, forward, candidates, reach, closes)
-        chosen: Int64s = candidates[closes == 1].astype(np.int64)
-        return chosen
+        count, component = strong_components(self.nodes, self.src[path_edges], self.dst[path_edges])
+        # Paths never lead to a component with a higher number.
+        src, dst = component[self.src], component[self.dst]
+        forward = path_edges[np.argsort(-src[path_edges])]
+        candidates = np.flatnonzero((self.kind == RW) & (src <= dst))
+        candidates = candidates[np.argsort(dst[candidates])]
+        closes = np.zeros(len(src), dtype=np.bool_)
+        for begin in range(0, len(candidates), _MASK_BITS):
+            batch = candidates[begin : begin + _MASK_BITS]
+            between = forward[
+                (src[forward] <= dst[batch].max()) & (dst[forward] >= src[batch].min())
+            ]
+            reached_by = [0] * count
+            for bit, v in enumerate(dst[batch].tolist()):
+                reached_by[v] |= 1 << bit
+            for u, v in zip(src[between].tolist(), dst[between].tolist(), strict=True):
+                reached_by[v] |= reached_by[u]
+            closes[batch] = [reached_by[u] >> bit & 1 for bit, u in enumerate(src[batch].tolist())]
+        return np.flatnonzero(closes)
 
     def layered_edges(self, before_rw: Sequence[int], extras: Sequence[int]) -> Int64s:
         """Return the rw edges of cycles in which only certain kinds of edge precede an rw edge.
@@ -201,7 +226,6 @@ class _CycleSearch:
         self._known = tuple(known)
         self._requested = frozenset().union(*map(implied_by, requested))
         self._deadline = deadline
-        self._by_source = adjacency(subgraph.nodes, subgraph.src, subgraph.jit)
         self._g_single_edges: Int64s = np.empty(0, dtype=np.int64)
         self.found: list[Cycle] = []
         self.undecided: list[str] = []
@@ -211,6 +235,8 @@ class _CycleSearch:
         settled: set[str] = set()
         for suffix in SUFFIXES:
             extras = EXTRA_EDGE_KINDS[suffix]
+            if not settled and self._subgraph.is_acyclic((WW, WW_INFERRED, WR, RW, *extras)):
+                continue  # One pass over the graph has saved one for each class.
             proven = False
             for kind in (G0, G1C, G_SINGLE, G_NONADJACENT, G2_ITEM):
                 if kind.name in settled:
@@ -335,39 +361,27 @@ class _CycleSearch:
         edges if it has found a cycle, or ``limits[1]`` edges if it has not.
         """
         subgraph = self._subgraph
-        table = kind.table(extras)
-        accepts = kind.accepting()
-        states = len(table)
-        vertices = subgraph.nodes * states
-        bfs_tree = np.full((2, vertices), -1, dtype=np.int64)
-        queues = np.empty((3, 2 * vertices + 2), dtype=np.int64)
+        pattern = Pattern(kind.table(extras), kind.accepting(), avoid)
+        states = len(pattern.table)
+        root, distance, parents = np.full((3, subgraph.nodes * states), -1)
+        # A vertex enters a frontier a second time if a shorter path to it is found.
+        frontier, next_frontier = np.empty((2, 2 * len(root) + 2), dtype=np.int64)
+        tree = SearchTree(root, distance, parents, frontier, next_frontier)
         best: list[int] = []
         length_max = 1 << 30
         done = 0
         for edge in first:
-            vertex, work, used = subgraph.jit.shortest_cycle(
-                self._by_source.start,
-                self._by_source.order,
-                subgraph.edges,
-                subgraph.auxiliary,
-                avoid,
-                edge,
-                table,
-                accepts,
-                length_max,
-                bfs_tree,
-                queues,
-            )
+            search = sized(shortest_cycle, done)
+            vertex, work = search(subgraph.arrays, pattern, edge, length_max, tree)
             done += work
             if vertex >= 0:
-                length_max = int(bfs_tree[0, vertex]) - 1
+                length_max = int(distance[vertex]) - 1
                 best = []
-                while (parent := int(bfs_tree[1, vertex])) >= 0:
+                while (parent := int(parents[vertex])) >= 0:
                     best.append(parent // states)
                     vertex = subgraph.src[best[-1]] * states + parent % states
                 best.append(int(edge))
                 best.reverse()
-            bfs_tree[0, queues[2, :used]] = -1
             if length_max < 2 or done >= limits[0 if best else 1]:
                 break
         return best, done

@@ -3,15 +3,21 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, Final
 
 import numpy as np
 from numpy.typing import NDArray
 
 from hearsay.checker.transactions.common_jit import WW_INFERRED
-from hearsay.checker.transactions.jit_dispatch import jit_functions
-from hearsay.histories.columns import Int32s, Int64s, UInt8s
+from hearsay.checker.transactions.cycles.graph_jit import (
+    Adjacency,
+    components,
+    group_edges,
+    topological_sort,
+)
+from hearsay.checker.transactions.jit_dispatch import sized
+from hearsay.histories.columns import Int32s, UInt8s
 
 Bools = NDArray[np.bool_]
 
@@ -44,13 +50,17 @@ class Graph:
     kind: UInt8s
     key: Int32s
 
-
-@dataclass(frozen=True, slots=True)
-class Adjacency:
-    """Edge numbers grouped by source: the edges out of u are ``order[start[u] : start[u + 1]]``."""
-
-    start: Int64s
-    order: Int64s
+    def with_edges(self, src: Int32s, dst: Int32s, kind: UInt8s, key: Int32s) -> Graph:
+        """Return this graph with further edges."""
+        if not len(src):
+            return self
+        return replace(
+            self,
+            src=np.concatenate([self.src, src]),
+            dst=np.concatenate([self.dst, dst]),
+            kind=np.concatenate([self.kind, kind]),
+            key=np.concatenate([self.key, key]),
+        )
 
 
 def is_of_kinds(kind: NDArray[Any], kinds: Iterable[int]) -> Bools:
@@ -64,15 +74,20 @@ def is_of_kinds(kind: NDArray[Any], kinds: Iterable[int]) -> Bools:
     return mask
 
 
-def adjacency(node_count: int, src: NDArray[Any], jit: Any) -> Adjacency:
+def adjacency(node_count: int, src: NDArray[Any], dst: NDArray[Any]) -> Adjacency:
     """Group edges by their source.
 
     Cost: O(nodes + edges).
     """
-    start = np.zeros(node_count + 1, dtype=np.int64)
-    order = np.empty(len(src), dtype=np.int64)
-    jit.adjacency(src, start, order)
-    return Adjacency(start, order)
+    # Numba would compile the function again for each other type of array.
+    src, dst = np.ascontiguousarray(src, np.int32), np.ascontiguousarray(dst, np.int32)
+    return sized(group_edges, node_count + 2 * len(src))(node_count, src, dst)
+
+
+def topological_order(out: Adjacency) -> Int32s | None:
+    """Return the nodes in an order in which all edges lead forward, or None if there is a cycle."""
+    order = sized(topological_sort, len(out.start) + len(out.dst))(out)
+    return order if len(order) == len(out.start) - 1 else None
 
 
 def strong_components(node_count: int, src: NDArray[Any], dst: NDArray[Any]) -> tuple[int, Int32s]:
@@ -80,16 +95,7 @@ def strong_components(node_count: int, src: NDArray[Any], dst: NDArray[Any]) -> 
 
     The components are numbered in reverse topological order, sinks first.
     """
-    jit = jit_functions(node_count + 2 * len(src))
-    by_source = adjacency(node_count, src, jit)
-    component = np.full(node_count, -1, dtype=np.int32)
-    index = np.full(node_count, -1, dtype=np.int32)
-    low, stack, path = (np.empty(node_count + 1, dtype=np.int32) for _ in range(3))
-    cursor = np.empty(node_count, dtype=np.int64)
-    count = jit.components(
-        by_source.start, by_source.order, dst, component, index, low, stack, path, cursor
-    )
-    return int(count), component
+    return sized(components, 3 * (node_count + len(src)))(adjacency(node_count, src, dst))
 
 
 def cyclic_edge_mask(graph: Graph) -> Bools:

@@ -1,7 +1,7 @@
 """JIT functions for dependency graphs; the rules of ``checker.transactions.common_jit`` apply.
 
-They find strongly connected components, decide which edges close a cycle, and walk
-the shortest cycle that an automaton (``classes.CycleClass``) accepts.
+They find strongly connected components, sort nodes topologically, and walk the shortest cycle that
+an automaton (``classes.CycleClass``) accepts.
 
 Example: transactions A and B missed each other's writes, so there are rw edges A -> B and B -> A.
 ``shortest_cycle`` starts with A -> B. The automaton of G2-item lets it follow B -> A, so a G2-item
@@ -10,11 +10,12 @@ cycle is found. The automaton of G-single forbids a second rw edge, so no G-sing
 
 from __future__ import annotations
 
-from typing import Any, Final
+from typing import Final, NamedTuple
+
+import numpy as np
 
 from hearsay.checker.transactions.common_jit import WW, WW_INFERRED
-
-Array = Any
+from hearsay.histories.columns import Bools, Int32s, Int64s, UInt8s
 
 SAME_KEY: Final = 7
 """An extra edge kind in the cycle search: a ww edge on the same key as the cycle's first edge.
@@ -24,155 +25,155 @@ number is a column index in ``CycleClass.table``.
 """
 
 
-def adjacency(src: Array, start: Array, order: Array) -> None:
-    """Build adjacency lists: ``order[start[u] : start[u + 1]]`` are the edges that leave node u.
+class Adjacency(NamedTuple):
+    """Edges grouped by source: those out of node u lead to ``dst[start[u] : start[u + 1]]``."""
 
-    ``start`` must be filled with zeros.
+    start: Int32s
+    dst: Int32s
+
+
+class SearchGraph(NamedTuple):
+    """A graph in which cycles are searched for.
+
+    Attributes:
+        start, by_source: The edges out of node u are ``by_source[start[u] : start[u + 1]]``.
+        src, dst, kind, key: The edges, as in ``Graph``.
+        auxiliary: True for each node that is no transaction, and adds no length to a cycle.
     """
-    nodes = len(start) - 1
-    for e in range(len(src)):
-        start[src[e] + 1] += 1
-    for u in range(nodes):
+
+    start: Int32s
+    by_source: Int32s
+    src: Int64s
+    dst: Int64s
+    kind: Int64s
+    key: Int32s
+    auxiliary: Bools
+
+
+class Pattern(NamedTuple):
+    """An automaton that accepts certain cycles, such as those with one rw edge.
+
+    Attributes:
+        table: An edge of kind c leads from state s to ``table[s, c]``; -1 forbids it. The first
+            edge of a cycle leads to state 0.
+        accepts: 1 for each final state.
+        banned: 1 for each node that a cycle may start from, but not pass through.
+    """
+
+    table: Int64s
+    accepts: UInt8s
+    banned: UInt8s
+
+
+class SearchTree(NamedTuple):
+    """The arrays that many short searches share, with an entry for each *vertex*.
+
+    A vertex is a node with a state of the pattern, packed as ``node * states + state``.
+
+    Attributes:
+        root: The first edge of the last search that reached the vertex, or -1.
+        distance: The number of dependencies that lead to the vertex.
+        parent: The edge and the state that led to it, packed likewise; -1 at the start.
+        frontier, next_frontier: Room for the vertices at the current and the next distance.
+    """
+
+    root: Int64s
+    distance: Int64s
+    parent: Int64s
+    frontier: Int64s
+    next_frontier: Int64s
+
+
+def group_edges(node_count: int, src: Int32s, dst: Int32s) -> Adjacency:
+    """Group edges by their source with a counting sort, which keeps their order."""
+    start = np.full(node_count + 1, 0, np.int32)
+    grouped = dst.copy()
+    for u in src:
+        start[u] += 1
+    for u in range(node_count):
         start[u + 1] += start[u]
+    # Now start[u] is where the edges of u end, so fill each group from its end.
     for e in range(len(src) - 1, -1, -1):
-        u = src[e] + 1
-        start[u] -= 1
-        order[start[u]] = e
-    # Now start[u + 1] is where the edges of u begin, so shift all entries down by one.
-    for u in range(nodes):
-        start[u] = start[u + 1]
-    start[nodes] = len(src)
+        u = src[e]
+        at = start[u] = start[u] - 1
+        grouped[at] = dst[e]
+    return Adjacency(start, grouped)
 
 
-def components(
-    start: Array,
-    order: Array,
-    dst: Array,
-    component: Array,
-    index: Array,
-    low: Array,
-    stack: Array,
-    path: Array,
-    cursor: Array,
-) -> int:
-    """Find strongly connected components (Tarjan 1972, not recursive); return their number.
-
-    ``component`` receives the number of each node's component, in reverse topological order.
-    ``component`` and ``index`` must be filled with -1.
-    """
-    counter = 0
-    found = 0
-    top = 0
-    for root in range(len(start) - 1):
-        if index[root] >= 0:
-            continue
-        depth = 0
-        path[0] = root
-        index[root] = counter
-        low[root] = counter
-        counter += 1
-        stack[top] = root
-        top += 1
-        cursor[root] = start[root]
-        while depth >= 0:
-            u = path[depth]
-            i = cursor[u]
-            if i < start[u + 1]:
-                cursor[u] = i + 1
-                v = dst[order[i]]
-                if index[v] < 0:
-                    index[v] = counter
-                    low[v] = counter
-                    counter += 1
-                    stack[top] = v
-                    top += 1
-                    cursor[v] = start[v]
-                    depth += 1
-                    path[depth] = v
-                elif component[v] < 0 and index[v] < low[u]:
-                    low[u] = index[v]
-                continue
-            depth -= 1
-            if depth >= 0 and low[u] < low[path[depth]]:
-                low[path[depth]] = low[u]
-            if low[u] == index[u]:
-                while True:
-                    top -= 1
-                    v = stack[top]
-                    component[v] = found
-                    if v == u:
-                        break
-                found += 1
-    return found
+def topological_sort(out: Adjacency) -> Int32s:
+    """Return the nodes so that edges lead forward (Kahn 1962), without those behind a cycle."""
+    start, dst = out
+    degree = np.full(len(start) - 1, 0, np.int32)
+    order = np.full(len(start) - 1, -1, np.int32)
+    for v in dst:
+        degree[v] += 1
+    placed = done = 0
+    for u in range(len(degree)):
+        if degree[u] == 0:
+            order[placed] = u
+            placed += 1
+    while done < placed:
+        u = order[done]
+        done += 1
+        for at in range(start[u], start[u + 1]):
+            v = dst[at]
+            degree[v] -= 1
+            if degree[v] == 0:
+                order[placed] = v
+                placed += 1
+    return order[:placed]
 
 
-def mark_closing_edges(
-    src: Array, dst: Array, by_source: Array, candidates: Array, reach: Array, closes: Array
-) -> None:
-    """Mark each edge in ``candidates`` that forms a cycle with a path of ``by_source`` edges.
-
-    Args:
-        src, dst: All edges.
-        by_source: The edges that the path may use, sorted topologically by the strongly connected
-            component in which they start.
-        candidates: The candidates.
-        reach: Scratch space, one 64-bit word per node.
-        closes: Output; set to 1 for each candidate that lies on such a cycle.
-    """
-    for begin in range(0, len(candidates), 62):  # 62 searches share one word, with a bit each.
-        end = min(begin + 62, len(candidates))
-        reach[:] = 0
-        for i in range(begin, end):
-            reach[dst[candidates[i]]] |= 1 << (i - begin)
-        changed = True
-        while changed:
-            changed = False
-            for e in by_source:
-                new = reach[dst[e]] | reach[src[e]]
-                if new != reach[dst[e]]:
-                    reach[dst[e]] = new
-                    changed = True
-        for i in range(begin, end):
-            if reach[src[candidates[i]]] & (1 << (i - begin)):
-                closes[i] = 1
+def components(out: Adjacency) -> tuple[int, Int32s]:
+    """Do the work of ``graph.strong_components`` (Tarjan 1972, without recursion)."""
+    start, dst = out
+    component = np.full(len(start) - 1, -1, np.int32)
+    index = np.full(len(component), -1, np.int32)  # The position of each node on the stack.
+    low, stack, parent = index.copy(), index.copy(), index.copy()
+    cursor = start.copy()
+    found = top = 0
+    for root in range(len(component)):
+        u = root if index[root] < 0 else -1
+        while u >= 0:
+            if index[u] < 0:
+                index[u] = low[u] = top
+                stack[top] = u
+                top += 1
+            for at in range(cursor[u], start[u + 1]):
+                v = dst[at]
+                if index[v] < 0:  # Descend, and look at this edge again afterwards.
+                    cursor[u], parent[v] = at, u
+                    u = v
+                    break
+                if component[v] < 0 and low[v] < low[u]:
+                    low[u] = low[v]
+            else:
+                if low[u] == index[u]:
+                    while component[u] < 0:
+                        top -= 1
+                        component[stack[top]] = found
+                    found += 1
+                u = parent[u]
+    return found, component
 
 
 def shortest_cycle(
-    start: Array,
-    order: Array,
-    edges: Array,
-    auxiliary: Array,
-    banned: Array,
-    first: int,
-    table: Array,
-    accepts: Array,
-    length_max: int,
-    bfs_tree: Array,
-    queues: Array,
-) -> tuple[int, int, int]:
-    """Find a shortest cycle that begins with edge ``first`` and matches a pattern like "one rw".
+    graph: SearchGraph, pattern: Pattern, first: int, length_max: int, tree: SearchTree
+) -> tuple[int, int]:
+    """Search breadth first for a cycle that begins with the edge ``first`` and fits ``pattern``.
 
-    The pattern is an automaton: it starts in state 0, an edge of kind c takes it from state s to
-    ``table[s, c]`` (-1: forbidden), and ``accepts`` marks its final states. The search is breadth
-    first over *positions*: (node, state) pairs, packed as ``node * len(table) + state``. It avoids
-    ``banned`` nodes, and ``auxiliary`` nodes add no length. Node u's outgoing edges are
-    ``order[start[u] : start[u + 1]]``; ``edges`` has the rows source, target, kind and key.
-
-    Return the cycle's last position (-1 if none is within ``length_max``), and the numbers of edges
-    examined and positions reached. ``queues[2]`` receives those positions. ``bfs_tree`` receives
-    each one's distance, and the (edge, state) that led to it, packed likewise (-1 at the start).
+    Return the cycle's last vertex in ``tree``, or -1 if none is within ``length_max``, and the
+    number of edges examined.
     """
-    states = table.shape[0]
-    same_key = table.shape[1] > SAME_KEY
-    distance, parent = bfs_tree[0], bfs_tree[1]
-    frontier, next_frontier, touched = queues[0], queues[1], queues[2]
-    frontier[0] = touched[0] = edges[1, first] * states
-    distance[frontier[0]], parent[frontier[0]] = 1, -1
+    start, by_source, src, dst, kind, key, auxiliary = graph
+    table, accepts, banned = pattern
+    root, distance, parent, frontier, next_frontier = tree
+    states, columns = table.shape
+    vertex = frontier[0] = dst[first] * states
+    root[vertex], distance[vertex], parent[vertex] = first, 1, -1
     work = 0
-    used = 1
-    frontier_size = 1
-    level = 1
-    while frontier_size > 0 and level <= length_max:
+    frontier_size = level = 1
+    while frontier_size > 0:
         next_size = 0
         while frontier_size > 0:
             frontier_size -= 1
@@ -180,34 +181,31 @@ def shortest_cycle(
             if distance[vertex] != level:
                 continue
             u, state = vertex // states, vertex % states
-            if u == edges[0, first] and accepts[state]:
-                return vertex, work, used
-            step = 1 - auxiliary[u]
-            for i in range(start[u], start[u + 1]):
-                e = order[i]
-                work += 1
-                column = edges[2, e]
-                if same_key and (column in (WW, WW_INFERRED)) and edges[3, e] == edges[3, first]:
+            if u == src[first] and accepts[state]:
+                return vertex, work
+            reached = level if auxiliary[u] else level + 1
+            work += int(start[u + 1] - start[u])
+            if reached > length_max:
+                continue
+            for at in range(start[u], start[u + 1]):
+                e = by_source[at]
+                v, column = dst[e], kind[e]
+                if columns > SAME_KEY and column in (WW, WW_INFERRED) and key[e] == key[first]:
                     column = SAME_KEY  # Some patterns single out ww edges on the key of ``first``.
                 after = table[state, column]
-                v = edges[1, e]
-                if after < 0 or (banned[v] and v != edges[0, first]):
+                if after < 0 or (banned[v] and v != src[first]):
                     continue
                 neighbor = v * states + after
-                if distance[neighbor] < 0:
-                    touched[used] = neighbor
-                    used += 1
-                elif distance[neighbor] <= level + step:
+                if root[neighbor] == first and distance[neighbor] <= reached:
                     continue
-                distance[neighbor] = level + step
+                root[neighbor], distance[neighbor] = first, reached
                 parent[neighbor] = e * states + state
-                if step == 0:  # v is at the same distance as u, so visit it in this round.
+                if reached == level:
                     frontier[frontier_size] = neighbor
                     frontier_size += 1
                 else:
                     next_frontier[next_size] = neighbor
                     next_size += 1
         level += 1
-        frontier[:next_size] = next_frontier[:next_size]
-        frontier_size = next_size
-    return -1, work, used
+        frontier, next_frontier, frontier_size = next_frontier, frontier, next_size
+    return -1, work

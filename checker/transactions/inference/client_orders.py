@@ -2,11 +2,21 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import numpy as np
 
+from hearsay.checker.transactions.common_jit import (
+    AUXILIARY,
+    PROCESS,
+    REALTIME,
+    previous_in_session,
+)
 from hearsay.checker.transactions.cycles.graph import Graph
-from hearsay.checker.transactions.inference.base import Inferred, densify, estimate_steps
-from hearsay.checker.transactions.jit_dispatch import jit_functions
+from hearsay.checker.transactions.inference.base import Inferred, densify
+from hearsay.checker.transactions.jit_dispatch import sized
+from hearsay.histories.columns import Int64s
+from hearsay.histories.txn_columns import TxnColumns
 
 
 def with_client_orders(inferred: Inferred) -> Graph:
@@ -16,36 +26,33 @@ def with_client_orders(inferred: Inferred) -> Graph:
     ends exactly when another begins, they are not ordered in real time, but they are still ordered
     if they belong to the same process.
     """
-    columns, graph, committed = inferred.columns, inferred.graph, inferred.committed
-    jit = jit_functions(estimate_steps(columns))
-    txns = graph.txn_count
-    capacity = len(graph.src) + 4 * txns
-    src, dst, key = (np.empty(capacity, dtype=np.int32) for _ in range(3))
-    kind = np.empty(capacity, dtype=np.uint8)
-    edges = len(graph.src)
-    for whole, part in ((src, graph.src), (dst, graph.dst), (kind, graph.kind), (key, graph.key)):
-        whole[:edges] = part
-    both = densify(np.concatenate((columns.process, columns.session)))
-    process, session = np.split(both, 2)
-    latest = np.full(int(both.max(initial=0)) + 1, -1, dtype=np.int64)
-    edges = jit.link_processes(process, session, committed, latest, edges, src, dst, kind, key)
-    edges, nodes = jit.link_realtime(
-        columns.invoked,
-        columns.completed,
-        np.argsort(columns.completed, kind="stable"),
-        committed,
-        graph.node_count,
-        edges,
-        src,
-        dst,
+    columns, graph = inferred.columns, inferred.graph
+    txns = np.flatnonzero(inferred.committed)
+    earlier, later = _process_order(columns, txns)
+    # Direct real-time edges would be too many, so the paths share a chain of auxiliary nodes, which
+    # stand for points in time. If A ends, then B begins and ends, and then C begins, the edges are
+    # A -> t1 -> B -> t2 -> C and t1 -> t2.
+    ended = txns[np.argsort(columns.completed[txns], kind="stable")]
+    next_begun = np.searchsorted(columns.invoked[txns], columns.completed[ended], side="right")
+    ended, next_begun = ended[next_begun < len(txns)], next_begun[next_begun < len(txns)]
+    has_new_point = np.bincount(next_begun, minlength=len(txns)) > 0
+    point_before = graph.node_count - 1 + np.cumsum(has_new_point)
+    has_point, points = point_before >= graph.node_count, point_before[has_new_point]
+    src = [earlier, ended, point_before[has_point], points[:-1]]
+    dst = [later, point_before[next_begun], txns[has_point], points[1:]]
+    kinds = np.array([PROCESS, REALTIME, AUXILIARY, AUXILIARY], dtype=np.uint8)
+    kind = np.repeat(kinds, [len(each) for each in src])
+    return replace(graph, node_count=graph.node_count + len(points)).with_edges(
+        np.concatenate(src, dtype=np.int32),
+        np.concatenate(dst, dtype=np.int32),
         kind,
-        key,
+        np.full(len(kind), -1, dtype=np.int32),
     )
-    return Graph(
-        txn_count=txns,
-        node_count=nodes,
-        src=src[:edges],
-        dst=dst[:edges],
-        kind=kind[:edges],
-        key=key[:edges],
-    )
+
+
+def _process_order(columns: TxnColumns, txns: Int64s) -> tuple[Int64s, Int64s]:
+    """Return the pairs of ``txns`` that follow each other in a session, as two arrays."""
+    both = densify(np.append(columns.process[txns], columns.session[txns]))
+    process, session = both.reshape(2, -1)
+    previous = sized(previous_in_session, len(txns))(process, session, int(both.max(initial=0)) + 1)
+    return txns[previous[previous >= 0]], txns[previous >= 0]

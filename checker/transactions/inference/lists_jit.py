@@ -11,6 +11,10 @@ B (rw).
 
 from __future__ import annotations
 
+from typing import NamedTuple
+
+import numpy as np
+
 from hearsay.checker.transactions.common_jit import (
     ABORTED,
     FUTURE,
@@ -22,370 +26,250 @@ from hearsay.checker.transactions.common_jit import (
     RW,
     WR,
     WW,
-    Array,
+    EdgeList,
+    Marks,
+    Steps,
+    WriteIndex,
+    add_edge,
+    last_seen,
 )
+from hearsay.checker.transactions.jit_dispatch import jit_helper
+from hearsay.histories.columns import Int32s, UInt8s
 from hearsay.histories.txn_columns import FAILED, OK, READ, WRITE
 
 
-def longest_reads(
-    offset: Array, f: Array, key: Array, outcome: Array, seen_offset: Array, longest: Array
-) -> None:
-    """Set ``longest[k]`` to the read that saw the longest list of key k, if k was read."""
-    for t in range(len(offset) - 1):
-        if outcome[t] != OK:
-            continue
-        for m in range(offset[t], offset[t + 1]):
-            if f[m] == READ:
-                best = longest[key[m]]
-                if (
-                    best < 0
-                    or seen_offset[m + 1] - seen_offset[m]
-                    > seen_offset[best + 1] - seen_offset[best]
-                ):
-                    longest[key[m]] = m
+class ListOrder(NamedTuple):
+    """The order of versions that the longest read of each key shows.
+
+    Attributes:
+        longest_read, position, dirty_update: As in ``Inferred``.
+        has_bad_element: 1 for each key whose longest list has an element that nobody wrote, or
+            whose writer failed.
+    """
+
+    longest_read: Int32s
+    position: Int32s
+    dirty_update: Int32s
+    has_bad_element: UInt8s
 
 
-def order_versions(
-    longest: Array,
-    seen_offset: Array,
-    seen: Array,
-    writer: Array,
-    txn_of: Array,
-    outcome: Array,
-    repeated: Array,
-    committed: Array,
-    position: Array,
-    unordered: Array,
-    first_garbage: Array,
-    first_aborted: Array,
-    dirty: Array,
-) -> None:
+class Appends(NamedTuple):
+    """The committed versions in each key's longest list; -1 stands for none.
+
+    Attributes:
+        next_txn: For each version, the next transaction in the list other than its own writer.
+        first_txn, last_txn: For each key, the writers of the first and the last version.
+        last_ok: For each key, the last writer whose outcome is ok.
+    """
+
+    next_txn: Int32s
+    first_txn: Int32s
+    last_txn: Int32s
+    last_ok: Int32s
+
+
+@jit_helper
+def _length(steps: Steps, m: int) -> int:
+    """Return the length of the list that read m saw."""
+    return int(steps.seen_offset[m + 1] - steps.seen_offset[m])
+
+
+@jit_helper
+def _is_prefix(steps: Steps, m: int, longer: int) -> bool:
+    """Return whether the list of the read ``longer`` begins with that of read m."""
+    seen, start, other = steps.seen, steps.seen_offset[m], steps.seen_offset[longer]
+    for i in range(_length(steps, m)):  # noqa: SIM110  Numba cannot compile a generator here.
+        if seen[start + i] != seen[other + i]:
+            return False
+    return True
+
+
+@jit_helper
+def _writing_txn(writes: WriteIndex, version: int) -> int:
+    """Return the transaction that wrote ``version``, or -1."""
+    w = writes.writer[version]
+    return int(writes.txn_of[w]) if w >= 0 else -1
+
+
+def order_versions(steps: Steps, writes: WriteIndex, marks: Marks) -> ListOrder:
     """Order the versions of each key as they appear in the longest list that was read from it.
 
-    A transaction that wrote an element of that list is marked in ``committed``, unless its outcome
-    is failed. If a failed transaction's element is followed by a committed one, the failed element
-    is stored in ``dirty[k]`` for its key k.
+    A transaction that wrote an element of that list is marked as committed, unless it failed.
     """
-    for k in range(len(longest)):
+    longest = np.full(steps.key_count, -1, np.int32)
+    position = np.full(steps.version_count, -1, np.int32)
+    dirty_update = np.full(steps.key_count, -1, np.int32)
+    has_bad_element = np.zeros(steps.key_count, np.uint8)
+    for m in steps.reads:
+        best = longest[steps.key[m]]
+        if best < 0 or _length(steps, m) > _length(steps, best):
+            longest[steps.key[m]] = m
+    for k in range(steps.key_count):
         m = longest[k]
         if m < 0:
             continue
-        start = seen_offset[m]
         aborted = -1
-        for i in range(seen_offset[m + 1] - start):
-            version = seen[start + i]
-            if position[version] >= 0 or repeated[version]:
-                unordered[k] = 1
+        for i in range(_length(steps, m)):
+            version = steps.seen[steps.seen_offset[m] + i]
+            if position[version] >= 0 or writes.repeated[version]:
+                marks.unordered[k] = 1
                 continue
             position[version] = i
-            w = writer[version]
-            if w < 0:
-                if first_garbage[k] < 0:
-                    first_garbage[k] = i
-            elif outcome[txn_of[w]] == FAILED:
+            t = _writing_txn(writes, version)
+            if t < 0:
+                has_bad_element[k] = 1
+            elif steps.outcome[t] == FAILED:
+                has_bad_element[k] = 1
                 aborted = version
-                if first_aborted[k] < 0:
-                    first_aborted[k] = i
             else:
-                committed[txn_of[w]] = 1
-                if aborted >= 0 and dirty[k] < 0:
-                    dirty[k] = aborted
+                marks.committed[t] = 1
+                if dirty_update[k] < 0:
+                    dirty_update[k] = aborted
+    return ListOrder(longest, position, dirty_update, has_bad_element)
 
 
-def compare_lists(
-    offset: Array,
-    f: Array,
-    key: Array,
-    seen_offset: Array,
-    seen: Array,
-    outcome: Array,
-    txn_of: Array,
-    writer: Array,
-    repeated: Array,
-    longest: Array,
-    first_garbage: Array,
-    first_aborted: Array,
-    committed: Array,
-    unordered: Array,
-    problem: Array,
-) -> None:
-    """Mark reads that are not a prefix of their key's longest read, and reads of bad elements.
-
-    An element is bad if nobody wrote it, or if its writer failed.
-    """
-    for t in range(len(offset) - 1):
-        if outcome[t] != OK:
+def compare_lists(steps: Steps, writes: WriteIndex, order: ListOrder, marks: Marks) -> None:
+    """Mark reads that are not a prefix of their key's longest read, and reads of bad elements."""
+    problems = marks.problem_flags
+    for m in steps.reads:
+        k = steps.key[m]
+        if not _is_prefix(steps, m, order.longest_read[k]):
+            problems[m] |= INCOMPATIBLE
+            marks.unordered[k] = 1
+        elif not order.has_bad_element[k]:
             continue
-        for m in range(offset[t], offset[t + 1]):
-            if f[m] != READ:
-                continue
-            k = key[m]
-            start = seen_offset[m]
-            length = seen_offset[m + 1] - start
-            reference = seen_offset[longest[k]]
-            flags = 0
-            for i in range(length):
-                if seen[start + i] != seen[reference + i]:
-                    flags = INCOMPATIBLE
-                    unordered[k] = 1
-                    break
-            if flags == 0:
-                if first_garbage[k] >= 0 and length > first_garbage[k]:
-                    flags |= GARBAGE
-                if first_aborted[k] >= 0 and length > first_aborted[k]:
-                    flags |= ABORTED
-                problem[m] = flags
-                continue
-            for i in range(length):
-                w = writer[seen[start + i]]
-                if w < 0:
-                    flags |= GARBAGE
-                elif outcome[txn_of[w]] == FAILED:
-                    flags |= ABORTED
-                elif not repeated[seen[start + i]]:
-                    committed[txn_of[w]] = 1
-            problem[m] = flags
+        for at in range(steps.seen_offset[m], steps.seen_offset[m + 1]):
+            t = _writing_txn(writes, steps.seen[at])
+            if t < 0:
+                problems[m] |= GARBAGE
+            elif steps.outcome[t] == FAILED:
+                problems[m] |= ABORTED
+            elif not writes.repeated[steps.seen[at]]:
+                marks.committed[t] = 1
 
 
-def check_list_reads(
-    offset: Array,
-    f: Array,
-    key: Array,
-    argument: Array,
-    seen_offset: Array,
-    seen: Array,
-    outcome: Array,
-    txn_of: Array,
-    writer: Array,
-    final: Array,
-    repeated: Array,
-    position: Array,
-    external: Array,
-    problem: Array,
-) -> None:
-    """Check each read of a list against what its own transaction did to the key.
+def check_list_reads(steps: Steps, writes: WriteIndex, order: ListOrder, marks: Marks) -> None:
+    """Check each read of a list against its own transaction, and mark the external reads.
 
     A read must end with the transaction's own earlier appends.  If the transaction has read the key
-    before, the new read must equal the previous one plus the appends made in between. ``external``
-    marks the reads whose transaction had not yet appended to the key.
+    before, the new read must equal the previous one plus the appends made in between.
     """
-    for t in range(len(offset) - 1):
-        if outcome[t] != OK:
-            continue
-        for m in range(offset[t], offset[t + 1]):
-            if f[m] != READ:
+    key, argument, seen = steps.key, steps.argument, steps.seen
+    external, problems = marks.external, marks.problem_flags
+    for m in steps.reads:
+        t, start = writes.txn_of[m], steps.seen_offset[m]
+        left = length = _length(steps, m)
+        external[m] = 1
+        for earlier in range(m - 1, steps.offset[t] - 1, -1):
+            if key[earlier] != key[m]:
                 continue
-            k = key[m]
-            start = seen_offset[m]
-            left = seen_offset[m + 1] - start
-            flags = 0
-            own = False
-            read = False
-            for b in range(m - 1, offset[t] - 1, -1):
-                if key[b] != k:
-                    continue
-                if f[b] == WRITE:
-                    own = True
-                    if read:
-                        break
-                    if left <= 0 or seen[start + left - 1] != argument[b]:
-                        flags |= INTERNAL
-                    left -= 1
-                elif not read:
-                    read = True
-                    if seen_offset[b + 1] - seen_offset[b] != left:
-                        flags |= INTERNAL
-                    else:
-                        for i in range(left):
-                            if seen[start + i] != seen[seen_offset[b] + i]:
-                                flags |= INTERNAL
-                                break
-            length = seen_offset[m + 1] - start
-            if not own:
-                external[m] = 1
-            if length > 0 and not repeated[seen[start + length - 1]]:
-                w = writer[seen[start + length - 1]]
-                if w >= 0 and final[w] == 0 and txn_of[w] != t:
-                    flags |= INTERMEDIATE
-            for later in range(m + 1, offset[t + 1]):
-                if key[later] == k and f[later] == WRITE and not repeated[argument[later]]:
-                    at = position[argument[later]]
-                    if at >= 0 and at < length and seen[start + at] == argument[later]:
-                        flags |= FUTURE
-            problem[m] |= flags
+            external[m] &= external[earlier]  # A write is never marked as external.
+            if steps.f[earlier] == READ:
+                if _length(steps, earlier) != left or not _is_prefix(steps, earlier, m):
+                    problems[m] |= INTERNAL
+                break
+            left -= 1
+            if left < 0 or seen[start + left] != argument[earlier]:
+                problems[m] |= INTERNAL
+        version = last_seen(steps, m)
+        if version >= 0 and not writes.repeated[version]:
+            w = writes.writer[version]
+            if w >= 0 and not writes.final[w] and writes.txn_of[w] != t:
+                problems[m] |= INTERMEDIATE
+        for later in range(m + 1, steps.offset[t + 1]):
+            own = argument[later]
+            if key[later] == key[m] and steps.f[later] == WRITE and not writes.repeated[own]:
+                at = order.position[own]
+                if 0 <= at < length and seen[start + at] == own:
+                    problems[m] |= FUTURE
 
 
-def check_append_order(
-    offset: Array,
-    f: Array,
-    key: Array,
-    argument: Array,
-    seen_offset: Array,
-    seen: Array,
-    txn_of: Array,
-    writer: Array,
-    repeated: Array,
-    committed: Array,
-    longest: Array,
-    last_read: Array,
-    problem: Array,
-) -> None:
+def check_append_order(steps: Steps, writes: WriteIndex, order: ListOrder, marks: Marks) -> None:
     """Mark reads that show an append, but not its transaction's previous one before it.
 
-    A prefix of a key's longest read is skipped. ``last_read`` is scratch space for each version.
+    A prefix of a key's longest read is skipped.
     """
-    for m in range(len(f)):
-        if m != longest[key[m]] and not problem[m] & INCOMPATIBLE:
+    key, problems = steps.key, marks.problem_flags
+    last_read = np.full(steps.version_count, -1, np.int32)
+    for m in steps.reads:
+        if m != order.longest_read[key[m]] and not problems[m] & INCOMPATIBLE:
             continue
-        for at in range(seen_offset[m], seen_offset[m + 1]):
-            last_read[seen[at]] = m
-            w = writer[seen[at]]
-            if w < 0 or repeated[seen[at]] or not committed[txn_of[w]]:
+        for at in range(steps.seen_offset[m], steps.seen_offset[m + 1]):
+            version = steps.seen[at]
+            last_read[version] = m
+            t = _writing_txn(writes, version)
+            if t < 0 or writes.repeated[version] or not marks.committed[t]:
                 continue
-            for b in range(w - 1, offset[txn_of[w]] - 1, -1):
-                if f[b] == WRITE and key[b] == key[m]:
-                    if last_read[argument[b]] != m:
-                        problem[m] |= MISORDERED
+            for earlier in range(writes.writer[version] - 1, steps.offset[t] - 1, -1):
+                if steps.f[earlier] == WRITE and key[earlier] == key[m]:
+                    if last_read[steps.argument[earlier]] != m:
+                        problems[m] |= MISORDERED
                     break
 
 
-def link_lists(
-    longest: Array,
-    seen_offset: Array,
-    seen: Array,
-    writer: Array,
-    txn_of: Array,
-    outcome: Array,
-    committed: Array,
-    unordered: Array,
-    after: Array,
-    first: Array,
-    last_txn: Array,
-    last_ok: Array,
-    src: Array,
-    dst: Array,
-    kind: Array,
-    edge_key: Array,
-) -> int:
-    """Add ww edges between the writers of consecutive versions; return how many.
+def link_appends(
+    steps: Steps, writes: WriteIndex, order: ListOrder, marks: Marks, edges: EdgeList
+) -> Appends:
+    """Add ww edges between the writers of consecutive versions.
 
     A further edge leads past writers of unknown outcome, as it holds even if they aborted.
-
-    Four more arrays are filled. ``after[v]`` is the first committed version after v that has a
-    different writer. ``first[k]`` is the first committed version of key k. ``last_txn[k]`` is the
-    transaction that wrote the key's last committed version, and ``last_ok[k]`` the last such writer
-    whose outcome is ok.
     """
-    edges = 0
-    for k in range(len(longest)):
-        m = longest[k]
-        if m < 0 or unordered[k]:
+    appends = Appends(
+        next_txn=np.full(steps.version_count, -1, np.int32),
+        first_txn=np.full(steps.key_count, -1, np.int32),
+        last_txn=np.full(steps.key_count, -1, np.int32),
+        last_ok=np.full(steps.key_count, -1, np.int32),
+    )
+    for k, m in enumerate(order.longest_read):
+        if m < 0 or marks.unordered[k]:
             continue
-        # Go backward from the last version, tracking the next committed version, its transaction,
-        # and the next committed version that this transaction did not write.
-        next_version = -1
-        next_txn = -1
-        next_other = -1
-        next_ok = -1
-        for at in range(seen_offset[m + 1] - 1, seen_offset[m] - 1, -1):
-            version = seen[at]
-            w = writer[version]
-            t = txn_of[w] if w >= 0 and committed[txn_of[w]] else -1
-            after[version] = next_other if next_txn == t else next_version
-            if t < 0:
+        # Go backward from the last version, tracking the next committed writer, the next one other
+        # than that, and the next one whose outcome is ok.
+        next_txn = next_other = next_ok = -1
+        for at in range(steps.seen_offset[m + 1] - 1, steps.seen_offset[m] - 1, -1):
+            t = _writing_txn(writes, steps.seen[at])
+            appends.next_txn[steps.seen[at]] = next_other if next_txn == t else next_txn
+            if t < 0 or t == next_txn or not marks.committed[t]:
                 continue
-            if last_txn[k] < 0:
-                last_txn[k] = t
-            if outcome[t] == OK:
+            if steps.outcome[t] == OK:
                 if next_ok < 0:
-                    last_ok[k] = t
+                    appends.last_ok[k] = t
                 elif next_ok not in (t, next_txn):
-                    src[edges] = t
-                    dst[edges] = next_ok
-                    kind[edges] = WW
-                    edge_key[edges] = k
-                    edges += 1
+                    add_edge(edges, t, next_ok, WW, k)
                 next_ok = t
-            if t != next_txn:
-                if next_txn >= 0:
-                    src[edges] = t
-                    dst[edges] = next_txn
-                    kind[edges] = WW
-                    edge_key[edges] = k
-                    edges += 1
-                next_other = next_version
-            next_version = version
-            next_txn = t
-        first[k] = next_version
-    return edges
+            if next_txn < 0:
+                appends.last_txn[k] = t
+            else:
+                add_edge(edges, t, next_txn, WW, k)
+            next_txn, next_other = t, next_txn
+        appends.first_txn[k] = next_txn
+    return appends
 
 
 def link_list_reads(
-    offset: Array,
-    f: Array,
-    key: Array,
-    seen_offset: Array,
-    seen: Array,
-    outcome: Array,
-    txn_of: Array,
-    writer: Array,
-    repeated: Array,
-    external: Array,
-    committed: Array,
-    unordered: Array,
-    after: Array,
-    first: Array,
-    edges: int,
-    src: Array,
-    dst: Array,
-    kind: Array,
-    edge_key: Array,
-    source_slot: Array,
-    source_txn: Array,
-) -> tuple[int, int]:
-    """Add the wr and rw edges of reads of lists; return (total edges, reads saved for later).
+    steps: Steps, writes: WriteIndex, appends: Appends, marks: Marks, edges: EdgeList
+) -> UInt8s:
+    """Add the wr and rw edges of reads; return 1 for each external read that saw all ``appends``.
 
     If a key's longest read is [1 2], a read of [1] follows the append of 1 (wr) and precedes that
-    of 2 (rw). A read of all of [1 2] precedes every append that nobody saw. Such a read is saved in
-    ``source_slot`` (its key) and ``source_txn``, and ``link_fan_outs`` adds its rw edges later.
+    of 2 (rw). A read of all of [1 2] precedes every append that nobody saw; the caller adds those
+    edges.
     """
-    sources = 0
-    for t in range(len(offset) - 1):
-        if outcome[t] != OK:
-            continue
-        for m in range(offset[t], offset[t + 1]):
-            if f[m] != READ:
-                continue
-            k = key[m]
-            last = seen_offset[m + 1] - 1
-            if external[m] == 0:
-                while (
-                    last >= seen_offset[m]
-                    and writer[seen[last]] >= 0
-                    and txn_of[writer[seen[last]]] == t
-                ):
-                    last -= 1
-            following = first[k]
-            if last >= seen_offset[m]:
-                version = seen[last]
-                following = after[version]
-                w = -1 if repeated[version] else writer[version]
-                if w >= 0 and committed[txn_of[w]] and txn_of[w] != t:
-                    src[edges] = txn_of[w]
-                    dst[edges] = t
-                    kind[edges] = WR
-                    edge_key[edges] = k
-                    edges += 1
-            if external[m] == 0 or unordered[k]:
-                continue
-            if following < 0:
-                source_slot[sources] = k
-                source_txn[sources] = t
-                sources += 1
-            elif txn_of[writer[following]] != t:
-                src[edges] = t
-                dst[edges] = txn_of[writer[following]]
-                kind[edges] = RW
-                edge_key[edges] = k
-                edges += 1
-    return edges, sources
+    seen, external = steps.seen, marks.external
+    saw_all = np.zeros(len(external), np.uint8)
+    for m in steps.reads:
+        t, k = writes.txn_of[m], steps.key[m]
+        start, last = steps.seen_offset[m], steps.seen_offset[m + 1] - 1
+        while not external[m] and last >= start and _writing_txn(writes, seen[last]) == t:
+            last -= 1
+        if last >= start and not writes.repeated[seen[last]]:
+            source = _writing_txn(writes, seen[last])
+            if source >= 0 and source != t and marks.committed[source]:
+                add_edge(edges, source, t, WR, k)
+        if external[m] and not marks.unordered[k]:
+            missed = appends.next_txn[seen[last]] if last >= start else appends.first_txn[k]
+            if missed < 0:
+                saw_all[m] = 1
+            elif missed != t:
+                add_edge(edges, t, missed, RW, k)
+    return saw_all

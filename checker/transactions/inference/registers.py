@@ -15,23 +15,34 @@ from typing import Final
 
 import numpy as np
 
-from hearsay.checker.transactions.common_jit import RW, WW, WW_INFERRED
-from hearsay.checker.transactions.cycles.graph import Bools, strong_components
-from hearsay.checker.transactions.inference.base import (
-    Edges,
+from hearsay.checker.transactions.common_jit import (
+    RW,
+    WW,
+    WW_INFERRED,
     FanOuts,
-    Inferred,
-    WriteIndex,
-    committed_mask,
-    distinct,
-    estimate_steps,
-    find_lost_updates,
     index_writes,
-    link_fan_outs,
+    lost_updates,
 )
-from hearsay.checker.transactions.jit_dispatch import jit_functions
+from hearsay.checker.transactions.cycles.graph import Bools, Graph, strong_components
+from hearsay.checker.transactions.inference.base import (
+    Inferred,
+    distinct,
+    distinct_pairs,
+    graph_of,
+    initial_marks,
+    new_edges,
+    offsets,
+    steps_of,
+    weaken_unacknowledged,
+    with_fan_outs,
+)
+from hearsay.checker.transactions.inference.registers_jit import (
+    check_register_reads,
+    link_register_reads,
+)
+from hearsay.checker.transactions.jit_dispatch import sized
 from hearsay.checker.transactions.options import KeyAssumptions
-from hearsay.histories.columns import Int32s, Int64s, UInt8s
+from hearsay.histories.columns import Int32s, Int64s
 from hearsay.histories.op import FOREVER
 from hearsay.histories.txn_columns import OK, READ, WRITE, TxnColumns
 
@@ -56,92 +67,46 @@ def infer_from_registers(columns: TxnColumns, options: KeyAssumptions | None = N
     Cost: O(n log n) in the size of the history, times the concurrency if keys are assumed to be
     sequential or linearizable.
     """
-    jit = jit_functions(estimate_steps(columns))
-    writes = index_writes(columns)
+    steps = steps_of(columns)
+    writes = sized(index_writes, steps.work)(steps)
     # A write of the initial value cannot be distinguished from the state before all writes.
     writes.repeated[columns.reset[columns.reset >= 0]] = 1
-    external, problem = (np.zeros(len(columns.f), dtype=np.uint8) for _ in range(2))
-    committed = committed_mask(columns)
-    jit.check_register_reads(
-        columns.offset,
-        columns.f,
-        columns.key,
-        columns.argument,
-        columns.seen_offset,
-        columns.seen,
-        columns.outcome,
-        writes.txn_of,
-        writes.writer,
-        writes.final,
-        writes.repeated,
-        committed,
-        external,
-        problem,
-    )
-    keys, versions, txns = len(columns.keys), len(columns.values), len(columns.index)
-    edges = Edges(int(np.count_nonzero(columns.f == READ)), txns)
-    readers, replaced = _link_reads(columns, writes, external, edges)
+    marks = initial_marks(steps)
+    sized(check_register_reads, steps.work)(steps, writes, marks)
+    edges = new_edges(len(steps.reads))
+    slot, later = sized(link_register_reads, steps.work)(steps, writes, marks.external, edges)
     inferred = Inferred(
         columns=columns,
         writes=writes,
-        longest_read=np.full(keys, -1, dtype=np.int32),
-        position=np.full(versions, -1, dtype=np.int32),
-        committed=committed,
-        external=external,
-        problem_flags=problem,
-        unordered=np.zeros(keys, dtype=np.uint8),
-        dirty_update=np.full(keys, -1, dtype=np.int32),
-        lost_updates=find_lost_updates(columns, writes, external),
+        longest_read=np.full(steps.key_count, -1, dtype=np.int32),
+        position=np.full(steps.version_count, -1, dtype=np.int32),
+        committed=marks.committed,
+        external=marks.external,
+        problem_flags=marks.problem_flags,
+        unordered=marks.unordered,
+        dirty_update=np.full(steps.key_count, -1, dtype=np.int32),
+        lost_updates=sized(lost_updates, steps.work)(steps, writes, marks.external),
         cyclic_keys=(),
-        graph=edges.graph(columns),
+        graph=graph_of(edges, len(columns.index)),
     )
-    return _add_version_order_edges(inferred, edges, readers, replaced, options or KeyAssumptions())
-
-
-def _link_reads(
-    columns: TxnColumns, writes: WriteIndex, external: UInt8s, edges: Edges
-) -> tuple[tuple[Int32s, Int32s], _VersionPairs]:
-    """Add wr edges to ``edges``; return who read each version, and which versions replaced it.
-
-    The first result has pairs (version, transaction that read it) as two arrays. The second has
-    pairs (old, new) of versions, where one transaction read the old one and then wrote the new one.
-    A key's initial state counts as a version, numbered as in ``_VersionPairs``.
-    """
-    reads = int(np.count_nonzero(columns.f == READ))
-    source_slot, source_txn, target_slot, target_version = (
-        np.empty(reads, dtype=np.int32) for _ in range(4)
-    )
-    edges.count, sources, targets = jit_functions(estimate_steps(columns)).link_register_reads(
-        columns.offset,
-        columns.f,
-        columns.key,
-        columns.argument,
-        columns.seen_offset,
-        columns.seen,
-        columns.outcome,
-        writes.txn_of,
-        writes.writer,
-        external,
-        writes.repeated,
-        len(columns.values),
-        *edges.arrays,
-        source_slot,
-        source_txn,
-        target_slot,
-        target_version,
-    )
-    readers = source_slot[:sources], source_txn[:sources]
-    return readers, _VersionPairs(target_slot[:targets], target_version[:targets])
+    is_external = (slot >= 0) & (marks.external[steps.reads] == 1)
+    readers = slot[is_external], writes.txn_of[steps.reads[is_external]]
+    is_replaced = (later >= 0) & (later != slot)
+    replaced = _VersionPairs(slot[is_replaced], later[is_replaced])
+    return _add_version_order_edges(inferred, readers, replaced, options or KeyAssumptions())
 
 
 def _add_version_order_edges(
     inferred: Inferred,
-    edges: Edges,
     readers: tuple[Int32s, Int32s],
     replaced: _VersionPairs,
     options: KeyAssumptions,
 ) -> Inferred:
-    """Add to ``inferred`` the ww and rw edges that follow from the order of each key's writes."""
+    """Add to ``inferred`` the ww and rw edges that follow from the order of each key's writes.
+
+    ``readers`` has pairs (slot, transaction that read it) as two arrays. ``replaced`` has the pairs
+    of versions where one transaction read the earlier one and then wrote the later one.
+    """
     columns, writes = inferred.columns, inferred.writes
     versions, keys = len(columns.values), len(columns.keys)
     inferred = replace(inferred, final_reader=_final_readers(inferred, options))
@@ -159,29 +124,27 @@ def _add_version_order_edges(
     first = _without_predecessor(inferred, later)
     slots = np.concatenate([slots, versions + columns.version_key[first]])
     later = np.concatenate([later, first])
-    target_slot, target_txn = _unique_pairs(slots, writes.txn_of[writes.writer[later]])
+    target_slot, target_txn = distinct_pairs(slots, writes.txn_of[writes.writer[later]])
     written = distinct(target_slot[target_slot < versions])
     written = written[_certainly_written(inferred, written)]
     fan_outs = FanOuts(
-        source_slot=np.concatenate([readers[0], written]).astype(np.int32),
+        source_group=np.concatenate([readers[0], written]).astype(np.int32),
         source_txn=np.concatenate([readers[1], writes.txn_of[writes.writer[written]]]),
         source_kind=np.repeat(
             np.array([RW, WW_INFERRED], np.uint8), [len(readers[0]), len(written)]
         ),
-        target_slot=target_slot,
+        target_offset=offsets(target_slot, versions + keys),
         target_txn=target_txn,
-        slot_key=np.concatenate([columns.version_key, np.arange(keys, dtype=np.int32)]),
+        key=np.concatenate([columns.version_key, np.arange(keys, dtype=np.int32)]),
     )
-    link_fan_outs(edges, fan_outs, jit_functions(estimate_steps(columns)))
-    _link_assumed(inferred, edges, _interleaved_pairs(inferred, slots, later), _NO_KEYS)
-    _link_assumed(inferred, edges, assumed, cyclic)
+    graph = with_fan_outs(inferred.graph, fan_outs)
+    graph = _with_assumed(inferred, graph, _interleaved_pairs(inferred, slots, later), _NO_KEYS)
+    graph = _with_assumed(inferred, graph, assumed, cyclic)
     # A key that is cyclic even without assumptions is reported as a cycle of transactions.
     if len(cyclic):
         cyclic = cyclic[~np.isin(cyclic, _cyclic_keys(columns, replaced.earlier, replaced.later))]
     return replace(
-        inferred,
-        cyclic_keys=tuple(map(int, cyclic)),
-        graph=edges.graph(columns),
+        inferred, cyclic_keys=tuple(map(int, cyclic)), graph=weaken_unacknowledged(graph, columns)
     )
 
 
@@ -221,11 +184,6 @@ def _without_predecessor(inferred: Inferred, later: Int32s) -> Int32s:
     usable = ~known[version] & (writes.repeated[version] == 0) & (writes.writer[version] == final)
     first: Int32s = version[usable].astype(np.int32)
     return first
-
-
-def _unique_pairs(slot: Int32s, txn: Int32s) -> tuple[Int32s, Int32s]:
-    packed = distinct(slot.astype(np.int64) << 32 | txn)
-    return (packed >> 32).astype(np.int32), (packed & 0xFFFFFFFF).astype(np.int32)
 
 
 def _cyclic_keys(columns: TxnColumns, slots: Int32s, later: Int32s) -> Int32s:
@@ -417,7 +375,9 @@ def _interleaved_pairs(inferred: Inferred, slots: Int32s, later: Int32s) -> _Ver
     return _VersionPairs(slots[both].astype(np.int32), later[both].astype(np.int32))
 
 
-def _link_assumed(inferred: Inferred, edges: Edges, assumed: _VersionPairs, cyclic: Int32s) -> None:
+def _with_assumed(
+    inferred: Inferred, graph: Graph, assumed: _VersionPairs, cyclic: Int32s
+) -> Graph:
     """Add a ww edge for each pair (earlier, later) of versions whose order is only assumed.
 
     The edge leads from the earlier version's writer to the later one's. ``cyclic`` lists the keys
@@ -432,9 +392,5 @@ def _link_assumed(inferred: Inferred, edges: Edges, assumed: _VersionPairs, cycl
     src: Int32s = writes.txn_of[writes.writer[slot]]
     dst: Int32s = writes.txn_of[writes.writer[later]]
     usable = src != dst
-    count = int(np.count_nonzero(usable))
-    edges.reserve(count)
-    span = slice(edges.count, edges.count + count)
-    edges.src[span], edges.dst[span] = src[usable], dst[usable]
-    edges.kind[span], edges.key[span] = WW, columns.version_key[slot[usable]]
-    edges.count += count
+    key = columns.version_key[slot[usable]]
+    return graph.with_edges(src[usable], dst[usable], np.full(len(key), WW, dtype=np.uint8), key)

@@ -10,6 +10,10 @@ before C (wr). C missed the 2, so it comes before B (rw).
 
 from __future__ import annotations
 
+from typing import NamedTuple
+
+import numpy as np
+
 from hearsay.checker.transactions.common_jit import (
     ABORTED,
     FUTURE,
@@ -17,141 +21,83 @@ from hearsay.checker.transactions.common_jit import (
     INTERMEDIATE,
     INTERNAL,
     WR,
-    Array,
+    EdgeList,
+    Marks,
+    Steps,
+    WriteIndex,
+    add_edge,
+    last_seen,
 )
-from hearsay.histories.txn_columns import FAILED, OK, READ, WRITE
+from hearsay.histories.columns import Int32s, UInt8s
+from hearsay.histories.txn_columns import FAILED, READ, WRITE
 
 
-def check_register_reads(
-    offset: Array,
-    f: Array,
-    key: Array,
-    argument: Array,
-    seen_offset: Array,
-    seen: Array,
-    outcome: Array,
-    txn_of: Array,
-    writer: Array,
-    final: Array,
-    repeated: Array,
-    committed: Array,
-    external: Array,
-    problem: Array,
-) -> None:
-    """Find the reads of registers that no order of the transactions could explain.
+class RegisterReads(NamedTuple):
+    """The versions around each of ``Steps.reads``.
 
-    ``problem`` receives what is wrong with each read, as bits such as ``GARBAGE``. ``external``
-    marks the reads of keys that the reader had not yet written. ``committed`` marks each writer
-    whose value another transaction read, unless the writer's outcome is failed.
+    Attributes:
+        slot: The slot that the read saw, or -1 if that version was written more than once.
+        replaced_by: The version with which the reader then overwrote that slot, or -1.
     """
-    for t in range(len(offset) - 1):
-        if outcome[t] != OK:
+
+    slot: Int32s
+    replaced_by: Int32s
+
+
+def check_register_reads(steps: Steps, writes: WriteIndex, marks: Marks) -> None:
+    """Mark the external reads, and those that no order of the transactions could explain.
+
+    A writer whose value another transaction read is marked as committed, unless it failed.
+    """
+    key, txn_of = steps.key, writes.txn_of
+    external, problems = marks.external, marks.problem_flags
+    for m in steps.reads:
+        t, version = txn_of[m], last_seen(steps, m)
+        external[m] = 1
+        for earlier in range(m - 1, steps.offset[t] - 1, -1):
+            if key[earlier] == key[m]:
+                external[m] = external[earlier]  # A write is never marked as external.
+                is_read = steps.f[earlier] == READ
+                if version != (last_seen(steps, earlier) if is_read else steps.argument[earlier]):
+                    problems[m] |= INTERNAL
+                break
+        if version < 0 or writes.repeated[version]:
             continue
-        for m in range(offset[t], offset[t + 1]):
-            if f[m] != READ:
-                continue
-            version = -1
-            if seen_offset[m + 1] > seen_offset[m]:
-                version = seen[seen_offset[m]]
-            flags = 0
-            own = False
-            nearest = True
-            for b in range(m - 1, offset[t] - 1, -1):
-                if key[b] != key[m]:
-                    continue
-                held = argument[b]
-                if f[b] == READ and seen_offset[b + 1] > seen_offset[b]:
-                    held = seen[seen_offset[b]]
-                if nearest and held != version:
-                    flags |= INTERNAL
-                nearest = False
-                if f[b] == WRITE:
-                    own = True
-                    break
-            if not own:
-                external[m] = 1
-            if version >= 0 and not repeated[version]:
-                w = writer[version]
-                if w < 0:
-                    flags |= GARBAGE
-                elif txn_of[w] == t:
-                    if w > m:
-                        flags |= FUTURE
-                elif outcome[txn_of[w]] == FAILED:
-                    flags |= ABORTED
-                else:
-                    committed[txn_of[w]] = 1
-                    if final[w] == 0:
-                        flags |= INTERMEDIATE
-            problem[m] = flags
+        w = writes.writer[version]
+        if w < 0:
+            problems[m] |= GARBAGE
+        elif txn_of[w] == t:
+            if w > m:
+                problems[m] |= FUTURE
+        elif steps.outcome[txn_of[w]] == FAILED:
+            problems[m] |= ABORTED
+        else:
+            marks.committed[txn_of[w]] = 1
+            if not writes.final[w]:
+                problems[m] |= INTERMEDIATE
 
 
 def link_register_reads(
-    offset: Array,
-    f: Array,
-    key: Array,
-    argument: Array,
-    seen_offset: Array,
-    seen: Array,
-    outcome: Array,
-    txn_of: Array,
-    writer: Array,
-    external: Array,
-    repeated: Array,
-    versions: int,
-    src: Array,
-    dst: Array,
-    kind: Array,
-    edge_key: Array,
-    source_slot: Array,
-    source_txn: Array,
-    target_slot: Array,
-    target_version: Array,
-) -> tuple[int, int, int]:
-    """Add wr edges, and record who read each version and which versions replaced it.
-
-    If transaction T first reads version 3 of a key and then writes version 5, the ``source_*``
-    arrays get (3, T) and the ``target_*`` arrays get (3, 5). The initial state of key k counts as
-    version ``versions + k``. Return three counts: edges, source pairs and target pairs.
-    """
-    edges = 0
-    sources = 0
-    targets = 0
-    for t in range(len(offset) - 1):
-        if outcome[t] != OK:
+    steps: Steps, writes: WriteIndex, external: UInt8s, edges: EdgeList
+) -> RegisterReads:
+    """Add the wr edges, and return what each read saw and what replaced that."""
+    key, txn_of = steps.key, writes.txn_of
+    slot = np.full(len(steps.reads), -1, np.int32)
+    replaced_by = np.full(len(steps.reads), -1, np.int32)
+    for i, m in enumerate(steps.reads):
+        t, version = txn_of[m], last_seen(steps, m)
+        if version >= 0 and writes.repeated[version]:
             continue
-        for m in range(offset[t], offset[t + 1]):
-            if f[m] != READ:
-                continue
-            slot = versions + key[m]
-            from_other_txn = False
-            if seen_offset[m + 1] > seen_offset[m]:
-                slot = seen[seen_offset[m]]
-                if repeated[slot]:
-                    continue
-                w = writer[slot]
-                from_other_txn = w >= 0 and outcome[txn_of[w]] != FAILED and txn_of[w] != t
-                if from_other_txn:
-                    src[edges] = txn_of[w]
-                    dst[edges] = t
-                    kind[edges] = WR
-                    edge_key[edges] = key[m]
-                    edges += 1
-            if external[m]:
-                source_slot[sources] = slot
-                source_txn[sources] = t
-                sources += 1
-            elif not from_other_txn:
-                continue
-            replaced = -1
-            for later in range(m + 1, offset[t + 1]):
-                if key[later] == key[m]:
-                    if f[later] == WRITE:
-                        replaced = argument[later]
-                    elif replaced < 0:  # Any later write is paired with this later read instead.
-                        break
-            if replaced >= 0 and replaced != slot:
-                target_slot[targets] = slot
-                target_version[targets] = replaced
-                targets += 1
-    return edges, sources, targets
+        slot[i] = version if version >= 0 else steps.version_count + key[m]
+        w = writes.writer[version] if version >= 0 else -1
+        if w >= 0 and steps.outcome[txn_of[w]] != FAILED and txn_of[w] != t:
+            add_edge(edges, txn_of[w], t, WR, key[m])
+        elif not external[m]:
+            continue
+        for later in range(m + 1, steps.offset[t + 1]):
+            if key[later] == key[m]:
+                if steps.f[later] == WRITE:
+                    replaced_by[i] = steps.argument[later]
+                elif replaced_by[i] < 0:  # Any later write is paired with this later read instead.
+                    break
+    return RegisterReads(slot, replaced_by)

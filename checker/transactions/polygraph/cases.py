@@ -13,7 +13,7 @@ from __future__ import annotations
 
 from bisect import bisect
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from heapq import heapify, heappop, heappush
 from types import MappingProxyType
 from typing import Final, TypeAlias
@@ -205,13 +205,7 @@ class CaseSearch:
         kind = np.repeat(np.array([WW, RW], dtype=np.uint8), [len(order), len(read)])
         graph = self._inferred.graph
         new = (dst >= 0) & (src != dst) & (src < graph.txn_count)
-        graph = replace(
-            graph,
-            src=np.append(graph.src, src[new]),
-            dst=np.append(graph.dst, dst[new]),
-            kind=np.append(graph.kind, kind[new]),
-            key=np.append(graph.key, accesses.key[version[new]]),
-        )
+        graph = graph.with_edges(src[new], dst[new], kind[new], accesses.key[version[new]])
         cycles = find_cycles(
             graph,
             cyclic_edge_mask(graph),

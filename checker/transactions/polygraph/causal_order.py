@@ -10,17 +10,26 @@ computed a few columns at a time to fit into memory.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections import deque
+from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any, Final
 
 import numpy as np
 from numpy.typing import NDArray
 
-from hearsay.checker.transactions.cycles.graph import adjacency
-from hearsay.checker.transactions.inference.base import Inferred, densify, stable_argsort
-from hearsay.checker.transactions.polygraph.deduction import BIT, topological_order
+from hearsay.checker.transactions.cycles.graph import adjacency, topological_order
+from hearsay.checker.transactions.inference.base import Inferred, densify, offsets, stable_argsort
+from hearsay.checker.transactions.jit_dispatch import sized
+from hearsay.checker.transactions.polygraph.deduction_jit import BIT, reachability
 from hearsay.checker.transactions.polygraph.problem import Accesses
+from hearsay.checker.transactions.polygraph.visibility_jit import (
+    overwritten_atomically,
+    overwritten_by_bits,
+    overwritten_by_clock,
+    overwritten_in_session,
+    vector_clocks,
+)
 from hearsay.histories.columns import Int32s, Int64s
 from hearsay.histories.op import FOREVER
 
@@ -45,49 +54,44 @@ class SessionChains:
         count: Number of chains.
         chain: The chain of each transaction; an extra last element gives the initial state a chain
             of its own.
-        position: The position of each transaction in its chain, from 1 on.
-        previous: The predecessor of each transaction in its chain, or -1.
+        links: The pairs of transactions that follow each other in a chain.
         are_processes: True if each chain has the transactions of only one process.
     """
 
     count: int
     chain: Int32s
-    position: Int32s
-    previous: Int32s
+    links: Pairs
     are_processes: bool
 
 
-def chains_of(inferred: Inferred, jit: Any) -> SessionChains:
+def chains_of(inferred: Inferred) -> SessionChains:
     """Group the transactions into a few *chains*: sequences that one client could have executed.
 
     All transactions of a process go into one chain. A new process reuses the chain of a process
     whose last transaction has ended, which keeps vector clocks short.
     """
     columns = inferred.columns
-    txns = len(columns.index)
-    process = densify(columns.process)
-    processes = int(process.max(initial=-1)) + 1
-    last, chain_of, latest = (np.full(processes, -1, dtype=np.int64) for _ in range(3))
-    last[process] = np.arange(txns)
-    ended = np.where(columns.completed == FOREVER, columns.invoked, columns.completed)
-    chain, position, previous = (np.full(txns + 1, -1, dtype=np.int32) for _ in range(3))
-    by_end = np.argsort(ended, kind="stable")
-    free_chains = np.empty(processes, dtype=np.int64)
-    count = jit.link_chains(
-        process,
-        last,
-        columns.invoked,
-        ended,
-        by_end,
-        chain_of,
-        free_chains,
-        latest,
-        chain,
-        position,
-        previous,
-    )
-    chain[txns] = count
-    return SessionChains(count, chain, position, previous, count == np.count_nonzero(last >= 0))
+    _, first, process = np.unique(columns.process, return_index=True, return_inverse=True)
+    last = np.empty_like(first)
+    last[process] = np.arange(len(process))
+    began = columns.invoked[first].tolist()
+    ended = np.where(columns.completed == FOREVER, columns.invoked, columns.completed)[last]
+    by_end = deque(np.lexsort((last, ended)).tolist())
+    chain_of = [-1] * len(first)
+    free: list[int] = []
+    count = 0
+    for new in np.argsort(first).tolist():
+        while by_end and ended[by_end[0]] < began[new]:
+            free.append(chain_of[by_end.popleft()])
+        if not free:
+            free.append(count)
+            count += 1
+        chain_of[new] = free.pop()
+    chain = np.append(np.array(chain_of)[process], count).astype(np.int32)
+    by_chain = stable_argsort(chain).astype(np.int32)
+    same = np.diff(chain[by_chain]) == 0
+    links = by_chain[:-1][same], by_chain[1:][same]
+    return SessionChains(count, chain, links, are_processes=count == len(first))
 
 
 class ReachabilityMatrix:
@@ -99,18 +103,15 @@ class ReachabilityMatrix:
     Args:
         accesses: The reads and writes of the transactions.
         src, dst: The direct edges; transaction ``dst[i]`` must see the writes of ``src[i]``.
-        jit: The JIT functions, as returned by ``jit_functions``.
 
     Attributes:
         topo_order: The transactions in topological order; None if there is a cycle.
     """
 
-    def __init__(self, accesses: Accesses, src: Int32s, dst: Int32s, jit: Any) -> None:
+    def __init__(self, accesses: Accesses, src: Int32s, dst: Int32s) -> None:
         self._accesses = accesses
-        self._dst = dst
-        self._jit = jit
-        self._out = adjacency(accesses.txn_count, src, jit)
-        self.topo_order = topological_order(accesses.txn_count, self._out, dst, jit)
+        self._out = adjacency(accesses.txn_count, src, dst)
+        self.topo_order = topological_order(self._out)
 
     def blocks(self) -> Iterator[tuple[int, MatrixBlock]]:
         """Yield the bit matrix of the causal order in blocks of columns that fit into memory.
@@ -118,15 +119,12 @@ class ReachabilityMatrix:
         Each item is (index of the block's first column, block). The bit in row t and column u is
         set if transaction t causally precedes transaction u.
         """
+        assert self.topo_order is not None
         txns = self._accesses.txn_count
         width = min((txns + 63) // 64, 1 + BLOCK_BYTES // txns // 8)
+        work = 4 * len(self._out.dst)
         for first in range(0, txns, 64 * width):
-            reach = np.zeros((txns, width), dtype=np.uint64)
-            out = self._out
-            self._jit.fill_reachability(
-                out.start, out.order, self._dst, self.topo_order, first, BIT, reach
-            )
-            yield first, reach
+            yield first, sized(reachability, work)(self._out, self.topo_order, first, width)
 
     def overwrite_pairs(self, first: int, reach: MatrixBlock) -> Pairs:
         """Return pairs (A, B) of transactions where B must have overwritten A's write to a key.
@@ -136,21 +134,9 @@ class ReachabilityMatrix:
         number ``first`` on. Call this for each ``(first, reach)`` in ``self.blocks()``.
         """
         accesses = self._accesses
-        return _collect_pairs(
-            len(accesses.reader),
-            lambda one, other: self._jit.overwritten_by_bits(
-                accesses.key,
-                accesses.writer,
-                accesses.reader_offset,
-                accesses.reader,
-                first,
-                BIT,
-                reach,
-                np.full(len(accesses.writer), -1, dtype=np.int32),
-                one,
-                other,
-            ),
-        )
+        key_offset = offsets(accesses.key, 0)
+        work = int(np.diff(key_offset)[accesses.key[accesses.read]].sum())
+        return _pairs(sized(overwritten_by_bits, work)(accesses, key_offset, first, reach))
 
     @staticmethod
     def any_precedes(one: Int32s, other: Int32s, first: int, reach: MatrixBlock) -> bool:
@@ -169,35 +155,25 @@ class VectorClocks:
     """The causal order of transactions, as one vector clock for each transaction.
 
     ``chains`` groups the transactions into one sequence per client. Element c of transaction t's
-    clock counts the transactions of sequence c that causally precede t. The other arguments, the
+    clock is the last transaction of sequence c that causally precedes t. The other arguments, the
     attributes and the methods are as in ``ReachabilityMatrix``.
     """
 
-    def __init__(
-        self, accesses: Accesses, chains: SessionChains, src: Int32s, dst: Int32s, jit: Any
-    ) -> None:
+    def __init__(self, accesses: Accesses, chains: SessionChains, src: Int32s, dst: Int32s) -> None:
         self._accesses = accesses
         self._chains = chains
-        self._dst = dst
-        self._jit = jit
-        self._out = adjacency(accesses.txn_count, src, jit)
-        self.topo_order = topological_order(accesses.txn_count, self._out, dst, jit)
+        self._work = len(src) * chains.count // 2
+        self._out = adjacency(accesses.txn_count, src, dst)
+        self.topo_order = topological_order(self._out)
 
     def blocks(self) -> Iterator[tuple[int, MatrixBlock]]:
         """Yield the vector clocks in blocks of columns, as (index of first column, block)."""
+        assert self.topo_order is not None
         accesses, chains = self._accesses, self._chains
         width = min(chains.count, 1 + BLOCK_BYTES // accesses.txn_count // 4)
         for first in range(0, chains.count, width):
-            clock = np.zeros((accesses.txn_count, min(width, chains.count - first)), dtype=np.int32)
-            self._jit.advance_clocks(
-                self.topo_order,
-                self._out.start,
-                self._out.order,
-                self._dst,
-                chains.chain,
-                chains.position,
-                first,
-                clock,
+            clock = sized(vector_clocks, self._work)(
+                self._out, self.topo_order, chains.chain - first, min(width, chains.count - first)
             )
             yield first, clock
 
@@ -212,24 +188,9 @@ class VectorClocks:
         accesses, chains = self._accesses, self._chains
         by_chain = stable_argsort(chains.chain[accesses.writer])
         ranked = accesses.writer[by_chain[stable_argsort(accesses.key[by_chain])]]
-        return _collect_pairs(
-            len(accesses.reader),
-            lambda one, other: self._jit.overwritten_by_clock(
-                accesses.key,
-                accesses.writer,
-                accesses.reader_offset,
-                accesses.reader,
-                ranked,
-                chains.chain[ranked],
-                chains.position[ranked],
-                first,
-                clock,
-                np.empty(chains.count + 2, dtype=np.int64),
-                np.empty(clock.shape[1], dtype=np.int32),
-                one,
-                other,
-            ),
-        )
+        key_offset, chain = offsets(accesses.key, 0), chains.chain[ranked] - first
+        find = sized(overwritten_by_clock, self._work)
+        return _pairs(find(accesses, key_offset, ranked, chain, clock))
 
     def any_precedes(self, one: Int32s, other: Int32s, first: int, clock: MatrixBlock) -> bool:
         """Return whether transaction ``one[i]`` causally precedes ``other[i]`` for at least one i.
@@ -240,11 +201,11 @@ class VectorClocks:
         chain = self._chains.chain[one] - first
         within = (chain >= 0) & (chain < clock.shape[1])
         known = clock[other[within], chain[within]]
-        return bool((known >= self._chains.position[one[within]]).any())
+        return bool((known >= one[within]).any())
 
 
-def read_atomic_overwrites(accesses: Accesses, process: Int64s | None, jit: Any) -> Pairs:
-    """Return pairs (A, B) of transactions where, under read atomicity, B must have overwritten A.
+def read_atomic_overwrites(accesses: Accesses, process: Int64s | None) -> Iterator[Pairs]:
+    """Yield pairs (A, B) of transactions where, under read atomicity, B must have overwritten A.
 
     A reader must see all writes of each transaction that it read from. So if it read something from
     A, but read another of A's keys from B, then B wrote that key later.
@@ -253,39 +214,14 @@ def read_atomic_overwrites(accesses: Accesses, process: Int64s | None, jit: Any)
         accesses: The reads and writes of the transactions.
         process: The process of each transaction, or None. If given, a transaction must also see the
             writes of the earlier transactions of its process.
-        jit: The JIT functions, as returned by ``jit_functions``.
     """
-    key, txns = accesses.key, accesses.txn_count
-    sequence = np.arange(txns - 1) if process is None else stable_argsort(densify(process))
-    keys = 0 if process is None else int(key.max(initial=-1)) + 1
-    source = accesses.writer[accesses.read]
-    read_key = key[accesses.read]
-    write_key = key[accesses.write]
-    return _collect_pairs(
-        len(source),
-        lambda one, other: jit.read_atomic_overwrites(
-            source,
-            accesses.read_offset,
-            read_key,
-            accesses.write_offset,
-            write_key,
-            sequence,
-            sequence if process is None else process,
-            *(np.full(size, -1, dtype=np.int32) for size in (keys, txns)),
-            one,
-            other,
-        ),
-    )
+    key, read = accesses.key, accesses.read
+    find = sized(overwritten_atomically, 8 * len(read))
+    yield _pairs(find(accesses, accesses.writer[read], key[read], key[accesses.write]))
+    if process is not None:
+        by_process, keys = stable_argsort(densify(process)), int(key.max(initial=-1)) + 1
+        yield _pairs(sized(overwritten_in_session, len(read))(accesses, process, by_process, keys))
 
 
-def _collect_pairs(capacity: int, find: Callable[[Int32s, Int32s], int]) -> Pairs:
-    """Call ``find`` with two arrays of length ``capacity``, and return the pairs that it stores.
-
-    ``find`` returns the number of pairs. If they did not fit, it is called again with more room.
-    """
-    while True:
-        one, other = (np.empty(capacity, dtype=np.int32) for _ in range(2))
-        found = find(one, other)
-        if found <= capacity:
-            return one[:found], other[:found]
-        capacity = found
+def _pairs(flat: Int32s) -> Pairs:
+    return flat[::2], flat[1::2]

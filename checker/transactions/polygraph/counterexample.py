@@ -14,9 +14,8 @@ from hearsay.checker.transactions.anomalies import Finding, title_of
 from hearsay.checker.transactions.common_jit import RW, WR
 from hearsay.checker.transactions.cycles.classes import Step
 from hearsay.checker.transactions.describer import TxnDescriber
-from hearsay.checker.transactions.inference.base import Inferred, estimate_steps
+from hearsay.checker.transactions.inference.base import Inferred
 from hearsay.checker.transactions.inference.client_orders import with_client_orders
-from hearsay.checker.transactions.jit_dispatch import jit_functions
 from hearsay.checker.transactions.polygraph.cases import FORBIDDEN_ANOMALY, Case
 from hearsay.checker.transactions.polygraph.decide import ORDER_SPECS, OrderSolver, OrderSpec
 from hearsay.checker.transactions.polygraph.explain import ProofBuilder
@@ -26,13 +25,6 @@ from hearsay.checker.transactions.polygraph.solve import Solution
 from hearsay.checker.transactions.polygraph.subhistory import subhistory
 from hearsay.histories.formatting import join_names
 from hearsay.histories.txn_columns import TxnColumns
-
-_EXPECTED_CHECKS: Final = 100
-"""Shrinking a history to a small counterexample checks roughly this many subsets of it.
-
-This is not a limit. It only estimates the work, to decide whether compiled code would save more
-time than it takes to load.
-"""
 
 _PROOF_TXNS_MAX: Final = 200
 """If the time sufficed only to shrink the evidence to more transactions, no proof is written."""
@@ -100,8 +92,6 @@ def explain_no_order(
         )
         return answer is Solution.NO_ORDER
 
-    # Load the compiled code now if all checks together justify it; each alone is too small.
-    jit_functions(_EXPECTED_CHECKS * estimate_steps(inferred.columns))
     txns = len(inferred.columns.index)
     rows: tuple[int, ...] = ()
     if model in ORDER_SPECS and not is_list_append and txns <= REFUTER_TXNS_MAX:

@@ -10,20 +10,22 @@ from dataclasses import replace
 from typing import Any, Final
 
 import numpy as np
-from numpy.typing import NDArray
 
 from hearsay.checker.base import Deadline
-from hearsay.checker.transactions.cycles.graph import Adjacency, adjacency, strong_components
-from hearsay.checker.transactions.jit_dispatch import jit_functions
+from hearsay.checker.transactions.cycles.graph import (
+    adjacency,
+    strong_components,
+    topological_order,
+)
+from hearsay.checker.transactions.jit_dispatch import sized
+from hearsay.checker.transactions.polygraph.deduction_jit import BitMatrix, prune, reachability
 from hearsay.checker.transactions.polygraph.problem import Accesses, Polygraph
 from hearsay.histories.columns import Int32s, Int64s
 
-BIT: Final = 1 << np.arange(64, dtype=np.uint64)
-
 _PAIR_BYTES: Final = 40
 """The bytes of memory that deduction needs for each pair of writes to one key."""
-_SPARE_EDGES: Final = 1024
-"""The buffer for deduced edges holds one per undecided pair of writes, plus this many."""
+_ROUNDS: Final = 10
+"""Deduction goes over the graph and the pairs of writes roughly this often."""
 _TIME_SCALE: Final = 2**30
 """Estimated times are whole numbers up to this one."""
 
@@ -63,13 +65,6 @@ def deduce(polygraph: Polygraph, deadline: Deadline) -> Polygraph | None:
     return replace(polygraph, src=src, dst=dst, priority=paths.estimate_times())
 
 
-def topological_order(node_count: int, out: Adjacency, dst: Int32s, jit: Any) -> Int64s | None:
-    """Return the nodes in topological order, or None if there is a cycle."""
-    degree, sequence = (np.zeros(node_count, dtype=np.int64) for _ in range(2))
-    placed = jit.topological_sort(out.start, out.order, dst, degree, sequence)
-    return sequence if placed == node_count else None
-
-
 class _Reachability:
     """A graph without cycles, which nodes reach which, and the pairs of writes that are undecided.
 
@@ -80,13 +75,9 @@ class _Reachability:
 
     def __init__(self, polygraph: Polygraph) -> None:
         self._polygraph = polygraph
-        self._first, self._second = _unordered_write_pairs(polygraph.accesses)
-        self._jit = jit_functions(
-            8 * len(self._first) + len(polygraph.src) * polygraph.event_count // 64
-        )
-        self._reach: NDArray[np.uint64] = np.empty(
-            (polygraph.node_count, (polygraph.event_count + 63) // 64), dtype=np.uint64
-        )
+        self._pairs = _unordered_write_pairs(polygraph.accesses)
+        self._work = _ROUNDS * 8 * (len(self._pairs) + len(polygraph.src))
+        self._reach: BitMatrix = np.empty((0, 0), dtype=np.uint64)
         self.src = polygraph.src[:0]
         self.dst = polygraph.dst[:0]
         self.is_contradictory = False
@@ -96,8 +87,8 @@ class _Reachability:
         """Add those of the edges that would lie on no cycle."""
         nodes = self._polygraph.node_count
         all_src, all_dst = np.append(self.src, src), np.append(self.dst, dst)
-        out = adjacency(nodes, all_src, self._jit)
-        sequence = topological_order(nodes, out, all_dst, self._jit)
+        out = adjacency(nodes, all_src, all_dst)
+        sequence = topological_order(out)
         if sequence is None:
             self.is_contradictory = True
             _, component = strong_components(nodes, all_src, all_dst)
@@ -105,31 +96,20 @@ class _Reachability:
             self.add(src[acyclic], dst[acyclic])
             return
         self.src, self.dst = all_src, all_dst
-        self._reach[:] = 0
-        self._jit.fill_reachability(out.start, out.order, all_dst, sequence, 0, BIT, self._reach)
+        del self._reach  # Two matrices may not fit into memory.
+        width = (self._polygraph.event_count + 63) // 64
+        self._reach = sized(reachability, self._work)(out, sequence, 0, width)
 
     def prune(self) -> bool:
         """Order each pair of writes that has only one possible order; return whether any did."""
-        graph, accesses = self._polygraph, self._polygraph.accesses
-        src, dst = np.empty((2, len(self._first) + _SPARE_EDGES), dtype=np.int32)
-        pairs, edges, impossible = self._jit.prune(
-            self._first,
-            self._second,
-            accesses.writer,
-            accesses.reader_offset,
-            accesses.reader,
-            graph.begin,
-            graph.commit,
-            BIT,
-            self._reach,
-            src,
-            dst,
+        graph = self._polygraph
+        self._pairs, edges, is_contradictory = sized(prune, self._work)(
+            self._pairs, graph.accesses, graph.begin, graph.commit, self._reach
         )
-        self._first, self._second = self._first[:pairs], self._second[:pairs]
-        self.is_contradictory |= impossible > 0
-        if edges:
-            self.add(src[:edges], dst[:edges])
-        return bool(edges)
+        self.is_contradictory |= is_contradictory
+        if len(edges):
+            self.add(*edges.T)
+        return len(edges) > 0
 
     def estimate_times(self) -> Int64s:
         """Estimate the time of each node: of the moments ordered with it, the share before it."""
@@ -144,16 +124,16 @@ class _Reachability:
         return times
 
 
-def _unordered_write_pairs(accesses: Accesses) -> tuple[Int32s, Int32s]:
-    """Return all pairs of writes to the same key whose order is unknown, as two arrays.
+def _unordered_write_pairs(accesses: Accesses) -> Int32s:
+    """Return a row for each pair of writes to the same key whose order is unknown.
 
-    If the writes 4, 5 and 6 share a key, the result is ``[4, 4, 5], [5, 6, 6]``.
+    If the writes 4, 5 and 6 share a key, the result is ``[[4, 5], [4, 6], [5, 6]]``.
     """
-    entries = np.flatnonzero(~accesses.has_position)
+    entries = np.flatnonzero(~accesses.has_position).astype(np.int32)
     key = accesses.key[entries]
     position = np.arange(len(entries))
     later = np.searchsorted(key, key, side="right") - position - 1
     first = np.repeat(position, later)
     begins: Any = np.cumsum(later) - later
     second = np.arange(len(first)) - np.repeat(begins, later) + first + 1
-    return entries[first].astype(np.int32), entries[second].astype(np.int32)
+    return np.stack([entries[first], entries[second]], axis=1)

@@ -155,7 +155,7 @@ class OpenReadSolver:
 
         def order_for(some: Sequence[int]) -> Int64s | Solution:
             at = list(some)
-            part = replace(reads, reader=reads.reader[at], key=reads.key[at], value=reads.value[at])
+            part = OpenReads(reads.reader[at], reads.key[at], reads.value[at], reads.written)
             return find_order(replace(self._graph, open_reads=part), budget)
 
         def fails(some: Sequence[int]) -> bool:

@@ -8,14 +8,26 @@ achieved.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any
+from typing import Final
 
 import numpy as np
 
 from hearsay.checker.transactions.cycles.graph import adjacency
-from hearsay.checker.transactions.polygraph.order_jit import BACKWARD, FORWARD, LABEL
+from hearsay.checker.transactions.cycles.graph_jit import Adjacency
+from hearsay.checker.transactions.inference.base import offsets
+from hearsay.checker.transactions.jit_dispatch import sized
+from hearsay.checker.transactions.polygraph.order_jit import (
+    Execution,
+    Side,
+    explore,
+    propagate_times,
+    replay,
+)
 from hearsay.checker.transactions.polygraph.problem import Polygraph
-from hearsay.histories.columns import Int64s
+from hearsay.histories.columns import Int32s, Int64s
+
+_FREE_STEPS_PER_TXN: Final = 500
+"""A search runs compiled only for work beyond this, which the stock workloads stay within."""
 
 
 class IncrementalOrder:
@@ -25,42 +37,39 @@ class IncrementalOrder:
 
     Args:
         polygraph: The transactions and the known edges.
+        out: Those edges, grouped by source.
         topo_order: Any topological order of its nodes.
-        jit: The JIT functions, as returned by ``jit_functions``.
 
     Attributes:
         position: The position of each node in the order.
     """
 
-    def __init__(self, polygraph: Polygraph, topo_order: Int64s, jit: Any) -> None:
+    def __init__(self, polygraph: Polygraph, out: Adjacency, topo_order: Int32s) -> None:
         self._polygraph = polygraph
-        self._jit = jit
         nodes, accesses = polygraph.node_count, polygraph.accesses
-        src, dst = polygraph.src, polygraph.dst
-        forward, backward = adjacency(nodes, src, jit), adjacency(nodes, dst, jit)
-        self._start = np.stack([forward.start, backward.start])
-        self._known = np.stack([dst[forward.order], src[backward.order]])
+        self._work = nodes + len(out.dst)
+        self._visits = self._reached = 0
+        self._forward = _side(out)
+        self._backward = _side(adjacency(nodes, polygraph.dst, polygraph.src))
+        self._assumed = _unset(2, 3)  # Each edge has a row, and the next row has it reversed.
+        self._rows = 0
         time = polygraph.priority.copy()
-        jit.propagate_times(forward.start, forward.order, dst, topo_order, time)
-        self._node_at = topo_order[np.argsort(time[topo_order], kind="stable")]
-        self.position = np.argsort(self._node_at)
-        self._assumed = _unset(1, LABEL + 1)
-        self._edge_count = 0
-        self._newest = _unset(2, nodes)
-        self._seen = _unset(2, nodes)
-        self._stamp = 0
-        self._queue = _unset(nodes)
-        self._parent = _unset(nodes)
-        self._label = _unset(nodes)
-        self._txn_of = _unset(nodes)
-        self._txn_of[polygraph.begin] = self._txn_of[polygraph.commit] = np.arange(
-            accesses.txn_count
+        sized(propagate_times, self._work)(out, topo_order, time)
+        node_at = topo_order[np.argsort(time[topo_order], kind="stable")].astype(np.int64)
+        self.position = np.argsort(node_at)
+        txn_of = _unset(nodes)
+        txn_of[polygraph.begin] = txn_of[polygraph.commit] = np.arange(accesses.txn_count)
+        self._execution = Execution(
+            node_at=node_at,
+            position=self.position,
+            begin=polygraph.begin,
+            commit=polygraph.commit,
+            txn_of=txn_of,
+            open_offset=offsets(polygraph.open_reads.reader, accesses.txn_count),
+            current=_unset(int(accesses.key.max(initial=-1)) + 1),
+            log=_unset(len(accesses.key), 3),
         )
-        self._current = _unset(int(accesses.key.max(initial=-1)) + 1)
-        self._log = _unset(len(accesses.key), 3)
         self._replayed = self._log_size = 0
-        txns = np.arange(accesses.txn_count + 1)
-        self._open_offset = np.searchsorted(polygraph.open_reads.reader, txns)
 
     def first_conflict(self) -> tuple[int, int] | None:
         """Return the earliest two writes of a key that the order does not keep apart, or None.
@@ -68,93 +77,82 @@ class IncrementalOrder:
         Writes are apart if one is committed, and read by all its readers, before the other. If an
         open read r finds the wrong write before that, return that write and ``~r`` instead.
         """
-        graph, accesses = self._polygraph, self._polygraph.accesses
-        self._replayed, self._log_size, one, other = self._jit.replay(
-            self._replayed,
-            self._log_size,
-            self._node_at,
-            self.position,
-            self._txn_of,
-            graph.begin,
-            graph.commit,
-            accesses.writer,
-            accesses.key,
-            accesses.has_position,
-            accesses.read_offset,
-            accesses.read,
-            accesses.write_offset,
-            accesses.write,
-            self._open_offset,
-            graph.open_reads.key,
-            graph.open_reads.value,
-            graph.open_reads.written,
-            self._current,
-            self._log,
+        graph, first = self._polygraph, self._replayed
+        self._replayed, self._log_size, one, other = sized(replay, self._work)(
+            self._execution, graph.accesses, graph.open_reads, first, self._log_size
         )
+        self._visits += self._replayed - first
+        self._reached = max(self._reached, self._replayed)
+        self._work = self._expected_work()
         return None if one < 0 else (int(one), int(other))
 
     def add_edge(self, src: int, dst: int, label: int) -> list[int]:
         """Add an edge and return ``[]``; or return the labels on the cycle that it would close."""
         low, high = self.position.item(dst), self.position.item(src)
+        forward, backward = self._forward, self._backward
         if low < high:
-            self._stamp += 1
-            forward = self._explore(FORWARD, dst, src)
-            if self._seen[FORWARD, src] == self._stamp:
+            search = sized(explore, self._work)
+            following, has_cycle = search(forward, self._assumed, self.position, dst, src)
+            self._visits += following
+            if has_cycle:
                 return [label, *self._labels(dst, src)]
             # Either what follows dst moves later, or what precedes src earlier: whichever is less.
-            backward = self._explore(BACKWARD, src, dst)
-            move = (FORWARD, low, high) if forward <= backward else (BACKWARD, high, low)
-            self._jit.shift(
-                *move, self._stamp, self._seen, self._node_at, self.position, self._queue
-            )
-            self._replayed = min(self._replayed, low)
-        if self._edge_count == len(self._assumed):
+            preceding, _ = search(backward, self._assumed, self.position, src, dst)
+            self._visits += preceding
+            if following <= preceding:
+                self._move(forward.visited[:following], low, high, to_end=True)
+            else:
+                self._move(backward.visited[:preceding], low, high, to_end=False)
+        row = self._rows
+        if row == len(self._assumed):
             self._assumed = np.concatenate([self._assumed, self._assumed])
-        newest = self._newest
-        self._assumed[self._edge_count] = (
-            src,
-            dst,
-            newest[FORWARD, src],
-            newest[BACKWARD, dst],
-            label,
-        )
-        newest[FORWARD, src] = newest[BACKWARD, dst] = self._edge_count
-        self._edge_count += 1
+        self._assumed[row] = dst, label, forward.newest[src]
+        self._assumed[row + 1] = src, label, backward.newest[dst]
+        forward.newest[src], backward.newest[dst] = row, row + 1
+        self._rows += 2
         return []
 
     def backtrack(self, is_true: Sequence[bool]) -> None:
         """Take back the newest edges, down to the first one for whose label ``is_true`` is true."""
-        newest = self._newest
-        while self._edge_count and not is_true[self._assumed[self._edge_count - 1, LABEL]]:
-            self._edge_count -= 1
-            src, dst, *older, _ = self._assumed[self._edge_count].tolist()
-            newest[FORWARD, src], newest[BACKWARD, dst] = older
+        while self._rows:
+            dst, label, older_out = self._assumed[self._rows - 2].tolist()
+            if is_true[label]:
+                break
+            src, _, older_in = self._assumed[self._rows - 1].tolist()
+            self._forward.newest[src], self._backward.newest[dst] = older_out, older_in
+            self._rows -= 2
 
-    def _explore(self, direction: int, source: int, goal: int) -> int:
-        visited: int = self._jit.explore(
-            direction,
-            source,
-            goal,
-            self._stamp,
-            self.position,
-            self._start,
-            self._known,
-            self._newest,
-            self._assumed,
-            self._seen,
-            self._queue,
-            self._parent,
-            self._label,
-        )
-        return visited
+    def _expected_work(self) -> int:
+        """Extrapolate the steps of the whole search, so that a hard one is compiled early."""
+        accesses = self._polygraph.accesses
+        steps_per_visit = 2 * (len(accesses.read) + len(accesses.write)) / accesses.txn_count
+        # The first few conflicts say little about the rest.
+        progress = max(self._reached / len(self.position), 0.25)
+        steps = int(self._visits * steps_per_visit / progress)
+        return max(0, steps - _FREE_STEPS_PER_TXN * accesses.txn_count)
+
+    def _move(self, nodes: Int64s, low: int, high: int, *, to_end: bool) -> None:
+        """Move ``nodes`` to the start or the end of the positions from ``low`` to ``high``."""
+        span = self._execution.node_at[low : high + 1]
+        moves = np.zeros(len(span), dtype=np.bool_)
+        moves[self.position[nodes] - low] = True
+        moved, rest = span[moves], span[~moves]
+        np.concatenate((rest, moved) if to_end else (moved, rest), out=span)
+        self.position[span] = np.arange(low, high + 1)
+        self._replayed = min(self._replayed, low)
 
     def _labels(self, source: int, goal: int) -> list[int]:
         """Return the labels of the assumed edges on the path that was just explored."""
         labels = []
         while goal != source:
-            labels.append(self._label.item(goal))
-            goal = self._parent.item(goal)
+            labels.append(self._forward.label.item(goal))
+            goal = self._forward.parent.item(goal)
         return [label for label in labels if label >= 0]
+
+
+def _side(out: Adjacency) -> Side:
+    newest, visited, parent, label = _unset(4, len(out.start) - 1)
+    return Side(*out, newest, visited, np.zeros(len(visited), dtype=np.bool_), parent, label)
 
 
 def _unset(*shape: int) -> Int64s:

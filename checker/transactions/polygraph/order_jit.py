@@ -1,143 +1,109 @@
 """JIT functions that keep the nodes of a graph in topological order, and replay transactions in it.
 
-``node_at[i]`` is the node at position i of the order, and ``position`` is the inverse. A *side* is
-a direction in which edges are followed, ``FORWARD`` or ``BACKWARD``. Arrays are otherwise named as
-in ``problem.Polygraph`` and ``problem.Accesses``. The conventions of
-``checker.transactions.common_jit`` apply.
+The conventions of ``checker.transactions.common_jit`` apply.
 """
 
 from __future__ import annotations
 
-from typing import Final
+from typing import NamedTuple
 
-from hearsay.checker.transactions.polygraph.deduction_jit import Array
-
-FORWARD: Final = 0
-BACKWARD: Final = 1
-
-END: Final = 0
-NEXT: Final = 2
-LABEL: Final = 4
-"""The columns of the table of assumed edges.
-
-An edge leaves the node in column ``END + side``. Column ``NEXT + side`` has the next older edge
-that leaves the same node, or -1. ``LABEL`` says which decision the edge belongs to.
-"""
+from hearsay.checker.transactions.cycles.graph_jit import Adjacency
+from hearsay.checker.transactions.polygraph.problem import Accesses, OpenReads
+from hearsay.histories.columns import Bools, Int32s, Int64s
 
 
-def propagate_times(start: Array, order: Array, dst: Array, topo_order: Array, time: Array) -> None:
-    """Raise the ``time`` of each node to that of its predecessors.
+class Side(NamedTuple):
+    """The edges of a graph, either all forward or all reversed, and the last search along them.
 
-    ``topo_order`` is topological.
+    Attributes:
+        start, known: The known edges lead from u to ``known[start[u] : start[u + 1]]``.
+        newest: The newest assumed edge out of each node, or -1.
+        visited: The nodes that ``explore`` visited, in order.
+        is_visited: True for those nodes while ``explore`` runs.
+        parent, label: The node from which each was reached, and the label of that edge or -1.
     """
+
+    start: Int32s
+    known: Int32s
+    newest: Int64s
+    visited: Int64s
+    is_visited: Bools
+    parent: Int64s
+    label: Int64s
+
+
+class Execution(NamedTuple):
+    """An order of the nodes of a polygraph, and the state of the keys after a prefix of it.
+
+    Attributes:
+        node_at, position: The node at each position of the order, and the inverse.
+        begin, commit: As in ``Polygraph``.
+        txn_of: The transaction of each node, or -1.
+        open_offset: Transaction t has the open reads from ``open_offset[t]`` to the next one's.
+        current: The write whose value each key holds, or -1.
+        log: A row for each executed write: its position, its key, and the write that it replaced.
+    """
+
+    node_at: Int64s
+    position: Int64s
+    begin: Int32s
+    commit: Int32s
+    txn_of: Int64s
+    open_offset: Int64s
+    current: Int64s
+    log: Int64s
+
+
+def propagate_times(out: Adjacency, topo_order: Int32s, time: Int64s) -> None:
+    """Raise the ``time`` of each node to that of its predecessors."""
+    start, dst = out
     for u in topo_order:
         for at in range(start[u], start[u + 1]):
-            v = dst[order[at]]
-            time[v] = max(time[v], time[u])
+            time[dst[at]] = max(time[dst[at]], time[u])
 
 
 def explore(
-    direction: int,
-    source: int,
-    goal: int,
-    stamp: int,
-    position: Array,
-    start: Array,
-    known: Array,
-    newest: Array,
-    assumed: Array,
-    seen: Array,
-    queue: Array,
-    parent: Array,
-    label: Array,
-) -> int:
-    """Visit what ``source`` reaches among the nodes between it and ``goal``; return how many.
+    side: Side, assumed: Int64s, position: Int64s, source: int, goal: int
+) -> tuple[int, bool]:
+    """Visit what ``source`` reaches among the nodes between it and ``goal``.
 
-    The search ends early at ``goal``. The path to it then has as few assumed edges as possible,
-    which makes for short clauses.
+    Return how many those are, and whether ``goal`` is one. The search ends early at ``goal``. The
+    path to it then has as few assumed edges as possible, which makes for short clauses.
 
-    Args:
-        start, known: The known edges lead from u to ``known[side, start[side, u] : start[side,
-            u + 1]]``.
-        newest, assumed: The newest assumed edge at u is the row ``assumed[newest[direction, u]]``.
-        seen: ``seen[direction, v]`` is set to ``stamp`` for each visited node v.
-        queue: Scratch space, one number per node.
-        parent, label: Receive the node from which v was reached, and the label of that edge or -1.
+    ``assumed`` has a row for each assumed edge: the node that it leads to, its label, and the next
+    older edge out of the same node, or -1.
     """
+    start, known, newest, visited, is_visited, parent, label = side
     low = min(position[source], position[goal])
     high = max(position[source], position[goal])
-    queue[0], seen[direction, source] = source, stamp
-    visited, known_head, assumed_head = 1, 0, 0
-    while assumed_head < visited and seen[direction, goal] != stamp:
-        if known_head < visited:
-            u = queue[known_head]
+    visited[0], is_visited[source] = source, True
+    count, known_head, assumed_head = 1, 0, 0
+    while assumed_head < count and not is_visited[goal]:
+        if known_head < count:
+            u = visited[known_head]
             known_head += 1
-            for at in range(start[direction, u], start[direction, u + 1]):
-                v = known[direction, at]
-                if seen[direction, v] != stamp and low <= position[v] <= high:
-                    seen[direction, v], parent[v], label[v], queue[visited] = stamp, u, -1, v
-                    visited += 1
+            for at in range(start[u], start[u + 1]):
+                v = known[at]
+                if not is_visited[v] and low <= position[v] <= high:
+                    is_visited[v], parent[v], label[v], visited[count] = True, u, -1, v
+                    count += 1
             continue
-        u = queue[assumed_head]
+        u = visited[assumed_head]
         assumed_head += 1
-        edge = newest[direction, u]
+        edge = newest[u]
         while edge >= 0:
-            v = assumed[edge, END + 1 - direction]
-            if seen[direction, v] != stamp and low <= position[v] <= high:
-                seen[direction, v], parent[v], queue[visited] = stamp, u, v
-                label[v] = assumed[edge, LABEL]
-                visited += 1
-            edge = assumed[edge, NEXT + direction]
-    return visited
-
-
-def shift(
-    direction: int,
-    first: int,
-    last: int,
-    stamp: int,
-    seen: Array,
-    node_at: Array,
-    position: Array,
-    queue: Array,
-) -> None:
-    """Move the nodes that ``explore`` saw, at positions ``first`` to ``last``, past the rest."""
-    step = 1 if direction == FORWARD else -1
-    moved, free = 0, first
-    for at in range(first, last + step, step):
-        u = node_at[at]
-        if seen[direction, u] == stamp:
-            queue[moved] = u
-            moved += 1
-        else:
-            node_at[free], position[u] = u, free
-            free += step
-    for at in range(moved):
-        node_at[free], position[queue[at]] = queue[at], free
-        free += step
+            v, its_label, edge = assumed[edge, 0], assumed[edge, 1], assumed[edge, 2]
+            if not is_visited[v] and low <= position[v] <= high:
+                is_visited[v], parent[v], label[v], visited[count] = True, u, its_label, v
+                count += 1
+    has_goal = is_visited[goal]
+    for at in range(count):
+        is_visited[visited[at]] = False
+    return count, has_goal
 
 
 def replay(
-    first: int,
-    log_size: int,
-    node_at: Array,
-    position: Array,
-    txn_of: Array,
-    begin: Array,
-    commit: Array,
-    writer: Array,
-    key: Array,
-    has_position: Array,
-    read_offset: Array,
-    read: Array,
-    write_offset: Array,
-    write: Array,
-    open_offset: Array,
-    open_key: Array,
-    open_value: Array,
-    written: Array,
-    current: Array,
-    log: Array,
+    execution: Execution, accesses: Accesses, open_reads: OpenReads, first: int, log_size: int
 ) -> tuple[int, int, int, int]:
     """Execute the nodes from position ``first`` on, until two writes of a key clash.
 
@@ -148,13 +114,11 @@ def replay(
     It also stops at an open read r (see ``problem.OpenReads``) that finds a write a with another
     value. It then returns a and ``~r``, which is negative.
 
-    Args:
-        log_size: The length of the log; what it has from ``first`` on is undone.
-        txn_of: The transaction of each node, or -1.
-        open_offset: Transaction t has the open reads from ``open_offset[t]`` to the next one's.
-        current: The write whose value each key holds, or -1.
-        log: A row for each executed write: its position, its key, and the write that it replaced.
+    ``log_size`` is the length of the log; the writes from position ``first`` on are undone.
     """
+    node_at, position, begin, commit, txn_of, open_offset, current, log = execution
+    writer, key, has_position = accesses.writer, accesses.key, accesses.has_position
+    _, open_key, open_value, written = open_reads
     while log_size > 0 and log[log_size - 1, 0] >= first:
         log_size -= 1
         current[log[log_size, 1]] = log[log_size, 2]
@@ -162,16 +126,16 @@ def replay(
         u = node_at[cursor]
         t = txn_of[u]
         if t >= 0 and u == begin[t]:
-            for at in range(read_offset[t], read_offset[t + 1]):
-                a = read[at]
+            for at in range(accesses.read_offset[t], accesses.read_offset[t + 1]):
+                a = accesses.read[at]
                 if not has_position[a] and current[key[a]] != a:
                     return cursor, log_size, a, current[key[a]]
             for r in range(open_offset[t], open_offset[t + 1]):
                 if written[current[open_key[r]]] != open_value[r]:
                     return cursor, log_size, current[open_key[r]], ~r
         if t >= 0 and u == commit[t]:
-            for at in range(write_offset[t], write_offset[t + 1]):
-                b = write[at]
+            for at in range(accesses.write_offset[t], accesses.write_offset[t + 1]):
+                b = accesses.write[at]
                 if has_position[b]:
                     continue
                 a = current[key[b]]

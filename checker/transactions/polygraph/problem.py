@@ -8,20 +8,19 @@ transaction that read the earlier version did so before the later one was writte
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
-from typing import Final
+from typing import Final, NamedTuple
 
 import numpy as np
 
 from hearsay.checker.transactions.common_jit import AUXILIARY, RW, WR
 from hearsay.checker.transactions.cycles.graph import Bools, Graph, is_of_kinds
-from hearsay.checker.transactions.inference.base import Inferred, distinct, stable_argsort
+from hearsay.checker.transactions.inference.base import Inferred, distinct, offsets, stable_argsort
 from hearsay.histories.columns import Int32s, Int64s, UInt8s
 from hearsay.histories.op import FOREVER
 from hearsay.histories.txn_columns import OK, READ, WRITE
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Accesses:
+class Accesses(NamedTuple):
     """The writes of committed transactions, and who read them.
 
     Only a transaction's last write to each key counts. These writes (*entries* in the code) are
@@ -52,8 +51,7 @@ class Accesses:
     read: Int64s
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class OpenReads:
+class OpenReads(NamedTuple):
     """Reads that may have seen any of several writes, such as a read of nil after deletes.
 
     Attributes:
@@ -138,11 +136,11 @@ def accesses_of(inferred: Inferred, *, is_list_append: bool) -> Accesses:
         writer=writer,
         key=key,
         has_position=has_position & is_list_append,
-        reader_offset=_offsets(found, len(slots)),
+        reader_offset=offsets(found, len(slots)),
         reader=reader.astype(np.int32),
-        write_offset=_offsets(writer, txns + 1),
+        write_offset=offsets(writer, txns + 1),
         write=by_writer,
-        read_offset=_offsets(reader, txns + 1),
+        read_offset=offsets(reader, txns + 1),
         read=found[by_reader],
     )
 
@@ -175,11 +173,6 @@ def external_reads(inferred: Inferred) -> Int64s:
     answered = columns.outcome[inferred.writes.txn_of] == OK
     reads: Int64s = np.flatnonzero((columns.f == READ) & (inferred.external == 1) & answered)
     return reads
-
-
-def _offsets(numbers: Int32s | Int64s, size: int) -> Int64s:
-    counts = np.bincount(numbers, minlength=size)
-    return np.concatenate([[0], np.cumsum(counts)]).astype(np.int64)
 
 
 def polygraph_of(

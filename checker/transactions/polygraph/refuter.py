@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from typing import Final
 
 import numpy as np
@@ -10,14 +10,9 @@ import numpy as np
 from hearsay.checker.base import Deadline, no_deadline
 from hearsay.checker.transactions.common_jit import PROCESS, REALTIME
 from hearsay.checker.transactions.inference.base import Inferred
-from hearsay.checker.transactions.jit_dispatch import jit_functions
 from hearsay.checker.transactions.polygraph.decide import OrderSpec
-from hearsay.checker.transactions.polygraph.deduction_jit import (
-    ORDER_ALL,
-    ORDER_NOTHING,
-    ORDER_WRITES,
-)
 from hearsay.checker.transactions.polygraph.problem import accesses_of
+from hearsay.histories.columns import Bools, Int32s, Int64s
 from hearsay.histories.txn_columns import OK
 
 REFUTER_TXNS_MAX: Final = 5_000
@@ -25,12 +20,6 @@ REFUTER_TXNS_MAX: Final = 5_000
 
 _WINDOW_SIZES: Final = (32, 64, 128, 256, 512)
 """The window sizes, in consecutive transactions, in which a violation is looked for, in turn."""
-
-_ORDER_SCOPE: Final[Mapping[str, int]] = {
-    "serial": ORDER_ALL,
-    "snapshot": ORDER_ALL,
-    "past": ORDER_NOTHING,
-}
 
 
 class TransactionRefuter:
@@ -48,12 +37,12 @@ class TransactionRefuter:
         self._order_kind = spec.kind
         self._accesses = accesses = accesses_of(inferred, is_list_append=False)
         self._is_ok = np.append(columns.outcome == OK, True)
-        # _read[u, v] is 1 if v read from u; _visible[u, v] is 1 if v must see the writes of u.
-        self._read = np.zeros((accesses.txn_count, accesses.txn_count), dtype=np.uint8)
-        source = np.repeat(accesses.writer, np.diff(accesses.reader_offset))
-        self._read[source, accesses.reader] = 1
+        # _read[u, v] says that v read from u; _visible[u, v] says that v must see the writes of u.
+        self._read = np.zeros((accesses.txn_count, accesses.txn_count), dtype=np.bool_)
+        self._write_seen = np.repeat(np.arange(len(accesses.key)), np.diff(accesses.reader_offset))
+        self._read[accesses.writer[self._write_seen], accesses.reader] = True
         self._visible = self._read.copy()
-        self._visible[-1, :-1] = 1  # Every transaction sees the initial state.
+        self._visible[-1, :-1] = True  # Every transaction sees the initial state.
         if PROCESS not in spec.ignored_edges:
             same = columns.process[:, None] == columns.session
             self._visible[:-1, :-1] |= np.triu(same, 1)
@@ -86,41 +75,72 @@ class TransactionRefuter:
         ``rows`` lists them in ascending order. False proves nothing: this method only deduces the
         order of writes, and misses violations that show only when both orders of a pair are tried.
         """
-        accesses = self._accesses
-        part = np.append(np.array(rows, dtype=np.int64), accesses.txn_count - 1)
-        inside = np.ix_(part, part)
-        order = visible = self._visible[inside]
-        events = 1
-        jit = jit_functions(len(part) ** 2)
-        if self._order_kind == "snapshot":
-            # A transaction reads at its first moment and writes at its second one.
-            events = 2
-            order = np.zeros((2 * len(part), 2 * len(part)), dtype=np.uint8)
-            order[1::2, ::2] = visible
-            np.fill_diagonal(order[::2, 1::2], 1)
-            visible = order
-        elif self._order_kind in ("atomic", "causal"):
-            order = visible.copy()
-            if self._order_kind == "causal":
-                jit.transitive_closure(visible)
-        position = np.full(accesses.txn_count, -1, dtype=np.int64)
-        position[part] = events * np.arange(len(part))
-        took_effect = np.zeros(accesses.txn_count, dtype=np.bool_)
-        took_effect[part] = self._is_ok[part] | self._read[inside].any(axis=1)
-        entries = np.flatnonzero(took_effect[accesses.writer])
-        while jit.transitive_closure(order):
-            added = jit.deduce(
-                entries,
-                accesses.key,
-                accesses.writer,
-                accesses.reader_offset,
-                accesses.reader,
-                position,
-                events,
-                _ORDER_SCOPE.get(self._order_kind, ORDER_WRITES),
-                visible,
-                order,
-            )
-            if added <= 0:
-                return bool(added < 0)
+        kind = self._order_kind
+        part = np.append(np.array(rows, dtype=np.int64), self._accesses.txn_count - 1)
+        # Under snapshot isolation, a transaction reads at one moment and writes at a second one.
+        moments = 2 if kind == "snapshot" else 1
+        begin, commit = slice(0, None, moments), slice(moments - 1, None, moments)
+        order = np.zeros((moments * len(part), moments * len(part)), dtype=np.bool_)
+        # These are views of ``order``: u commits before v begins, and u begins before v commits.
+        precedes, begins_before = order[commit, begin], order[begin, commit]
+        np.fill_diagonal(begins_before, kind == "snapshot")
+        precedes |= self._visible[np.ix_(part, part)]
+        visible = precedes.copy() if kind in ("atomic", "causal") else precedes
+        if kind == "causal":
+            _close_transitively(visible)
+        share_key, (reader, source, rival) = self._rivals(part)
+        while _close_transitively(order):
+            known = np.count_nonzero(order)
+            # A rival that the reader had to see wrote before the source.  One that wrote after the
+            # source also did so after the read.
+            is_older, is_newer = visible[rival, reader], begins_before[source, rival]
+            if kind == "past":  # Writes need no common order, so nothing further follows.
+                return bool((is_older & is_newer).any())
+            precedes[rival[is_older], source[is_older]] = True
+            if kind in ("serial", "snapshot"):
+                precedes |= share_key & begins_before  # Two writers of a key never overlap.
+                begins_before[reader[is_newer], rival[is_newer]] = True
+            if np.count_nonzero(order) == known:
+                return False
         return True
+
+    def _rivals(self, part: Int64s) -> tuple[Bools, Int64s]:
+        """Return which transactions of ``part`` compete for keys, by their indices in ``part``.
+
+        The first result is a matrix that says which two wrote a common key. The second has a column
+        (reader, source, rival) wherever a reader got a key from a source, and a third transaction,
+        the rival, also wrote that key.
+        """
+        accesses = self._accesses
+        index = np.full(accesses.txn_count, -1)
+        index[part] = np.arange(len(part))
+        took_effect = np.zeros(accesses.txn_count, dtype=np.bool_)
+        took_effect[part] = self._is_ok[part] | self._read[np.ix_(part, part)].any(axis=1)
+        is_made = took_effect[accesses.writer]
+        key, writer = accesses.key[is_made], index[accesses.writer[is_made]]
+        share_key = np.zeros((len(part), len(part)), dtype=np.bool_)
+        one, other = _matches(key, key)
+        share_key[writer[one], writer[other]] = one != other
+        reads = np.flatnonzero(is_made[self._write_seen] & (index[accesses.reader] >= 0))
+        seen = self._write_seen[reads]
+        read, other = _matches(accesses.key[seen], key)
+        reader, source = index[accesses.reader[reads]][read], index[accesses.writer[seen]][read]
+        rival = writer[other]
+        return share_key, np.stack([reader, source, rival])[
+            :, (rival != reader) & (rival != source)
+        ]
+
+
+def _matches(numbers: Int32s, ascending: Int32s) -> tuple[Int64s, Int64s]:
+    """Return all pairs (i, j) with ``numbers[i] == ascending[j]``, as two arrays."""
+    end = np.searchsorted(ascending, numbers, side="right")
+    count = end - np.searchsorted(ascending, numbers)
+    i = np.repeat(np.arange(len(numbers)), count)
+    return i, np.arange(len(i)) + (end - np.cumsum(count))[i]
+
+
+def _close_transitively(order: Bools) -> bool:
+    """Add an edge for each path to the adjacency matrix ``order``; return whether it is acyclic."""
+    for v in range(len(order)):
+        order[order[:, v].nonzero()] |= order[v]
+    return not order.diagonal().any()

@@ -19,14 +19,9 @@ from typing import Final
 import numpy as np
 
 from hearsay.checker.base import Budget
-from hearsay.checker.transactions.cycles.graph import adjacency
-from hearsay.checker.transactions.jit_dispatch import jit_functions
+from hearsay.checker.transactions.cycles.graph import adjacency, topological_order
 from hearsay.checker.transactions.polygraph.cdcl import CdclSolver, Clause
-from hearsay.checker.transactions.polygraph.deduction import (
-    bytes_to_deduce,
-    deduce,
-    topological_order,
-)
+from hearsay.checker.transactions.polygraph.deduction import bytes_to_deduce, deduce
 from hearsay.checker.transactions.polygraph.order import IncrementalOrder
 from hearsay.checker.transactions.polygraph.problem import Polygraph
 from hearsay.histories.columns import Int64s
@@ -112,12 +107,11 @@ def _preprocess(polygraph: Polygraph) -> Polygraph:
 
 def _search(polygraph: Polygraph, budget: Budget, conflicts_max: float) -> Int64s | Solution:
     """Search for an order; the answer is ``UNKNOWN`` after ``conflicts_max`` conflicts."""
-    nodes = polygraph.node_count
-    jit = jit_functions(16 * (nodes + len(polygraph.src)))
-    topo_order = topological_order(nodes, adjacency(nodes, polygraph.src, jit), polygraph.dst, jit)
+    out = adjacency(polygraph.node_count, polygraph.src, polygraph.dst)
+    topo_order = topological_order(out)
     if topo_order is None:
         return Solution.NO_ORDER
-    order = IncrementalOrder(polygraph, topo_order, jit)
+    order = IncrementalOrder(polygraph, out, topo_order)
     solver = CdclSolver()
     theory = _OrderTheory(polygraph, order, solver)
     while not budget.deadline():

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import numpy as np
 
-from hearsay.checker.transactions.inference.base import WriteIndex
+from hearsay.checker.transactions.common_jit import WriteIndex
 from hearsay.histories.columns import Int64s
 from hearsay.histories.txn_columns import NO_VERSION, OK, READ, TxnColumns
 

@@ -15,15 +15,14 @@ for each transaction, Liu et al. 2024 (Plume) and Møldrup & Pavlogiannis 2025 (
 
 from __future__ import annotations
 
-from typing import Any, Final
+from typing import Final
 
 import numpy as np
 
 from hearsay.checker.base import Budget
 from hearsay.checker.transactions.common_jit import PROCESS, WR
-from hearsay.checker.transactions.cycles.graph import Graph, adjacency
+from hearsay.checker.transactions.cycles.graph import Graph, adjacency, topological_order
 from hearsay.checker.transactions.inference.base import Inferred
-from hearsay.checker.transactions.jit_dispatch import jit_functions
 from hearsay.checker.transactions.polygraph.causal_order import (
     Pairs,
     ReachabilityMatrix,
@@ -31,7 +30,6 @@ from hearsay.checker.transactions.polygraph.causal_order import (
     chains_of,
     read_atomic_overwrites,
 )
-from hearsay.checker.transactions.polygraph.deduction import topological_order
 from hearsay.checker.transactions.polygraph.problem import (
     Polygraph,
 )
@@ -79,13 +77,12 @@ def check_visibility(
     """
     accesses = polygraph.accesses
     read = np.repeat(accesses.writer, np.diff(accesses.reader_offset)), accesses.reader
-    jit = jit_functions(16 * (accesses.txn_count + len(accesses.reader)))
     if not causal:
         processes = inferred.columns.process if sessions else None
-        return _check_acyclic(polygraph, [read_atomic_overwrites(accesses, processes, jit)], jit)
+        return _check_acyclic(polygraph, [*read_atomic_overwrites(accesses, processes)])
     if is_list_append:  # A read after the reader's own append also shows whose appends came before.
         read = graph.src[graph.kind == WR], graph.dst[graph.kind == WR]
-    chains = chains_of(inferred, jit)
+    chains = chains_of(inferred)
     process = (graph.kind == PROCESS) & sessions
     followers = graph.dst[process]
     # A session that branches at a time-out does not fit into one chain.
@@ -93,16 +90,13 @@ def check_visibility(
     if not branches and chains.count and chains.count * VECTOR_CLOCK_TXNS_MIN <= accesses.txn_count:
         # Suppose first that each transaction knew of all earlier ones of its client. A history
         # that passes this stricter check also passes the exact one.
-        later = np.flatnonzero(chains.previous >= 0).astype(np.int32)
-        client = chains.previous[later], later
-        clocks = VectorClocks(accesses, chains, *_concatenate([read, client]), jit)
-        answer = _check_causal_order(clocks, polygraph, [client], budget, jit, converges=converges)
+        clocks = VectorClocks(accesses, chains, *_concatenate([read, chains.links]))
+        answer = _check_causal_order(clocks, polygraph, [chains.links], budget, converges=converges)
         if answer is not Solution.NO_ORDER or (sessions and chains.are_processes):
             return answer
     src, dst = _concatenate([read, (graph.src[process], followers)])
-    jit = jit_functions(len(src) * (8 + accesses.txn_count // 64))
-    bits = ReachabilityMatrix(accesses, src, dst, jit)
-    return _check_causal_order(bits, polygraph, [], budget, jit, converges=converges)
+    bits = ReachabilityMatrix(accesses, src, dst)
+    return _check_causal_order(bits, polygraph, [], budget, converges=converges)
 
 
 def _check_causal_order(
@@ -110,7 +104,6 @@ def _check_causal_order(
     polygraph: Polygraph,
     assumed: list[Pairs],
     budget: Budget,
-    jit: Any,
     *,
     converges: bool,
 ) -> Solution:
@@ -129,7 +122,7 @@ def _check_causal_order(
         if budget.deadline():
             return Solution.TIME_LIMIT
     if converges:
-        return _check_acyclic(polygraph, [*assumed, *found], jit)
+        return _check_acyclic(polygraph, [*assumed, *found])
     one, other = _concatenate(found)
     # The last transaction stands for the initial state, so no write can come before it.
     if (other == polygraph.accesses.txn_count - 1).any():
@@ -142,11 +135,10 @@ def _check_causal_order(
     return Solution.ORDER
 
 
-def _check_acyclic(polygraph: Polygraph, pairs: list[Pairs], jit: Any) -> Solution:
+def _check_acyclic(polygraph: Polygraph, pairs: list[Pairs]) -> Solution:
     """Return ``NO_ORDER`` if ``polygraph`` plus the edges ``pairs`` has a cycle, else ``ORDER``."""
     src, dst = _concatenate([(polygraph.src, polygraph.dst), *pairs])
-    out = adjacency(polygraph.node_count, src, jit)
-    fits = topological_order(polygraph.node_count, out, dst, jit) is not None
+    fits = topological_order(adjacency(polygraph.node_count, src, dst)) is not None
     return Solution.ORDER if fits else Solution.NO_ORDER
 
 

@@ -7,7 +7,6 @@ import random
 import numpy as np
 import pytest
 
-from hearsay.base import jit
 from hearsay.checker.base import Budget
 from hearsay.checker.transactions import check as checking
 from hearsay.checker.transactions import jit_dispatch
@@ -25,7 +24,6 @@ from tests.processes import python
 def test_compiled_and_plain_jit_functions_check_alike(
     lists: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(jit, "INTERPRETED_LINES_MAX", 0)
     workload = "append" if lists else "wr"
     for seed, database in enumerate((Database, ReadCommitted, Stale)):
         shape = Shape(txns=60, processes=6, keys=5, lists=lists, unknown=0.1)
