@@ -19,6 +19,7 @@ from benchmarks.commands import HEARSAY, execute
 from benchmarks.linearizability import CHECKED, NEAR_LINEAR
 from benchmarks.object_histories import Case, Fault, object_history
 from benchmarks.transactions import BLIND_MODELS, blind, ops_of, stale, synthetic, write_journal
+from hearsay.histories.call import Write
 from hearsay.histories.op import Op
 
 LARGE: Final = 100_000
@@ -38,7 +39,11 @@ def rows() -> Iterator[Row]:
     yield "list-append transactions, stale", lambda: list(ops_of(wrong)), "--workload append"
     for model in BLIND_MODELS:
         options = f"--workload wr --consistency-model {model}"
-        yield f"blind transactions, {model}", lambda: list(ops_of(blind(LARGE, 10_000))), options
+        yield (
+            f"blind transactions, {model}",
+            lambda: list(ops_of(blind(LARGE, 10_000), Write)),
+            options,
+        )
 
 
 def _ops(case: Case) -> Sequence[Op]:

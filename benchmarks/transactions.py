@@ -270,14 +270,14 @@ def stale(columns: TxnColumns, reads: int, txns: range, seed: int = 2) -> TxnCol
     return _frozen(replace(columns, seen_offset=_ends(count), seen=columns.seen[keep]))
 
 
-def ops_of(columns: TxnColumns) -> Iterator[Op]:
+def ops_of(columns: TxnColumns, update: type[Append | Write] = Append) -> Iterator[Op]:
     """Yield the transactions as ``Op`` objects, each assigned to a process that is idle then."""
     free: list[int] = []
     for t in range(len(columns.index)):
         began = int(columns.invoked[t])
         process = next((p for p, end in enumerate(free) if end < began), len(free))
         free[process : process + 1] = [int(columns.completed[t])]
-        micro, answers = _steps(columns, t)
+        micro, answers = _steps(columns, t, update)
         yield Op(
             index=t,
             process=ProcessId(process),
@@ -289,18 +289,19 @@ def ops_of(columns: TxnColumns) -> Iterator[Op]:
 
 
 def _steps(
-    columns: TxnColumns, t: int
-) -> tuple[tuple[Read | Append, ...], tuple[tuple[Any, ...], ...]]:
-    micro: list[Read | Append] = []
-    answers: list[tuple[Any, ...]] = []
+    columns: TxnColumns, t: int, update: type[Append | Write]
+) -> tuple[tuple[Read | Append | Write, ...], tuple[Any, ...]]:
+    micro: list[Read | Append | Write] = []
+    answers: list[Any] = []
     for m in range(int(columns.offset[t]), int(columns.offset[t + 1])):
         key = columns.keys[columns.key[m]]
         if columns.f[m] == READ:
             micro.append(Read(key))
             versions = columns.seen[columns.seen_offset[m] : columns.seen_offset[m + 1]]
-            answers.append(tuple(columns.values[version] for version in versions))
+            seen = tuple(columns.values[version] for version in versions)
+            answers.append(seen if update is Append else next(iter(seen), None))
         else:
-            micro.append(Append(key, columns.values[columns.argument[m]]))
+            micro.append(update(key, columns.values[columns.argument[m]]))
     return tuple(micro), tuple(answers)
 
 
