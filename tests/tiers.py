@@ -13,6 +13,8 @@ from typing import Any, Final
 
 import pytest
 
+from hearsay.base import wall_clock
+
 OPT_IN_MARKERS: Final = frozenset({"browser", "deep", "deterministic", "full"})
 CPU_ALLOWANCE_S: Final = 0.5
 """The CPU time that a quick case may take, with its fixtures and the processes that it awaits.
@@ -93,5 +95,7 @@ def _opt_in_markers(item: pytest.Item) -> frozenset[str]:
 
 
 def _cpu_seconds() -> float:
+    """Return the CPU time so far, less the one wait for the compiler that all cases share."""
     times = os.times()
-    return times.user + times.system + times.children_user + times.children_system
+    used_s = times.user + times.system + times.children_user + times.children_system
+    return used_s - wall_clock._STOPWATCH.suspended_ns / 1e9

@@ -93,7 +93,7 @@ class Machine:
         channel = self.supervisor.channel
         submission = (str(ROOT), str(channel), self.supervisor.filter.hex())
         process = subprocess.Popen(
-            (sys.executable, "-BS", "-c", _LAUNCHER, *submission, *command),
+            (sys.executable, "-B", "-c", _LAUNCHER, *submission, *command),
             cwd=self.directory,
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
