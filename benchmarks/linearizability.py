@@ -45,7 +45,7 @@ from benchmarks.objects import OBJECTS
 from benchmarks.porcupine.rival import Timed, build, porcupine
 from hearsay.checker.base import Budget
 from hearsay.checker.linearizability import check as checking
-from hearsay.checker.linearizability.engines import compiled_search
+from hearsay.checker.linearizability.engines import search_with_numba
 from hearsay.checker.linearizability.explanation import violations
 from hearsay.checker.linearizability.explanation.explain import KIND, SOURCE
 from hearsay.checker.models.catalogue import CODECS, MODELS
@@ -315,7 +315,7 @@ def main() -> None:
     chosen = parser.parse_args()
     print(f"python {sys.version.split()[0]}, numpy {np.__version__}, {os.cpu_count()} cores")
     for case in CHECKED[1], CHECKED[6]:  # Load the JIT functions before any measurement.
-        compiled_search(object_history(case, seed=1).ops, MODELS[case.model](None), Budget())
+        search_with_numba(object_history(case, seed=1).ops, MODELS[case.model](None), Budget())
     with TemporaryDirectory() as directory:
         program = build(Path(directory)) if chosen.porcupine else None
         if chosen.files:

@@ -28,9 +28,9 @@ from hearsay.checker.linearizability.engines import (
     SMALL_STATES_MAX,
     PythonSearch,
     Search,
-    compiled_search,
     decide,
     is_hard,
+    search_with_numba,
 )
 from hearsay.checker.linearizability.near_linear.base import PatternCounterexample
 from hearsay.checker.model import Model, State, by_object
@@ -127,7 +127,7 @@ def _check(history: History, model: Model[State], budget: Budget, map_keys: MapF
         hard = [key for key in parts if is_hard(verdicts[key].problem)]
         if states_max > SMALL_STATES_MAX and (len(hard) > 1 or states_max == budget.states_max):
             found = map_keys(
-                partial(check_key, compiled_search, budget.with_states_max(states_max)), hard
+                partial(check_key, search_with_numba, budget.with_states_max(states_max)), hard
             )
             verdicts.update(zip(hard, found, strict=True))
     proofs = {
@@ -160,7 +160,7 @@ def find_linearizations(
         prepared = model_for(part, prepare_model(model))
         answer, _ = decide(part.ops, prepared, budget, in_python)
         if is_hard(answer) and budget.states_max > SMALL_STATES_MAX:
-            answer, _ = decide(part.ops, prepared, budget, compiled_search)
+            answer, _ = decide(part.ops, prepared, budget, search_with_numba)
         if not isinstance(answer, Linearizable):
             return None
         indices = (op.index - initial_count for op in answer.order)

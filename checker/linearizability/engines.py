@@ -3,6 +3,7 @@
 1. A near-linear algorithm (``near_linear/``), if the model has one and the history suits it.
 2. The searches in plain Python (``search/``): depth first, and then breadth first.
 3. The compiled search (``search/compiled/``), for what Python has not finished within its budget.
+   It is breadth first. Where it makes little progress, the depth-first search takes turns with it.
 """
 
 from __future__ import annotations
@@ -61,7 +62,7 @@ def decide(
     """
     answer = decide_near_linear(ops, model)
     if isinstance(answer, Undecided):
-        name = "compiled search" if search is compiled_search else "search"
+        name = "compiled search" if search is search_with_numba else "search"
         return _search_by_element(search, ops, model, budget), name
     if isinstance(answer, Linearizable):
         verify(ops, model, answer.order)
@@ -94,7 +95,7 @@ class PythonSearch:
         return answer
 
 
-def compiled_search(
+def search_with_numba(
     ops: Sequence[Op], model: Model[Any], budget: Budget, *, looks_ahead: bool = True
 ) -> Answer[SearchCounterexample]:
     """Import numba, and call ``search_compiled``."""
@@ -117,7 +118,7 @@ def search_exactly(
     in_python = budget.with_states_max(PYTHON_STATES_MAX // 2) if may_compile else budget
     answer = search_breadth_first(ops, model, in_python)
     if is_hard(answer) and may_compile:
-        return compiled_search(ops, model, budget, looks_ahead=False)
+        return search_with_numba(ops, model, budget, looks_ahead=False)
     return answer
 
 

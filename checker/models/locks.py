@@ -135,7 +135,11 @@ class FencedMutex(Model[tuple[LockState, int]]):
         return f"{held}, last token {latest if latest >= 0 else 'none'}"
 
 
-class Semaphore(Model[tuple[tuple[Hashable, int], ...]]):
+SemaphoreState: TypeAlias = frozenset[tuple[Hashable, int]]
+"""The owners, and how many permits each holds."""
+
+
+class Semaphore(Model[SemaphoreState]):
     """A semaphore with a fixed number of permits, which owners acquire and release.
 
     1. An acquisition succeeds only if enough permits are free.
@@ -144,8 +148,7 @@ class Semaphore(Model[tuple[tuple[Hashable, int], ...]]):
 
     name = "semaphore"
     independent_keys = True
-    initial: tuple[tuple[Hashable, int], ...] = ()
-    """The owners and how many permits each holds, in the order of their names."""
+    initial: SemaphoreState = frozenset()
 
     def __init__(self, permits: Scalar = None) -> None:
         """Create a semaphore with this many permits; None is 1."""
@@ -155,30 +158,33 @@ class Semaphore(Model[tuple[tuple[Hashable, int], ...]]):
         self.permits = 1 if permits is None else permits
 
     def step(
-        self, state: tuple[tuple[Hashable, int], ...], call: Call, outcome: Ok | None
-    ) -> tuple[tuple[Hashable, int], ...] | Inconsistent:
+        self, state: SemaphoreState, call: Call, outcome: Ok | None
+    ) -> SemaphoreState | Inconsistent:
         if not isinstance(call, Acquire | Release):
             raise UnknownCall(self.name, call)
         owner = value_key(call.owner)
         held = dict(state)
+        before = held.get(owner, 0)
         if isinstance(call, Acquire):
             if sum(held.values()) + call.permits > self.permits:
                 holders = self.describe(state)
                 return Inconsistent(f"too few of {self.permits} permits were free; held: {holders}")
-            held[owner] = held.get(owner, 0) + call.permits
+            after = before + call.permits
         else:
-            if held.get(owner, 0) < call.permits:
+            if before < call.permits:
                 return Inconsistent(f"permits held: {self.describe(state)}")
-            held[owner] -= call.permits
-        return tuple(sorted(((holder, count) for holder, count in held.items() if count), key=repr))
+            after = before - call.permits
+        others = state - {(owner, before)}
+        return others | {(owner, after)} if after else others
 
     def observes_only(self, call: Call, outcome: Ok | None) -> bool:
         if not isinstance(call, Acquire | Release):
             raise UnknownCall(self.name, call)
         return False
 
-    def describe(self, state: tuple[tuple[Hashable, int], ...]) -> str:
-        return ", ".join(f"{describe_value_key(owner)} {count}" for owner, count in state) or "none"
+    def describe(self, state: SemaphoreState) -> str:
+        held = sorted(state, key=repr)
+        return ", ".join(f"{describe_value_key(owner)} {count}" for owner, count in held) or "none"
 
 
 def _owner(model: str, call: Call) -> Scalar:

@@ -14,6 +14,7 @@ import os
 import shutil
 from collections.abc import Callable
 from contextlib import AbstractContextManager, ExitStack, chdir, nullcontext, suppress
+from contextvars import ContextVar
 from functools import cache, wraps
 from pickle import UnpicklingError
 from threading import RLock
@@ -40,12 +41,14 @@ with deadlines_suspended(), _local_settings_hidden():
 _Args = ParamSpec("_Args")
 _Result = TypeVar("_Result")
 
-COMPILING_MESSAGE: Final = (
+_MESSAGE: Final = (
     "This history is large or hard, so Hearsay compiles a faster checker. That takes up to a"
-    " minute, once, and does not count towards any time limit."
+    " minute, and does not count towards any time limit. The result %s."
 )
 _OPTIONS: Final[dict[str, Any]] = {"nogil": True, "no_cfunc_wrapper": True}
 _FOLDER: Final = cache_dir()
+_IN_OUR_CALL: Final = ContextVar("in a JIT function", default=False)
+"""Numba also notifies our listeners of functions that the user's own program compiles."""
 
 
 def jit(function: Callable[_Args, _Result]) -> Callable[_Args, _Result]:
@@ -56,6 +59,7 @@ def jit(function: Callable[_Args, _Result]) -> Callable[_Args, _Result]:
     @wraps(function)
     def call(*args: _Args.args, **kwargs: _Args.kwargs) -> _Result:
         nonlocal compiled
+        token = _IN_OUR_CALL.set(True)
         try:
             return cast("_Result", compiled(*args, **kwargs))
         except (OSError, EOFError, UnpicklingError):  # The cache is damaged, or its disk is full.
@@ -63,6 +67,8 @@ def jit(function: Callable[_Args, _Result]) -> Callable[_Args, _Result]:
                 shutil.rmtree(compiled.stats.cache_path, ignore_errors=True)
             compiled = uncached
             return cast("_Result", compiled(*args, **kwargs))
+        finally:
+            _IN_OUR_CALL.reset(token)
 
     return call
 
@@ -106,7 +112,7 @@ class _Guard(event.Listener):
     def on_start(self, _: Any) -> None:
         with ExitStack() as contexts:
             contexts.enter_context(self._lock)
-            if not self._entered:  # These events nest.
+            if _IN_OUR_CALL.get() and not self._entered:  # These events nest.
                 contexts.enter_context(deadlines_suspended())
                 contexts.enter_context(cache_lock(_FOLDER))
                 contexts.enter_context(_local_settings_hidden())
@@ -120,7 +126,8 @@ class _Announcer(event.Listener):
     """Tells the user when numba first compiles a function that it did not find in the cache."""
 
     def on_start(self, _: Any) -> None:
-        _announce()
+        if _IN_OUR_CALL.get():
+            _announce()
 
     def on_end(self, _: Any) -> None:
         """Do nothing."""
@@ -128,7 +135,8 @@ class _Announcer(event.Listener):
 
 @cache
 def _announce() -> None:
-    logging.getLogger("hearsay").warning(COMPILING_MESSAGE)
+    kept = f"is kept in {_FOLDER}" if _FOLDER else "cannot be kept: see 'hearsay docs performance'"
+    logging.getLogger("hearsay").warning(_MESSAGE, kept)
 
 
 event.register("numba:compiler_lock", _Guard())  # type: ignore[no-untyped-call]

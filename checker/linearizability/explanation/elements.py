@@ -285,7 +285,7 @@ def _is_seen(op: Op, token: Hashable) -> bool:
     assert isinstance(token, tuple | str), "relies_on must return tuples or strings"
     if isinstance(token, str):
         return False
-    name = token[0]
+    name = token[0] if token else None
     # An answer of None means that nothing was there, so it shows no element.
     return bool(answers) and name not in {"removed", "out"} and _element(token) != value_key(None)
 
@@ -306,7 +306,7 @@ def _describe_element(token: Hashable) -> str:
 
 def _element(token: Hashable) -> Hashable:
     assert isinstance(token, tuple), "relies_on must identify an element by a tuple"
-    element: Hashable = token if isinstance(token[0], type) else token[-1]
+    element: Hashable = token if not token or isinstance(token[0], type | tuple) else token[-1]
     return element
 
 

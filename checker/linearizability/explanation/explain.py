@@ -139,9 +139,10 @@ def explain(
     )
     within = element_ops or within
     is_hard = within is not None and is_text  # Texts have many long states.
-    # If a small key has a near-linear algorithm's proof, a better one is not worth the compiler.
-    answered, _, _ = part.counts()
-    may_compile = counterexample is not None or answered > SMALL_OPS_MAX
+    # Even a small collection can be in too many states for any search. So if a near-linear
+    # algorithm has given a proof, the hope of a better one is not worth the wait for the compiler.
+    is_small_collection = isinstance(model, ElementModel) and part.counts()[0] <= SMALL_OPS_MAX
+    may_compile = counterexample is not None or not is_small_collection
     prefix = None
     # Do not search all elements of a large collection together: they would form one huge state.
     if element_ops is None or len(part.ops) <= SMALL_OPS_MAX:

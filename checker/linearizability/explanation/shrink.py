@@ -18,8 +18,8 @@ from hearsay.checker.linearizability.answer import (
 from hearsay.checker.linearizability.engines import (
     SMALL_STATES_MAX,
     PythonSearch,
-    compiled_search,
     is_hard,
+    search_with_numba,
 )
 from hearsay.checker.linearizability.explanation.dependencies import dependencies
 from hearsay.checker.linearizability.near_linear.dispatch import decide_near_linear
@@ -175,7 +175,7 @@ class _Oracle(Generic[State]):
             answer = searched = self._search(part, self._model, self._budget)
             self._work += searched.configurations
         if is_hard(answer) and self._budget.states_max > SMALL_STATES_MAX:
-            answer = searched = compiled_search(part, self._model, self._budget)
+            answer = searched = search_with_numba(part, self._model, self._budget)
             self._work += searched.configurations
         self.gave_up |= isinstance(answer, Undecided)
         return isinstance(answer, NotLinearizable)

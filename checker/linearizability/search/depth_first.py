@@ -40,24 +40,22 @@ from hearsay.checker.linearizability.answer import (
     Undecided,
 )
 from hearsay.checker.linearizability.search.operations import (
+    REFUSED,
+    NumberedOps,
     Trail,
-    kind_of,
-    relevant_ops,
-    tied_predecessors,
     unwind,
 )
-from hearsay.checker.model import Inconsistent, Model
-from hearsay.histories.op import FOREVER, Op, answer_of
+from hearsay.checker.model import Model
+from hearsay.histories.op import FOREVER, Op
 
 _CHOICES_PER_STATE: Final = 16
 """Looking at this many indeterminate ops or visited configurations costs as much as a new one."""
 _STATES_PER_DEADLINE_CHECK: Final = 64
 _BYTES_PER_STATE: Final = 1_000
-_REFUSED: Final = object()
 
 
 class _Configuration(NamedTuple):
-    """A point of the search. It names operations by their position in ``DepthFirstSearch._ops``."""
+    """A point of the search. It names operations by their position in ``NumberedOps``."""
 
     state: Hashable
     waiting: tuple[int, ...]
@@ -81,31 +79,9 @@ class DepthFirstSearch:
     def __init__(
         self, ops: Sequence[Op], model: Model[Any], *, by_invocation: bool = False
     ) -> None:
-        relevant = relevant_ops(ops, model)
-        self._model = model
+        self._numbered = NumberedOps(ops, model)
+        self._ops = self._numbered.ops
         self._by_invocation = by_invocation
-        self._ops = sorted(relevant, key=lambda op: op.completed == FOREVER)  # Answered ones first.
-        self._answered = sum(op.completed != FOREVER for op in relevant)
-        position = {op.index: at for at, op in enumerate(self._ops)}
-        ties = tied_predecessors(relevant).items()
-        self._predecessor = {position[later]: position[earlier] for later, earlier in ties}
-        tied = {*self._predecessor, *self._predecessor.values()}
-        # Ops of one kind are interchangeable, unless they are tied. The first stands for the kind.
-        firsts: dict[Hashable, int] = {}
-        self._kind = [
-            firsts.setdefault(at if at in tied else kind_of(op, model), at)
-            for at, op in enumerate(self._ops)
-        ]
-        self._observers = {
-            kind
-            for kind in firsts.values()
-            if model.observes_only(self._ops[kind].call, answer_of(self._ops[kind]))
-        }
-        self._groups: dict[int, int] = {}
-        """Maps each kind of indeterminate op to the bitmask of its ops."""
-        for bit, kind in enumerate(self._kind[self._answered :]):
-            self._groups[kind] = self._groups.get(kind, 0) | 1 << bit
-        self._steps: dict[tuple[Hashable, int], Hashable] = {}
         self._visited: dict[Hashable, list[int]] = {}
         self._stack = [iter([self._with_observers(model.initial, (), 0, 0, None)])]
         self.explored = 0
@@ -143,7 +119,7 @@ class DepthFirstSearch:
     def _is_new(self, here: _Configuration) -> bool:
         """Return whether the search has not visited this configuration yet, and record it."""
         earlier = self._visited.setdefault((here.state, here.waiting, here.upcoming), [])
-        self.explored += 1 + (len(earlier) + len(self._groups)) // _CHOICES_PER_STATE
+        self.explored += 1 + len(earlier) // _CHOICES_PER_STATE
         if any(used & here.used == used for used in earlier):
             return False
         earlier.append(here.used)
@@ -151,25 +127,27 @@ class DepthFirstSearch:
 
     def _successors(self, here: _Configuration) -> Iterator[_Configuration]:
         """Yield the configurations that follow from linearizing one more op that is no observer."""
+        numbered = self._numbered
         state, waiting, upcoming, used, trail = here
         returns = sorted([(self._ops[at].completed, at) for at in waiting])
         self._farthest = max(self._farthest, returns[0])
-        first_of_kind: dict[int, int] = {}
+        first_of_group: dict[int, int] = {}
         for _, at in returns:
-            first_of_kind.setdefault(self._kind[at], at)
-        for at in waiting if self._by_invocation else first_of_kind.values():
-            if self._kind[at] in self._observers:
+            first_of_group.setdefault(numbered.group[at], at)
+        for at in waiting if self._by_invocation else first_of_group.values():
+            if numbered.is_observer[at]:
                 continue
-            if (after := self._step(state, at, waiting)) is not _REFUSED:
+            if (after := numbered.step(state, at, waiting)) is not REFUSED:
                 rest = tuple([other for other in waiting if other != at])
                 yield self._with_observers(after, rest, upcoming, used, (self._ops[at], trail))
-        for members in self._groups.values():
+        self.explored += len(numbered.indeterminate_groups) // _CHOICES_PER_STATE
+        for members in numbered.indeterminate_groups:
             unused = members & ~used
             bit = unused & -unused  # The lowest bit is the op that began first.
-            at = self._answered + bit.bit_length() - 1
+            at = numbered.answered + bit.bit_length() - 1
             if bit and self._ops[at].invoked <= returns[0][0]:
-                after = self._step(state, at, waiting)
-                if after is not _REFUSED and after != state:
+                after = numbered.step(state, at, waiting)
+                if after is not REFUSED and after != state:
                     longer = self._ops[at], trail
                     yield self._with_observers(after, waiting, upcoming, used | bit, longer)
 
@@ -177,28 +155,19 @@ class DepthFirstSearch:
         self, state: Hashable, waiting: tuple[int, ...], upcoming: int, used: int, trail: Trail
     ) -> _Configuration:
         """Return the configuration after all observers that fit, with the ops that then wait."""
+        numbered = self._numbered
         left: list[int] = []
         first_return: int = FOREVER
-        for at in chain(waiting, range(upcoming, self._answered)):
+        for at in chain(waiting, range(upcoming, numbered.answered)):
             op = self._ops[at]
             if op.invoked > first_return:
                 return _Configuration(state, tuple(left), at, used, trail)
-            if self._kind[at] in self._observers and self._step(state, at, left) is not _REFUSED:
+            if numbered.is_observer[at] and numbered.step(state, at, left) is not REFUSED:
                 trail = op, trail
             else:
                 left.append(at)
                 first_return = min(first_return, op.completed)
-        return _Configuration(state, tuple(left), self._answered, used, trail)
-
-    def _step(self, state: Hashable, at: int, waiting: Sequence[int]) -> Hashable:
-        """Return the state after an op; ``_REFUSED`` if it does not fit, or must wait its turn."""
-        if self._predecessor and self._predecessor.get(at) in waiting:
-            return _REFUSED
-        key = state, self._kind[at]
-        if (after := self._steps.get(key)) is None:
-            after = self._model.step(state, self._ops[at].call, answer_of(self._ops[at]))
-            after = self._steps[key] = _REFUSED if isinstance(after, Inconsistent) else after
-        return after
+        return _Configuration(state, tuple(left), numbered.answered, used, trail)
 
     def _undecided(self, cause: Cause) -> Undecided:
         op = self._ops[self._farthest[1]]

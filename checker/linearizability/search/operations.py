@@ -3,17 +3,62 @@
 from __future__ import annotations
 
 from collections.abc import Hashable, Sequence
-from typing import TypeAlias
+from typing import Any, Final, TypeAlias
 
 from hearsay.base.units import Nanos
-from hearsay.checker.model import Model, State, ValueModel, is_value_model
+from hearsay.checker.model import Inconsistent, Model, State, ValueModel, is_value_model
 from hearsay.checker.models.locks import Mutex
 from hearsay.histories.call import Call, Failed, MicroOp, Ok, Txn, fields_of
-from hearsay.histories.op import FOREVER, Op, ProcessId
+from hearsay.histories.op import FOREVER, Op, ProcessId, answer_of
 from hearsay.histories.values import fast_value_key, value_key
 
 Trail: TypeAlias = "tuple[Op, Trail] | None"
 """A linked list of the operations that are linearized so far, newest first."""
+
+REFUSED: Final = object()
+"""The result of ``NumberedOps.step`` for an operation that cannot come next."""
+
+
+class NumberedOps:
+    """The operations that matter, with the answered ones first; a search names them by position.
+
+    Attributes:
+        ops: The answered operations and then the indeterminate ones, each in order of invocation.
+        answered: The number of answered operations.
+        is_observer: True for each operation that changes no state.
+        group: For each operation, a number that it shares with those that can stand in for it.
+        indeterminate_groups: A bitmask for each group of indeterminate operations, in which bit i
+            stands for ``ops[answered + i]``.
+    """
+
+    def __init__(self, ops: Sequence[Op], model: Model[Any]) -> None:
+        relevant = relevant_ops(ops, model)
+        self.ops = sorted(relevant, key=lambda op: op.completed == FOREVER)
+        self.answered = sum(op.completed != FOREVER for op in relevant)
+        self.is_observer = [model.observes_only(op.call, answer_of(op)) for op in self.ops]
+        kinds: dict[Hashable, int] = {}
+        self._kind = [kinds.setdefault(kind_of(op, model), len(kinds)) for op in self.ops]
+        position = {op.index: at for at, op in enumerate(self.ops)}
+        ties = tied_predecessors(relevant).items()
+        self._predecessor = {position[later]: position[earlier] for later, earlier in ties}
+        tied = {*self._predecessor, *self._predecessor.values()}
+        self.group = [~at if at in tied else kind for at, kind in enumerate(self._kind)]
+        masks: dict[int, int] = {}
+        for bit, group in enumerate(self.group[self.answered :]):
+            masks[group] = masks.get(group, 0) | 1 << bit
+        self.indeterminate_groups = list(masks.values())
+        self._model = model
+        self._steps: dict[tuple[Hashable, int], Hashable] = {}
+
+    def step(self, state: Hashable, at: int, waiting: Sequence[int]) -> Hashable:
+        """Return the state after an op; ``REFUSED`` if it does not fit, or must follow another."""
+        if self._predecessor and self._predecessor.get(at) in waiting:
+            return REFUSED
+        key = state, self._kind[at]
+        if (after := self._steps.get(key)) is None:
+            after = self._model.step(state, self.ops[at].call, answer_of(self.ops[at]))
+            after = self._steps[key] = REFUSED if isinstance(after, Inconsistent) else after
+        return after
 
 
 def unwind(trail: Trail) -> list[Op]:

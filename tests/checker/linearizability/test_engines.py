@@ -13,6 +13,7 @@ from hearsay.checker.linearizability.check import check
 from hearsay.checker.linearizability.engines import PythonSearch, decide, is_hard
 from hearsay.checker.linearizability.search.depth_first import DepthFirstSearch
 from hearsay.checker.linearizability.witness import verify
+from hearsay.checker.models.counter import Counter
 from hearsay.checker.models.queues import Queue
 from hearsay.checker.models.register import CasRegister
 from hearsay.checker.models.sets import SetModel
@@ -74,6 +75,13 @@ def test_all_keys_share_the_budget_of_python(monkeypatch: pytest.MonkeyPatch) ->
     first, *_, last = (search(ops, MODEL, Budget()) for _ in range(4))
     assert isinstance(first, Linearizable)
     assert is_hard(last)
+
+
+def test_crashed_calls_that_are_never_tried_cost_no_budget() -> None:
+    lines = [f"{n}: increment c {n}: unknown [0, ?]" for n in range(1, 100)]
+    lines += [f"0: increment c 1 [{2 * n}, {2 * n + 1}]" for n in range(100)]
+    search = DepthFirstSearch(parse_history("\n".join(lines)).ops, Counter())
+    assert isinstance(search.run(Budget(states_max=200)), Linearizable)
 
 
 def test_the_orders_of_the_elements_of_a_set_make_one_order() -> None:

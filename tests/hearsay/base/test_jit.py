@@ -46,7 +46,9 @@ def test_the_user_is_told_only_if_a_function_is_not_cached(
     theirs = vars(numba.config)["CACHE_DIR"]
     for _ in range(2):
         add_up_anew()
-        assert caplog.messages == [jit.COMPILING_MESSAGE]
+    numba.njit("int64(int64)")(_double)  # This stands for a user's own function.
+    (message,) = caplog.messages
+    assert message.endswith(f"The result is kept in {jit._FOLDER}.")
     assert vars(numba.config)["CACHE_DIR"] == theirs
 
 
@@ -58,7 +60,7 @@ def test_numbas_own_cache_is_not_used_in_place_of_ours(
     monkeypatch.setattr(jit, "_FOLDER", folder)
     add_up_anew()
     add_up_anew()
-    assert caplog.messages == [jit.COMPILING_MESSAGE] * 2
+    assert caplog.text.count("Hearsay compiles") == 2
 
 
 @pytest.mark.deep

@@ -6,6 +6,7 @@ import re
 
 import pytest
 
+import hearsay
 from benchmarks.object_histories import Case, Fault, object_history
 from hearsay.checker.base import Budget
 from hearsay.checker.linearizability.answer import SearchCounterexample
@@ -563,3 +564,12 @@ def test_a_set_is_explained_by_the_operations_on_one_element() -> None:
     assert isinstance(found, SearchCounterexample)
     anomaly = explain("x", history, found, SetModel(), Budget(deadline=lambda: True))
     assert all(index % 12 == 5 for index in anomaly.evidence[:-1])
+
+
+@pytest.mark.parametrize("element", [[], [1, 2]])
+def test_an_element_that_is_a_list_itself_is_named(element: list[int]) -> None:
+    read = {"f": "read", "value": [element], "start": 0, "end": 1}
+    append = {"f": "append", "value": element, "start": 2, "end": 3}
+    message = hearsay.check([read, append], model="list-append").message
+    assert message.startswith("Invalid")
+    assert f" {element} " in message
