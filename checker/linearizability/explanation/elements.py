@@ -263,8 +263,8 @@ class _ElementExplainer:
                 f"{saw} shows {element}, before anyone added it: process {first.process}'s "
                 f"{describe_call(first.call)} began only at {self.clock(first.invoked)}",
             )
-        taken = self.offers.get(_dequeue_token(token), [])
-        if isinstance(op.call, Dequeue) and len(taken) > len(sources):
+        taken = self.offers.get(_dequeue_token(token), []) if isinstance(op.call, Dequeue) else []
+        if len(taken) > len(sources):
             takers = " and ".join(
                 f"process {each.process} (at {self.clock(each.completed)})" for each in taken
             )

@@ -573,3 +573,5 @@ def test_an_element_that_is_a_list_itself_is_named(element: list[int]) -> None:
     message = hearsay.check([read, append], model="list-append").message
     assert message.startswith("Invalid")
     assert f" {element} " in message
+    late = read | {"value": [element, 1], "end": 4}
+    assert hearsay.check([late, append], model="list-append").message.startswith("Invalid")
