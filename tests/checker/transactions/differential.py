@@ -23,6 +23,7 @@ from hearsay.checker.consistency_models import (
 )
 from hearsay.checker.transactions.check import TransactionResult, analyze, columns_of
 from hearsay.checker.verdict import Invalid, Valid
+from hearsay.histories.call import Append, Read, Txn
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_op
 from tests.checker.public import check_exported
@@ -195,11 +196,28 @@ def with_repeated_values(seeds: range, *, lists: bool) -> Counter[str]:
                 counts[f"{model}: seen"] += 1
             elif result.ambiguity:
                 counts["undecided"] += 1
-            else:
+            elif holds or not _may_miss_own_append(history, model):
                 assert holds, describe_case(seed, model, "missed", history)
                 counts[f"{model}: kept"] += 1
                 kept |= implied_by(model)
     return counts
+
+
+def _may_miss_own_append(history: History, model: str) -> bool:
+    """Return whether a read may show another's equal element in place of its transaction's own.
+
+    The weaker models allow that, as they allow any internal inconsistency. The brute-force search
+    gives no answer where it sees one, but here it cannot see it.
+    """
+    if implied_by(model) & {"read-atomic", "repeatable-read"}:
+        return False
+    txns = [op.call.micro for op in history.ops if isinstance(op.call, Txn)]
+    return any(
+        Read(step.key) in steps[at:] and sum(step in other for other in txns) > 1
+        for steps in txns
+        for at, step in enumerate(steps)
+        if isinstance(step, Append)
+    )
 
 
 def with_deletes_and_scans(seeds: range) -> Counter[str]:
