@@ -246,9 +246,10 @@ def with_deletes_and_scans(seeds: range) -> Counter[str]:
             if isinstance(verdict, Invalid):
                 assert not truth[model], describe_case(seed, model, "false alarm", history)
                 for anomaly in verdict.anomalies:
-                    named = anomaly.details[-1].partition(" and all")[0].replace(",", "").split()
+                    levels = "".join(anomaly.details[-1:])  # A missed write names none.
+                    named = levels.partition(" and all")[0].replace(",", "").split()
                     is_true = anomaly.evidence and not any(map(truth.get, named))
-                    assert is_true, describe_case(seed, model, anomaly.details[-1], history)
+                    assert is_true, describe_case(seed, model, levels, history)
                 counts.update({anomaly.kind for anomaly in verdict.anomalies})
             elif isinstance(verdict, Valid):
                 assert truth[model], describe_case(seed, model, "missed", history)
