@@ -254,6 +254,8 @@ def _with_phantoms(items: TransactionResult, whole: TransactionResult) -> Transa
     )
     both = _with_findings(whole, tuple(findings), (*items.kinds, *names.values()))
     proven = {*items.ruled_out, *whole.ruled_out}  # Less, if anomalies are only examples.
+    if whole.satisfies(["read-committed"]):  # Absent rows prove no more against these models.
+        proven -= ALLOW_PHANTOMS.difference(items.ruled_out)
     ruled_out = tuple(model for model in both.ruled_out if model in proven)
     return replace(both, ruled_out=ruled_out, strongest=_strongest(ruled_out, both.answers))
 

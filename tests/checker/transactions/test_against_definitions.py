@@ -73,6 +73,11 @@ def test_values_written_twice_and_written_nils_are_decided(lists: bool, depth: i
     assert counts["serializable: kept"] > 15 * depth
 
 
+@pytest.mark.deep
+def test_a_proof_that_assumes_its_writers_names_no_level_that_allows_phantoms() -> None:
+    assert with_deletes_and_scans(range(1610, 1611))["G1c"]
+
+
 @pytest.mark.full
 def test_deletes_and_scans_are_checked_as_brute_force_checks_them(depth: int) -> None:
     counts = with_deletes_and_scans(range(300 * depth))  # Only one history in 60 has a PMP.
