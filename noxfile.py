@@ -215,8 +215,8 @@ def databases(session: nox.Session) -> None:
 def portable(session: nox.Session) -> None:
     """Build and check the archives; use the wheel without root, under the newest Python at hand.
 
-    That includes the Containerfile and the workflow of ``hearsay init --ci``. Python comes from
-    micromamba or uv, if one of them is there, and actionlint from micromamba.
+    That includes the Containerfile and four nights of the workflow of ``hearsay init --ci``.
+    Python comes from micromamba or uv, if one of them is there, and actionlint from micromamba.
     """
     _pip_install(session, "release")
     can_fetch = any(map(shutil.which, ("micromamba", "uv")))

@@ -15,7 +15,7 @@
 
 A test fails if its run is invalid or inconclusive.  The report of the test then shows the
 evidence, and the run stays in the store (``--hearsay-store``) for ``hearsay explain``.
-The marker only gives options, so a marked test also fails if it makes no run.  A run without a
+A test whose marker has options also fails if it makes no run with them.  A run without a
 ``seed`` gets a new one each time, unless ``--hearsay-seed`` is given.
 """
 
@@ -88,9 +88,10 @@ def pytest_configure(config: pytest.Config) -> None:
 
 
 def pytest_ignore_collect(collection_path: Path) -> bool | None:
-    """Leave out shrunk runs unless they are named: all their tests have the same file name."""
-    files = (collection_path / name for name in ("run.json", "test_shrunk.py"))
-    return all(map(os.path.isfile, files)) or None
+    """Leave out stored runs and campaigns unless they are named: their tests are meant to fail."""
+    kinds = (("run.json", "journal.jsonl"), ("campaign.json", "records.jsonl"))
+    files = (map(collection_path.joinpath, names) for names in kinds)
+    return any(all(map(os.path.isfile, some)) for some in files) or None
 
 
 @pytest.hookimpl(wrapper=True)
@@ -102,7 +103,7 @@ def pytest_runtest_call(item: pytest.Item) -> Generator[None, None, None]:
         for verdict in _results_in_assertion(error):
             error.add_note(str(verdict))
         raise
-    if item.get_closest_marker(MARKER) and _HAS_RUN not in item.stash:
+    if any(it.args or it.kwargs for it in item.iter_markers(MARKER)) and _HAS_RUN not in item.stash:
         pytest.fail(
             f"@pytest.mark.{MARKER} only gives options, and this test made no run with them;"
             " take the fixture hearsay_live as an argument, and call it: hearsay_live()",

@@ -44,12 +44,30 @@ jobs:
           sudo -n sysctl kernel.apparmor_restrict_unprivileged_userns=0 ||
             echo "The setting is unchanged; only --network hosts may need it."
 
+      - name: Fetch the failures of earlier nights, which the campaign tries first
+        uses: actions/cache/restore@v5
+        with:
+          path: |
+            ./runs/.gitignore
+            ./runs/campaigns/*.failures.json
+          key: hearsay-failures-${{ github.workflow }}/${{ github.run_id }}-${{ github.run_attempt }}
+          restore-keys: hearsay-failures-${{ github.workflow }}/
+
       - name: Run the campaign
         env:
           LIMIT: ${{ inputs.limit || '1h' }}
         run: |
           python -m nox -s nightly -- --budget "$LIMIT" \
             --markdown "$GITHUB_STEP_SUMMARY" --junit "$RUNNER_TEMP/nightly/junit.xml"
+
+      - name: Keep the failures for the next night
+        if: always()
+        uses: actions/cache/save@v5
+        with:
+          path: |
+            ./runs/.gitignore
+            ./runs/campaigns/*.failures.json
+          key: hearsay-failures-${{ github.workflow }}/${{ github.run_id }}-${{ github.run_attempt }}
 
       - name: Pack the summary, the failed runs and their shrunk tests
         if: always()

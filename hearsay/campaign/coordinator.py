@@ -23,8 +23,9 @@ from hearsay.base.errors import BadInput, EnvironmentFailure
 from hearsay.base.wall_clock import RunClock, fresh_seed, utc_now
 from hearsay.campaign.changed_lines import ChangedLines
 from hearsay.campaign.code_under_test import code_under_test
+from hearsay.campaign.earlier_failures import EarlierFailure, with_retries
 from hearsay.campaign.groups import Group, group_findings, pending_reruns, pending_shrinks
-from hearsay.campaign.jobs import CanaryJob, Job, RerunJob, RunJob, ShrinkJob
+from hearsay.campaign.jobs import RESERVED_SHARE, CanaryJob, Job, RerunJob, RunJob, ShrinkJob
 from hearsay.campaign.line_tracker import LineTracker
 from hearsay.campaign.records import (
     KNOWN,
@@ -59,10 +60,8 @@ from hearsay.runs.index import RunFilter, RunIndex
 from hearsay.runs.provenance import git_commit
 from hearsay.runs.store import CAMPAIGNS, RunDirectory, RunStore, make_unique_dir
 
-RESERVED_SHARE: Final = 1 / 3
-"""At most this share of a campaign's time is reserved for shrinking and repeating failed runs."""
-LIVE_SHRINK_S: Final = 60.0
-"""A short campaign reserves more than that share, up to this many seconds, for live trials."""
+RETRY_SHARE: Final = 1 / 3
+"""Earlier failures are repeated only in this first part of the time, so that the search goes on."""
 TRIALS_MIN: Final = 10
 """A live run is shrunk only if there is time for this many trials; else the search goes on."""
 OVERRUN_FACTOR: Final = 1.05
@@ -119,6 +118,7 @@ def open_campaign(
     resume: bool = False,
     seed: int | None = None,
     changes: ChangedLines | None = None,
+    earlier: tuple[EarlierFailure, ...] = (),
 ) -> tuple[CampaignDirectory, CampaignRecord]:
     """Create a campaign; or, if ``resume``, open an unfinished one with the same files and commit.
 
@@ -142,6 +142,7 @@ def open_campaign(
         known=known_failures_of(spec),
         subject=code_under_test(file, raw_run_options(spec)),
         changes=changes,
+        earlier=earlier,
     )
     try:
         RunStore(store).make_folder(folder)
@@ -166,7 +167,8 @@ class Coordinator:
     ) -> None:
         """Read the campaign's results so far; raise ``BadInput`` if they are malformed."""
         self.spec = record.spec
-        self.tasks = list(tasks_of(record.spec, record.first_fresh, record.choices))
+        planned = tasks_of(record.spec, record.first_fresh, record.choices)
+        self.tasks = with_retries(planned, record.earlier, record.choices)
         """The planned runs; those that have begun have the sizes that they got."""
         self.results = directory.read_findings()
         self._directory = directory
@@ -189,12 +191,12 @@ class Coordinator:
         self._waiting = self._runnable_tasks()
         self._slowest_s = [0.0] * len(record.spec.matrix)
         """The duration in seconds of the slowest run of each matrix so far."""
-        self._choices = record.choices
+        self._earlier = record.earlier
         self._durations: dict[int, dict[str, float]] = {}
         self._failover_attempts: dict[str, list[FailoverAttempt]] = defaultdict(list)
         """The faults on a leader so far, by ``Task.configuration``."""
         for result in self.results.by_task.values():
-            self.tasks[result.task] = _with_durations(self.tasks[result.task], result.sizes)
+            self.tasks[result.task] = self.tasks[result.task].with_durations(result.sizes)
             self._update_estimates(result)
 
     @property
@@ -334,33 +336,47 @@ class Coordinator:
         Time is reserved for shrinking and repeating failures, and that reserve grows as failures
         are found. So this is lazy: whether a run fits is decided only when a worker is free.
         """
-        waiting = (it for it in self.tasks if not it.is_probe and it.number not in self._started)
-        for task in filter(self._startup.allows, self._shares.in_turn(waiting)):
+        waiting = [it for it in self.tasks if not it.is_probe and it.number not in self._started]
+        retries = filter(self._is_retry_due, waiting)
+        others = self._shares.in_turn(it for it in waiting if it.retries is None)
+        for task in filter(self._startup.allows, chain(retries, others)):
             if self._failure_count >= (self.spec.budget.failures or math.inf):
                 self._end_reason = EndReason.ENOUGH_FAILURES
                 return
             # Sizing only lengthens a run, and takes too long for thousands that will not fit.
             durations = self._durations_for(task) if task.live and self._has_time_for(task) else {}
-            if self._has_time_for(sized := _with_durations(task, durations)):
+            if self._has_time_for(sized := task.with_durations(durations)):
                 self.tasks[task.number], self._durations[task.number] = sized, durations
                 yield sized
             elif not task.is_extra:
                 self._end_reason = EndReason.BUDGET_SPENT
 
+    def _is_retry_due(self, task: Task) -> bool:
+        if task.retries is None:
+            return False
+        signature = self._earlier[task.retries].signature
+        is_early = self.elapsed_s <= RETRY_SHARE * (self.spec.budget.seconds or math.inf)
+        is_open = not self.results.has_come_back(signature, task, self.tasks)
+        return not task.is_extra or not self._started or (is_early and is_open)
+
     def _has_time_for(self, task: Task) -> bool:
-        is_required = task.number in self._required
+        is_first_retry = task.retries is not None and not self._started
+        is_required = is_first_retry or task.number in self._required
         return is_required or self._fits(self._expected_s(RunJob(task=task)) + self._reserved_s())
 
     def _durations_for(self, task: Task) -> dict[str, float]:
+        if task.retries is not None:  # With other times, it would have other faults.
+            return {}
         budget = self.spec.budget
-        fixed = None if task.choices_index is None else self._choices[task.choices_index].fixed
         return durations_for(
             task,
             self._failover_attempts[task.configuration],
             seconds_left=min(
                 (budget.seconds or math.inf) - self.elapsed_s, budget.task_seconds / 2
             ),
-            may_lengthen="time_s" not in task.given_options if fixed is None else TIME not in fixed,
+            may_lengthen=TIME not in task.fixed
+            if task.is_random
+            else "time_s" not in task.given_options,
         )
 
     def _first_shrink(self) -> Job:
@@ -420,13 +436,13 @@ class Coordinator:
         """Return the seconds to reserve for shrinking and repeating the failures found so far."""
         if (limit_s := self.spec.budget.seconds) is None:
             return 0.0
-        reserve_s = max(limit_s * RESERVED_SHARE, LIVE_SHRINK_S)
+        reserve_s = self.spec.budget.reserve_s
         # Trials that need the whole reserve would no longer fit by the time that they could begin.
         chosen = self._shrinkable(group_findings(self._failures()), reserve_s - SHRINK_MARGIN_S)
         tasks = [self.tasks[result.task] for result in chosen]
         needed_s = sum(
             # Live trials keep all workers busy.
-            self.spec.budget.shrink_seconds * (1 if has_simulator(task) else self._workers.count)
+            self.spec.budget.shrink_s * (1 if has_simulator(task) else self._workers.count)
             + self.spec.budget.reruns * task.expected_seconds
             for task in tasks
         )
@@ -441,9 +457,7 @@ class Coordinator:
         for result in pending_shrinks(groups, budget.groups):
             trials_s = TRIALS_MIN * result.seconds / min(self._workers.count, default_jobs())
             needed_s = (
-                0
-                if has_simulator(self.tasks[result.task])
-                else min(trials_s, budget.shrink_seconds)
+                0 if has_simulator(self.tasks[result.task]) else min(trials_s, budget.shrink_s)
             )
             if needed_s <= seconds:
                 chosen.append(result)
@@ -462,17 +476,13 @@ class Coordinator:
     def _expected_s(self, job: Job) -> float:
         match job:
             case ShrinkJob():
-                return min(self.spec.budget.shrink_seconds, 5.0)
+                return min(self.spec.budget.shrink_s, 5.0)
             case RunJob(task=task) | RerunJob(task=task) if task.is_random:
                 return task.expected_seconds + median_high(self._overheads_s or [0.0])
             case RunJob(task=task) | RerunJob(task=task):
                 return max(task.expected_seconds, self._slowest_s[task.matrix])
             case CanaryJob():
                 return 0.0
-
-
-def _with_durations(task: Task, durations: dict[str, float]) -> Task:
-    return msgspec.structs.replace(task, given_options=task.given_options | durations)
 
 
 class _PollingIterator:

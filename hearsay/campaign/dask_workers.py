@@ -133,11 +133,11 @@ class DaskWorkers:
 
 
 def run_job_in_subprocess(settings: WorkerSettings, job: Job) -> Record:
-    """Do what ``run_job`` does; for a live run in a new process, within ``task_seconds``."""
+    """Do what ``run_job`` does; for a live run in a new process, within its time-out."""
     if isinstance(job, CanaryJob) or not job.task.live:
         return run_job(settings, job)
     require_store(settings)
-    seconds = settings.budget.task_seconds
+    seconds = settings.budget.timeout_s(job)
     try:
         process = subprocess.run(  # noqa: S603  A fixed command.
             # Without -P, a user's redis.py in that folder would hide the package.

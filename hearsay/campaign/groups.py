@@ -35,6 +35,10 @@ class Group:
         return None if self.shrunk is None or self.shrunk.problem else self.shrunk.shape
 
     @property
+    def is_fully_shrunk(self) -> bool:
+        return self.shrunk is not None and not (self.shrunk.problem or self.shrunk.is_unfinished)
+
+    @property
     def is_violation(self) -> bool:
         """Return whether a violation was proven; otherwise the runs were only inconclusive."""
         return self.first.verdict == "invalid"

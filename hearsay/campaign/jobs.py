@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TypeAlias
+from typing import Final, TypeAlias
 
 from msgspec import Struct
 
@@ -10,15 +10,20 @@ from hearsay.campaign.known_failures import KnownFailure
 from hearsay.campaign.task import Task
 from hearsay.system_under_test.processes.line_coverage import Line
 
+RESERVED_SHARE: Final = 1 / 3
+"""At most this share of a campaign's time is reserved for shrinking and repeating failed runs."""
+LIVE_SHRINK_S: Final = 60.0
+"""A short campaign reserves more than that share, up to this many seconds, for live trials."""
+
 
 class CampaignBudget(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """Limits on the time and the number of runs that a campaign may spend.
 
     Attributes:
         seconds: Time limit of the campaign; a run is not started if it would end later.
-        task_seconds: Time limit for a single run, or for a single job of shrinking.
+        task_seconds: Time limit for a single run.
         check_seconds: Time limit for checking one run.
-        shrink_seconds: Time for shrinking one failure; in the simulator, this is CPU time.
+        shrink_seconds: Time for shrinking one failure; by default it grows with the time limit.
         groups: At most this many failures are shrunk.
         reruns: Number of times that a failed live run is repeated, to see how often it fails.
         failures: The campaign starts no more runs after this many have failed.
@@ -27,10 +32,24 @@ class CampaignBudget(Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
     seconds: float | None = None
     task_seconds: float = 600.0
     check_seconds: float = 120.0
-    shrink_seconds: float = 60.0
+    shrink_seconds: float | None = None
     groups: int = 20
     reruns: int = 3
     failures: int | None = None
+
+    @property
+    def reserve_s(self) -> float:
+        """Return the most seconds that are kept free for live trials of failed runs."""
+        return max((self.seconds or 0) * RESERVED_SHARE, LIVE_SHRINK_S)
+
+    @property
+    def shrink_s(self) -> float:
+        """Return the seconds for shrinking one failure; in the simulator, these are CPU time."""
+        return self.reserve_s if self.shrink_seconds is None else self.shrink_seconds
+
+    def timeout_s(self, job: Job) -> float:
+        """Return the seconds after which the worker that does ``job`` counts as stuck."""
+        return self.task_seconds + (self.shrink_s if isinstance(job, ShrinkJob) else 0)
 
 
 class WorkerSettings(Struct, frozen=True, kw_only=True):

@@ -6,11 +6,14 @@ import json
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import replace
 from pathlib import Path
+from typing import Final
 
 from msgspec import Struct
 
 from hearsay.base.spelling import not_one_of
-from hearsay.campaign.task import Task
+from hearsay.campaign.general_signatures import LOST_WRITE, STALE_READ, generalize, is_vague
+from hearsay.campaign.sampling import pairs_in
+from hearsay.campaign.task import SETTING_SHORTCUTS, Task
 from hearsay.checker.signature import signature_of
 from hearsay.checker.verdict import Invalid, Verdict
 from hearsay.nemesis.kinds import (
@@ -22,10 +25,18 @@ from hearsay.nemesis.kinds import (
     unknown_kind_message,
     without_variant,
 )
+from hearsay.runs.option_types import setting_key
 from hearsay.runs.options import RunOptions
 from hearsay.runs.toml_file import TomlFile
 from hearsay.workloads.aliases import WORKLOAD_ALIASES
 from hearsay.workloads.catalogue import WORKLOADS
+
+_UNIQUE_FAULTS: Final = frozenset({"power", "disk", "damage", "clock", "upgrade"})
+"""No other kind of fault does what one of these does.
+
+The others stand in for each other: a node lags after a partition, but also after a pause or a kill.
+"""
+_NEAR_MISSES_MAX: Final = 2
 
 
 class KnownFailure(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -52,28 +63,41 @@ class KnownFailure(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True
     option: dict[str, str | int | float | bool] = {}
 
     @property
-    def conditions(self) -> str:
-        """Return the conditions as they are written in the file, such as "nodes = 1"; or ""."""
+    def conditions(self) -> dict[str, str]:
+        """Return each condition as it is written in the file: {"nodes": "nodes = 1"}."""
         fields = {
             **{name: getattr(self, name) for name in ("system", "workload", "faults", "nodes")},
             **{f"set.{name}": value for name, value in self.set.items()},
             **{f"option.{name}": value for name, value in self.option.items()},
         }
-        return ", ".join(
-            f"{name} = {_toml(it)}" for name, it in fields.items() if it not in (None, ())
-        )
+        return {
+            name: f"{name} = {_toml(it)}" for name, it in fields.items() if it not in (None, ())
+        }
 
-    def applies_to(self, options: RunOptions, faults: Collection[str]) -> bool:
-        """Return whether a run meets all conditions; ``faults`` were injected, by its journal."""
+    def differences(self, options: RunOptions, faults: Collection[str]) -> list[str]:
+        """Describe each condition that a run misses; ``faults`` were injected, by its journal."""
         injected = {name for fault in faults for name in _fault_aliases(fault, options.faults)}
-        return (
-            self.workload in (None, options.workload, options.workload_alias)
-            and injected.issuperset(self.faults)
-            and self.matches_system(options.system)
-            and self.nodes in (None, options.nodes)
-            and _normalize_settings(self.set) <= _normalize_settings(options.settings)
-            and _normalize_settings(self.option) <= _normalize_settings(options.workload_options)
-        )
+        workloads = (options.workload, options.workload_alias)
+        actual: dict[str, tuple[object, bool]] = {
+            "system": (Path(options.system).name, self.matches_system(options.system)),
+            "workload": (options.workload, self.workload in workloads),
+            "faults": (list(faults), injected.issuperset(self.faults)),
+            "nodes": (options.nodes, self.nodes == options.nodes),
+        }
+        settings = {name: getattr(options, name) for name in SETTING_SHORTCUTS} | options.settings
+        tables = (("set", self.set, settings), ("option", self.option, options.workload_options))
+        for table, wanted, given in tables:
+            values = {setting_key(name): it for name, it in given.items()}
+            for name, value in wanted.items():
+                found = values.get(setting_key(name))
+                is_met = found is not None and _normalize(found) == _normalize(value)
+                actual[f"{table}.{name}"] = (found, is_met)
+        return [
+            f"{text}, and this run had {'the default' if found is None else _toml(found)}"
+            for name, text in self.conditions.items()
+            for found, is_met in [actual[name]]
+            if not is_met
+        ]
 
     def matches_system(self, system: str) -> bool:
         name = Path(system).name
@@ -102,6 +126,8 @@ def read_known_failures(
                 " campaign's summary"
             )
             raise file.error_at(("known", number, "signature"), problem)
+        if text.startswith("any: ") and text not in (general := (LOST_WRITE, STALE_READ)):
+            raise file.error_at(("known", number, "signature"), not_one_of(text, general))
         if not entry.reason.strip():
             raise file.error_at(("known", number, "reason"), "is empty; say why this is accepted")
         if not any(map(entry.matches_system, systems)):
@@ -132,26 +158,67 @@ def without_signatures(
     return remaining
 
 
-def format_known_entries(failures: Iterable[tuple[str, Task, Collection[str]]]) -> list[str]:
-    """Return the lines that list each (signature, run, faults) as known, and no more than these.
+def near_misses(
+    entries: Iterable[KnownFailure],
+    found: Mapping[str, str],
+    options: RunOptions,
+    faults: Collection[str],
+) -> tuple[str, ...]:
+    """Say how a run differs from the closest ``entries``, none of which covers it.
 
-    The reason is left for the user to give.
+    ``found`` has the run's new signatures, each with its general one.
     """
-    listed: list[tuple[dict[str, str], set[str]]] = []
-    for signature, task, faults in sorted(failures, key=lambda it: len(it[2])):
-        system = Path(task.given_options.get("system", "")).name
-        workload = task.given_options.get("workload", "")
-        fields = {"signature": signature, "system": system, "workload": workload}
-        if not any(
-            other == fields and other_faults.issubset(faults) for other, other_faults in listed
-        ):
-            listed.append((fields, set(faults)))
-    lines: list[str] = []
-    for fields, kinds in listed:
-        pairs = (*fields.items(), ("faults", sorted(kinds)))
-        assignments = (f"{name} = {_toml(value)}" for name, value in pairs if value)
-        lines += ("", "[[known]]", *assignments, 'reason = ""  # Say why.')
-    return lines[1:]
+    misses = []
+    for entry in entries:
+        differences = entry.differences(options, faults)
+        if entry.signature not in (*found, *found.values()):
+            similar = (it for it in found.values() if _kind_of(it) == _kind_of(entry.signature))
+            if (other := next(similar, None)) is None:
+                continue
+            differences += [
+                f"signature = {_toml(entry.signature)}, and this run had {_toml(other)}"
+            ]
+        misses.append((len(differences), entry.reason, "; and it has ".join(differences)))
+    return tuple(
+        f'It resembles the known failure "{reason}", but that has {text}.'
+        for _, reason, text in sorted(set(misses))[:_NEAR_MISSES_MAX]
+    )
+
+
+def suggest_entry(
+    signature: str, task: Task, shared: Collection[str], needed: Collection[str]
+) -> tuple[str, ...]:
+    """Return the lines that list a failure of ``task`` as known, except for the reason.
+
+    The conditions are what the user has set, since the next campaign chooses the rest anew.
+
+    Args:
+        shared: The kinds of faults that all runs with this failure had.
+        needed: The kinds that shrinking could neither drop nor weaken.
+    """
+    given = task.given_options
+    chosen = set(map(setting_key, pairs_in(task.fixed.get("option"))))
+    options = given.get("workload_options", {})
+    entry = KnownFailure(
+        signature=signature,
+        reason="",
+        system=Path(given["system"]).name if "system" in given else None,
+        workload=given.get("workload") if is_vague(signature) else None,
+        faults=tuple(sorted(_UNIQUE_FAULTS.intersection(shared, needed))),
+        nodes=given.get("nodes") if "nodes" in task.fixed else None,
+        set=dict(task.settings),
+        option={name: it for name, it in options.items() if setting_key(name) in chosen},
+    )
+    lines = ["[[known]]", f"signature = {_toml(signature)}", *entry.conditions.values()]
+    if shared and not entry.faults:
+        lines.append(f"# faults = {_toml(sorted(shared))}  # Name those that the bug needs.")
+    return (*lines, 'reason = ""  # Say why.')
+
+
+def _kind_of(signature: str) -> list[str]:
+    """Return what similar signatures share; a stale read is at times taken for a lost write."""
+    general = generalize(signature)
+    return [] if general in (LOST_WRITE, STALE_READ) else general.split(": ")[:2]
 
 
 def _fault_aliases(fault: str, requested: Collection[str]) -> Iterator[str]:
@@ -160,19 +227,17 @@ def _fault_aliases(fault: str, requested: Collection[str]) -> Iterator[str]:
         it for it in FAULT_KINDS if fault in names_in(templates_of(it, SAMPLE_NODES, FAULT_KINDS))
     }
     yield fault
+    yield from _UNIQUE_FAULTS & {without_variant(fault)}
     yield from (it for it in kinds if it == without_variant(fault) or is_default_variant(it))
     # A journal does not say that a kill is part of "kill:loop", so that counts only if it must be.
     if len(sources := {fault, *kinds}.intersection(requested)) == 1:
         yield from sources
 
 
-def _normalize_settings(settings: Mapping[str, object]) -> set[tuple[str, str]]:
-    """Return (name, value) pairs that are equal however TOML or a command spelled them."""
+def _normalize(value: object) -> str:
+    """Return a text that is the same however TOML or a command spelled ``value``."""
     synonyms = {"true": "yes", "on": "yes", "false": "no", "off": "no"}
-    return {
-        (name.replace("_", "-"), synonyms.get(str(value).lower(), str(value)))
-        for name, value in settings.items()
-    }
+    return synonyms.get(str(value).lower(), str(value))
 
 
 def _toml(value: object) -> str:

@@ -43,6 +43,10 @@ def markdown(summary: Summary) -> str:
         *_truncate_section(map(_code_span, wording.warnings(summary))),
         *_truncate_section(failures),
         *_known_section(summary),
+        "### Earlier failures" if summary.earlier else "",
+        "\n".join(
+            _truncate_section(f"- {_code_span(it)}" for it in wording.earlier_lines(summary))
+        ),
         "### What was covered",
         "\n".join(_truncate_section(_coverage_lines(summary))),
         "\n".join(_truncate_section(_fault_table(summary))),
@@ -72,6 +76,9 @@ def _failure_section(group: FailureGroup, summary: Summary) -> Iterator[str]:
     if group.story:
         yield from ("The smallest run found that fails in this way:", _code_block(group.story))
     yield _code_span(wording.describe_repeatability(group))
+    yield from map(_code_span, group.near_misses)
+    if group.shrink_arguments:
+        yield from ("Go on shrinking it:", _code_block([wording.shrink_command(group)], "sh"))
     yield "Repeat the whole run:"
     yield _code_block([first.command], "sh")
     files = {

@@ -7,13 +7,14 @@
       records.jsonl     what was done: one record a line, synced before the next is written
       summary.json  summary.html  summary.md  junit.xml
       tests/            a pytest file for each new failure
+    runs/campaigns/<name>.failures.json     see ``earlier_failures``
 """
 
 from __future__ import annotations
 
 import fcntl
 import os
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final, Self, TypeAlias, assert_never
@@ -26,6 +27,7 @@ from hearsay.base.exit_codes import ExitCode
 from hearsay.base.files import read_json, wrap_os_errors, write_atomically
 from hearsay.campaign.changed_lines import ChangedLines
 from hearsay.campaign.code_under_test import CodeUnderTest
+from hearsay.campaign.earlier_failures import EarlierFailure
 from hearsay.campaign.known_failures import KnownFailure
 from hearsay.campaign.sampling import Choices
 from hearsay.campaign.spec import Spec
@@ -61,6 +63,7 @@ class TaskResult(Struct, frozen=True, kw_only=True, tag="Ran"):
         description: The same without the word for the verdict; empty if it could not be run.
         cause: Why the run could not be made or checked, if so: an error, or "time limit".
         found: The signatures that are not known, in order of appearance.
+        signatures: All signatures, known or not, each with its general signature.
         faults: The kinds of faults that were injected, each once, in alphabetical order.
         run: The run's path relative to the run store, or empty if the run was not kept.
         seconds: The time that the task took, including the checks.
@@ -77,6 +80,7 @@ class TaskResult(Struct, frozen=True, kw_only=True, tag="Ran"):
         invariants: The invariants that were checked.
         evidence: The proof of the first of ``found``.
         known: The indexes of the known failures that the run showed.
+        near_misses: For each known failure that resembles one of ``found``, what differs.
         sizes: The options that the campaign has set to suit the system's failovers.
         executed: Those of ``RunJob.lines`` that it executed; ``None`` if it was not measured.
     """
@@ -103,7 +107,9 @@ class TaskResult(Struct, frozen=True, kw_only=True, tag="Ran"):
     checked: tuple[str, ...] = ()
     invariants: tuple[str, ...] = ()
     evidence: tuple[str, ...] = ()
+    signatures: dict[str, str] = {}
     known: tuple[int, ...] = ()
+    near_misses: tuple[str, ...] = ()
     sizes: dict[str, float] = {}
     executed: frozenset[Line] | None = None
 
@@ -144,6 +150,7 @@ class ShrinkJobResult(Struct, frozen=True, kw_only=True, tag="Shrunk"):
         run: The shrunk run's path relative to the run store, or empty.
         problem: The reason why there is no shrunk run, or empty.
         failures, trials: A shrunk live run failed in ``failures`` of ``trials`` trials.
+        is_unfinished: True if the search had to stop early, usually for lack of time.
     """
 
     task: int
@@ -154,6 +161,7 @@ class ShrinkJobResult(Struct, frozen=True, kw_only=True, tag="Shrunk"):
     seconds: float
     failures: int = 1
     trials: int = 1
+    is_unfinished: bool = False
 
     @property
     def key(self) -> tuple[str, int, int]:
@@ -192,7 +200,7 @@ class CampaignRecord(Struct, frozen=True, kw_only=True):
 
     ``text`` is the campaign file's content and the options, and ``spec`` their parsed form.
     Wherever the file says ``seeds = {fresh = N}``, the N seeds count up from ``first_fresh``.
-    ``spec``, ``first_fresh`` and ``choices`` determine all runs of the campaign.  Without a
+    ``spec``, ``first_fresh``, ``choices`` and ``earlier`` determine all runs.  Without a
     campaign file, ``file`` is empty.  ``commit`` is Hearsay's own.
     """
 
@@ -205,6 +213,7 @@ class CampaignRecord(Struct, frozen=True, kw_only=True):
     commit: str | None
     choices: tuple[Choices, ...] = ()
     known: tuple[KnownFailure, ...] = ()
+    earlier: tuple[EarlierFailure, ...] = ()
     subject: CodeUnderTest = CodeUnderTest()
     changes: ChangedLines | None = None
 
@@ -236,6 +245,13 @@ class CampaignResults:
             case _:
                 assert_never(record)
         return True
+
+    def has_come_back(self, signature: str, retry: Task, tasks: Sequence[Task]) -> bool:
+        """Return whether a run with the same options of the user as ``retry`` had ``signature``."""
+        return any(
+            signature in result.signatures and tasks[number].fixed == retry.fixed
+            for number, result in self.by_task.items()
+        )
 
     @property
     def run_names(self) -> frozenset[str]:

@@ -11,8 +11,9 @@ from hearsay.base.errors import BadInput
 from hearsay.base.files import wrap_os_errors
 from hearsay.campaign.groups import Group
 from hearsay.campaign.records import CampaignDirectory
+from hearsay.histories.errors import HistoryError
 from hearsay.library.shrink import portable_test
-from hearsay.runs.store import RunDirectory
+from hearsay.runs.store import RunDirectory, hide_from_pytest
 from hearsay.shrinking.search import TrialCounts
 
 
@@ -30,10 +31,11 @@ def write_tests(
         # The start time keeps the tests of different campaigns apart.
         unique = f"{directory.path.name.replace('-', '_').lower()}_{group.first.task}"
         stem = f"test_{'_'.join(words)[:60]}_{unique}"
-        with suppress(BadInput, OSError):  # The run may have been pruned since.
+        with suppress(BadInput, HistoryError, OSError):  # The run may have been pruned since.
             for name, text in _test_files(store, group, stem, repository).items():
                 with wrap_os_errors(directory.tests):
                     directory.tests.mkdir(exist_ok=True)
+                    hide_from_pytest(directory.tests)
                 directory.write(directory.tests / name, text.encode())
                 written[group.first.task] = str((directory.tests / f"{stem}.py").relative_to(store))
     return written
@@ -55,4 +57,6 @@ def _test_files(store: Path, group: Group, stem: str, repository: str) -> dict[s
     else:
         failures, trials = shrunk.failures, shrunk.trials
     counts = TrialCounts(failures=failures, passes=trials - failures)
-    return {f"{stem}.py": portable_test(run, group.signature, counts, Path(repository).resolve())}
+    root = Path(repository).resolve()
+    test = portable_test(run, group.signature, counts, root, is_minimal=group.is_fully_shrunk)
+    return {f"{stem}.py": test}

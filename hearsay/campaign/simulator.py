@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 class ShrunkRun(NamedTuple):
     """A stored, shrunk run: the kinds of its faults in order, and its steps in words.
 
-    It failed in ``failures`` of ``trials`` trials.
+    It failed in ``failures`` of ``trials`` trials.  It ``is_unfinished`` if time ran out.
     """
 
     run: RunDirectory
@@ -26,6 +26,7 @@ class ShrunkRun(NamedTuple):
     narrative: tuple[str, ...]
     failures: int = 1
     trials: int = 1
+    is_unfinished: bool = False
 
 
 class CampaignSimulator(Simulator, Protocol):

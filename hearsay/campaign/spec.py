@@ -199,7 +199,7 @@ def default_spec(raw_options: Mapping[str, Any], seconds: float) -> tuple[Spec, 
         name="-".join(_NAME.findall(Path(system).name.replace(".py", ""))) or "system",
         canary=DEFAULT_CANARY if system == BUILT_IN else NO_CANARY,
         # Shrinking repeats a run anyway.
-        budget=CampaignBudget(seconds=seconds, shrink_seconds=300, reruns=0),
+        budget=CampaignBudget(seconds=seconds, reruns=0),
     )
     return spec, text
 
@@ -269,7 +269,7 @@ def tasks_of(
         )
     )
     probes = (
-        replace(_sampled_task(choices, index, sampled, first_fresh_seed), is_probe=True)
+        replace(sampled_task(choices, index, sampled, first_fresh_seed), is_probe=True)
         for index, one in enumerate(choices)
         for sampled in startup_probes(one)
     )
@@ -354,12 +354,14 @@ def _axes(matrix: Matrix) -> Iterator[tuple[RunOption, str, tuple[Any, ...]]]:
 
 
 def _listed_tasks(matrix: Matrix, seeds: range) -> Iterator[Task]:
-    for seed, given in product(seeds, combinations(matrix)):
+    options = zip(_raw_combinations(matrix), combinations(matrix), strict=True)
+    for seed, (fixed, given) in product(seeds, options):
         yield Task(
             number=0,
             live=matrix.world == "live",
             seed=seed,
             given_options=dict(given),
+            fixed=fixed,
             explore=matrix.explore,
             is_extra=isinstance(matrix.seeds, FreshSeeds)
             and (seed != seeds[0] or matrix.world == "simulated"),
@@ -373,18 +375,21 @@ def _random_tasks(matrix: int, seeds: range, choices: Sequence[Choices]) -> Iter
         if one.matrix == matrix
     }
     for seed, index in product(seeds, samplers):
-        yield _sampled_task(choices, index, next(samplers[index]), seed)
+        yield sampled_task(choices, index, next(samplers[index]), seed)
 
 
-def _sampled_task(
+def sampled_task(
     choices: Sequence[Choices], index: int, sampled: dict[str, str], seed: int
 ) -> Task:
+    """Return the live run that has these ``sampled`` values of ``choices[index]``."""
     given = parse_options(with_defaults(to_raw_options(choices[index].fixed, sampled)))
     return Task(
         number=0,
+        matrix=choices[index].matrix,
         live=True,
         seed=seed,
         given_options=given,
+        fixed=choices[index].fixed,
         choices_index=index,
         sampled=sampled,
         is_extra=True,

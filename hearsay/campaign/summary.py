@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from enum import Enum
 from importlib import metadata
@@ -16,8 +16,9 @@ from hearsay.base.errors import BadInput
 from hearsay.base.exit_codes import ExitCode, worst
 from hearsay.base.files import confined, read_json
 from hearsay.campaign.coverage import Coverage, coverage_of
-from hearsay.campaign.groups import Group
-from hearsay.campaign.known_failures import format_known_entries
+from hearsay.campaign.earlier_failures import Recurrence, RetriedFailure
+from hearsay.campaign.groups import Group, pending_shrinks
+from hearsay.campaign.known_failures import suggest_entry
 from hearsay.campaign.line_tracker import LinesSummary, summarize_lines
 from hearsay.campaign.records import (
     EXIT_CODES,
@@ -36,6 +37,7 @@ from hearsay.checker.failover import FailoverAttempt, explain_missing_failover
 from hearsay.checker.impact import Impact
 from hearsay.checker.verdict import Inconclusive
 from hearsay.histories.formatting import format_count
+from hearsay.nemesis.kinds import without_variant
 from hearsay.runs.options import RunOptions
 from hearsay.runs.run_warnings import WarningKind
 from hearsay.runs.store import CAMPAIGNS
@@ -99,7 +101,10 @@ class FailureGroup(Struct, frozen=True, kw_only=True):
             same way ``failed_again`` times.
         story: The first steps of the shrunk run.
         shrunk_run: The shrunk run's path relative to the run store, or empty.
-        not_shrunk: The reason why an attempt to shrink a run failed, or empty.
+        not_shrunk: The reason why no run was shrunk although one should be, or empty.
+        shrink_arguments: The run and the options with which ``hearsay shrink`` goes on, if the
+            campaign has not finished that.
+        near_misses: What keeps the first of them from counting as a known failure.
         evidence: The proof that the first of them failed.
         test: The path of its pytest file relative to the run store, or empty.
         entry: The lines that would list these failures as known.
@@ -115,6 +120,8 @@ class FailureGroup(Struct, frozen=True, kw_only=True):
     story: tuple[str, ...]
     shrunk_run: str
     not_shrunk: str
+    shrink_arguments: tuple[str, ...] = ()
+    near_misses: tuple[str, ...] = ()
     first_seen: float = 0.0
     evidence: tuple[str, ...] = ()
     test: str = ""
@@ -213,6 +220,7 @@ class Summary(Struct, frozen=True, kw_only=True):
     changed_lines: LinesSummary | None = None
     known_file: str = ""
     known: tuple[KnownSummary, ...] = ()
+    earlier: tuple[RetriedFailure, ...] = ()
 
     @property
     def page(self) -> str:
@@ -244,7 +252,7 @@ def summarize(
     record: CampaignRecord,
     tasks: Sequence[Task],
     results: CampaignResults,
-    groups: Iterable[Group],
+    groups: Sequence[Group],
     *,
     end_reason: EndReason,
     ended: str,
@@ -261,6 +269,8 @@ def summarize(
     code = _campaign_exit_code(results, reasons)
     runs = results.by_task.values()
     counts = _verdict_counts(runs)
+    has_stopped_early = end_reason in (EndReason.INTERRUPTED, EndReason.ENOUGH_FAILURES)
+    late = [] if has_stopped_early else pending_shrinks(groups, record.spec.budget.groups)
     return Summary(
         campaign=campaign,
         file=record.file,
@@ -289,13 +299,17 @@ def summarize(
             found=canary.found,
             runs=canary.runs,
         ),
-        groups=tuple(_summarize_group(group, tasks, tests or {}) for group in groups),
+        groups=tuple(
+            _summarize_group(it, groups, tasks, tests or {}, is_late=it.first in late)
+            for it in groups
+        ),
         table=table,
         seed=first_seed(record.spec, record.first_fresh),
         coverage=tuple(coverage_of(record.choices, tasks, results)),
         changed_lines=summarize_lines(record.changes, runs) if record.changes else None,
         known_file=record.spec.known,
         known=tuple(_known_summaries(record, results)),
+        earlier=tuple(_retried_failures(record, tasks, results)),
     )
 
 
@@ -465,15 +479,39 @@ def _known_summaries(record: CampaignRecord, results: CampaignResults) -> Iterat
         runs = [result for result in results.by_task.values() if number in result.known]
         yield KnownSummary(
             signature=entry.signature,
-            conditions=entry.conditions,
+            conditions=", ".join(entry.conditions.values()),
             reason=entry.reason,
             size=len(runs),
             run=runs[0].run if runs else "",
         )
 
 
-def _summarize_group(group: Group, tasks: Sequence[Task], tests: Mapping[int, str]) -> FailureGroup:
+def _retried_failures(
+    record: CampaignRecord, tasks: Sequence[Task], results: CampaignResults
+) -> Iterator[RetriedFailure]:
+    for index, failure in enumerate(record.earlier):
+        retries = [task for task in tasks if task.retries == index]
+        made = filter(None, (results.by_task.get(task.number) for task in retries))
+        if not retries:
+            yield RetriedFailure(failure, Recurrence.OUT_OF_SCOPE)
+        elif results.has_come_back(failure.signature, retries[0], tasks):
+            yield RetriedFailure(failure, Recurrence.CAME_BACK)
+        elif any(result.is_conclusive for result in made):
+            yield RetriedFailure(failure, Recurrence.DID_NOT_COME_BACK)
+        else:
+            yield RetriedFailure(failure, Recurrence.UNDECIDED)
+
+
+def _summarize_group(
+    group: Group,
+    groups: Sequence[Group],
+    tasks: Sequence[Task],
+    tests: Mapping[int, str],
+    *,
+    is_late: bool,
+) -> FailureGroup:
     shrunk = group.shrunk
+    not_begun = "too little time was left" if is_late else ""
     return FailureGroup(
         signature=group.signature,
         verdict=group.first.verdict,
@@ -486,27 +524,48 @@ def _summarize_group(group: Group, tasks: Sequence[Task], tests: Mapping[int, st
         run_again=len(group.reruns),
         story=() if shrunk is None else _truncate_steps(shrunk.story),
         shrunk_run="" if shrunk is None else shrunk.run,
-        not_shrunk="" if shrunk is None else shrunk.problem,
+        not_shrunk=not_begun if shrunk is None else shrunk.problem,
+        shrink_arguments=_shrink_arguments(group),
+        near_misses=group.first.near_misses,
         first_seen=min(result.at for result in group.members),
         evidence=group.first.evidence,
         test=tests.get(group.first.task, ""),
-        entry=tuple(format_known_entries(_causes(group, tasks))),
+        entry=_suggested_entries(group, groups, tasks),
     )
 
 
-def _causes(group: Group, tasks: Sequence[Task]) -> Iterator[tuple[str, Task, Collection[str]]]:
-    """Yield each signature of each run, with the faults that it needs or else with all it had."""
-    fault_kinds = group.fault_kinds
-    for result in group.members:
-        for signature in result.found:
-            if (
-                fault_kinds is not None
-                and signature == group.signature
-                and set(fault_kinds) <= set(result.faults)
-            ):
-                yield signature, tasks[result.task], set(fault_kinds)
-            else:
-                yield signature, tasks[result.task], result.faults
+def _shrink_arguments(group: Group) -> tuple[str, ...]:
+    if not group.is_violation or group.is_fully_shrunk:
+        return ()
+    run = (group.shrunk and group.shrunk.run) or group.first.run
+    # By default, shrinking keeps the first signature of a run, which may be a known failure.
+    return (run, "--anomaly", group.signature) if len(group.first.signatures) > 1 else (run,)
+
+
+def _suggested_entries(
+    group: Group, groups: Sequence[Group], tasks: Sequence[Task]
+) -> tuple[str, ...]:
+    """Return the lines that make all runs of ``group`` known; other groups may share its bug."""
+    shared: dict[str, set[str]] = {}
+    needed: dict[str, set[str]] = defaultdict(set)
+    for other in groups:
+        for result in other.members:
+            kinds = set(map(without_variant, result.faults))
+            for signature in _general_signatures(result):
+                shared[signature] = shared.get(signature, kinds) & kinds
+        if other.is_fully_shrunk:
+            kinds = set(map(without_variant, other.fault_kinds or ()))
+            needed[_general_signatures(other.first)[0]] |= kinds
+    entries = dict.fromkeys(
+        suggest_entry(signature, tasks[result.task], shared[signature], needed[signature])
+        for result in group.members
+        for signature in _general_signatures(result)
+    )
+    return tuple(line for entry in entries for line in ("", *entry))[1:]
+
+
+def _general_signatures(result: TaskResult) -> list[str]:
+    return [result.signatures.get(signature, signature) for signature in result.found]
 
 
 def _truncate_steps(steps: tuple[str, ...]) -> tuple[str, ...]:

@@ -3,17 +3,19 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from pathlib import PurePath
 from typing import Any, Final
 
-from msgspec import Struct
+from msgspec import Struct, structs
 
-from hearsay.campaign.sampling import SETTING_PREFIX
+from hearsay.campaign.sampling import pairs_in
 from hearsay.planning.faults import options_for_schedule
 from hearsay.planning.repeat_command import command_for
 from hearsay.planning.resolve import live_options
 from hearsay.planning.system_file import load_catalogue, load_system
 from hearsay.runs.options import RunOptions, as_arguments, option_strings
+from hearsay.runs.parsing import parse_system_settings
 from hearsay.runs.system_table import BUILT_IN
 from hearsay.system_under_test.definition import with_settings
 from hearsay.system_under_test.system import System
@@ -27,6 +29,9 @@ SIMULATED_RUN_S: Final = 2.0
 RANDOM: Final = "random"
 """The explorer that leaves a simulated run as its seed chose it."""
 
+SETTING_SHORTCUTS: Final = ("bug", "reads")
+"""These options are short for settings of the built-in cluster."""
+
 
 class Task(Struct, frozen=True, kw_only=True):
     """One run of a campaign.
@@ -35,12 +40,14 @@ class Task(Struct, frozen=True, kw_only=True):
         number: Its index in the campaign, which identifies its result.
         matrix: The index of the ``[[matrix]]`` that asks for it.
         given_options: The options that are set (``hearsay.runs.options.GivenOptions``).
+        fixed: The options that the user has set, as they were typed.
         choices_index: If its options were chosen: the index of the campaign's ``Choices`` that gave
             them.
         sampled: The values that were chosen.
         explore: The explorer of a simulated run.
         is_extra: True if it only fills the time, so that the campaign is complete without it.
         is_probe: True if it is made only to learn whether the system starts with its values.
+        retries: If it repeats a failure of an earlier campaign: its index among those.
     """
 
     number: int
@@ -48,11 +55,13 @@ class Task(Struct, frozen=True, kw_only=True):
     live: bool
     seed: int
     given_options: dict[str, Any]
+    fixed: dict[str, Any] = {}
     choices_index: int | None = None
     sampled: dict[str, str] = {}
     explore: str = RANDOM
     is_extra: bool = False
     is_probe: bool = False
+    retries: int | None = None
 
     @property
     def mode(self) -> str:
@@ -95,16 +104,34 @@ class Task(Struct, frozen=True, kw_only=True):
         return with_settings(load_system(self.system_name), self.given_options.get("settings", {}))
 
     @property
+    def settings(self) -> dict[str, str]:
+        """Return the settings of the system that the user has chosen."""
+        shortcuts = {it: self.given_options.get(it) for it in SETTING_SHORTCUTS if it in self.fixed}
+        return {name: it for name, it in shortcuts.items() if it} | parse_system_settings(
+            self.fixed
+        )
+
+    @property
     def configuration(self) -> str:
         """Return the system's name, with the settings that the user has chosen for it."""
-        varied = {
-            name.removeprefix(SETTING_PREFIX)
-            for name in self.sampled
-            if name.startswith(SETTING_PREFIX)
-        }
-        settings = self.given_options.get("settings", {}).items()
-        chosen = (f"{name}={value}" for name, value in settings if name not in varied)
-        return " ".join((self.system_name, *chosen))
+        return " ".join((self.system_name, *pairs_in(self.settings)))
+
+    @property
+    def scope(self) -> str:
+        """Return the user's other choices, which are the same every night and on every machine.
+
+        For example: "live nodes=3 system=store.py".
+        """
+        parts = [self.mode, *([] if self.explore == RANDOM else [f"explore={self.explore}"])]
+        for name, value in sorted(self.fixed.items()):
+            if name in ("option", "machine"):
+                parts += sorted(pairs_in(value))
+            elif name not in ("set", *SETTING_SHORTCUTS) and value is not False:
+                parts.append(f"{name}={PurePath(str(value)).name}")
+        return " ".join(parts)
+
+    def with_durations(self, durations: Mapping[str, float]) -> Task:
+        return structs.replace(self, given_options={**self.given_options, **durations})
 
     def options(self) -> RunOptions:
         """Return the options of a live run; raise ``BadInput`` if its schedule file is wrong."""
@@ -135,10 +162,10 @@ def required_tasks(tasks: Sequence[Task]) -> set[int]:
     out.
     """
     order = sorted(
-        (it for it in tasks if not it.is_probe),
+        (it for it in tasks if not it.is_probe and it.retries is None),
         key=lambda task: not task.given_options.get("faults"),
     )
-    fills_time = any(task.live and task.is_extra and not task.is_random for task in tasks)
+    fills_time = any(task.live and task.is_extra and not task.is_random for task in order)
     first: dict[int | None, int] = {}
     for task in order:
         if task.is_random or (task.live and fills_time):

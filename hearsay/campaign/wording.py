@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final, NamedTuple, assert_never
@@ -191,9 +192,24 @@ def describe_repeatability(group: FailureGroup) -> str:
     if group.shrunk_run:
         faults = ", ".join(dict.fromkeys(group.shape or ())) or "none"
         parts.append(f"A smaller run fails too (faults: {faults})")
+        parts += ["Time ran out before it was fully shrunk"] if group.shrink_arguments else []
     elif group.not_shrunk:
         parts.append(f"It could not be shrunk: {group.not_shrunk}")
     return " ".join(f"{part}." for part in parts)
+
+
+def shrink_command(group: FailureGroup) -> str:
+    """Return the command that goes on shrinking a failure in the default store."""
+    return shlex.join(("hearsay", "shrink", *group.shrink_arguments))
+
+
+def earlier_lines(summary: Summary) -> list[str]:
+    """Say for each failure of an earlier campaign whether it came back."""
+    return [
+        f"Earlier failure {it.recurrence.value}: {it.failure.signature}"
+        f" (from {it.failure.campaign})"
+        for it in summary.earlier
+    ]
 
 
 def describe_known(known: KnownSummary) -> str:
@@ -229,7 +245,9 @@ def warnings(summary: Summary, *, with_routine: bool = True) -> list[str]:
 def known_file_hint(summary: Summary) -> str:
     """Say where the entry for a new failure belongs."""
     file = summary.known_file or "a file that you name with --known"
-    return f"Add this entry to {file}, and give a reason. Remove a condition to accept more runs."
+    return (
+        f"Add this entry to {file}, and give a reason. Conditions keep it from hiding other bugs."
+    )
 
 
 def describe_end_reason(summary: Summary) -> str:

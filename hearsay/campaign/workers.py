@@ -37,7 +37,7 @@ class LocalWorkers(Pool[Job, Record]):
             partial(run_job, settings),
             jobs,
             on_worker_death=lambda job, ended: failure_record(job, str(ended), 0.0),
-            timeout_s=settings.budget.task_seconds,
+            timeout_s=settings.budget.timeout_s,
             on_tick=on_tick,
             has_capacity=_LoadLimiter(jobs - spare).has_capacity if spare else lambda _: True,
         )

@@ -83,11 +83,14 @@ class RaftSimulator(CampaignSimulator):
         for plan in _similar_plans(settings, job):
             if job.signature in signatures(simulate(plan).verdicts(make_budget())):
                 found = shrink_to_regression(
-                    plan, make_budget, settings.budget.shrink_seconds, is_late, job.signature
+                    plan, make_budget, settings.budget.shrink_s, is_late, job.signature
                 )
                 if found is None:
                     return "no smaller run was found in time"
-                return _store(settings, job, *found)
+                smallest, regression, is_unfinished = found
+                return _store(settings, job, smallest, regression)._replace(
+                    is_unfinished=is_unfinished
+                )
         if job.task.live:
             return f"none of {SIMILAR_RUNS_MAX} similar simulated runs failed in the same way"
         return "the run did not fail in the same way when repeated, so it is not deterministic"

@@ -39,7 +39,7 @@ from hearsay.runs.options import OPTIONS, RunOptions
 from hearsay.runs.pool import Pool, WorkerDied
 from hearsay.runs.project import repository_root
 from hearsay.runs.store import RunDirectory, RunStore
-from hearsay.shrinking.candidate import Candidate, ViolationTiming
+from hearsay.shrinking.candidate import Candidate, ViolationTiming, until_violation
 from hearsay.shrinking.reproduction import command_of, options_of, pytest_file, schedule_file
 from hearsay.shrinking.search import LiveSearch, LiveTrial, TrialCounts
 from hearsay.shrinking.target_failure import stored_verdicts, target_signatures, violation_timing
@@ -175,13 +175,20 @@ def shrink_live(
         return replace(result.update(search, trials), end_reason=end_reason)
 
 
-def portable_test(run: RunDirectory, anomaly: str, counts: TrialCounts, project_root: Path) -> str:
+def portable_test(
+    run: RunDirectory, anomaly: str, counts: TrialCounts, project_root: Path, *, is_minimal: bool
+) -> str:
     """Return a test that repeats a stored live run in any copy of the project in ``project_root``.
 
+    Unless the run ``is_minimal``, the test leaves out what came after the violation.
+
     Raises:
-        BadInput: The run cannot be read, or its system can no longer be loaded.
+        BadInput, HistoryError: The run cannot be read, or its system can no longer be loaded.
     """
     spec, candidate = _load_original(run)
+    timing = violation_timing(anomaly, stored_verdicts(run), read_journal(run.journal).events)
+    if timing is not None and not is_minimal:
+        candidate = until_violation(candidate, timing)
     options = options_of(spec.options, candidate)
     return pytest_file(options, candidate, anomaly, counts, project_root, is_local=False)
 
@@ -296,7 +303,7 @@ class _BestRunStore:
             if best != state.best:
                 state = replace(state, best=best, run=self._save(trials.failed[best], best, test))
             with wrap_os_errors(self._stored[-1].path):
-                write_atomically(self._stored[-1].regression_test, test.encode())
+                self._stored[-1].write_test(test)
             state = replace(state, best_counts=counts, is_measured=bool(fresh.completed))
         self._state = state
         while state.run is not None and len(self._stored) > 1:
@@ -312,8 +319,8 @@ class _BestRunStore:
             write_atomically(
                 run.schedule_toml, schedule_file(best, self._state.anomaly, command).encode()
             )
-            write_atomically(run.regression_test, test.encode())
-            shutil.copytree(trial.path, run.path, symlinks=True, dirs_exist_ok=True)
+            run.write_test(test)
+            trial.copy_to(run.path)
             run.write_record(structs.replace(record, command=command))
         return analyze_run(self._store, run, budget_of(CHECK_SECONDS, CheckProgress()))
 

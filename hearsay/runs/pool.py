@@ -45,7 +45,7 @@ class Pool(Generic[Item, Result]):
         jobs: int,
         *,
         on_worker_death: Callable[[Item, WorkerDied], Result] | None = None,
-        timeout_s: float = math.inf,
+        timeout_s: Callable[[Item], float] = lambda _: math.inf,
         on_tick: Callable[[], None] = lambda: None,
         has_capacity: Callable[[int], bool] = lambda _: True,
     ) -> None:
@@ -55,7 +55,7 @@ class Pool(Generic[Item, Result]):
             on_worker_death: Called with (work item, error) if a process dies; returns a substitute
                 result. A new process then takes over.  If it is given, a process is forked even if
                 ``jobs`` is 1.
-            timeout_s: A process that takes longer for one item is killed.
+            timeout_s: Returns the time for an item; a process that takes longer is killed.
             on_tick: Called about every quarter of a second while items are worked on.
             has_capacity: Tells whether another item may begin beside this many, at least one.
         """
@@ -144,7 +144,7 @@ class WorkerDied(EnvironmentFailure):
 
 
 class _Worker(Generic[Item, Result]):
-    def __init__(self, work: Callable[[Item], Result], timeout_s: float) -> None:
+    def __init__(self, work: Callable[[Item], Result], timeout_s: Callable[[Item], float]) -> None:
         # A forked process has all modules and compiled code of this one from the start.
         context = multiprocessing.get_context("fork")
         self.connection, child_end = context.Pipe()
@@ -172,14 +172,15 @@ class _Worker(Generic[Item, Result]):
         self.item = item
         self.connection.send(item)
         self.busy = True
-        if self._timeout_s < math.inf:
-            self._is_overdue = deadline_after(self._timeout_s)
+        if (timeout_s := self._timeout_s(item)) < math.inf:
+            self._is_overdue = deadline_after(timeout_s)
 
     def result(self) -> tuple[Item, Result]:
         """Wait for the worker's answer, and return (item, result).
 
         Raises ``WorkerDied`` if the process died, and re-raises any exception from ``work``.
         """
+        assert self.item is not None
         self.busy = False
         try:
             result, error = self.connection.recv()
@@ -187,13 +188,12 @@ class _Worker(Generic[Item, Result]):
             self._process.join()
             self.is_dead = True
             status = self._process.exitcode
-            reason = f"killed after {self._timeout_s:g} s"
+            reason = f"killed after {self._timeout_s(self.item):g} s"
             if not self._is_overdue():
                 reason = f"died (status {status})"
             raise WorkerDied(f"worker {reason}", str(self.item)) from cause
         if error is not None:
             raise error
-        assert self.item is not None
         return self.item, result
 
     def kill(self) -> None:

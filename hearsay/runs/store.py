@@ -217,6 +217,15 @@ class RunDirectory:
         )
         own_runs.remember(self.record, record)
 
+    def write_test(self, source: str) -> None:
+        """Write the test of a shrunk run; raise ``OSError`` if that fails."""
+        hide_from_pytest(self.regression_test)
+        write_atomically(self.regression_test, source.encode())
+
+    def copy_to(self, target: Path) -> None:
+        """Copy the run, except for the sockets and pipes of its nodes; or raise ``OSError``."""
+        shutil.copytree(self.path, target, symlinks=True, dirs_exist_ok=True, ignore=_special_files)
+
     def read_schedule(self) -> Schedule:
         """Read the planned faults; raise ``BadInput`` if there is no valid ``schedule.json``."""
         try:
@@ -302,7 +311,7 @@ class RunStore:
         try:
             self.make_folder(parent)
             target = make_unique_dir(parent, run.path.name).resolve()
-            shutil.copytree(run.path, target, symlinks=True, dirs_exist_ok=True)
+            run.copy_to(target)
             mounts.remove_tree(run.path)
         except OSError as error:
             raise EnvironmentFailure(
@@ -378,6 +387,16 @@ class RunStore:
         temporary.unlink(missing_ok=True)
         temporary.symlink_to(os.path.relpath(run.path, self.root.resolve()))
         temporary.replace(link)
+
+
+def hide_from_pytest(path: Path) -> None:
+    """Keep a pytest without our plugin from collecting ``path``; or raise ``OSError``."""
+    write_atomically(path.with_name("conftest.py"), f'collect_ignore = ["{path.name}"]\n'.encode())
+
+
+def _special_files(folder: str, names: list[str]) -> list[str]:
+    paths = (Path(folder, name) for name in names)
+    return [path.name for path in paths if path.is_socket() or path.is_fifo()]
 
 
 def _is_folder(path: Path) -> bool:

@@ -112,6 +112,21 @@ def reductions(
     return {reduction: found for reduction, found in variants.items() if found}
 
 
+def until_violation(failed: Candidate, timing: ViolationTiming) -> Candidate:
+    """Return the same run up to ``MARGIN_NS`` after its violation; this needs no trial."""
+    end_ns = _floor_to_100ms(timing.seen_ns + MARGIN_NS)
+    if end_ns >= failed.time_ns:
+        return failed
+    steps = []
+    for step in (it for it in failed.steps if it.at_ns <= timing.seen_ns):
+        left_ns = Nanos(end_ns - step.at_ns)
+        when = step.when and structs.replace(
+            step.when, within_ns=min(left_ns, step.when.within_ns or left_ns)
+        )
+        steps.append(structs.replace(step, when=when, duration_ns=min(left_ns, step.duration_ns)))
+    return replace(failed, steps=tuple(steps), time_ns=max([end_ns, *(it.end_ns for it in steps)]))
+
+
 def _subsets(failed: Candidate, timing: ViolationTiming) -> Iterator[tuple[int, ...]]:
     """Yield the indices of faults that may suffice: first the few nearest to the violation."""
     began = timing.began

@@ -126,13 +126,16 @@ def pytest_file(
             f" run.\n    for seed in range({seed}, {seed} + 2 * RUNS):"
             f"\n        machine = dict({_literal(settings)}, seed=seed)"
         )
-        machine = "machine=machine, "
+        machine = ", machine=machine"
     fallback = f", Path({_literal(str(folder))})" if is_local else ""
-    return f'''"""Written by ``hearsay shrink``: this test fails for as long as the bug exists."""
+    return f'''"""Written by Hearsay: this test fails for as long as the bug exists.
+
+It starts real servers. To leave out such tests: pytest -m "not hearsay"
+"""
 
 from pathlib import Path
 
-import hearsay
+import pytest
 
 
 def project():
@@ -149,20 +152,22 @@ SCHEDULE = """\\
 {schedule}"""
 
 
-def test_no_{name}_anomaly(tmp_path, monkeypatch):
+@pytest.mark.hearsay(**OPTIONS)
+def test_no_{name}_anomaly(hearsay_live, tmp_path, monkeypatch):
     monkeypatch.chdir(project())
     schedule = tmp_path / "schedule.toml"
     schedule.write_text(SCHEDULE, encoding="utf-8")
     inconclusive, valid = None, 0
     {loop}
-        run = hearsay.run(schedule=schedule, store=tmp_path, {machine}**OPTIONS)
-        assert SIGNATURE not in run.signatures, run
-        assert not run.anomalies, f"it fails in another way now: {{run}}"
+        run = hearsay_live.judge(schedule=schedule{machine})
+        if run.anomalies:
+            how = "as before" if SIGNATURE in run.signatures else "in another way than before"
+            pytest.fail(f"{{run}}\\nIt fails {{how}} ({{SIGNATURE}}).", pytrace=False)
         if not run:
             inconclusive = run
         elif (valid := valid + 1) == RUNS:
             return
-    raise AssertionError(f"too few runs were valid to rule out {{SIGNATURE}}: {{inconclusive}}")
+    pytest.fail(f"too few runs were valid to rule out {{SIGNATURE}}: {{inconclusive}}")
 '''
 
 
@@ -173,7 +178,8 @@ def _run_kwargs(options: RunOptions, folder: Path) -> Iterator[tuple[str, Any]]:
     yield "system", options.system.removeprefix(f"{folder}/")
     yield "workload", options.workload_alias or workload.removeprefix(f"{folder}/")
     yield "nodes", options.nodes
-    explicit = explicit_options(options, system_for(options))
+    # The fixture has a default time of its own.
+    explicit = {"time", *explicit_options(options, system_for(options))}
     for option in OPTIONS.values():
         value = getattr(options, option.field)
         is_set = value not in (option.default, {}) or option.name in explicit

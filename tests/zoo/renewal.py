@@ -62,7 +62,7 @@ def renew_shrunk_run(path: Path, caught: Iterable[Plan], seconds: float) -> Rene
                 break
     for plan in caught:
         if (shrunk := shrink_to_regression(plan, trial_budget, seconds)) is not None:
-            _, made = shrunk
+            _, made, _ = shrunk
             write_regression(path, made)
             return Renewal.REPLACED
     return Renewal.LOST

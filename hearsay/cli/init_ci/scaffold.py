@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import glob
 import json
 import os
 import re
@@ -113,6 +114,7 @@ def _write_workflow(
         kernel=kernel,
         folder=shlex.quote(str(subdir)),
         runs=shlex.quote(str(subdir / "runs")),
+        store=glob.escape(str(subdir / "runs")),
     )
     _write_if_absent(workflow, text)
     # A workflow that was kept may get Hearsay in another way.

@@ -21,6 +21,12 @@ from hearsay.base.operating_system import cpu_count
 from hearsay.base.wall_clock import utc_now
 from hearsay.campaign.changed_lines import NO_BASE, changed_lines
 from hearsay.campaign.coordinator import CannotRun, Coordinator, delete_orphan_runs, open_campaign
+from hearsay.campaign.earlier_failures import (
+    EarlierFailure,
+    failures_file,
+    read_failures,
+    update_failures,
+)
 from hearsay.campaign.jobs import WorkerSettings
 from hearsay.campaign.junit import junit, junit_of_error
 from hearsay.campaign.markdown import markdown, markdown_of_error
@@ -109,7 +115,9 @@ def run_campaign(options: CampaignOptions, store: Path) -> ExitCode:
         spec = replace(spec, budget=budget, known=str(options.known or spec.known))
         if options.fail_fast is not None:
             spec = replace(spec, fail_fast=options.fail_fast)
-        summary, directory = execute_campaign(options, spec, text, store, console)
+        summary, directory = execute_campaign(
+            options, spec, text, store, console, memory=failures_file(store, spec.name)
+        )
     except (HearsayError, KeyboardInterrupt) as error:
         problem = str(error) or "It was interrupted before its first run."
         with suppress(HearsayError):  # The first error is the one to report.
@@ -123,9 +131,17 @@ def run_campaign(options: CampaignOptions, store: Path) -> ExitCode:
 
 
 def execute_campaign(
-    options: CampaignOptions, spec: Spec, text: str, store: Path, console: Console
+    options: CampaignOptions,
+    spec: Spec,
+    text: str,
+    store: Path,
+    console: Console,
+    *,
+    memory: Path | None = None,
 ) -> tuple[Summary, CampaignDirectory]:
     """Make the runs of ``spec`` and write the summary; ``text`` identifies it for ``--resume``.
+
+    The failures in the file ``memory`` are tried first, and the new ones are added to it.
 
     Raises:
         BadInput: An option, the file of known failures or the user's code is wrong.
@@ -134,6 +150,11 @@ def execute_campaign(
     systems = {it.get("system", BUILT_IN) for it in raw_run_options(spec)}
     if BUILT_IN not in systems and options.base not in (None, NO_BASE):
         raise BadOption("--base", "only the lines of the built-in cluster can be measured")
+    try:
+        earlier = read_failures(memory) if memory else ()
+    except BadInput as error:  # In CI's cache, a broken file would stop every later campaign.
+        console.print(f"warning: earlier failures are not tried: {error}", style="yellow")
+        earlier = ()
     directory, record = open_campaign(
         store,
         options.file,
@@ -142,6 +163,7 @@ def execute_campaign(
         resume=options.resume,
         seed=options.given.get("seed"),
         changes=changed_lines(options.base) if BUILT_IN in systems else None,
+        earlier=earlier,
     )
     if options.resume and not directory.records.exists():
         console.print(
@@ -177,6 +199,13 @@ def execute_campaign(
                 raise failure.error from None
         delete_orphan_runs(store, directory.name, coordinator.results)
         summary = _write_results(directory, store, record, coordinator, end_reason)
+        if memory:
+            new = (
+                EarlierFailure.of(it.signature, directory.name, coordinator.tasks[it.first.task])
+                for it in coordinator.groups()
+                if it.is_violation
+            )
+            update_failures(memory, summary.earlier, new)
     return summary, directory
 
 

@@ -111,6 +111,8 @@ def print_summary(
     if not leading:
         for line in (*wording.overview_lines(summary), *_known_lines(summary)):
             console.print(f"  {line}")
+    for line in wording.earlier_lines(summary):
+        console.print(f"  {line}")
     # Stopping at a failure is what the user asked for.
     if verbose or summary.ending in (EndReason.BUDGET_SPENT, EndReason.INTERRUPTED):
         console.print(f"  {wording.describe_end_reason(summary)}", style="yellow")
@@ -155,18 +157,22 @@ def _group_lines(
     if group.verdict == "environment":  # It has no report, and perhaps too little for a replay.
         yield f"repeat  {first.command}"
         return
+    near_misses = [f"  {line}" for line in group.near_misses]
     if not with_proof:
+        yield from near_misses
         yield f"more    {run.command('explain')}"
         return
     yield from group.evidence
     yield f"  {wording.describe_repeatability(group)}"
+    yield from near_misses
     if verbose:
         yield f"  Signature: {group.signature}"
     yield f"report  {short_path(run.report)}"
     if group.shrunk_run:
         yield f"shrunk  {short_path(RunDirectory(store / group.shrunk_run).report)}"
-    elif group.verdict == "invalid" and not group.not_shrunk:
-        yield f"shrink  {run.command('shrink')}"
+    if group.shrink_arguments:
+        smallest, *options = group.shrink_arguments
+        yield f"shrink  {RunDirectory(store / smallest).command('shrink', *options)}"
     if group.verdict == "invalid":
         yield from debug_lines(RunDirectory(store / (group.shrunk_run or first.run)))
     if verbose and group.test:

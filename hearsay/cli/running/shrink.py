@@ -102,10 +102,15 @@ def _print_result(shrunk: ShrinkResult, console: Console) -> ExitCode:
     _print_limits(shrunk, console)
     console.print()
     files = shrunk.run.directory
-    paths = (
+    paths = [
         f"faults  {short_path(files.schedule_toml)}",
         f"test    {short_path(files.regression_test)}",
-    )
+    ]
+    if shrunk.end_reason:
+        options = (
+            () if shrunk.run.signatures[0] == shrunk.anomaly else ("--anomaly", shrunk.anomaly)
+        )
+        paths.append(f"shrink  {files.command('shrink', *options)}")
     print_run_summary(shrunk.run, console, paths)
     return ExitCode.INVALID
 

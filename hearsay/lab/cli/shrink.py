@@ -101,9 +101,9 @@ def shrink_simulated(
     command = original.command("shrink", *anomaly)
     result = store_regression(runs, shrinker.best, regression, command, budget)
     assert result.directory is not None
-    return print_run_summary(
-        result, console, [f"test    {short_path(result.directory.regression_test)}"]
-    )
+    lines = [f"test    {short_path(result.directory.regression_test)}"]
+    lines += [f"shrink  {result.directory.command('shrink', *anomaly)}"] if end_reason else []
+    return print_run_summary(result, console, lines)
 
 
 def trial_budget() -> Budget:

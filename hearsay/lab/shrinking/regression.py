@@ -284,8 +284,8 @@ def shrink_to_regression(
     seconds: float,
     is_late: Callable[[], bool] = lambda: False,
     signature: str = "",
-) -> tuple[Plan, Regression] | None:
-    """Shrink a failing ``plan``, and return the smallest failing plan found, and its test.
+) -> tuple[Plan, Regression, bool] | None:
+    """Shrink a failing ``plan``; return the smallest one found, its test, and if time ran out.
 
     Shrinking first replaces the workload by a fixed list of the calls that it made. If the plan
     then no longer fails, return ``None``. ``make_budget()`` returns the checkers' budget for one
@@ -306,7 +306,9 @@ def shrink_to_regression(
         shrinker.search()
     if shrinker.best.script is None:
         return None
-    return shrinker.best, lasting_regression(shrinker, lambda: is_spent() or is_late())
+    is_unfinished = must_measure() or is_late()
+    regression = lasting_regression(shrinker, lambda: is_spent() or is_late())
+    return shrinker.best, regression, is_unfinished
 
 
 def store_regression(
@@ -332,7 +334,7 @@ def store_regression(
     run = write_run(runs, record, simulate(plan))
     write_regression(run.shrunk, regression)
     with wrap_os_errors(run.path):
-        run.regression_test.write_text(pytest_file(regression, run.shrunk.name), encoding="utf-8")
+        run.write_test(pytest_file(regression, run.shrunk.name))
     return analyze_run(runs, run, budget)
 
 
@@ -376,11 +378,14 @@ def pytest_file(regression: Regression, json_name: str) -> str:
 
 from pathlib import Path
 
+import pytest
+
 from hearsay.lab.shrinking.regression import read_regression
 
 REGRESSION = read_regression(Path(__file__).with_name("{json_name}"))
 
 
+@pytest.mark.hearsay
 def test_{name.replace("-", "_")}(tmp_path: Path) -> None:
 {expected}    REGRESSION.assert_fixed(tmp_path)
 '''

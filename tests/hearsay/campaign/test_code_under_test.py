@@ -14,12 +14,11 @@ from hearsay.campaign.code_under_test import CodeUnderTest
 from hearsay.campaign.groups import group_findings
 from hearsay.campaign.regression_tests import write_tests
 from hearsay.campaign.spec import tasks_of
-from hearsay.nemesis.schedule import encode
 from hearsay.planning.resolve import resolve
-from hearsay.runs.provenance import new_record
 from hearsay.runs.store import RunStore
 from tests.hearsay.campaign.findings import findings, task_result
 from tests.hearsay.campaign.test_coordinator import opened
+from tests.hearsay.library.test_shrink import steps_of
 
 FILE = Path("night.toml")
 SYSTEM = """\
@@ -100,8 +99,8 @@ def test_paths_and_commit_do_not_depend_on_the_current_directory(
 def test_a_failure_that_was_not_shrunk_gives_a_test_for_any_checkout(project: Path) -> None:
     directory, record = opened(FILE)
     options, store = tasks_of(record.spec, 0)[0].options(), Path("runs")
-    run = RunStore(store).create(new_record(options, "", (), 0))
-    run.schedule.write_bytes(encode(resolve(options).schedule))
+    run = steps_of(RunStore(store), resolve(options)).directory
+    assert run is not None
     failure = task_result(
         0, "invalid", ("set: lost",), run=str(run.path.relative_to(store.resolve()))
     )

@@ -17,10 +17,11 @@ from hearsay.campaign.coordinator import (
     delete_orphan_runs,
     open_campaign,
 )
-from hearsay.campaign.jobs import CanaryJob, Job, RerunJob, RunJob, ShrinkJob
+from hearsay.campaign.jobs import CampaignBudget, CanaryJob, Job, RerunJob, RunJob, ShrinkJob
 from hearsay.campaign.records import CampaignDirectory, CampaignRecord, CanaryResult, Record
 from hearsay.campaign.spec import read_spec
 from hearsay.campaign.summary import EndReason, planned_tasks
+from hearsay.campaign.task import Task
 from hearsay.runs.options import RunOptions
 from hearsay.runs.store import RunStore
 from tests.checker.verdicts import valid
@@ -333,6 +334,14 @@ def test_a_run_that_outlasts_the_budget_still_counts(
         coordinator = Coordinator(directory, record, PretendingWorkers(before=waits), Nobody())
         assert coordinator.run() is EndReason.BUDGET_SPENT
     assert len(coordinator.results.by_task) == 1
+
+
+@pytest.mark.parametrize(("seconds", "shrink_s"), [(None, 60), (90, 60), (1800, 600), (7200, 2400)])
+def test_the_time_for_shrinking_grows_with_the_budget(seconds: int | None, shrink_s: int) -> None:
+    budget = CampaignBudget(seconds=seconds)
+    job = ShrinkJob(task=Task(number=0, live=True, seed=0, given_options={}), signature="", run="")
+    assert budget.timeout_s(job) > budget.shrink_s == shrink_s
+    assert replace(budget, shrink_seconds=5).shrink_s == 5
 
 
 def test_time_spent_before_counts(file: Path) -> None:

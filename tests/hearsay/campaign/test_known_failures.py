@@ -6,18 +6,21 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from msgspec.structs import replace
 
 from hearsay.base.errors import BadInput
 from hearsay.campaign.job_runner import apply_known_failures
-from hearsay.campaign.known_failures import KnownFailure, format_known_entries, read_known_failures
-from hearsay.campaign.records import TaskResult
+from hearsay.campaign.known_failures import KnownFailure, near_misses, read_known_failures
+from hearsay.campaign.records import Record, TaskResult
 from hearsay.campaign.spec import known_failures_of, read_spec
+from hearsay.campaign.task import Task
 from hearsay.checker.causes import Cause
 from hearsay.checker.verdict import Anomaly, Inconclusive, Invalid, Verdict
 from hearsay.histories.history import History
 from hearsay.library.run_result import RunResult
 from hearsay.runs.options import RunOptions
-from tests.hearsay.campaign.findings import task, task_result
+from tests.hearsay.campaign.findings import failing, shrunk, task, task_result
+from tests.hearsay.campaign.test_summary import summary
 from tests.processes import ROOT
 
 ENTRY = 'signature = "a: b"\nreason = "x"\n'
@@ -111,7 +114,7 @@ def test_a_field_narrows_an_entry(field: str, fits: object, misses: object) -> N
     for value in (fits, misses):
         narrowing: dict[str, Any] = {field: value}
         entry = KnownFailure(signature="a: b", reason="x", **narrowing)
-        assert entry.applies_to(OPTIONS, ("kill", "pause")) == (value is fits)
+        assert len(entry.differences(OPTIONS, ("kill", "pause"))) == (value is misses)
 
 
 @pytest.mark.parametrize(
@@ -122,6 +125,7 @@ def test_a_field_narrows_an_entry(field: str, fits: object, misses: object) -> N
         (ENTRY + 'finding = "a"', r":4: known\[1\].finding"),
         ('signature = "a: b"\nreason = "x"\nfault = []', r":4: known\[1\].fault"),
         ('signature = "stale"\nreason = "x"', r":2: known\[1\].signature: .*CHECKER: KIND"),
+        ('signature = "any: lost"\nreason = "x"', r":2: known\[1\].signature: .*any: lost-write"),
         ('reason = "x"', r":1: known\[1\].*signature"),
         (ENTRY + 'faults = ["pause", "kil"]', r":4: known\[1\].faults: .*did you mean kill"),
         (ENTRY + 'faults = ["powre"]', r":4: known\[1\].faults: .*did you mean power"),
@@ -153,7 +157,7 @@ def test_a_fault_counts_only_if_it_was_injected(
     named: str, requested: tuple[str, ...], injected: str, applies: bool
 ) -> None:
     entry = KnownFailure(signature="a: b", reason="x", faults=(named,))
-    assert entry.applies_to(RunOptions(seed=1, faults=requested), [injected]) == applies
+    assert bool(entry.differences(RunOptions(seed=1, faults=requested), [injected])) != applies
 
 
 def test_an_entry_may_name_a_systems_own_fault(tmp_path: Path) -> None:
@@ -167,15 +171,60 @@ def test_an_entry_may_name_a_systems_own_fault(tmp_path: Path) -> None:
     assert len(known_failures_of(read_spec(tmp_path / "night.toml")[0])) == 2
 
 
-def test_pasted_entries_cover_their_runs_and_no_more(tmp_path: Path) -> None:
-    (file := tmp_path / "known.toml").write_text("# Nothing yet.\n")
-    assert read_known_failures(file, []) == ()
-    runs = [
-        ('a: "b"', task(0), faults)
-        for faults in (("kill", "pause"), ("kill",), ("connections:reset",))
+def pasted(folder: Path, tasks: list[Task], *records: Record) -> tuple[KnownFailure, ...]:
+    """Return the entries that a summary suggests for its first failure."""
+    lines = summary(*records, tasks=0, more_tasks=tasks).groups[0].entry
+    (file := folder / "known.toml").write_text("\n".join(lines).replace('n = ""', 'n = "x"'))
+    return read_known_failures(file, ["store.py"])
+
+
+def test_a_suggested_entry_has_what_the_user_set_and_nothing_that_varies(tmp_path: Path) -> None:
+    given = {
+        "system": "db/store.py",
+        "workload": "set",
+        "nodes": 5,
+        "settings": {"sync": "no", "snapshots": "4"},
+        "workload_options": {"max-keys": 2, "clients": "leader"},
+    }
+    fixed = {"system": "db/store.py", "set": ["sync=no"], "option": {"max_keys": 2}}
+    failed = replace(task(0), given_options=given, fixed=fixed)
+    result = replace(failing(0, "kill", found="a: b"), signatures={"a: b": "any: lost-write"})
+    (entry,) = pasted(tmp_path, [failed], result)
+    assert entry.signature == "any: lost-write"
+    assert not entry.differences(OPTIONS, ["pause"])
+    assert entry.differences(replace(OPTIONS, settings={}, workload_options={}), ["kill"]) == [
+        'set.sync = "no", and this run had the default',
+        "option.max-keys = 2, and this run had the default",
     ]
-    file.write_text("\n".join(format_known_entries(runs)).replace('reason = ""', 'reason = "x"'))
-    assert read_known_failures(file, ["store.py"]) == tuple(
-        KnownFailure(signature='a: "b"', reason="x", workload="register", faults=(kind,))
-        for kind in ("kill", "connections:reset")
-    )
+
+
+@pytest.mark.parametrize(
+    ("shrinking", "other", "faults"),
+    [
+        (shrunk(0, "power"), "power", ("power",)),
+        (replace(shrunk(0, "power"), is_unfinished=True), "power", ()),
+        (shrunk(0, "power"), "pause", ()),
+        (shrunk(0, "kill"), "power", ()),
+    ],
+)
+def test_a_suggested_entry_names_a_fault_only_if_no_other_will_do(
+    tmp_path: Path, shrinking: Record, other: str, faults: tuple[str, ...]
+) -> None:
+    runs = failing(0, "kill", "power"), failing(1, "kill", other)
+    (entry,) = pasted(tmp_path, [task(0), task(1)], *runs, shrinking)
+    assert entry.faults == faults
+
+
+@pytest.mark.parametrize(
+    ("entry", "difference"),
+    [
+        ({"signature": "any: lost-write", "nodes": 1}, "nodes = 1, and this run had 3"),
+        ({"signature": "a: lost-entry", "faults": ("power",)}, 'this run had ["kill"]'),
+        ({"signature": "b: lost-element"}, 'element", and this run had "any: lost-write"'),
+        ({"signature": "b: garbage"}, None),
+    ],
+)
+def test_a_near_miss_says_what_differs(entry: dict[str, Any], difference: str | None) -> None:
+    known = KnownFailure(reason="x", **entry)
+    lines = near_misses([known], {"a: lost-entry": "any: lost-write"}, OPTIONS, ["kill"])
+    assert [it.endswith(f"{difference}.") for it in lines] == ([True] if difference else [])

@@ -116,8 +116,9 @@ def test_runs_without_effect_are_counted_apart_up_to_a_share(
     assert (made.exit_code, made.counts["no-effect"], made.groups) == (code, len(spared), ())
     assert message in (describe_results(made)[-len(message) :], *overview_lines(made))
     assert message in render_campaign_page(made)
-    cases = ET.fromstring(junit(made, [task(n) for n in range(41)], findings(*runs)))  # noqa: S314
-    assert len(cases.findall(".//skipped")) == len(spared)
+    tasks = [task(number, live=number == 1) for number in range(41)]
+    cases = ET.fromstring(junit(made, tasks, findings(*runs)))  # noqa: S314
+    assert len(cases.findall(".//skipped")) == (1 in spared)
     errors = [case.attrib["classname"] for case in cases.findall(".//error/..")]
     assert errors == (["campaign"] if code else [])
 
@@ -159,12 +160,6 @@ def test_a_campaign_that_checked_no_run_with_faults_is_inconclusive() -> None:
         ).exit_code
         == 0
     )
-
-
-def test_an_entry_names_the_faults_that_shrinking_left_or_else_all() -> None:
-    failure = failing(1, "kill", "pause")
-    assert 'faults = ["kill", "pause"]' in summary(failure).groups[0].entry
-    assert 'faults = ["kill"]' in summary(failure, shrunk(1, "kill")).groups[0].entry
 
 
 def test_only_what_came_to_its_end_is_finished(tmp_path: Path) -> None:
@@ -232,25 +227,46 @@ def test_text_from_a_run_is_escaped_on_the_page_and_in_xml() -> None:
     assert "<script>" in failure.attrib["message"]
 
 
-def test_junit_counts_each_run_that_was_made_and_passes_only_what_is_valid() -> None:
-    tasks = [task(number, live=number == 1) for number in range(5)]
-    known = findings(
-        task_result(0), failing(1), task_result(2, "inconclusive"), task_result(3, "environment")
-    )
-    suite = ET.fromstring(junit(summary(), tasks, known))[0]  # noqa: S314  Hearsay wrote this XML.
-    assert {name: suite.attrib[name] for name in ("tests", "failures", "errors", "skipped")} == {
-        "tests": "4",
-        "failures": "1",
-        "errors": "2",
-        "skipped": "0",
-    }
-    assert [[child.tag for child in case] for case in suite.iter("testcase")] == [
-        [],
-        ["failure"],
-        ["error"],
-        ["error"],
+@pytest.mark.parametrize(
+    ("verdicts", "tags"),
+    [
+        ((), ["skipped"]),
+        (("no-effect",), ["skipped"]),
+        (("no-effect", "valid"), []),
+        (("valid", "inconclusive"), ["error"]),
+        (("valid", "environment"), ["error"]),
+        (("environment", "invalid", "valid"), ["failure"]),
+    ],
+)
+def test_junit_has_the_same_names_whatever_was_run_and_the_worst_run_counts(
+    verdicts: tuple[str, ...], tags: list[str]
+) -> None:
+    fixed = {"system": f"/night/{len(verdicts)}/store.py", "set": ["sync=no"]}
+    tasks = [replace(task(it, seed=it + len(verdicts)), fixed=fixed) for it in range(3)]
+    results = findings(*(task_result(*it) for it in enumerate(verdicts)))
+    suite = ET.fromstring(junit(summary(), tasks, results))[0]  # noqa: S314  Hearsay wrote it.
+    runs, whole = suite.iter("testcase")
+    assert [it.attrib["name"] for it in (suite, runs, whole)] == [
+        "small",
+        "simulated system=store.py sync=no",
+        "the campaign has a verdict",
     ]
-    assert suite.findall("testcase")[1].attrib["classname"] == "live.register"
+    assert [child.tag for child in runs] == tags
+    assert suite.attrib["failures"] == str(tags.count("failure"))
+
+
+@pytest.mark.parametrize("render", [render_campaign_page, markdown])
+def test_an_unfinished_shrinking_names_the_command_that_goes_on(
+    render: Callable[[Summary], str],
+) -> None:
+    assert "hearsay shrink" not in render(summary(failing(0), shrunk(0)))
+    unfinished = render(summary(failing(0), replace(shrunk(0), is_unfinished=True)))
+    assert "Time ran out" in unfinished
+    assert "hearsay shrink register/0-shrunk" in unfinished
+    beside_known = replace(failing(0), signatures={"a: b": "a: b", "raft: two leaders": "c: d"})
+    not_begun = render(summary(beside_known))
+    assert "too little time" in not_begun
+    assert "hearsay shrink register/0 --anomaly " in not_begun
 
 
 ENTRIES = (

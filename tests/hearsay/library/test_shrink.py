@@ -10,10 +10,10 @@ from dataclasses import replace
 from itertools import chain
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
-import hearsay
 from hearsay.base.errors import EnvironmentFailure
 from hearsay.base.units import Nanos
 from hearsay.checker.base import Budget
@@ -112,16 +112,17 @@ def test_the_result_is_one_run_with_a_command_and_a_test(
     Path("tidied.py").rename("other/tidied.py")
     moved = result.regression_test.rename(tmp_path / "other" / "tests" / "test_it.py")
     test = runpy.run_path(str(moved))["test_no_nonlinearizable_value_from_nowhere_anomaly"]
+    options = test.pytestmark[0].kwargs
 
-    def run(*, schedule: Path, system: str, **options: Any) -> RunResult | None:
-        assert Path(system.partition(":")[0]).resolve() == tmp_path / "other" / "tidied.py"
+    def run(*, schedule: Path) -> RunResult | None:
+        system = options["system"].partition(":")[0]
+        assert Path(system).resolve() == tmp_path / "other" / "tidied.py"
         assert schedule.read_text() in result.schedule_toml.read_text()
         assert options["set"] == {"colour": "blue"}
         return found.run
 
-    monkeypatch.setattr(hearsay, "run", run)
-    with pytest.raises(AssertionError, match="Invalid"):
-        test(tmp_path, monkeypatch)
+    with pytest.raises(pytest.fail.Exception, match=r"(?s)Invalid.*report\.html.*as before"):
+        test(Mock(judge=run), tmp_path, monkeypatch)
 
 
 @pytest.mark.deep

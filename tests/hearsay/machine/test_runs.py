@@ -310,10 +310,17 @@ def test_a_shrunk_run_always_fails_and_so_do_its_command_and_its_test(project: P
     assert "The replay is identical" in say(project, "replay", code=1)
     again = made(project, *shrunk.read_record().command.split()[1:], code=1)
     assert again.journal.read_bytes() == shrunk.journal.read_bytes()
-    test = (sys.executable, "-m", "pytest", shrunk.regression_test, "--basetemp", project / "t")
+    test = (
+        sys.executable,
+        "-m",
+        "pytest",
+        shrunk.regression_test,
+        "--hearsay-store",
+        project / "t",
+    )
     done = subprocess.run(test, cwd=project, capture_output=True, timeout=TIMEOUT_S, check=False)
     assert done.returncode == 1, done
-    [journal] = (project / "t").glob("*0/*/*/journal.jsonl")
+    [journal] = (project / "t").glob("*/*/journal.jsonl")
     assert journal.read_bytes() == shrunk.journal.read_bytes()
 
 

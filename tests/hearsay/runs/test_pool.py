@@ -65,7 +65,7 @@ def test_a_process_that_takes_too_long_is_ended_and_the_rest_goes_on() -> None:
     def lost(item: int, ended: WorkerDied) -> int:
         return -item if ended.reason == "worker killed after 0.3 s" else -99
 
-    with Pool(never_ends_with_one, 1, on_worker_death=lost, timeout_s=0.3) as pool:
+    with Pool(never_ends_with_one, 1, on_worker_death=lost, timeout_s=lambda _: 0.3) as pool:
         assert list(pool.imap_unordered(range(3))) == [(0, 0), (1, -1), (2, 2)]
 
 

@@ -128,7 +128,7 @@ def test_a_missing_file_is_not_taken_from_the_other_checkout(home: Path) -> None
 @pytest.mark.deep
 def test_a_generated_test_names_the_files_of_its_checkout(ci: Path, home: Path) -> None:
     test = home / "runs/test_it.py"
-    test.write_text(portable_test(latest(ci), "a: b", TrialCounts(failures=1), ci))
+    test.write_text(portable_test(latest(ci), "a: b", TrialCounts(failures=1), ci, is_minimal=True))
     options = runpy.run_path(str(test))["OPTIONS"]
     assert options["system"] == "harness/moving.py:system"
     assert options["set"] == {"program": f"{home}/server"}

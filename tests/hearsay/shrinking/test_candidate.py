@@ -22,7 +22,7 @@ from hearsay.nemesis.plan import plan
 from hearsay.nemesis.schedule import TimedFault
 from hearsay.nemesis.target import All, AnyNode, Leader, Named, Target, TriggerNode
 from hearsay.nemesis.trigger import Restarts
-from hearsay.shrinking.candidate import Candidate, Reduction, reductions
+from hearsay.shrinking.candidate import Candidate, Reduction, reductions, until_violation
 from hearsay.shrinking.simplification import pin_targets, simpler_faults
 from tests.hearsay.shrinking.runs import ns, step, symptom
 
@@ -122,3 +122,11 @@ def test_a_slow_link_never_becomes_a_cut(fault: Isolate | Halves | OneWay) -> No
 def test_a_lossy_link_never_loses_everything() -> None:
     lossy = LossyLinks(All(), loss=0.2, duplication=0.1)
     assert set(simpler_faults(lossy)) == {replace(lossy, loss=0), replace(lossy, duplication=0)}
+
+
+def test_a_run_is_cut_soon_after_its_violation_unless_only_final_reads_show_it() -> None:
+    steps = (step(1, 1, Kill(N1)), step(3, 20, Isolate(N1)), step(25, 1, Kill(N1)))
+    failed = Candidate(steps=steps, time_ns=ns(30), client_count=5, node_count=3)
+    cut = until_violation(failed, symptom(failed, ns(4)))
+    assert (cut.steps, cut.time_ns) == ((steps[0], step(3, 3, Isolate(N1))), ns(6))
+    assert until_violation(failed, symptom(failed, ns(31))) == failed

@@ -1,6 +1,6 @@
 """``hearsay init --ci`` writes files that fit together, and overwrites none.
 
-``tests/portable.py`` runs the steps of the workflow.
+``tests/portable/nightly_cycle.py`` runs the steps of the workflow.
 """
 
 from __future__ import annotations

@@ -190,7 +190,7 @@ def test_live_and_simulated_runs_end_in_one_summary(tmp_path: Path) -> None:
     assert f'"{test.stem}.json"' in test.read_text()
     assert test.with_suffix(".json").is_file()
     suite = ET.parse(page.with_name("junit.xml")).getroot()[0]  # noqa: S314  Trusted XML.
-    assert (suite.attrib["tests"], suite.attrib["failures"]) == ("5", "2")
+    assert (suite.attrib["tests"], suite.attrib["failures"]) == ("4", "1")
     kept = search_runs(tmp_path / "runs")
     assert len(kept) == 6, "all five, and one that was shrunk"
     (live,) = (run for run in kept if not run.simulated)

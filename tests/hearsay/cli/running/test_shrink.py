@@ -60,11 +60,10 @@ def test_a_failure_that_needs_no_fault_loses_them_all(
 
     # One valid run does not make up for three inconclusive ones.
     runs = [MagicMock(anomalies=(), __bool__=lambda _, n=n: n == 0) for n in range(4)]
-    monkeypatch.setattr("hearsay.run", MagicMock(side_effect=runs))
     (tmp_path / "twice.py").write_text(test.replace("RUNS = 1", "RUNS = 2"))
     *_, saved_test = runpy.run_path(str(tmp_path / "twice.py")).values()
-    with pytest.raises(AssertionError, match="too few runs were valid"):
-        saved_test(tmp_path, monkeypatch)
+    with pytest.raises(pytest.fail.Exception, match="too few runs were valid"):
+        saved_test(MagicMock(judge=MagicMock(side_effect=runs)), tmp_path, monkeypatch)
 
 
 def pytest_in(folder: Path) -> str:

@@ -7,26 +7,23 @@ the stranger, so we fetch everything into one open folder, from which the strang
 from __future__ import annotations
 
 import os
-import pwd
 import shlex
 import shutil
 import subprocess
 import sys
-import tarfile
 from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import Any, Final
-
-import yaml
+from typing import Final
 
 from tests.archives import build_archives
+from tests.portable.nightly_cycle import Project, walk_through
+from tests.portable.user import UnprivilegedUser, run
 from tests.processes import ROOT
 
 CONDA_CREATE: Final = ("micromamba", "create", "-qy", "--override-channels", "-c", "conda-forge")
-TOOLS: Final = ("nox", "setuptools")
-STEP_MAX_S: Final = 600
+TOOLS: Final = ("nox", "pytest", "setuptools")
 POSTGRES: Final = "--system postgres --nodes 2 --set isolation=repeatable-read"
 COMMANDS: Final = (
     ("check corpus/linearizable/cas-register/independent-keys.edn --model cas-register", 0),
@@ -39,36 +36,6 @@ COMMANDS: Final = (
 )
 """The stranger's commands, each with its exit code."""
 
-NEW_REPOSITORY: Final = """
-git init -q new && cd new && mkdir 'my store' && cp ../store/system.py 'my store'
-sed 's/self.values.key. = value/pass/' ../store/server.py > 'my store/server.py'
-echo 'project.dependencies = ["psycopg[binary]"]' > pyproject.toml
-"$0" init --ci 'my store/system.py'
-git add . && git -c user.name=stranger -c user.email=stranger@example.org commit -qm night
-git clone -q . ../clone
-"""
-
-
-class UnprivilegedUser:
-    """The user "nobody" if we are root, or else we ourselves; in ``folder``, without a home."""
-
-    def __init__(self, folder: Path) -> None:
-        self.folder = folder
-        folder.mkdir()
-        self._account: dict[str, Any] = {}
-        if os.geteuid() == 0:
-            nobody = pwd.getpwnam("nobody")
-            os.chown(folder, nobody.pw_uid, nobody.pw_gid)
-            self._account = {"user": nobody.pw_uid, "group": nobody.pw_gid, "extra_groups": ()}
-
-    def run(self, *command: str | Path, code: int = 0, cwd: str = "", **variables: str) -> None:
-        """Run a program; raise ``CalledProcessError`` unless it ends with ``code``."""
-        environment = {"PATH": os.defpath, "HOME": "/nonexistent", "TMPDIR": str(self.folder)}
-        environment["PIP_CONFIG_FILE"] = os.devnull
-        _run(
-            *command, code=code, cwd=self.folder / cwd, env=environment | variables, **self._account
-        )
-
 
 def main() -> None:
     os.umask(0o022)
@@ -79,12 +46,12 @@ def main() -> None:
         user = UnprivilegedUser(folder / "stranger")
         hearsay, wheels = _install(user, build_archives(folder), folder)
         for source in map(ROOT.joinpath, ("histories/corpus", "docs/store", "examples")):
-            _run("chmod", "-R", "a+rX", shutil.copytree(source, user.folder / source.name))
+            run("chmod", "-R", "a+rX", shutil.copytree(source, user.folder / source.name))
         for command, code in COMMANDS:
             user.run(hearsay, *shlex.split(command), code=code)
-        _try_nightly(user, hearsay, wheels)
+        walk_through(Project(user, hearsay, wheels))
         _try_containerfile(user, hearsay.with_name("python"), folder / "source", wheels)
-        _lint_workflows(folder, user.folder / "clone", ROOT)
+        _lint_workflows(folder, user.folder / "project", ROOT)
 
 
 def _install(user: UnprivilegedUser, wheel: Path, folder: Path) -> tuple[Path, Path]:
@@ -99,7 +66,7 @@ def _install(user: UnprivilegedUser, wheel: Path, folder: Path) -> tuple[Path, P
             user.run(python, "--version")
             user.run(python, "-m", "venv", venv)
             # Not by requirements.lock: its versions may have no wheels for a new Python.
-            _run(*pip, "download", "--only-binary", ":all:", "--dest", wheels, wanted, *TOOLS)
+            run(*pip, "download", "--only-binary", ":all:", "--dest", wheels, wanted, *TOOLS)
         except (OSError, subprocess.SubprocessError):
             print(f"cannot use {python}; trying the next Python", flush=True)
             continue
@@ -127,41 +94,11 @@ def _fetch(tool: str, version: str, folder: Path) -> Path:
     """Install the newest Python whose version begins with ``version``, and return its path."""
     prefix = folder / f"{tool}-{version}"
     if tool == "uv":
-        _run("uv", "python", "install", "--no-bin", "--install-dir", prefix, version)
+        run("uv", "python", "install", "--no-bin", "--install-dir", prefix, version)
         return min(prefix.glob("*/bin/python3"))
     # Links would lead into micromamba's cache, in our home.
-    _run(*CONDA_CREATE, "--always-copy", "-p", prefix, f"python={version}")
+    run(*CONDA_CREATE, "--always-copy", "-p", prefix, f"python={version}")
     return prefix / "bin" / "python"
-
-
-def _try_nightly(user: UnprivilegedUser, hearsay: Path, wheels: Path) -> None:
-    """Set up a CI job for a server that loses all writes; run the workflow's steps in a clone."""
-    user.run("bash", "-ec", NEW_REPOSITORY, hearsay)
-    user.run(hearsay.with_name("python"), "-m", "venv", "runner")
-    runner = user.folder / "runner"
-    files = {f"GITHUB_{name}": runner / name for name in ("ENV", "OUTPUT", "STEP_SUMMARY")}
-    variables = {name: str(path) for name, path in files.items()} | {
-        "PATH": f"{runner / 'bin'}:{os.defpath}",
-        "RUNNER_TEMP": str(runner),
-        "LIMIT": "30s",
-        "PIP_NO_INDEX": "1",
-        "PIP_FIND_LINKS": str(wheels),
-        "PIP_COMPILE": "0",
-    }
-    # The workflow must not change the settings of this machine.
-    user.run("ln", "-s", "/bin/false", runner / "bin" / "sudo")
-    user.run("touch", *files.values())
-    workflow = user.folder / "clone/.github/workflows/hearsay.yml"
-    for step in yaml.safe_load(workflow.read_text())["jobs"]["nightly"]["steps"]:
-        if script := step.get("run"):
-            variables |= dict(it.split("=", 1) for it in files["GITHUB_ENV"].read_text().split())
-            user.run("bash", "-ec", script, code="-s nightly" in script, cwd="clone", **variables)
-    user.run(runner / "bin" / "python", "-c", "import psycopg")
-    assert "known-failures.toml" in files["GITHUB_STEP_SUMMARY"].read_text()
-    assert "<failure" in (runner / "nightly/junit.xml").read_text()
-    with tarfile.open(runner / "nightly/runs.tar.gz") as artifact:
-        assert {"summary.html", "report.html"} <= {Path(it).name for it in artifact.getnames()}
-    user.run("bash", "-ec", "! git status --porcelain | grep runs", cwd="clone")
 
 
 def _try_containerfile(user: UnprivilegedUser, python: Path, source: Path, wheels: Path) -> None:
@@ -181,7 +118,7 @@ def _try_containerfile(user: UnprivilegedUser, python: Path, source: Path, wheel
             case _:
                 sys.exit(f"Containerfile: cannot try this line: {line}")
     script.append("image/venv/bin/hearsay run --faults none --time 3 --seed 1")
-    _run("chmod", "-R", "a+rX", source)
+    run("chmod", "-R", "a+rX", source)
     path = f"{python.parent}:{os.defpath}"
     user.run(
         "sh", "-exc", "\n".join(script), PATH=path, PIP_NO_INDEX="1", PIP_FIND_LINKS=str(wheels)
@@ -196,16 +133,9 @@ def _lint_workflows(folder: Path, *repositories: Path) -> None:
         print("micromamba is missing: not checking the workflows with actionlint", flush=True)
         return
     tools = folder / "actionlint"
-    _run(*CONDA_CREATE, "-p", tools, "actionlint", "shellcheck")
+    run(*CONDA_CREATE, "-p", tools, "actionlint", "shellcheck")
     workflows = (path for it in repositories for path in it.glob(".github/workflows/*.yml"))
-    _run(tools / "bin/actionlint", "-shellcheck", tools / "bin/shellcheck", *workflows)
-
-
-def _run(*command: str | Path, code: int = 0, **how: Any) -> None:
-    print("+", shlex.join(map(str, command)), flush=True)
-    done = subprocess.run(command, timeout=STEP_MAX_S, check=False, **how)
-    if done.returncode != code:
-        raise subprocess.CalledProcessError(done.returncode, command)
+    run(tools / "bin/actionlint", "-shellcheck", tools / "bin/shellcheck", *workflows)
 
 
 if __name__ == "__main__":

@@ -1,0 +1,65 @@
+"""One bug has one general signature in all workloads, and other bugs do not have it."""
+
+from __future__ import annotations
+
+import pytest
+
+from hearsay.base.units import Nanos
+from hearsay.campaign.general_signatures import LOST_WRITE, STALE_READ, general_signatures
+from hearsay.checker.verdict import Anomaly, Invalid
+from hearsay.histories.call import Ok, Read
+from hearsay.histories.history import FaultWindow, History
+from hearsay.histories.op import Op, ProcessId
+from hearsay.histories.pairing import pair_events
+from tests.tiers import full_after
+from tests.workloads.flawed_stores import FLAWS
+
+
+def general(flaw: str, workload: str) -> set[str]:
+    fake = FLAWS[flaw](workload, seed=1).fake
+    return set(general_signatures(fake.verdicts(), pair_events(fake.journal())).values())
+
+
+@pytest.mark.deep
+@pytest.mark.parametrize(
+    "workload",
+    full_after(2, ["register", "append", "set-full", "mini", "counter", "multi-register", "kafka"]),
+)
+def test_a_loss_is_a_lost_write_in_any_workload(workload: str) -> None:
+    assert general("last second", workload) == {LOST_WRITE}
+
+
+@pytest.mark.deep
+@pytest.mark.parametrize(
+    ("flaw", "workload"),
+    full_after(1, [("garbage", "register"), ("twice", "append"), ("refused", "set-full")]),
+)
+def test_another_kind_of_bug_keeps_its_signature(flaw: str, workload: str) -> None:
+    assert general(flaw, workload) - {LOST_WRITE, STALE_READ}
+
+
+@pytest.mark.parametrize(
+    ("kinds", "fault_ns", "expected"),
+    [
+        (("lasting-loss", "G2-item"), 15, LOST_WRITE),
+        (("lasting-loss", "G2-item"), 5, "a: G2-item"),
+        (("lasting-loss", "G2-item"), 25, "a: G2-item"),
+        (("G2-item",), 15, "a: G2-item"),
+        (("lasting-loss", "G1a"), 15, "a: G1a"),
+        (("lost-element", "stale-read"), 15, STALE_READ),
+        (("G-single-realtime",), 15, STALE_READ),
+        (("lasting-loss", "G-single-realtime"), 15, LOST_WRITE),
+    ],
+)
+def test_a_loss_explains_only_what_follows_from_it(
+    kinds: tuple[str, ...], fault_ns: int, expected: str
+) -> None:
+    ops = tuple(
+        Op(index=n, process=ProcessId(n), call=Read("x"), outcome=Ok(1), invoked=at, completed=at)
+        for n, at in enumerate(map(Nanos, (10, 20)))
+    )
+    at = Nanos(fault_ns)
+    fault = FaultWindow(kind="kill", nodes=(), detail="", began=at, ended=at, evidence="")
+    verdict = Invalid(tuple(Anomaly(kind, "", ops=ops) for kind in kinds))
+    found = general_signatures({"a": verdict}, History(ops, faults=(fault,)))
+    assert found[f"a: {kinds[-1]}"] == expected
