@@ -120,13 +120,14 @@ class Task(Struct, frozen=True, kw_only=True):
     def scope(self) -> str:
         """Return the user's other choices, which are the same every night and on every machine.
 
-        For example: "live nodes=3 system=store.py".
+        For example: "live store.py nodes=3".
         """
-        parts = [self.mode, *([] if self.explore == RANDOM else [f"explore={self.explore}"])]
+        parts = [self.mode, PurePath(self.system_name).name]
+        parts += [] if self.explore == RANDOM else [f"explore={self.explore}"]
         for name, value in sorted(self.fixed.items()):
             if name in ("option", "machine"):
                 parts += sorted(pairs_in(value))
-            elif name not in ("set", *SETTING_SHORTCUTS) and value is not False:
+            elif name not in ("system", "set", *SETTING_SHORTCUTS) and value is not False:
                 parts.append(f"{name}={PurePath(str(value)).name}")
         return " ".join(parts)
 

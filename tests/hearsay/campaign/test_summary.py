@@ -241,14 +241,14 @@ def test_text_from_a_run_is_escaped_on_the_page_and_in_xml() -> None:
 def test_junit_has_the_same_names_whatever_was_run_and_the_worst_run_counts(
     verdicts: tuple[str, ...], tags: list[str]
 ) -> None:
-    fixed = {"system": f"/night/{len(verdicts)}/store.py", "set": ["sync=no"]}
+    fixed = {"schedule": f"/night/{len(verdicts)}/cut.toml", "set": ["sync=no"]}
     tasks = [replace(task(it, seed=it + len(verdicts)), fixed=fixed) for it in range(3)]
     results = findings(*(task_result(*it) for it in enumerate(verdicts)))
     suite = ET.fromstring(junit(summary(), tasks, results))[0]  # noqa: S314  Hearsay wrote it.
     runs, whole = suite.iter("testcase")
     assert [it.attrib["name"] for it in (suite, runs, whole)] == [
         "small",
-        "simulated system=store.py sync=no",
+        "simulated gossip-raft schedule=cut.toml sync=no",
         "the campaign has a verdict",
     ]
     assert [child.tag for child in runs] == tags
