@@ -54,6 +54,12 @@ start = next(int(it.split("-")[0], 16) for it in open("/proc/self/maps") if "[vd
 memory = os.open("/proc/self/mem", os.O_RDWR)
 os.pwrite(memory, os.pread(memory, 1, start), start)
 """
+_PIDFD_PROBE = """
+import ctypes, os
+libc, pidfd_open, pidfd_getfd = ctypes.CDLL(None, use_errno=True), 434, 438
+if libc.syscall(pidfd_getfd, libc.syscall(pidfd_open, os.getpid(), 0), 1, 0) < 0:
+    raise SystemExit(os.strerror(ctypes.get_errno()))
+"""
 _UNSHARE = ("unshare", "--net", "--uts", "--ipc", "--pid", "--fork", "--mount-proc")
 
 
@@ -68,6 +74,11 @@ def require_clock_faults() -> None:
         pytest.skip(Expected.NEEDS_X86_64)
     require_supervisor()
     _require("writing to the vDSO", sys.executable, "-S", "-c", _VDSO_PROBE)
+
+
+def require_pidfd_getfd() -> None:
+    """Skip the test unless a process may copy the descriptors of another."""
+    _require("pidfd_getfd", sys.executable, "-S", "-c", _PIDFD_PROBE)
 
 
 def require_hosts(user: int | None = None) -> None:

@@ -8,7 +8,6 @@ import os
 import re
 import threading
 from collections.abc import Callable, Collection, Mapping
-from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final, assert_never
@@ -16,7 +15,7 @@ from typing import Final, assert_never
 from hearsay.base.wall_clock import monotonic_ns
 from hearsay.nemesis.conditions import DiskCondition, FailingSync, Full, ReadOnly, SlowToSync
 from hearsay.nemesis.disks.damage import relative_name
-from hearsay.nemesis.disks.power.torn_writes import SECTOR_BYTES
+from hearsay.nemesis.disks.short_write import write_half
 from hearsay.nemesis.evidence import Evidence
 from hearsay.nemesis.supervisor.bpf import Trap, traps_of
 from hearsay.nemesis.supervisor.handler import Decision, Hold, SyscallResult
@@ -185,28 +184,11 @@ def _injected_errno(active: _ActiveCondition, call: SystemCall) -> int:
 
 
 def _write_part(active: _ActiveCondition, call: SystemCall, name: str) -> int:
-    """Write half of the first write to a file that does not fit; return the number of bytes.
-
-    A real disk takes what fits into the file's last block, and fails only the next write. The half
-    stands for that, whatever the size of a block.  But in a preallocated file, the part must end
-    with a sector, because a log such as etcd's knows a torn record by a sector of zeros.
-    """
+    """Write half of the first write to a file that does not fit; return the number of bytes."""
     if call.name not in WRITES or call.is_aio or name in active.filled:
         return 0
     active.filled.add(name)
-    with suppress(OSError):  # The whole write fails then, which a real disk may do as well.
-        status = call.fstat()
-        span = None if status is None else call.write_span(status.st_size)
-        # A power loss would drop our part, although the caller was told that it is durable.
-        if status and span is not None and span.whence != "unknown" and not span.is_durable:
-            end = span.start + span.length // 2
-            end -= end % SECTOR_BYTES if span.start + span.length <= status.st_size else 0
-            with open(call.duplicate(), "wb", buffering=0) as file:  # noqa: PTH123  It is a descriptor.
-                part = call.data()[: max(0, end - span.start)]
-                if span.whence == "given":
-                    return os.pwrite(file.fileno(), part, span.start)
-                return os.write(file.fileno(), part)
-    return 0
+    return write_half(call)
 
 
 def _freed_bytes(call: SystemCall) -> int:

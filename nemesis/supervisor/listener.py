@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import ctypes
 import errno
+import fcntl
 import os
 import select
 import signal
 import struct
+from functools import partial
 from typing import Final
 
 from hearsay.nemesis.supervisor.handler import SyscallResult
@@ -18,11 +20,15 @@ from hearsay.system_under_test.processes.syscalls import native_architecture
 _NOTIF_RECV = 0xC0502100
 _NOTIF_SEND = 0xC0182101
 _NOTIF_ID_VALID = 0x80082102
+_NOTIF_ADDFD = 0x40182103
 _NOTIF_SET_FLAGS = 0x40082104
 _NOTIFICATION: Final = struct.Struct("=QI4xiI8x6Q")
 """The cookie, the thread, the call's number, its architecture, and its arguments."""
 _RESPONSE: Final = struct.Struct("=QqiI")
 """The cookie, the value, the negated errno, and whether the kernel is to make the call."""
+_ADDFD: Final = struct.Struct("=QIIII")
+"""The cookie, flags, our descriptor, the caller's descriptor, and the flags of the latter."""
+_ADDFD_SETFD: Final = 1
 _POLLFD: Final = struct.Struct("=ihh")
 """A ``struct pollfd``: the descriptor, the events to wait for, and those that have occurred."""
 _SYNC_WAKE_UP: Final = 1
@@ -65,7 +71,9 @@ class SeccompListener:
         self.has_missed = self._cookie not in (None, cookie - 1)
         self._cookie = cookie
         name = self._names.get(number, COMPAT_SYSCALL) if audit == self._audit else COMPAT_SYSCALL
-        return cookie, SystemCall(name, thread, fields[4:])
+        call = SystemCall(name, thread, fields[4:])
+        call.dup2 = partial(self._dup2, cookie)
+        return cookie, call
 
     def is_pending(self, cookie: int) -> bool:
         """Return whether the call still waits for its answer."""
@@ -82,6 +90,12 @@ class SeccompListener:
 
     def close(self) -> None:
         os.close(self.descriptor)
+
+    def _dup2(self, cookie: int, ours: int, theirs: int, inheritable: bool) -> None:
+        request = _ADDFD.pack(
+            cookie, _ADDFD_SETFD, ours, theirs, 0 if inheritable else os.O_CLOEXEC
+        )
+        fcntl.ioctl(self.descriptor, _NOTIF_ADDFD, request)
 
     def _stop(self, thread: int) -> None:
         libc_with_gil().syscall(

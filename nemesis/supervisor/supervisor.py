@@ -20,7 +20,12 @@ from hearsay.nemesis.supervisor.bpf import Trap, compile_filter
 from hearsay.nemesis.supervisor.handler import Decision, FutexWord, Handler, Hold
 from hearsay.nemesis.supervisor.listener import COMPAT_SYSCALL, SeccompListener
 from hearsay.nemesis.supervisor.signals import SignalHandlers
-from hearsay.nemesis.supervisor.system_call import SIDE_EFFECT_WINDOW_NS, SideEffect, SystemCall
+from hearsay.nemesis.supervisor.system_call import (
+    ACCESS_REMEDY,
+    SIDE_EFFECT_WINDOW_NS,
+    SideEffect,
+    SystemCall,
+)
 from hearsay.system_under_test.node import Node
 from hearsay.system_under_test.nodes.hooks import LaunchOptions, NodeHooks
 from hearsay.system_under_test.processes.child import ChildProcess
@@ -278,7 +283,7 @@ class Supervisor:
                         decision = handler.handle(call)
         except OSError as error:
             if listener.is_pending(cookie):
-                remedy = "; run as root" if isinstance(error, PermissionError) else ""
+                remedy = f"; {ACCESS_REMEDY}" if isinstance(error, PermissionError) else ""
                 reason = f"cannot supervise {call.name} of {self._node}: {error}{remedy}"
                 self._fail(ProcessControlError(reason))
         except Exception as error:  # noqa: BLE001  It becomes the error of the run.

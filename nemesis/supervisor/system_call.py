@@ -17,11 +17,15 @@ from typing import Final, Literal, NamedTuple, TypeVar
 
 from hearsay.base.mounts import translate_path
 from hearsay.base.units import SECOND
+from hearsay.system_under_test.processes.linux import pidfd_getfd, pidfd_open
 from hearsay.system_under_test.processes.syscalls import native_architecture
 from hearsay.system_under_test.processes.users import read_as_owner
 
 SIDE_EFFECT_WINDOW_NS: Final = 10 * SECOND
 """For how long a side effect may explain the trouble of a node."""
+
+ACCESS_REMEDY: Final = "run as root (in Docker, with --cap-add SYS_PTRACE), or use other faults"
+"""What helps if the machine keeps us from the memory or the descriptors of a node."""
 
 SYNCS: Final = ("fsync", "fdatasync", "msync", "sync", "syncfs")
 """``sync_file_range`` is not among them: it guarantees nothing."""
@@ -40,7 +44,7 @@ RENAMES: Final = ("rename", "renameat", "renameat2")
 _FD_ARGUMENT: Final[Mapping[str, int]] = {
     **dict.fromkeys((*WRITES, "fsync", "fdatasync", "syncfs", "ftruncate", "fallocate"), 0),
     **dict.fromkeys(("splice", "copy_file_range"), 2),
-    **dict.fromkeys(("fcntl", "fadvise64"), 0),
+    **dict.fromkeys(("fcntl", "fadvise64", "timerfd_settime"), 0),
     "mmap": 4,
 }
 """Which argument of a call is the descriptor of the file that it changes."""
@@ -55,8 +59,6 @@ _LENGTH_ARGUMENT: Final = {"sendfile": 3, "splice": 4, "copy_file_range": 4}
 """Which argument has the length, for the writes that take their data from another file."""
 _FOLLOW_LINKS: Final = frozenset({"open", "creat", "openat", "openat2", "truncate"})
 _AT_FDCWD: Final = -100
-_PIDFD_GETFD: Final = 438
-"""The number of this system call on all architectures."""
 _PATH_MAX: Final = 4096
 _SYMLINKS_MAX: Final = 40
 _PROC_SELF_PATHS: Final = ("/proc/self", "/proc/thread-self")
@@ -107,9 +109,19 @@ class SystemCall:
             returns.
         side_effect: A handler says here what it does to the call that no fault calls for.
         is_aio: True for one of the ``requests`` of another call.
+        dup2: Does what ``os.dup2`` does, from a descriptor of ours to one of the caller's.
     """
 
-    __slots__ = ("_paths", "arguments", "is_aio", "name", "side_effect", "stop_on_return", "tid")
+    __slots__ = (
+        "_paths",
+        "arguments",
+        "dup2",
+        "is_aio",
+        "name",
+        "side_effect",
+        "stop_on_return",
+        "tid",
+    )
 
     def __init__(
         self, name: str, tid: int, arguments: tuple[int, ...], *, is_aio: bool = False
@@ -120,6 +132,7 @@ class SystemCall:
         self.is_aio: Final = is_aio
         self.stop_on_return = False
         self.side_effect: SideEffect | None = None
+        self.dup2: Callable[[int, int, bool], None] | None = None
         self._paths: tuple[str, ...] | None = None
 
     @property
@@ -166,16 +179,22 @@ class SystemCall:
         """
         return self.with_proc_access(lambda: os.open(self._file_path, flags | os.O_NONBLOCK))
 
-    def duplicate(self) -> int:
+    def duplicate(self) -> int | None:
         """Return a copy of the caller's ``descriptor``, which shares its position and flags.
 
+        Return ``None`` if the machine forbids that, as a container does by default.
+
         Raises:
-            OSError: The caller has ended, or does not let us, or Linux is older than 5.6.
+            OSError: The caller has ended, or the descriptor is not open.
         """
-        process = os.pidfd_open(self.pid())
+        assert self.descriptor is not None
+        process = pidfd_open(self.pid())
         try:
-            copy = libc_with_gil().syscall(_PIDFD_GETFD, process, self.descriptor, 0)
-            return _check_errno(copy, f"descriptor {self.descriptor}")
+            return pidfd_getfd(process, self.descriptor)
+        except OSError as error:
+            if error.errno not in (errno.EPERM, errno.EACCES, errno.ENOSYS):
+                raise
+            return None
         finally:
             os.close(process)
 

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import errno
 import os
 from collections.abc import Mapping
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
@@ -14,6 +16,7 @@ from hearsay.nemesis.disks.faulty_disk import FaultyDisk
 from hearsay.nemesis.evidence import Evidence
 from hearsay.nemesis.supervisor.handler import Hold
 from hearsay.nemesis.supervisor.system_call import SystemCall
+from tests.skips import require_pidfd_getfd
 from tests.supervised import supervised
 
 pytestmark = pytest.mark.live
@@ -114,6 +117,8 @@ def test_only_a_quota_gives_back_the_room_of_a_deleted_file(tmp_path: Path, recl
 def test_a_full_disk_takes_a_part_of_a_write_before_it_fails(
     tmp_path: Path, write: str, contents: bytes, position: int
 ) -> None:
+    if position:  # The file is open twice.
+        require_pidfd_getfd()
     (directory := tmp_path / "n0").mkdir()
     disk = FaultyDisk(directory, [Full()])
     with supervised(directory, disk) as program:
@@ -124,6 +129,33 @@ def test_a_full_disk_takes_a_part_of_a_write_before_it_fails(
         assert program.do("os.write(appended, b'more')") == "ENOSPC"
         assert (directory / "data").read_bytes() == contents
         assert not program.failures
+
+
+@pytest.fixture
+def _in_container(monkeypatch: pytest.MonkeyPatch) -> None:
+    refuse = Mock(side_effect=OSError(errno.EPERM, "Operation not permitted"))
+    monkeypatch.setattr("hearsay.nemesis.supervisor.system_call.pidfd_getfd", refuse)
+
+
+@pytest.mark.usefixtures("_in_container")
+@pytest.mark.parametrize("obstacle", ["", "os.dup(it)", "os.lockf(it, os.F_LOCK, 0)"])
+def test_in_a_container_a_write_is_short_or_the_run_ends(tmp_path: Path, obstacle: str) -> None:
+    disk = FaultyDisk(tmp_path, [Full()])
+    with supervised(tmp_path, disk) as program:
+        for name, flags in (("a", os.O_APPEND), ("b", 0), ("c", os.O_NOFOLLOW)):
+            opening = f"{name} = it = os.open('{name}', os.O_RDWR | os.O_CREAT | {flags})"
+            assert program.do(f"{opening}; os.write(it, b'12'); {obstacle}") == "ok"
+        assert program.do("import fcntl; flags = fcntl.fcntl(a, fcntl.F_GETFL)") == "ok"
+        disk.impose(Full())
+        assert program.do("assert os.write(a, b'3456') == os.pwrite(b, b'3456', 2) == 2") == "ok"
+        assert program.do("assert flags == fcntl.fcntl(a, fcntl.F_GETFL)") == "ok"
+        assert not program.failures
+        assert program.do("os.writev(c, [b'3', b'456']); assert not os.get_inheritable(c)") == "ok"
+        disk.lift(Full())
+        assert program.do("for it in (a, b, c): os.write(it, b'.')") == "ok"
+        contents = [(tmp_path / name).read_text() for name in "abc"]
+        assert contents == ["1234.", "12.4", "123456." if obstacle else "1234."]
+        assert any("--cap-add SYS_PTRACE" in str(it) for it in program.failures) == bool(obstacle)
 
 
 @pytest.mark.parametrize(("length", "outcome", "end"), [(1400, "ok", 512), (100, "ENOSPC", 0)])
