@@ -21,7 +21,7 @@ import struct
 import time
 from collections import Counter
 from collections.abc import Sequence
-from contextlib import ExitStack, suppress
+from contextlib import suppress
 from typing import Final
 
 from hearsay.base.units import MS, PPM, SECOND
@@ -30,7 +30,7 @@ from hearsay.nemesis.clocks.vdso import WALL_CLOCKS
 from hearsay.nemesis.supervisor.bpf import Trap
 from hearsay.nemesis.supervisor.handler import Decision, FutexWord, Hold, SyscallResult
 from hearsay.nemesis.supervisor.system_call import SideEffect, SystemCall
-from hearsay.system_under_test.processes.linux import call_libc, pidfd_getfd, pidfd_open
+from hearsay.system_under_test.processes.linux import call_libc
 
 CHECK_INTERVAL_NS: Final = 100 * MS
 """How long it may take until a held thread notices a signal, or a jump of its clock."""
@@ -72,29 +72,35 @@ class DeadlineHandler:
         self._thread_counts: Counter[int] = Counter()
 
     def handle(self, call: SystemCall) -> Decision:
+        try:
+            return self._decide(call)
+        except PermissionError:
+            raise  # The wait would ignore the fault.
+        except (OSError, struct.error, ValueError):  # The kernel finds the error, too.
+            return None
+
+    def _decide(self, call: SystemCall) -> Decision:
         # futex(address, command, value, deadline); clock_nanosleep(clock, flags, time)
         first, second, third, fourth, *_ = call.arguments
-        with suppress(OSError, struct.error, ValueError):  # The kernel finds the error, too.
-            match call.name:
-                case "futex" if second & _FUTEX_CMD_MASK == _FUTEX_WAIT_BITSET:
-                    [clock] = _clocks_of_deadline(call)
-                    return self._wait(call, clock, _read_timespec_ns(call, fourth))
-                case "futex" if second & _FUTEX_CMD_MASK not in _FUTEX_PI_WAITS:
-                    return None
-                case "clock_nanosleep" if second & _TIMER_ABSTIME:
-                    return self._wait(call, first, _read_timespec_ns(call, third))
-                case "clock_nanosleep":
-                    return self._sleep(call, first, _read_timespec_ns(call, third))
-                case "timerfd_settime":
-                    with suppress(PermissionError):
-                        return self._set_timer(call)
-                case _:
-                    pass
-            if not all(map(self._is_accurate, _clocks_of_deadline(call))):
-                call.side_effect = SideEffect(
-                    f"it gave {call.name} a deadline while its clock was wrong, and Hearsay cannot"
-                    " make that call follow a wrong clock"
-                )
+        match call.name:
+            case "futex" if second & _FUTEX_CMD_MASK == _FUTEX_WAIT_BITSET:
+                [clock] = _clocks_of_deadline(call)
+                return self._wait(call, clock, _read_timespec_ns(call, fourth))
+            case "futex" if second & _FUTEX_CMD_MASK not in _FUTEX_PI_WAITS:
+                return None
+            case "clock_nanosleep" if second & _TIMER_ABSTIME:
+                return self._wait(call, first, _read_timespec_ns(call, third))
+            case "clock_nanosleep":
+                return self._sleep(call, first, _read_timespec_ns(call, third))
+            case "timerfd_settime":
+                return self._set_timer(call)
+            case _:
+                pass
+        if not all(map(self._is_accurate, _clocks_of_deadline(call))):
+            call.side_effect = SideEffect(
+                f"it gave {call.name} a deadline while its clock was wrong, and Hearsay cannot"
+                " make that call follow a wrong clock"
+            )
         return None
 
     def _is_accurate(self, clock: int) -> bool:
@@ -146,13 +152,19 @@ class DeadlineHandler:
         deadline_ns = _read_timespec_ns(call, new + TIMESPEC.size)
         if not deadline_ns or self._is_accurate(clock) or (now := self._clocks.read(clock)) is None:
             return None
+        if deadline_ns <= min(now.node_ns, now.true_ns) and not _read_timespec_ns(call, new):
+            return None  # It fires once and at once, by either clock.
         true_ns = max(1, now.true_ns + (deadline_ns - now.node_ns) * PPM // (PPM + now.drift_ppm))
         new_value = call.read(new, TIMESPEC.size) + TIMESPEC.pack(*divmod(true_ns, SECOND))
         old_value = ctypes.create_string_buffer(len(new_value))
-        with ExitStack() as stack:
-            stack.callback(os.close, pidfd := pidfd_open(call.pid()))
-            stack.callback(os.close, timerfd := pidfd_getfd(pidfd, descriptor))
+        if (timerfd := call.duplicate()) is None:
+            raise PermissionError(
+                "its timer cannot follow a wrong clock, because this machine forbids pidfd_getfd"
+            )
+        try:
             call_libc("timerfd_settime", timerfd, flags, new_value, ctypes.addressof(old_value))
+        finally:
+            os.close(timerfd)
         if old:
             call.write(old, old_value.raw)
         return SyscallResult()

@@ -138,6 +138,8 @@ class LeasedTime:
             for address, result in results[call.name].items():
                 if address:
                     call.write(address, result)
+        except PermissionError:
+            raise  # The address may well be right.
         except OSError:
             return SyscallResult(errno.EFAULT)
         return SyscallResult(value=seconds if call.name == "time" else 0)

@@ -249,12 +249,16 @@ class SystemCall:
         if self.name != "io_submit":
             yield self
             return
-        with suppress(OSError, struct.error):  # The kernel stops at a bad address, too.
+        try:
             addresses = self.read(self.arguments[2], 8 * min(self.arguments[1], _IOCBS_MAX))
             for (address,) in struct.iter_unpack("=Q", addresses):
                 flags, operation, *arguments = _IOCB.unpack(self.read(address, _IOCB.size))
                 if name := _IOCB_COMMANDS.get(operation):
                     yield SystemCall(name, self.tid, (*arguments, 0, flags), is_aio=True)
+        except PermissionError:
+            raise  # A sync would go unnoticed.
+        except (OSError, struct.error):  # The kernel stops at a bad address, too.
+            return
 
     def has_returned(self) -> bool:
         """Return whether the kernel is certainly through with the call."""

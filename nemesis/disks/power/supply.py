@@ -29,8 +29,16 @@ from hearsay.nemesis.disks.power.page_cache import PageCache
 from hearsay.nemesis.evidence import Evidence
 from hearsay.nemesis.supervisor.bpf import Trap, traps_of
 from hearsay.nemesis.supervisor.handler import Decision, Hold, SyscallResult
-from hearsay.nemesis.supervisor.system_call import RENAMES, SYNCS, WRITES, SideEffect, SystemCall
+from hearsay.nemesis.supervisor.system_call import (
+    ACCESS_REMEDY,
+    RENAMES,
+    SYNCS,
+    WRITES,
+    SideEffect,
+    SystemCall,
+)
 from hearsay.system_under_test.processes import tree
+from hearsay.system_under_test.processes.errors import ProcessControlError
 from hearsay.system_under_test.settings import ALL_FILES, Files
 
 _SYNC_STALL_S: Final = 0.1
@@ -132,14 +140,18 @@ class PowerSupply:
             return any(map(self._cache.is_stale, self._cache.watched))
 
     def cut(self, torn: Tearing, rng: random.Random) -> Evidence:
-        """Discard what the dead node had not synced."""
+        """Discard what the dead node had not synced.
+
+        Raises:
+            ProcessControlError: The machine has kept us from seeing that.
+        """
         with self._lock:
-            if not self._was_denied_access:
-                return self._cache.discard_unsynced(torn, rng)
-            self._cache.close()
-            self._was_denied_access = False
-        reason = "one of its processes does not let Hearsay see which files it syncs; run as root"
-        return Evidence(f"{self._directory.name} lost nothing, because {reason}", effect=False)
+            if self._was_denied_access:
+                raise ProcessControlError(
+                    f"cannot cut the power of {self._directory.name}: one of its processes does not"
+                    f" let Hearsay see which files it syncs; {ACCESS_REMEDY}"
+                )
+            return self._cache.discard_unsynced(torn, rng)
 
     def close(self) -> None:
         with self._lock:

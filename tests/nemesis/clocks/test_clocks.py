@@ -22,8 +22,10 @@ from hearsay.nemesis.clocks.leased_time import vdso_unsupported_reason
 from hearsay.nemesis.conditions import Bumped, Drifting, Skewed, Strobing
 from hearsay.nemesis.evidence import Evidence
 from hearsay.nemesis.supervisor.supervisor import Supervisor
+from hearsay.nemesis.supervisor.system_call import SystemCall
 from tests.processes import TIMEOUT_S, eventually
-from tests.skips import require_clock_faults, require_program
+from tests.skips import require_clock_faults, require_pidfd_getfd, require_program
+from tests.supervised import supervised
 
 HOUR = 3_600 * SECOND
 """The unit of all offsets here, so that no delay of a test can be taken for one."""
@@ -141,8 +143,23 @@ async def test_waits_follow_the_clocks_and_leave_their_deadlines_alone(
     await clock.impose(Bumped(hours * 3 * HOUR))
     await clock.impose(wrong)
     async with running(clock, [static]) as program:
-        for way in ("condition", "until", "sleep", "timerfd", "post"):
+        for way in ("condition", "until", "sleep", "post"):
             await program.shown(way)
+        require_pidfd_getfd()
+        await program.shown("timerfd")
+
+
+async def test_a_timer_that_cannot_follow_the_clock_ends_the_run(
+    clock: NodeClock, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(SystemCall, "duplicate", lambda _: None)
+    await clock.impose(Skewed(HOUR))
+    arm = "c.timerfd_settime(c.timerfd_create(0, 0), 1, (ctypes.c_long * 4)(0, 0, {}, 0), None)"
+    with supervised(tmp_path, *clock.handlers, before="c = ctypes.CDLL(None)") as program:
+        program.do(arm.format(1))  # This deadline has passed by any clock.
+        assert not program.failures
+        program.do(arm.format(2**32))
+        assert "forbids pidfd_getfd; run as root" in str(program.failures[0])
 
 
 async def test_a_slow_clock_is_a_side_effect_only_while_it_is_slow(

@@ -15,6 +15,7 @@ from hearsay.nemesis.conditions import FailingSync
 from hearsay.nemesis.evidence import Evidence
 from hearsay.nemesis.supervisor.handler import SyscallResult
 from hearsay.nemesis.supervisor.system_call import SystemCall
+from hearsay.system_under_test.processes.errors import ProcessControlError
 from tests.nemesis.disks.power.machine import Answering, Machine, machine_in, python
 from tests.processes import eventually
 from tests.skips import needs_x86_64, require_program
@@ -388,7 +389,7 @@ def test_the_pages_of_a_failed_sync_become_durable_only_if_they_are_written_agai
     assert machine.files()["a"] == survivor
 
 
-def test_nothing_is_lost_if_a_process_hides_its_syncs(
+def test_the_run_ends_if_a_process_hides_its_syncs(
     machine: Machine, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def forbid(_: SystemCall) -> None:
@@ -396,9 +397,9 @@ def test_nothing_is_lost_if_a_process_hides_its_syncs(
 
     monkeypatch.setattr(SystemCall, "fstat", forbid)
     machine.run("synced('a', b'A')")
-    did = machine.cut()
-    assert (did.effect, machine.files()["a"]) == (False, b"A")
-    assert "does not let Hearsay see" in did.description
+    with pytest.raises(ProcessControlError, match=r"does not let Hearsay see.*run as root"):
+        machine.cut()
+    assert machine.files()["a"] == b"A"
 
 
 @pytest.mark.deep
