@@ -7,6 +7,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
+from hearsay.base.errors import EnvironmentFailure
 from hearsay.base.names import NodeId
 from hearsay.base.spelling import not_one_of
 from hearsay.nemesis.errors import ImpossiblePlan, MalformedSchedule
@@ -42,6 +43,7 @@ class Catalogue:
         kinds: The stock kinds and variants, and the system's own kinds, by name.
         roles: The roles of its nodes.
         unsupported_reason: Returns why the system does not support a fault, or ``None``.
+        is_forbidden: Returns whether that reason lies with this machine, and not with the system.
         is_default: Returns whether a possible fault is planned by default. If not, it is planned
             only for a kind that is named, and that has no default template.
         mechanism: Returns the name of the mechanism by which a fault is injected.
@@ -56,6 +58,7 @@ class Catalogue:
     kinds: Mapping[str, FaultKind] = field(default_factory=lambda: FAULT_KINDS)
     roles: Collection[str] = ()
     unsupported_reason: Callable[[Fault], str | None] = lambda _: None
+    is_forbidden: Callable[[Fault], bool] = lambda _: False
     is_default: Callable[[Fault], bool] = lambda _: True
     mechanism: Callable[[Fault], str] = lambda _: "the simulator"
     unsupported_triggers: Mapping[type[Trigger], str] = field(
@@ -75,12 +78,19 @@ class Catalogue:
         Raises:
             ImpossiblePlan: There is no such kind, it needs more nodes, or the system supports none
                 of its templates.
+            EnvironmentFailure: The system does, but this machine forbids them.
         """
         if kind not in self.kinds:
             raise ImpossiblePlan(unknown_kind_message(kind, self.supported()))
         if not (possible := self._supported_templates(kind, nodes)):
-            raise ImpossiblePlan(f"{kind}: {self.explain_unsupported(kind, nodes)}")
+            error = EnvironmentFailure if self.forbids(kind, nodes) else ImpossiblePlan
+            raise error(f"{kind}: {self.explain_unsupported(kind, nodes)}")
         return [template for template in possible if self._are_default([template])] or possible
+
+    def forbids(self, kind: str, nodes: Sequence[NodeId]) -> bool:
+        """Return whether only this machine keeps ``kind`` from working."""
+        faults = faults_of(templates_of(kind, nodes, self.kinds))
+        return not self._supported_templates(kind, nodes) and any(map(self.is_forbidden, faults))
 
     def _supported_templates(self, kind: str, nodes: Sequence[NodeId]) -> list[FaultTemplate]:
         templates = templates_of(kind, nodes, self.kinds)
@@ -167,7 +177,11 @@ class Catalogue:
         return self.fault_error(step.fault)
 
     def fault_error(self, fault: Fault) -> tuple[str, str] | None:
-        """Return (field name, problem) if the system does not support ``fault``, else ``None``."""
+        """Return (field name, problem) if the system does not support ``fault``, else ``None``.
+
+        Raises:
+            EnvironmentFailure: The system supports it, but this machine forbids it.
+        """
         if isinstance(fault, HealAll):
             return None
         if isinstance(fault, Custom) and (
@@ -179,4 +193,6 @@ class Catalogue:
                 problem = not_one_of(target.name, (*TARGETS_BY_NAME, *self.roles))
                 return name, f'{problem}. To name nodes, write a list, such as ["n0"]'
         reason = self.unsupported_reason(fault)
+        if self.is_forbidden(fault):
+            raise EnvironmentFailure(f"{kind_of(fault)}: {reason}")
         return None if reason is None else ("kind", f"{kind_of(fault)}: {reason}")

@@ -34,7 +34,6 @@ from hearsay.nemesis.kinds import (
 )
 from hearsay.nemesis.links.conditions import CUT, Cut, Lossy, RpcFault
 from hearsay.nemesis.links.maelstrom.network import NEED_CONNECTIONS, NO_CONNECTIONS
-from hearsay.nemesis.links.switch.hosts import hosts_unsupported_reason
 from hearsay.nemesis.supervisor import probe
 from hearsay.nemesis.target import parse_target
 from hearsay.nemesis.trigger import BecomesLeader, ChangesFile, LogsLine, Restarts, Trigger
@@ -91,11 +90,11 @@ def catalogue_of(system: System) -> Catalogue:
     def probe(chosen: Mechanism) -> str | None:
         return chosen.unsupported_reason()
 
-    def unsupported_reason(fault: Fault) -> str | None:
+    def system_reason(fault: Fault) -> str | None:
         reason = next((missing[need] for need in _requirements(fault) if need in missing), None)
         if reason is None and isinstance(fault, CrashAt):
             reason = fault.unsupported_reason(at_syscalls=True)
-        return f"{type(system).__name__} {reason}" if reason else probe(mechanism(fault))
+        return reason and f"{type(system).__name__} {reason}"
 
     def is_default(fault: Fault) -> bool:
         if isinstance(fault, Partition | FlappingPartition) and not overrides(system, "command"):
@@ -115,7 +114,8 @@ def catalogue_of(system: System) -> Catalogue:
     catalogue = Catalogue(
         kinds={**FAULT_KINDS, **custom},
         roles=tuple(system.roles),
-        unsupported_reason=unsupported_reason,
+        unsupported_reason=lambda fault: system_reason(fault) or probe(mechanism(fault)),
+        is_forbidden=lambda fault: not system_reason(fault) and bool(probe(mechanism(fault))),
         is_default=is_default,
         unsupported_triggers=_unsupported_triggers(system),
         log_events=tuple(system.logs.events),
@@ -134,7 +134,7 @@ def catalogue_of(system: System) -> Catalogue:
 
 def _mechanisms(system: System) -> Mapping[object, Mechanism]:
     """Return the mechanism for each need of a fault; the first entry that a fault needs counts."""
-    signals, switch = Mechanism("signals"), Mechanism("a packet switch", hosts_unsupported_reason)
+    signals, switch = Mechanism("signals"), Mechanism("a packet switch")
     transport = Mechanism(
         "a router" if isinstance(system.messages, MaelstromNetwork) else "proxies"
     )

@@ -10,7 +10,7 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from hearsay.analysis.requested_checkers import InapplicableGuarantee
-from hearsay.base.errors import BadInput, BadOption
+from hearsay.base.errors import BadInput, BadOption, EnvironmentFailure
 from hearsay.campaign.sampling import (
     AT_EVENTS,
     AT_LEADER,
@@ -112,6 +112,7 @@ class _ChoicesBuilder:
         self._fault_pool = pool
         self._system, self._options = self._prepare()
         self._excluded: dict[str, list[str]] = defaultdict(list)
+        self._forbidden: tuple[str, ...] = ()
 
     def choices(self) -> Choices:
         values = {
@@ -151,6 +152,7 @@ class _ChoicesBuilder:
             burst_clients=self._burst_clients(),
             shares_nodes=overrides(self._system, "address"),
             left_out={reason: tuple(names) for reason, names in self._excluded.items()},
+            forbidden=self._forbidden,
         )
 
     def _may_press_leader(self) -> bool:
@@ -321,6 +323,10 @@ class _ChoicesBuilder:
         largest = max(sized.values(), key=lambda it: it.nodes, default=self._options)
         tolerated = partial(_tolerated_faults, self._candidates())
         baseline, reasons = tolerated(self._system, largest)
+        catalogue = catalogue_of(self._system)
+        self._forbidden = tuple(it for it in reasons if catalogue.forbids(it, node_names(largest)))
+        if self._fault_pool and self._forbidden:
+            raise EnvironmentFailure(f"{self._forbidden[0]}: {reasons[self._forbidden[0]]}")
         if self._fault_pool and not baseline:
             raise BadOption("--fault_pool", ": ".join(next(iter(reasons.items()))))
         by_value = {(NODES, size): tolerated(self._system, it)[0] for size, it in sized.items()}

@@ -28,6 +28,7 @@ class Coverage(Struct, frozen=True, kw_only=True):
         not_reached: The other values that could have been chosen.
         not_injected: The kinds of faults that could have been chosen, but that no run injected.
         left_out: What is never tried, by the reason for that.
+        forbidden: The kinds of faults among that which this machine does not allow.
         dropped: The values with which the system does not start, each with the error.
     """
 
@@ -36,6 +37,7 @@ class Coverage(Struct, frozen=True, kw_only=True):
     not_reached: dict[str, tuple[str, ...]]
     not_injected: tuple[str, ...] = ()
     left_out: dict[str, tuple[str, ...]]
+    forbidden: tuple[str, ...] = ()
     dropped: dict[str, str] = {}
 
 
@@ -105,6 +107,7 @@ def _coverage(
             for reason, names in choices.left_out.items()
             if (never := tuple(it for it in names if (FAULTS, it) not in values))
         },
+        forbidden=tuple(dict.fromkeys(kind for it in all_choices for kind in it.forbidden)),
         dropped={"=".join(value): reason for value, reason in dropped.items()},
     )
 

@@ -80,6 +80,7 @@ class Choices(Struct, frozen=True, kw_only=True):
         burst_clients: The number of clients in runs with bursts; 0 for the usual one.
         shares_nodes: True if the nodes run elsewhere, so that two runs would interfere.
         left_out: What is never tried, by the reason for that.
+        forbidden: The kinds of faults among that which this machine does not allow.
     """
 
     matrix: int = 0
@@ -94,6 +95,7 @@ class Choices(Struct, frozen=True, kw_only=True):
     burst_clients: int = 0
     shares_nodes: bool = False
     left_out: dict[str, tuple[str, ...]] = {}
+    forbidden: tuple[str, ...] = ()
 
     def listed_as(self, name: str) -> str:
         """Return the kind of the variant ``name`` if ``kinds`` has it only there; else ``name``."""

@@ -225,6 +225,12 @@ def describe_occurrences(known: KnownSummary) -> str:
 def warnings(summary: Summary, *, with_routine: bool = True) -> list[str]:
     """Return the warnings, the most important first; see ``_ROUTINE_WARNINGS`` for the others."""
     lines = [reason.detail for reason in summary.doubts]
+    lines += [
+        f"the campaign left out {', '.join(names)}, because {reason}"
+        for coverage in summary.coverage
+        for reason, names in coverage.left_out.items()
+        if set(names) & set(coverage.forbidden)
+    ]
     live = summary.impacts.get("live", Impact())
     if with_routine and live.failovers and (kinds := live.attempt_kinds - live.failed_over):
         lines.append(no_failover_warning(kinds))

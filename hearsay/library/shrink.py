@@ -387,7 +387,7 @@ def _is_supported(spec: RunSpec, original: Candidate, candidate: Candidate) -> b
     try:
         check_against_cluster(candidate.schedule, node_names(options_of(spec.options, candidate)))
         spec.catalogue.check(candidate.schedule)
-    except MalformedSchedule:
+    except (MalformedSchedule, EnvironmentFailure):
         return False
     return True
 

@@ -360,6 +360,11 @@ def _raise_if_failed(last: dict[str, Any], job: MachineJob, directory: Path) -> 
                 f"the machine ran out of memory {at}; its {job.settings.memory_mb:,} MiB also hold"
                 " the nodes' files; raise --machine memory-mb"
             )
+        if not last:
+            raise EnvironmentFailure(
+                f"the machine did not start; see {log}. In Docker, it may need --security-opt"
+                " seccomp=unconfined and --tmpfs /dev/shm:exec"
+            )
         how = "hangs" if "hanging" in last else "has crashed"
         raise EnvironmentFailure(f"the machine {how} {at}; see {log}")
     log.unlink()

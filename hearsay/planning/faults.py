@@ -9,7 +9,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from hearsay.base.errors import BadInput, BadOption
+from hearsay.base.errors import BadInput, BadOption, EnvironmentFailure
 from hearsay.base.names import NodeId
 from hearsay.base.seeds import derive_rng
 from hearsay.base.units import MS, SECOND, Nanos
@@ -177,7 +177,8 @@ def describe_omitted_faults(options: RunOptions, catalogue: Catalogue) -> list[s
     for kind in filter(catalogue.kinds.__contains__, options.faults):
         if catalogue.is_noop(kind, nodes):
             lines.append(f"--faults {kind} does nothing: a single node has no links to other nodes")
-        with suppress(ImpossiblePlan):  # A run that is repeated brings its schedule along.
+        # A run that is repeated brings its schedule along.
+        with suppress(ImpossiblePlan, EnvironmentFailure):
             lines += [
                 f"--faults {kind} leaves out {it}" for it in catalogue.describe_missing(kind, nodes)
             ]

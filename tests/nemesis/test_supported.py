@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from hearsay import Files, Node, System, fault
-from hearsay.base.errors import BadInput
+from hearsay.base.errors import BadInput, EnvironmentFailure
 from hearsay.base.units import SECOND, Nanos
 from hearsay.lab.faults import SIMULATED_FAULTS
 from hearsay.nemesis import schedule, supported, toml_schedule
@@ -197,10 +197,10 @@ def test_a_means_is_tried_once_and_only_for_faults_that_need_it(
     catalogue = catalogue_of(Store())
     catalogue.templates("kill", THREE)
     assert not tried
-    with pytest.raises(ImpossiblePlan, match=r"clock:skew: the kernel refuses \(ask"):
+    with pytest.raises(EnvironmentFailure, match=r"clock:skew: the kernel refuses \(ask"):
         catalogue.templates("clock:skew", THREE)
     written = '[[fault]]\nat = 1\nkind = "clock:bump"\ntarget = "any"\noffset = "1 s"'
-    with pytest.raises(MalformedSchedule, match="3: kind: clock:bump: the kernel refuses"):
+    with pytest.raises(EnvironmentFailure, match="clock:bump: the kernel refuses"):
         toml_schedule.read(written, THREE, catalogue)
     assert len(tried) == 1
     assert (
@@ -210,7 +210,7 @@ def test_a_means_is_tried_once_and_only_for_faults_that_need_it(
 
 def test_a_kind_says_what_this_machine_keeps_from_it(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(supported, "SUPERVISOR", Mechanism("magic", lambda: "no magic here"))
-    with pytest.raises(ImpossiblePlan, match="disk: no magic here"):
+    with pytest.raises(EnvironmentFailure, match="disk: no magic here"):
         faults(system(command=method), "disk")
     assert catalogue_of(system(command=method)).describe_missing("kill:all", THREE) == [
         "power: no magic here"

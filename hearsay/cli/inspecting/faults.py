@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass
 from typing import Any, Final
 
-from hearsay.base.errors import BadInput
+from hearsay.base.errors import BadInput, EnvironmentFailure
 from hearsay.base.exit_codes import ExitCode
 from hearsay.base.names import NodeId
 from hearsay.base.units import Nanos
@@ -72,7 +72,8 @@ def show_faults(name: str | None, raw_options: Mapping[str, Any], *, as_json: bo
         if name not in kinds:
             raise BadInput(unknown_kind_message(name, catalogue.supported(nodes)))
         if is_for_a_run and not kinds[name].works:
-            raise BadInput(f"{name}: {kinds[name].why_not}")
+            error = EnvironmentFailure if catalogue.forbids(name, nodes) else BadInput
+            raise error(f"{name}: {kinds[name].why_not}")
     if as_json:
         found = asdict(kinds[name]) if name else list(map(asdict, kinds.values()))
         print(json.dumps(found, indent=2))

@@ -199,7 +199,9 @@ def denied(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
 def test_machine_that_denies_namespaces_is_refused_before_the_run(
     faults: str, tmp_path: Path
 ) -> None:
-    with pytest.raises((BadInput, EnvironmentFailure), match=r"not permitted.*--network proxies"):
+    with pytest.raises(
+        EnvironmentFailure, match=r"^--network hosts: .*not permitted.*--network proxies"
+    ):
         hearsay.run(Servers(), faults=faults, store=tmp_path)
     assert not list(tmp_path.iterdir())
 
