@@ -20,6 +20,7 @@ class Cause(Enum):
 
     CHECKER_CRASHED = "checker crashed"
     NOT_RUN = "could not run"
+    FULL_DISK = "full disk"
     USER_ERROR = "error in your code"
     SIDE_EFFECT = "possible side effect"
     NOT_SERVING = "not serving"
@@ -57,6 +58,7 @@ RULES: Final[Mapping[Cause, Rule]] = {
     Cause.NOT_RUN: Rule(
         "The system did not start, or Hearsay lost control of it.", ExitCode.ENVIRONMENT
     ),
+    Cause.FULL_DISK: Rule("The disk that holds the runs was full.", ExitCode.ENVIRONMENT),
     Cause.USER_ERROR: Rule(
         "Your system file or client has a bug, or the client kept crashing while no fault was"
         " active.",

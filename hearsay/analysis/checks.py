@@ -45,7 +45,13 @@ from hearsay.checker.stalls import STALLS, check_stalls, stalls_of
 from hearsay.checker.store_versions import check_store_versions
 from hearsay.checker.transactions.checker import TransactionChecker
 from hearsay.checker.verdict import Inconclusive, Invalid, Verdict, combine
-from hearsay.histories.cluster.event import Event, JournalHeader, without_calls
+from hearsay.histories.cluster.event import (
+    Event,
+    Interference,
+    InterferenceKind,
+    JournalHeader,
+    without_calls,
+)
 from hearsay.histories.cluster.messages import MessageCounts
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.history import History
@@ -202,6 +208,10 @@ def run_checks(evidence: Evidence, budget: Budget, only: str | None = None) -> d
         BadInput: The history has calls that a model does not know, or a user's code has failed.
         HistoryError: One of the run's other files is malformed.
     """
+    for event in evidence.cluster_events:
+        # Nobody asked for that fault, and it may have cut short the nodes' logs and traces, too.
+        if type(event) is Interference and event.kind is InterferenceKind.FULL_DISK:
+            return {"environment": Inconclusive(Cause.FULL_DISK, event.description)}
     blame, history = Blame(evidence.events), evidence.history
     found: dict[str, Verdict] = {}
     for name, check in CHECKS.items():

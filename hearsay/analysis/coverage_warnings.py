@@ -36,7 +36,7 @@ from hearsay.workloads.client_options import Contact
 HEAL_MARGIN_NS: Final = SECOND // 4
 """A fault may be over this long before its end is confirmed, so answers by then prove nothing."""
 
-_WARNED: Final = (InterferenceKind.PAUSE, InterferenceKind.FULL_DISK, InterferenceKind.OVERLOAD)
+_WARNED: Final = (InterferenceKind.PAUSE, InterferenceKind.OVERLOAD)
 
 RATE_SHARE_MIN: Final = 0.8
 RATE_SIGMAS: Final = 6

@@ -15,6 +15,10 @@ from hearsay.histories.errors import HistoryError, UnwritableHistory
 def explain_failure(error: BaseException) -> tuple[str, ExitCode]:
     """Return what went wrong, in one line, and the exit code for ``error``."""
     text = ": ".join(line.strip() for line in str(error).splitlines())
+    for cause in (error, error.__cause__):
+        if isinstance(cause, OSError) and cause.errno in (errno.ENOSPC, errno.EDQUOT):
+            problem = "no space left on the disk" if cause is error else text
+            return f"{problem}; 'hearsay runs --prune' deletes old runs", ExitCode.ENVIRONMENT
     match error:
         case HearsayError():
             return text, error.exit_code
@@ -24,9 +28,6 @@ def explain_failure(error: BaseException) -> tuple[str, ExitCode]:
             return text, ExitCode.BAD_INPUT
         case MemoryError():
             return "out of memory; try a shorter run or history", ExitCode.ENVIRONMENT
-        case OSError(errno=errno.ENOSPC):
-            line = "no space left on the disk; 'hearsay runs --prune' deletes old runs"
-            return line, ExitCode.ENVIRONMENT
         case _ if missing := installation_problem(error):
             return f"{missing}; see {_save_traceback(error)}", ExitCode.ENVIRONMENT
         case OSError():

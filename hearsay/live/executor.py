@@ -130,6 +130,7 @@ class LiveRun:
         self._early_crashes = 0
         self._has_warned = False
         self._next_shortage_check_ns = 0
+        self._next_disk_check_ns = 0
         self._starting: Collection[NodeId] = []
         self._preemption: Callable[[], Awaitable[None]] | None = None
 
@@ -227,6 +228,7 @@ class LiveRun:
 
     def _next_batch(self) -> list[Effect]:
         """Report the calls that have ended; return the effects of that, and all that are due."""
+        self._check_disk()
         effects = self._record_pauses()
         completions = sorted(self._completions)
         self._completions = []
@@ -239,6 +241,13 @@ class LiveRun:
             effects += (*due, last)
             if not (due and isinstance(last, WaitUntil) and last.time <= self._clock.now()):
                 return effects
+
+    def _check_disk(self) -> None:
+        """Journal a full disk even if all calls succeed, because a node may ignore its errors."""
+        if (now := self._clock.now()) >= self._next_disk_check_ns:
+            self._next_disk_check_ns = now + SECOND // 4
+            for interference in self._system.full_disk(now):
+                self._record_trouble(interference)
 
     def _record_pauses(self) -> list[Effect]:
         previous_ns = self._paused_ns

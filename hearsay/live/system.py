@@ -9,7 +9,6 @@ import random
 from collections.abc import Callable, Collection, Coroutine, Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack
 from dataclasses import replace
-from functools import partial
 from pathlib import Path
 from typing import Any, Final, Self, assert_never
 
@@ -373,16 +372,20 @@ class LiveSystem:
 
     def shortages(self, now: Nanos) -> Iterator[Interference]:
         """Yield what the nodes lack at present because of Hearsay: time, or room on the disk."""
-        lately = partial(Interference, time=now, since=Nanos(max(0, now - SECOND)))
         if text := self._supervisors.describe_overload():
-            yield lately(
-                kind=InterferenceKind.OVERLOAD, until=Nanos(now + SECOND), description=text
-            )
+            since, until = Nanos(max(0, now - SECOND)), Nanos(now + SECOND)
+            kind = InterferenceKind.OVERLOAD
+            yield Interference(time=now, kind=kind, since=since, until=until, description=text)
+        yield from self.full_disk(now)
+
+    def full_disk(self, now: Nanos) -> Iterator[Interference]:
+        """Yield that the real disk is full, the first time that it is."""
         # With a fault that fills the disk, a log cannot tell which disk is meant.
         logs = () if self._has_full_disk_faults else self.logs.paths()
         if not self._was_disk_full and (text := describe_full_disk(self._directory, logs)):
             self._was_disk_full = True  # A node may never get over one failed write.
-            yield lately(kind=InterferenceKind.FULL_DISK, until=FOREVER, description=text)
+            kind = InterferenceKind.FULL_DISK
+            yield Interference(time=now, kind=kind, since=now, until=FOREVER, description=text)
 
     def with_election(self, problem: str) -> str:
         """Add to the ``problem`` of a start that no node has led, if the polls show that."""

@@ -47,9 +47,8 @@ def test_a_tolerated_cause_hides_no_other(
     for causes in (*permutations(Cause, 1), *permutations(Cause, 2)):
         verdict = verdict_of(*causes, is_random=is_random, has_faults=has_faults)
         assert (verdict not in EXIT_CODES) == tolerated.issuperset(causes), causes
-        assert (verdict == "environment") != {Cause.CHECKER_CRASHED, Cause.NOT_RUN}.isdisjoint(
-            causes
-        )
+        ours = {Cause.CHECKER_CRASHED, Cause.NOT_RUN, Cause.FULL_DISK}
+        assert (verdict == "environment") != ours.isdisjoint(causes)
 
 
 @pytest.mark.parametrize("live", [False, True])

@@ -95,7 +95,7 @@ def test_what_stays_broken_is_a_violation_unless_hearsay_spoiled_its_calls(
 ) -> None:
     store = FakeStore(broken(what, how))
     assert store.result() == (violation := NEVER + WHAT[what][1])
-    for kind in set(InterferenceKind) - {InterferenceKind.CLIENT}:
+    for kind in set(InterferenceKind) - {InterferenceKind.CLIENT, InterferenceKind.FULL_DISK}:
         assert store.result(more=[interference(kind, FAULT_AT, FOREVER)]) == "possible side effect"
         assert store.result(more=[interference(kind, 0, HEALED_AT)]) == violation
     failed = [it for it in store.journal() if type(it) is Completed and type(it.outcome) is not Ok]
@@ -433,7 +433,8 @@ def test_a_wrong_answer_after_the_final_reads_counts_whatever_hearsay_did() -> N
         is_wrong = request.now > HEALED_AT and swaps(request)
         return Reply(MS, Ok(-1)) if is_wrong else SERVES
 
-    excuses = [interference(kind, 0, FOREVER) for kind in InterferenceKind if kind.value != "pause"]
+    kinds = set(InterferenceKind) - {InterferenceKind.PAUSE, InterferenceKind.FULL_DISK}
+    excuses = [interference(kind, 0, FOREVER) for kind in kinds]
     assert FakeStore(behave).result("linearizable", excuses).startswith("linearizable: ")
 
 

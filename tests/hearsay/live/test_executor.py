@@ -107,6 +107,8 @@ class System:
         del now
         return []
 
+    full_disk = shortages
+
     def permanently_down(self) -> list[str]:
         return []
 

@@ -191,16 +191,38 @@ def test_a_disk_error_excuses_a_death_but_no_assertion(
     assert [it.node for it in found] == ["n1", "n0"][-excused:]
 
 
-def test_a_full_disk_excuses_all_later_deaths(
-    virtual: VirtualCluster, monkeypatch: pytest.MonkeyPatch
+FULL_DISK = os.statvfs_result((4096, 4096, 100, 0, 0, 100, 50, 50, 0, 255))
+
+
+@pytest.mark.parametrize("is_full", [False, True])
+def test_a_full_disk_is_no_error_in_the_users_code(
+    virtual: VirtualCluster, monkeypatch: pytest.MonkeyPatch, *, is_full: bool
 ) -> None:
-    full = os.statvfs_result((4096, 4096, 100, 0, 0, 100, 50, 50, 0, 255))
-    virtual.at(0.1, partial(monkeypatch.setattr, os, "statvfs", lambda _: full))
-    virtual.at(0.2, partial(virtual.crash, "n0"))
-    virtual.at(0.8, partial(virtual.crash, "n1"))
-    run = virtual.run(Store)
+    class Unwritten(Store):
+        def command(self, node: Node) -> list[str]:
+            raise KeyError(node.name)
+
+    if is_full:
+        monkeypatch.setattr(os, "statvfs", lambda _: FULL_DISK)
+    with pytest.raises(EnvironmentFailure if is_full else UserCodeFailed):
+        virtual.run(Unwritten)
+
+
+@pytest.mark.parametrize("dies", [False, True])
+def test_a_full_disk_is_never_the_systems_verdict(
+    virtual: VirtualCluster, monkeypatch: pytest.MonkeyPatch, *, dies: bool
+) -> None:
+    class Forgetful(Store):
+        async def answer(self, node: str, call: Call) -> Outcome:
+            self.data.clear()
+            return await super().answer(node, call)
+
+    virtual.at(0.1, partial(monkeypatch.setattr, os, "statvfs", lambda _: FULL_DISK))
+    if dies:
+        virtual.at(0.2, partial(virtual.crash, "n0"))
+    run = virtual.run(Forgetful)
     assert [it.kind for it in events_of(run, Interference)] == [InterferenceKind.FULL_DISK]
-    assert cause_of(run) is Cause.SIDE_EFFECT
+    assert (run.exit_code, cause_of(run)) == (4, Cause.FULL_DISK)
     assert "choose another --store" in run.message
 
 
