@@ -29,7 +29,7 @@ os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
 os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
 
 PYTHON = sys.executable
-PYTEST = (PYTHON, "-m", "pytest", "-n", "auto", "--dist", "worksteal")
+PYTEST = (PYTHON, "-m", "pytest", "-n", str(cpu_count()), "--dist", "worksteal")
 WAITING = ("-n", str(cpu_count() * 2))
 """Options for more pytest workers than cores, because tests of live clusters mostly wait."""
 HEARSAY = str(Path(PYTHON).parent / "hearsay")

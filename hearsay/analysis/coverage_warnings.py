@@ -90,6 +90,10 @@ def coverage_warnings(
         *WarningKind.UNKNOWN_OUTCOMES.of(_unknown_outcomes(fault_free_calls)),
         *WarningKind.MISSED_RATE.of(_missed_rate(options, len(fault_free_calls), seconds)),
     ]
+    # Their advice would mislead, and a run that kept its pace has had enough CPU.
+    if pace_warnings and (starved := [note.text for note in notes if note.topic == "starved"]):
+        problem = "calls were slow or got no answer while no fault was active"
+        pace_warnings = WarningKind.STARVED.of([f"{problem}: {starved[0]}"])
     # A test program runs for long, so it rarely keeps up with the rate, and may meet a later fault.
     runs_programs = bool(calls) and is_call_of(RunProgram, calls[0].call)
     return [

@@ -21,17 +21,20 @@ class Mount(NamedTuple):
     device: str
     root: Path
     point: Path
+    fstype: str
 
 
 @lru_cache(maxsize=4096)  # A node in an image waits for this at each of its trapped calls.
 def translate_path(name: str, theirs: bytes, ours: bytes) -> str:
     """Return our name for another process's file, if we have one, given both ``mountinfo``."""
     path = Path(name)
-    above = (mount for mount in reversed(_parse(theirs)) if _is_below(path, mount.point))
+    above = (mount for mount in reversed(parse_mounts(theirs)) if _is_below(path, mount.point))
     if (mount := max(above, key=lambda mount: len(mount.point.parts), default=None)) is None:
         return name
     inner = mount.root / path.relative_to(mount.point)
-    same = (it for it in _parse(ours) if it.device == mount.device and _is_below(inner, it.root))
+    same = (
+        it for it in parse_mounts(ours) if it.device == mount.device and _is_below(inner, it.root)
+    )
     names = [str(it.point / inner.relative_to(it.root)) for it in same]
     return name if name in names or not names else names[0]
 
@@ -39,7 +42,7 @@ def translate_path(name: str, theirs: bytes, ours: bytes) -> str:
 def mount_points_under(directory: Path) -> set[Path]:
     """Return the mount points below ``directory``, as paths that begin with it."""
     try:
-        mounts = _parse(Path("/proc/self/mountinfo").read_bytes())
+        mounts = parse_mounts(Path("/proc/self/mountinfo").read_bytes())
     except FileNotFoundError:
         return set()
     real = directory.resolve()
@@ -92,10 +95,18 @@ def move_into(directory: Path, source: Path) -> None:
 
 
 @lru_cache(maxsize=128)
-def _parse(mountinfo: bytes) -> Sequence[Mount]:
+def parse_mounts(mountinfo: bytes) -> Sequence[Mount]:
     """Return the mounts that a process sees, the latest last."""
     rows = (line.split() for line in mountinfo.splitlines())
-    return [Mount(row[2].decode(), _unescape(row[3]), _unescape(row[4])) for row in rows]
+    return [
+        Mount(
+            row[2].decode(),
+            _unescape(row[3]),
+            _unescape(row[4]),
+            os.fsdecode(row[row.index(b"-") + 1]),
+        )
+        for row in rows
+    ]
 
 
 def _is_below(path: Path, folder: Path) -> bool:

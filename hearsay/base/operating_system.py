@@ -2,17 +2,19 @@
 
 from __future__ import annotations
 
+import math
 import os
 import sys
 from pathlib import Path
 
+from hearsay.base.cgroups import cpu_quotas
 from hearsay.base.errors import EnvironmentFailure
 
 
 def cpu_count() -> int:
-    """Return the number of cores that this process may use."""
+    """Return the number of cores that this process may use; a cgroup's quota is rounded up."""
     if hasattr(os, "sched_getaffinity"):
-        return len(os.sched_getaffinity(0))
+        return min([len(os.sched_getaffinity(0)), *(math.ceil(it.cores) for it in cpu_quotas())])
     return os.cpu_count() or 1
 
 
@@ -36,3 +38,16 @@ def idle_seconds() -> float:
     cpus = {f"cpu{number}" for number in os.sched_getaffinity(0)}
     rows = (line.split() for line in Path("/proc/stat").read_text().splitlines())
     return sum(int(row[4]) for row in rows if row[0] in cpus) / os.sysconf("SC_CLK_TCK")
+
+
+def throttled_seconds() -> float:
+    """Return the length of all periods in which a cgroup of this process has used up its quota."""
+    return sum(it.throttled_s for it in cpu_quotas())
+
+
+def run_queue_seconds() -> float:
+    """Return the time for which this thread has waited for a core; 0 if the kernel does not say."""
+    try:
+        return int(Path("/proc/thread-self/schedstat").read_text().split()[1]) / 1e9
+    except OSError:
+        return 0.0

@@ -241,7 +241,8 @@ def warnings(summary: Summary, *, with_routine: bool = True) -> list[str]:
     ]
     for warning in summary.warnings:
         line = f"{warning.example} (seen in {format_count(warning.runs, 'live run')})"
-        if warning.kind is WarningKind.CONTRADICTING_POLLS:  # However rare, it may show a bug.
+        # However rare they are, the first may show a bug, and the second explains the others.
+        if warning.kind in (WarningKind.CONTRADICTING_POLLS, WarningKind.STARVED):
             lines.insert(0, line)
         elif with_routine or warning.kind not in _ROUTINE_WARNINGS:
             lines.append(line)

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Final
 
-from hearsay.base.operating_system import cpu_count, idle_seconds
+from hearsay.base.operating_system import cpu_count, idle_seconds, throttled_seconds
 from hearsay.base.wall_clock import monotonic_seconds
 from hearsay.campaign.job_runner import failure_record, run_job
 from hearsay.campaign.jobs import Job, WorkerSettings
@@ -18,6 +18,8 @@ from hearsay.runs.pool import Pool
 _LOAD_WINDOW_S: Final = 3.0
 _IDLE_SHARE_MIN: Final = 0.35
 """Another run begins if the cores were idle for this share of the last ``_LOAD_WINDOW_S``."""
+_THROTTLED_SHARE_MAX: Final = 0.1
+"""Idle cores are of no use if a cgroup's quota ran out in more than this share of that time."""
 
 
 class LocalWorkers(Pool[Job, Record]):
@@ -48,12 +50,16 @@ class _LoadLimiter:
 
     def __init__(self, jobs_min: int) -> None:
         self._jobs_min = jobs_min
-        self._last_sample_s = monotonic_seconds(), idle_seconds()
+        self._last_sample_s = monotonic_seconds(), idle_seconds(), throttled_seconds()
 
     def has_capacity(self, busy: int) -> bool:
         elapsed_s = monotonic_seconds() - self._last_sample_s[0]
         if busy >= self._jobs_min and elapsed_s < _LOAD_WINDOW_S:
             return False
         idle_s = idle_seconds() - self._last_sample_s[1]
-        self._last_sample_s = monotonic_seconds(), idle_seconds()
-        return busy < self._jobs_min or idle_s > _IDLE_SHARE_MIN * elapsed_s * cpu_count()
+        throttled_s = throttled_seconds() - self._last_sample_s[2]
+        self._last_sample_s = monotonic_seconds(), idle_seconds(), throttled_seconds()
+        return busy < self._jobs_min or (
+            idle_s > _IDLE_SHARE_MIN * elapsed_s * cpu_count()
+            and throttled_s <= _THROTTLED_SHARE_MAX * elapsed_s
+        )

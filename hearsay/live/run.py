@@ -29,6 +29,7 @@ from hearsay.histories.journal import JournalWriter, append_poll
 from hearsay.live.executor import LiveRun, Watcher
 from hearsay.live.observer import Observer
 from hearsay.live.online_check import StopOnViolation, monitor_for
+from hearsay.live.starvation import StarvationMeter
 from hearsay.live.system import LiveSystem
 from hearsay.nemesis import schedule as schedules
 from hearsay.nemesis.errors import NeedsHosts, ProxyUnavailable
@@ -43,7 +44,7 @@ from hearsay.runs.store import RunDirectory
 from hearsay.runs.trace_digests import write_trace_digests
 from hearsay.runs.workload_file import client_options_of
 from hearsay.system_under_test.definition import recovery_timeout_s
-from hearsay.system_under_test.processes.errors import HarnessInterference, LiveError
+from hearsay.system_under_test.processes.errors import HarnessInterference, LiveError, NotReady
 from hearsay.system_under_test.program_workload import Programs
 from hearsay.system_under_test.system import System, overrides
 from hearsay.system_under_test.user_code.guarded import QUERY_TIMEOUT_S
@@ -138,6 +139,7 @@ async def run_live(
             _journaling_state(workload, journal, clock),
             _journaling_user_error(driver, live_system, journal, clock),
             _journaling_last_assertions(live_system, journal, clock),
+            _journaling_starvation(journal, clock),
             LoopErrors() as errors,
         ):
             notes = describe_omitted_faults(options, spec.catalogue)
@@ -205,6 +207,20 @@ def _journaling_last_assertions(
         journal.write(*(it.as_event(node, clock.now()) for node, it in violations))
         raise _FailedAtStart(str(error)) from error
     live_system.report_failed_assertions()
+
+
+@contextmanager
+def _journaling_starvation(journal: JournalWriter, clock: RunClock) -> Iterator[None]:
+    """Journal a lack of CPU, or add it to the error of a system that was not ready in time."""
+    meter = StarvationMeter()
+    try:
+        yield
+    except (NotReady, EnvironmentFailure) as error:
+        if text := meter.describe():
+            raise EnvironmentFailure(f"{error}; {text}") from error
+        raise
+    if text := meter.describe():
+        journal.write(Note(time=clock.now(), text=text, topic="starved"))
 
 
 @contextmanager

@@ -9,6 +9,7 @@ from typing import NamedTuple
 
 class WarningKind(Enum):
     INTERFERENCE = "interference"
+    STARVED = "starved of CPU"
     CLIENT_TROUBLE = "client trouble"
     UNKNOWN_OUTCOMES = "unknown outcomes"
     MISSED_RATE = "missed rate"

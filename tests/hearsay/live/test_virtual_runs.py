@@ -226,6 +226,22 @@ def test_a_full_disk_is_never_the_systems_verdict(
     assert "choose another --store" in run.message
 
 
+@pytest.mark.parametrize("meter", ["", "throttled_seconds", "run_queue_seconds"])
+def test_a_starved_run_does_not_blame_the_client(
+    virtual: VirtualCluster, monkeypatch: pytest.MonkeyPatch, meter: str
+) -> None:
+    class Slow(Store):
+        async def answer(self, node: str, call: Call) -> Outcome:
+            await pause(delays_s.pop() if delays_s else 0)
+            return await super().answer(node, call)
+
+    delays_s = [1] * 6
+    if meter:
+        monkeypatch.setattr(f"hearsay.live.starvation.{meter}", iter((0, 60)).__next__)
+    text = " ".join(virtual.run(Slow, time=2).warnings)
+    assert ("--jobs" in text, "check your client" in text) == (bool(meter), not meter)
+
+
 def test_an_overload_is_journaled_once_a_second_and_covers_the_failed_calls(
     virtual: VirtualCluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:

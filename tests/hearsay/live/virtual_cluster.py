@@ -103,6 +103,8 @@ class VirtualCluster:
         patch.setattr("hearsay.system_under_test.user_code.guarded.UserLoop", _NoUserLoop)
         patch.setattr("hearsay.nemesis.links.links.Links.detect_bypasses", _do_nothing)
         patch.setattr("hearsay.library.run.run_live", partial(run_live, on_begin=self._on_begin))
+        for meter in ("throttled_seconds", "run_queue_seconds"):
+            patch.setattr(f"hearsay.live.starvation.{meter}", lambda: 0)
         # These only save time: fewer polls, no provenance, and no report.
         patch.setattr("hearsay.live.observer.POLL_INTERVAL_S", 0.1)
         patch.setattr("hearsay.runs.provenance.git_commit", lambda: None)
