@@ -19,6 +19,7 @@ import pytest
 from hypothesis import settings
 
 from hearsay.base.garbage_collection import relax_gc
+from hearsay.base.web_proxy import exempt_loopback
 from tests.golden_files import GoldenFiles
 from tests.thresholds import SIDES, force_thresholds
 
@@ -44,6 +45,8 @@ for _name in [it for it in os.environ if it.startswith("PYTHON")]:
 os.environ["GRPC_ENABLE_FORK_SUPPORT"] = "0"
 # What campaigns do must not depend on the changes in this checkout.
 os.environ["HEARSAY_BASE"] = "none"
+# Many tests talk to servers of their own, outside any run.
+exempt_loopback()
 relax_gc()
 
 pytest_plugins = ("tests.skips", "tests.tiers")

@@ -19,6 +19,7 @@ import typer
 
 from hearsay.base import progress
 from hearsay.base.garbage_collection import relax_gc
+from hearsay.base.web_proxy import exempt_loopback
 from hearsay.cli.command_classes import CommandGroup, install_command_classes
 from hearsay.cli.inspecting import check_commands as checking
 from hearsay.cli.maelstrom_flags import translate_maelstrom_args
@@ -100,6 +101,7 @@ def main(commands: typer.Typer | None = None) -> None:
     """
     # Our faults break connections all the time, so gRPC's messages about them are noise.
     os.environ.setdefault("GRPC_VERBOSITY", "ERROR")
+    exempt_loopback()  # A system file may make its HTTP client as soon as it is imported.
     ignore_broken_pipes()
     progress.displays.append(_stage_bar)
     relax_gc()

@@ -26,6 +26,7 @@ from pathlib import Path
 from typing import Final
 
 from hearsay.base.errors import ProbeCrashed
+from hearsay.base.web_proxy import unset_proxy
 from hearsay.nemesis.conditions import CLIENTS
 from hearsay.nemesis.links.proxy.connection import Address
 from hearsay.nemesis.links.switch.loopback import LoopbackPorts
@@ -236,6 +237,4 @@ def _mount_etc_hosts(names_by_address: Mapping[str, Sequence[str]]) -> None:
             linux.call_libc("umount", os.fsencode(folder))
     with suppress(FileNotFoundError):  # This daemon would answer from the machine's /etc/hosts.
         linux.mount(os.devnull, "/var/run/nscd/socket", flags=linux.MS_BIND)
-    for name in ("http_proxy", "https_proxy", "all_proxy"):  # No proxy can be reached from here.
-        os.environ.pop(name, None)
-        os.environ.pop(name.upper(), None)
+    unset_proxy()  # No proxy can be reached from here.

@@ -7,6 +7,7 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any
 from unittest.mock import MagicMock
+from urllib.request import proxy_bypass
 
 import pytest
 from rich.console import Console
@@ -240,6 +241,21 @@ def test_a_starved_run_does_not_blame_the_client(
         monkeypatch.setattr(f"hearsay.live.starvation.{meter}", iter((0, 60)).__next__)
     text = " ".join(virtual.run(Slow, time=2).warnings)
     assert ("--jobs" in text, "check your client" in text) == (bool(meter), not meter)
+
+
+@pytest.mark.parametrize("exempt", ["inner.example", "*"])
+def test_loopback_traffic_never_goes_to_a_web_proxy(
+    virtual: VirtualCluster, monkeypatch: pytest.MonkeyPatch, exempt: str
+) -> None:
+    variables = {"HTTP_PROXY": "http://proxy.example", "NO_PROXY": exempt}
+    others = {name: it for name, it in os.environ.items() if not name.lower().endswith("_proxy")}
+    monkeypatch.setattr(os, "environ", others | variables)
+    hosts = ("127.0.0.1:80", "localhost", "inner.example", "outer.example")
+    bypasses: list[bool] = []
+    virtual.at(0, lambda: bypasses.extend(map(proxy_bypass, hosts)))
+    virtual.run(Store)
+    assert bypasses == [True, True, True, exempt == "*"]
+    assert "127.0.0.1" in os.environ["no_grpc_proxy"].split(",")  # noqa: SIM112  gRPC's name.
 
 
 def test_an_overload_is_journaled_once_a_second_and_covers_the_failed_calls(
