@@ -44,7 +44,8 @@ class Node:
             use these addresses, or in ``System.connect`` only clients.  If nodes pass addresses on
             to each other, use ``address_of``.
         directory: The node's own directory, for its data.  It already exists, belongs to
-            ``System.user``, and outlives the node's process.
+            ``System.user``, and outlives the node's process.  Its path leaves 50 bytes for the name
+            of a Unix socket; for that, it may lead through a link that ends with the run.
         trace: A file to which the node may append its events, as JSON lines, so that the invariants
             of its log are checked.  Its process finds the same path in ``$HEARSAY_TRACE``.  The
             file is outside ``directory``, and no fault touches it.

@@ -29,6 +29,7 @@ from hearsay.histories.journal import JournalWriter, append_poll
 from hearsay.live.executor import LiveRun, Watcher
 from hearsay.live.observer import Observer
 from hearsay.live.online_check import StopOnViolation, monitor_for
+from hearsay.live.short_directory import short_directory
 from hearsay.live.starvation import StarvationMeter
 from hearsay.live.system import LiveSystem
 from hearsay.nemesis import schedule as schedules
@@ -129,10 +130,11 @@ async def run_live(
         file_checks=("raft", "inspector") if system.inspector else ("raft",),
     )
     stopper: StopOnViolation | None = None
-    ports = ExitStack()
+    resources = ExitStack()
     try:
-        live_system = _make_live_system(spec, run, system, clock=clock, rng=streams.get("system"))
-        ports.callback(live_system.release_ports)
+        live_system = _make_live_system(
+            spec, run, system, clock=clock, rng=streams.get("system"), resources=resources
+        )
         live_system.polling.next_fault_ns = driver.next_fault_ns
         with (
             JournalWriter(run.journal, header) as journal,
@@ -177,7 +179,7 @@ async def run_live(
     except (LiveError, ProxyUnavailable) as error:
         raise EnvironmentFailure(str(error)) from error
     finally:
-        ports.close()
+        resources.close()
         _store_actual_schedule(spec, run, driver)
     write_trace_digests(run)
     if user_error := driver.user_error or (stopper and stopper.user_error):
@@ -307,14 +309,20 @@ def _call_for_run(system: System, options: RunOptions) -> System:
 
 
 def _make_live_system(
-    spec: RunSpec, run: RunDirectory, system: System, *, clock: RunClock, rng: random.Random
+    spec: RunSpec,
+    run: RunDirectory,
+    system: System,
+    *,
+    clock: RunClock,
+    rng: random.Random,
+    resources: ExitStack,
 ) -> LiveSystem:
     options, workload, schedule = spec.options, spec.workload, spec.schedule
     _raise_nofile_limit()
     live_system = LiveSystem(
         system,
         options.nodes,
-        run.nodes,
+        resources.enter_context(short_directory(run.nodes)),
         rng,
         routing=client_options_of(options).clients,
         workload=workload.name,
@@ -324,6 +332,7 @@ def _make_live_system(
         images=spec.images,
         system_directory=system_directory(options.system),
     )
+    resources.callback(live_system.release_ports)
     live_system.operator.transfer_timeout_s *= scale_of(options)
     live_system.guarded.shapes = shapes_of(workload.answers)
     if isinstance(workload, Programs):

@@ -98,7 +98,7 @@ class LiveSystem:
         Args:
             system: The user's description of the system.
             nodes: The number of nodes.
-            directory: Gets one directory for each node.
+            directory: Gets one directory for each node; an absolute path, which may be a link.
             rng: Makes the random choices of link delays and file damage.
             routing: The policy by which clients choose a node: pinned, roaming, or the leader.
             workload: The name of the run's workload, for the user's code.
@@ -122,7 +122,7 @@ class LiveSystem:
         self.names: Final = tuple(NodeId(f"n{number}") for number in range(nodes))
         self.on_alarm: Callable[[str, str, str], None] | None = None
         self.on_failed_assertion: Callable[[NodeId, Assertion], None] | None = None
-        self._directory = directory
+        self._directory = directory.resolve()
         self._clock = clock = clock or RunClock()
         network: Network
         if isinstance(routed := system.messages, MaelstromNetwork):

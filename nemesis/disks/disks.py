@@ -112,17 +112,18 @@ class Disks(NodeHooks):
 
     def prepare(self, node: Node) -> None:
         name, settings = node.name, self._settings
+        directory = node.directory.resolve()  # The supervisor sees the real paths of files.
         targets = settings.targets or settings.durable
-        self._files[name] = DataFiles(node.directory, targets, settings.last_write)
+        self._files[name] = DataFiles(directory, targets, settings.last_write)
         if self._moments:
             kill = partial(self._nodes.kill, NodeId(name))
-            self._crash_points[name] = CrashPoints(node.directory, targets, self._moments, kill)
+            self._crash_points[name] = CrashPoints(directory, targets, self._moments, kill)
         if self._loses_power:
             syncs_fail = FailingSync() in self._conditions
-            self._supplies[name] = PowerSupply(node.directory, settings, syncs_fail=syncs_fail)
+            self._supplies[name] = PowerSupply(directory, settings, syncs_fail=syncs_fail)
         if self._conditions:
             on_failed_sync = self._supplies[name].fail_sync if self._loses_power else None
-            self._disks[name] = FaultyDisk(node.directory, self._conditions, on_failed_sync)
+            self._disks[name] = FaultyDisk(directory, self._conditions, on_failed_sync)
             self._logs.listeners.append(self._disks[name].on_log_line)
 
     def handlers(self, node: Node) -> Sequence[Handler]:

@@ -137,7 +137,7 @@ class NodeViews:
             name=node,
             host=listeners[self._services[0]][0],
             ports={service: port for service, (_, port) in listeners.items()},
-            directory=(self._directory / node).resolve(),
+            directory=self._directory / node,
             members=members,
             peers=self._routes(node, [peer for peer in self._nodes if peer != node]),
             user=self._system.user if os.geteuid() == 0 else None,

@@ -59,7 +59,7 @@ def host_command(
 
     Args:
         images: The images of the run, by name.
-        directory: The folder that the program may write; absolute and resolved.
+        directory: The folder that the program may write, as an absolute path.
         files: Files beside it that the program may write; they are created if they are missing.
 
     Raises:
@@ -79,7 +79,7 @@ def host_command(
     binds |= {parent / path.name: path for path in (directory, *files)}
     for target, source in binds.items():
         # Writes elsewhere would escape disk faults, and outlast the run.
-        is_writable = source.resolve().is_relative_to(directory.parent)
+        is_writable = source.resolve().is_relative_to(directory.parent.resolve())
         mounts[target] = ("--bind" if is_writable else "--ro-bind", source)
     mounts[parent] = ("--tmpfs",)
     with wrap_os_errors(directory):

@@ -195,7 +195,7 @@ class Nodes:
         if not overrides(self.guarded.system, "command"):
             host, port = await self.guarded.address(node)
             ports = {next(iter(node.ports)): port}
-            prefix = f"{node.directory.parents[1].name}-"
+            prefix = f"{node.directory.resolve().parents[1].name}-"
             member.node = replace(node, host=host, ports=ports, prefix=prefix, starts=1)
             member.transition("launch")
             return
@@ -204,7 +204,7 @@ class Nodes:
         member.first_command = await self._command(node)
         options = ["--listens", f"{node.host}:{node.port()}", "--directory", str(node.directory)]
         options += [] if node.user is None else ["--user", node.user]
-        log = node.directory / LOG_FILE
+        log = node.directory.resolve() / LOG_FILE
         member.process = ChildProcess(name, launcher.__name__, options, log, self._on_exit)
         member.process.on_start = lambda: self.on_start(name)
         if overrides(self.guarded.system, "ready"):
@@ -723,7 +723,7 @@ class Nodes:
         return ProcessFailed(problem + self._log_hint(node), lines)
 
     def _log_hint(self, node: str) -> str:
-        log = self[node].directory / LOG_FILE
+        log = self[node].directory.resolve() / LOG_FILE
         return f"; see {log}" if log.exists() else ""
 
 
@@ -758,7 +758,7 @@ def _chown_files(node: Node, user: str) -> None:
     except PermissionError as error:
         raise BadOption(
             "--store",
-            f"the user {user!r}, who runs the nodes, cannot access {node.directory};"
+            f"the user {user!r}, who runs the nodes, cannot access {node.directory.resolve()};"
             " choose a directory that every user can access, such as /tmp/runs",
         ) from error
 

@@ -131,7 +131,7 @@ class GuardedSystem:
         if first is not None and not self.has_answered and not self.programs.has_answer:
             raise UserCodeFailed(
                 f"error in your code: the client program answered no call: it {first.silence};"
-                f" its stderr is in {first.spec.log}"
+                f" its stderr is in {first.spec.log.resolve()}"
             )
 
     # --- methods of the system -------------------------------------------------

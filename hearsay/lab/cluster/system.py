@@ -195,7 +195,7 @@ class GossipRaft(Tuning, Replicated, Reconfigurable):
                 if peer in founders or node.is_damaged
             },
             members=founders,
-            directory=node.directory,
+            directory=node.directory.resolve(),
             timing=self.timing(node.workload),
             topology=self.topology(),
             gateway=f"{node.host}:{node.port(HTTP_PORT)}" if self.gateway else None,
@@ -216,7 +216,7 @@ class GossipRaft(Tuning, Replicated, Reconfigurable):
     def _gateway_command(self, node: Node) -> list[str]:
         return [
             *measured_command(GATEWAY_MODULE),
-            *("--configuration", str(node.directory / FILE_NAME)),
+            *("--configuration", str(node.directory.resolve() / FILE_NAME)),
             *("--timeout", str(self._options.operation_timeout_ms / 1000)),
             *("--ack-port", str(node.port(ACK_PORT))),
             *("--ack-address", node.address_of(node.name, ACK_PORT)),
@@ -330,7 +330,7 @@ class GossipRaft(Tuning, Replicated, Reconfigurable):
 
 def _run_directory(node: Node) -> Path:
     """Return the run's directory; its name is the cluster's, so that no two runs can mix."""
-    return node.directory.parents[1]
+    return node.directory.resolve().parents[1]
 
 
 def _address(node: Node) -> str:

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import os
+import socket
 from collections.abc import Callable, Sequence
 from functools import partial
+from pathlib import Path
 from typing import Any
 from unittest.mock import MagicMock
 from urllib.request import proxy_bypass
@@ -49,7 +51,7 @@ from hearsay.nemesis.disks.disks import Disks
 from hearsay.nemesis.supervisor.supervisor import Supervisors
 from hearsay.nemesis.trigger import BecomesLeader, ChangesFile, LogsLine, Restarts, Trigger
 from hearsay.runs.run_warnings import WarningKind
-from hearsay.runs.store import CAMPAIGNS
+from hearsay.runs.store import CAMPAIGNS, RunStore
 from hearsay.system_under_test.nodes.nodes import Nodes
 from hearsay.system_under_test.user_code.guarded import GuardedSystem
 from tests.hearsay.live.test_assertions import violation
@@ -256,6 +258,23 @@ def test_loopback_traffic_never_goes_to_a_web_proxy(
     virtual.run(Store)
     assert bypasses == [True, True, True, exempt == "*"]
     assert "127.0.0.1" in os.environ["no_grpc_proxy"].split(",")  # noqa: SIM112  gRPC's name.
+
+
+def test_a_nodes_directory_has_room_for_a_unix_socket(
+    virtual: VirtualCluster, tmp_path: Path
+) -> None:
+    class Listening(Store):
+        def command(self, node: Node) -> list[str]:
+            (path := node.directory / ("s" * 50)).unlink(missing_ok=True)
+            with socket.socket(socket.AF_UNIX) as listener:
+                listener.bind(str(path))
+            return super().command(node)
+
+    virtual.at(0.2, partial(virtual.crash, "n0"))  # A failed run keeps the nodes' files.
+    run = make_run(RunStore(tmp_path / ("deep" * 30)), virtual.spec(Listening))
+    assert run.directory is not None
+    assert (run.directory.nodes / "n0" / ("s" * 50)).is_socket()
+    assert not virtual.system.nodes.all[0].directory.parents[1].exists()
 
 
 def test_an_overload_is_journaled_once_a_second_and_covers_the_failed_calls(
