@@ -7,6 +7,7 @@ event loop, so a run takes the same course however busy the machine is.
 from __future__ import annotations
 
 import asyncio
+import itertools
 import selectors
 import time
 from collections.abc import Callable
@@ -103,6 +104,11 @@ class VirtualCluster:
         patch.setattr("hearsay.system_under_test.user_code.guarded.UserLoop", _NoUserLoop)
         patch.setattr("hearsay.nemesis.links.links.Links.detect_bypasses", _do_nothing)
         patch.setattr("hearsay.library.run.run_live", partial(run_live, on_begin=self._on_begin))
+        # A real port may get the retries of another test's client, whose server had it before.
+        ports = itertools.count(1)
+        for module in ("proxy_layer", "tcp"):
+            listener = f"hearsay.nemesis.links.proxy.{module}.Listener"
+            patch.setattr(listener, lambda *_: _NoListener(("127.0.0.1", next(ports))))
         for meter in ("throttled_seconds", "run_queue_seconds"):
             patch.setattr(f"hearsay.live.starvation.{meter}", lambda: 0)
         # These only save time: fewer polls, no provenance, and no report.
@@ -170,6 +176,17 @@ class Store(System):
         if isinstance(step, Write):
             self.data[step.key] = step.value
         return self.data.get(step.key)
+
+
+@dataclass(frozen=True, slots=True)
+class _NoListener:
+    """Stands in for the port of a proxy, so that nothing outside the test can reach the run."""
+
+    address: tuple[str, int]
+
+    def accept(self) -> None: ...
+
+    def close(self) -> None: ...
 
 
 class _NoUserLoop:
