@@ -133,7 +133,8 @@ PATTERNS: dict[str, tuple[str, dict[str, bytes]]] = {
     ),
     "io_uring is refused": (
         "import ctypes, errno; libc().syscall(425, 0, 0)\n"
-        "assert ctypes.get_errno() == errno.ENOSYS",
+        # A container's own filter answers first, with EPERM. The kernel would say EFAULT.
+        "assert ctypes.get_errno() in (errno.ENOSYS, errno.EPERM)",
         {},
     ),
     "calls that fail": (
