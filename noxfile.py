@@ -11,6 +11,7 @@ import shutil
 import signal
 import subprocess
 import sys
+from collections.abc import Sequence
 from pathlib import Path
 
 import nox
@@ -61,6 +62,8 @@ SOAK: dict[str, list[tuple[str, ...]]] = {
     "endurance": [(PYTHON, "-m", "tests.system_under_test.gossip_raft.runtime.endurance")],
     "witness": [(PYTHON, "-m", "tests.witness"), (PYTHON, "-m", "tests.witness", "--image")],
 }
+SEARCHES = {"properties": "nightly", "definition": "quick"}
+"""The parts of ``SOAK`` that get a new seed each time, and their profiles of Hypothesis."""
 TEST_PACKAGES = ("gcc", "git", "libc6-dev")
 """Debian packages that the tests need, for the small programs that they inject faults into."""
 DEEP_PACKAGES = ("bubblewrap", "busybox-static", "nodejs", "skopeo", "umoci")
@@ -110,14 +113,21 @@ def nightly(session: nox.Session) -> None:
 def schedules(session: nox.Session) -> None:
     """Let Hypothesis search for a schedule of faults that breaks it in simulation (3 min).
 
-    The argument is the seed of an earlier search to repeat.
+    Arguments go to pytest.
     """
     _pip_install(session, "test")
-    seed = session.posargs[0] if session.posargs else fresh_seed()
-    session.log(f"seed {seed}; to repeat this search: nox -s schedules -- {seed}")
     test = "tests/hearsay/test_strategies.py::test_no_schedule_breaks_the_built_in_cluster"
-    options = ("-m", "deep", f"--hypothesis-seed={seed}", "--hypothesis-show-statistics")
+    options = ("-m", "deep", "--hypothesis-show-statistics", *_seeded(session, session.posargs))
     session.run(PYTHON, "-m", "pytest", test, *options, env={"HYPOTHESIS_PROFILE": "nightly"})
+
+
+def _seeded(session: nox.Session, arguments: Sequence[str]) -> Sequence[str]:
+    """Add a new seed to pytest's ``arguments`` and print it, unless they have one."""
+    if any(argument.startswith("--hypothesis-seed") for argument in arguments):
+        return arguments
+    option = f"--hypothesis-seed={fresh_seed()}"
+    session.log(f"To repeat this search, add {option} to the arguments after '--'.")
+    return (*arguments, option)
 
 
 def _campaign(session: nox.Session) -> None:
@@ -307,6 +317,9 @@ def soak(session: nox.Session) -> None:
     _pip_install(session, "test")
     _apt_install(session, *DEEP_PACKAGES)
     for name in names:
-        profile = {"HYPOTHESIS_PROFILE": "nightly"} if name == "properties" else {}
+        profile = {"HYPOTHESIS_PROFILE": SEARCHES.get(name, "quick")}
+        arguments: Sequence[str] = session.posargs[1:]
+        if name in SEARCHES:
+            arguments = _seeded(session, arguments)
         for command in SOAK[name]:
-            session.run(*command, *session.posargs[1:], env=profile)
+            session.run(*command, *arguments, env=profile)

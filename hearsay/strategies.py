@@ -4,7 +4,7 @@
 OPTIONS = {"system": "system.py", "deterministic": True, "faults": "kill,pause", "time": 10}
 
 
-@settings(deadline=None, max_examples=20, phases=[Phase.generate, Phase.shrink])
+@settings(deadline=None, derandomize=False, max_examples=20, phases=[Phase.generate, Phase.shrink])
 @given(schedules(**OPTIONS))
 def test_no_schedule_breaks_it(schedule):
     run = hearsay.run(schedule=schedule, seed=1, **OPTIONS)
@@ -13,7 +13,8 @@ def test_no_schedule_breaks_it(schedule):
 ```
 
 Hypothesis needs runs that repeat exactly, so they must be deterministic or simulated.  Its
-phase `explain` would make hundreds of further runs, so leave that out.
+phase `explain` would make hundreds of further runs, so leave that out.  In CI it tries the same
+schedules every night, whatever `--hypothesis-seed` says, unless you set `derandomize=False`.
 """
 
 from __future__ import annotations

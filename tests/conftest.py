@@ -1,8 +1,7 @@
 """Set how thorough tests are: ``HYPOTHESIS_PROFILE`` or ``--hypothesis-profile``.
 
-``quick``, the default, always tries the same examples, and ``deep``, which ``nox -s thorough``
-uses, tries more of them. ``nightly``, which ``nox -s soak`` uses, tries others each time and prints
-how to repeat a failure.
+``quick``, the default, always tries the same examples. ``deep`` and ``nightly``, which
+``nox -s soak`` uses, try more, and new ones each time; ``--hypothesis-seed`` repeats their search.
 
 Tests whose thoroughness can be raised have the marker ``hypothesis``. Hypothesis adds it to its own
 tests, and this file adds it to tests that use the fixture ``histories`` or ``depth``.
@@ -26,11 +25,12 @@ from tests.thresholds import SIDES, force_thresholds
 EXAMPLES = 8
 """The number of examples that the default profile tries."""
 
-for name, examples in (("quick", EXAMPLES), ("deep", 10 * EXAMPLES)):
+settings.register_profile("quick", deadline=None, derandomize=True, max_examples=EXAMPLES)
+for name, examples in (("deep", 10 * EXAMPLES), ("nightly", 3_000)):
+    # In CI, a profile would otherwise inherit derandomize=True, which even overrides a seed.
     settings.register_profile(
-        name, deadline=None, derandomize=True, database=None, max_examples=examples
+        name, deadline=None, derandomize=False, print_blob=True, max_examples=examples
     )
-settings.register_profile("nightly", deadline=None, print_blob=True, max_examples=3_000)
 settings.load_profile(os.environ.get("HYPOTHESIS_PROFILE", "quick"))
 
 # What commands print must not depend on the terminal in which the tests were started.
@@ -133,6 +133,12 @@ def golden(request: pytest.FixtureRequest) -> GoldenFiles:
 def histories(request: pytest.FixtureRequest) -> int:
     """Return how many random histories a test should check for each model (``--histories``)."""
     return int(request.config.getoption("--histories"))
+
+
+@pytest.fixture
+def first_seed(request: pytest.FixtureRequest) -> int:
+    """Return where a test's own range of seeds begins: at ``--hypothesis-seed``, or else at 0."""
+    return int(request.config.getoption("--hypothesis-seed") or 0)
 
 
 @pytest.fixture

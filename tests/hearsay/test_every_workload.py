@@ -47,9 +47,9 @@ def test_a_correct_cluster_is_checked_valid(workload: str) -> None:
 
 @pytest.mark.deep
 @pytest.mark.parametrize("workload", WORKLOADS)
-def test_no_correct_cluster_is_ever_blamed(workload: str, histories: int) -> None:
+def test_no_correct_cluster_is_ever_blamed(workload: str, histories: int, first_seed: int) -> None:
     undecided = 0
-    for seed in range(histories):
+    for seed in range(first_seed, first_seed + histories):
         options, behaviour = draw_run(workload, seed)
         verdicts = checked_in_memory(options, behaviour)
         verdict = combine(verdicts.values())

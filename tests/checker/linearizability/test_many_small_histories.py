@@ -58,12 +58,12 @@ class Remembered:
 @pytest.mark.deep
 @pytest.mark.parametrize("name", VOCABULARIES)
 def test_the_searches_say_what_the_definition_says(
-    name: str, histories: int, monkeypatch: pytest.MonkeyPatch
+    name: str, histories: int, first_seed: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     vocabulary = VOCABULARIES[name]
     model = vocabulary.model(name)
     remembered: Any = Remembered(model)
-    rng = random.Random(f"many {name}")
+    rng = random.Random(f"many {name} {first_seed}")
     bad = 0
     for number in range(histories):
         shape = SHAPES[number % len(SHAPES)]
