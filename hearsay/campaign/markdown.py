@@ -22,7 +22,7 @@ _VERDICT_ICONS: Final = {"valid": "✅", "known": "☑️", "invalid": "❌"}
 
 
 def markdown(summary: Summary) -> str:
-    """Return the verdict, the new failures, the known ones, and what was covered."""
+    """Return the verdict, the new failures, warnings, known failures, and what was covered."""
     tested = (
         f"{_escape(name)} {_code_span(value)}" for name, value in wording.versions(summary).items()
     )
@@ -40,8 +40,8 @@ def markdown(summary: Summary) -> str:
     )
     parts = (
         *head,
-        *_truncate_section(map(_code_span, wording.warnings(summary))),
         *_truncate_section(failures),
+        *_warnings_section(summary),
         *_known_section(summary),
         "### Earlier failures" if summary.earlier else "",
         "\n".join(
@@ -91,6 +91,12 @@ def _failure_section(group: FailureGroup, summary: Summary) -> Iterator[str]:
         yield "<details><summary>Accept it as a known failure</summary>"
         yield _escape(wording.known_file_hint(summary))
         yield from (_code_block(group.entry, "toml"), "</details>")
+
+
+def _warnings_section(summary: Summary) -> Iterator[str]:
+    if warnings := wording.warnings(summary):
+        yield "### Warnings"
+        yield from _truncate_section(map(_code_span, warnings))
 
 
 def _known_section(summary: Summary) -> Iterator[str]:

@@ -9,8 +9,9 @@ import pytest
 from msgspec.structs import replace
 
 import hearsay
+from hearsay.campaign.markdown import markdown
 from hearsay.campaign.records import TOLERATED, TaskResult
-from hearsay.campaign.summary import Summary
+from hearsay.campaign.summary import Summary, WarningSummary
 from hearsay.checker.impact import Impact
 from hearsay.cli.running.campaign_output import print_summary
 from hearsay.cli.terminal import Terminal
@@ -89,6 +90,18 @@ def test_the_last_screen_is_short_and_fits(
     assert len(screen.splitlines()) <= (20 if campaign is red else 10)
     assert max(map(len, screen.splitlines())) <= width
     assert "\\\n" not in screen
+
+
+@pytest.mark.parametrize("render", [markdown, render_campaign_page])
+@pytest.mark.parametrize("kind", [WarningKind.SKIPPED_FAULT, WarningKind.MISSED_RATE])
+def test_the_proof_comes_before_warnings_and_coverage(
+    render: Callable[[Summary], str], kind: WarningKind, tmp_path: Path
+) -> None:
+    warnings = (WarningSummary(kind=kind, runs=1, example="a side issue"),)
+    above, _, below = render(replace(red(tmp_path), warnings=warnings)).partition("write k3 23")
+    for text in ("a side issue", "Never happened", "<details"):
+        assert (text in above, text in below) == (False, True)
+    assert "a side issue" in render(replace(green(tmp_path), warnings=warnings))
 
 
 def test_verbose_output_and_the_page_have_what_the_screen_leaves_out(

@@ -329,3 +329,11 @@ def test_only_the_leaders_on_the_timeline_are_counted() -> None:
     )
     page = render(replace(report, cluster=replace(report.cluster, leaderships=leaderships)))
     assert "<dt>Leaders elected</dt><dd>2</dd>" in page
+
+
+def test_warnings_follow_the_proof_or_else_the_verdict() -> None:
+    warning = "fault 3 never began"
+    red = render(replace(invalid_report(), warnings=(warning,)))
+    assert red.index("</article>") < red.index(warning)
+    green = render(replace(valid_report(), warnings=(warning,)))
+    assert green.index(warning) < green.index("</header>")
