@@ -15,7 +15,15 @@ from hearsay.base.tasks import spawn
 from hearsay.base.units import Nanos
 from hearsay.base.wall_clock import pause
 from hearsay.histories.cluster.event import Note
-from hearsay.histories.cluster.observation import Down, Leading, LogSize, Observation, ProxyPort, Up
+from hearsay.histories.cluster.observation import (
+    Down,
+    HostAddress,
+    Leading,
+    LogSize,
+    Observation,
+    ProxyPort,
+    Up,
+)
 from hearsay.histories.cluster.poll import LEADER
 from hearsay.live.system import LiveSystem
 from hearsay.system_under_test.system import overrides
@@ -44,6 +52,8 @@ class Observer:
         """Watch processes and logs; enter this before the nodes start, and leave it after them."""
         ports = self._system.proxy_ports().items()
         self._write(*(ProxyPort(self._now(), node, port) for port, node in ports))
+        hosts = self._system.host_addresses().items()
+        self._write(*(HostAddress(self._now(), node, address) for node, address in hosts))
         try:
             async with _periodically(self.poll_nodes, POLL_INTERVAL_S):
                 yield

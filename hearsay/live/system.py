@@ -173,6 +173,12 @@ class LiveSystem:
         """Return the node to which each port of a proxy leads."""
         return self._network.links.targets() if isinstance(self._network, ProxyNetwork) else {}
 
+    def host_addresses(self) -> dict[str, str]:
+        """Return the IP address of each node that has a host of its own."""
+        if not isinstance(self._network, HostNetwork):
+            return {}
+        return {node: self._network.ip_address(node) for node in self.names}
+
     def _attach_injectors(self, faults: Collection[Fault], rng: random.Random) -> None:
         nodes, system = self.nodes, self.guarded.system
         self._links = Links(self._network.links, nodes)

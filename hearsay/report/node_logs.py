@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Final
 
 from hearsay.base.units import SECOND, Nanos
-from hearsay.histories.cluster.observation import LogSize, Observation, ProxyPort
+from hearsay.histories.cluster.observation import HostAddress, LogSize, Observation, ProxyPort
 from hearsay.histories.op import FOREVER
 from hearsay.report.wording import printable
 
@@ -48,6 +48,7 @@ NEAR_LINES_MAX: Final = 500
 """An excerpt has at most this many lines of each node for each kind of moment."""
 
 _PORT: Final = re.compile(r"(?i)(?:[\w\]]:|port\W{1,3})(\d{4,5})\b")
+_HOST: Final = re.compile(r"(?<![\d.])((?:\d{1,3}\.){3}\d+)(?::\d+)?")
 _ANSI_ESCAPE: Final = re.compile(r"\x1b(\[[0-?]*[ -/]*[@-~]|\][^\a\x1b]*(\a|\x1b\\)|\(B)")
 
 
@@ -88,7 +89,7 @@ class NodeLogs:
 
     Args:
         files: The log of each node.
-        observations: Those of the run; they date the lines, and name the ports of proxies.
+        observations: Those of the run; they date the lines, and say whose an address is.
         origin_ns: The time on the machine's monotonic clock at which the run began.
     """
 
@@ -99,6 +100,7 @@ class NodeLogs:
         self._origin_ns = origin_ns
         self._sizes = [each for each in observations if isinstance(each, LogSize)]
         self._peers = {str(it.port): it.node for it in observations if isinstance(it, ProxyPort)}
+        self._peers |= {it.address: it.node for it in observations if isinstance(it, HostAddress)}
 
     def lines(self, begin_ns: int = -FOREVER, end_ns: int = FOREVER) -> list[LogLine]:
         """Return the lines that arrived in this interval and are not blank, in order of time.
@@ -156,12 +158,12 @@ class NodeLogs:
                     if end - begin > LINE_BYTES_MAX:
                         text += f"… ({end - begin:,} bytes)"
                     if text:
-                        text = printable(_PORT.sub(self._annotate_port, text))
-                        yield NodeLine(at=at, node=node, offset=begin, text=text)
+                        text = _HOST.sub(self._add_node, _PORT.sub(self._add_node, text))
+                        yield NodeLine(at=at, node=node, offset=begin, text=printable(text))
 
-    def _annotate_port(self, port: re.Match[str]) -> str:
-        peer = self._peers.get(port[1])
-        return port[0] if peer is None else f"{port[0]}[{peer}]"
+    def _add_node(self, address: re.Match[str]) -> str:
+        peer = self._peers.get(address[1])
+        return address[0] if peer is None else f"{address[0]}[{peer}]"
 
     def _parse_json_line(self, arrived: Nanos, text: str) -> tuple[Nanos, str] | None:
         """Return the exact time and the message of a line in the built-in cluster's format."""

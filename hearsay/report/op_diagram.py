@@ -1,4 +1,4 @@
-"""Lay out the drawing of a few operations: one bar for each, one row for each process.
+"""Lay out the drawing of a few operations: one bar for each, one row for each process and node.
 
 The horizontal axis shows the order of invocations and completions, which is all that matters to
 linearizability, but not the time between them.  Five calls of a millisecond each, spread over a
@@ -18,6 +18,7 @@ from hearsay.report.wording import (
     describe_answer,
     describe_call,
     describe_interval,
+    printable,
     value_formatter,
 )
 
@@ -29,7 +30,6 @@ CHAR_PX: Final = 7.3
 CAPTION_CHAR_PX: Final = 6.0
 STEP_PX: Final = 26.0
 PADDING_PX: Final = 10.0
-GUTTER_PX: Final = 92.0
 ROW_PX: Final = 76.0
 BAR_PX: Final = 44.0
 TOP_PX: Final = 14.0
@@ -47,7 +47,7 @@ class Bar:
     x: float
     y: float
     width: float
-    process: int
+    caller: str
     call: str
     answer: str
     caption: str
@@ -68,10 +68,12 @@ class Drawing:
 
     ``guides`` are the x positions of two vertical lines, at the invocation and the completion of
     the operation whose answer is wrong. ``left_out`` counts operations that did not fit.
+    ``left`` is the x position at which the labels of the rows end.
     """
 
     width: float
     height: float
+    left: float
     bars: tuple[Bar, ...]
     rows: tuple[RowLabel, ...]
     guides: tuple[float, ...]
@@ -112,18 +114,18 @@ def layout_ops(
         return None
     ops = sorted(found, key=lambda op: (op.completed, op.index))[-OPS_MAX:]
     ops.sort(key=lambda op: op.index)
-    processes = list(dict.fromkeys(op.process for op in ops))
-    row_of = {process: row for row, process in enumerate(processes)}
+    row_of = {caller: row for row, caller in enumerate(dict.fromkeys(map(_caller, ops)))}
+    left = CHAR_PX * max(map(len, row_of))
     captions = [f"#{op.index} {describe_interval(op, is_timed=is_timed)}" for op in ops]
     answers = [describe_answer(op.call, op.outcome, value_formatter(op, elements)) for op in ops]
-    x_at, right = _x_positions(ops, list(map(_width_of, ops, answers, captions)))
+    x_at, right = _x_positions(ops, list(map(_width_of, ops, answers, captions)), left)
     offending = culprit if culprit in {op.index for op in ops} else culprit_index(ops)
     bars = tuple(
         _bar(
             op,
             answer,
             caption,
-            row=row_of[op.process],
+            row=row_of[_caller(op)],
             x_at=x_at,
             right=right,
             offending=offending,
@@ -135,25 +137,33 @@ def layout_ops(
     )
     return Drawing(
         width=right + PADDING_PX,
-        height=TOP_PX + ROW_PX * len(processes) + PADDING_PX,
+        height=TOP_PX + ROW_PX * len(row_of) + PADDING_PX,
+        left=left,
         bars=bars,
         rows=tuple(
-            RowLabel(TOP_PX + ROW_PX * row + BAR_PX / 2, f"process {process}")
-            for process, row in row_of.items()
+            RowLabel(TOP_PX + ROW_PX * row + BAR_PX / 2, caller) for caller, row in row_of.items()
         ),
         guides=guides,
         left_out=len(found) - len(ops),
     )
 
 
-def _x_positions(ops: Sequence[Op], widths: Sequence[float]) -> tuple[Mapping[int, float], float]:
+def _caller(op: Op) -> str:
+    """Name the process, and the node that it asked if that is known: "process 4 at n1"."""
+    where = f" at {_truncate(printable(op.node))}" if op.node else ""
+    return f"process {op.process}{where}"
+
+
+def _x_positions(
+    ops: Sequence[Op], widths: Sequence[float], left: float
+) -> tuple[Mapping[int, float], float]:
     """Return the x position of each invocation and completion time, and the drawing's right edge.
 
     The positions are as close together as the least ``widths`` of the bars allow.
     """
     instants = sorted({t for op in ops for t in (op.invoked, op.completed) if t != FOREVER})
     x_at: dict[int, float] = {}
-    x = GUTTER_PX
+    x = left + PADDING_PX
     for instant in instants:
         needed = [
             x_at.get(op.invoked, x) + width
@@ -194,7 +204,7 @@ def _bar(
         x=x,
         y=TOP_PX + ROW_PX * row,
         width=end - x,
-        process=op.process,
+        caller=_caller(op),
         call=_truncate(call),
         answer=_truncate(answer),
         caption=caption,

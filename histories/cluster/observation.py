@@ -42,4 +42,10 @@ class ProxyPort(_Observation, frozen=True, tag="proxy"):
     port: int
 
 
-Observation: TypeAlias = Up | Down | Leading | LogSize | ProxyPort
+class HostAddress(_Observation, frozen=True, tag="host"):
+    """The node has a host of its own, with the IP address ``address``."""
+
+    address: str
+
+
+Observation: TypeAlias = Up | Down | Leading | LogSize | ProxyPort | HostAddress

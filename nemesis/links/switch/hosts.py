@@ -159,6 +159,9 @@ class HostNetwork:
     def host(self, name: str) -> Host:
         return self._hosts[name]
 
+    def ip_address(self, name: str) -> str:
+        return self._addresses[name]
+
     def listen_address(self, node: str, service: str) -> Address:
         if self._fixed.prefers_loopback:
             return LOOPBACK, self._fixed.loopback_ports[node][list(self._ports).index(service)]

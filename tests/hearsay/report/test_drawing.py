@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pytest
+from msgspec.structs import replace
 
 from hearsay.histories.call import Indeterminate, Ok, Read, Write
 from hearsay.histories.history import History
@@ -84,3 +85,12 @@ def test_the_culprit_is_marked_even_if_another_operation_ends_later() -> None:
     assert marked is not None
     assert by_default is not None
     assert marked.guides[1] < by_default.guides[1]
+
+
+def test_a_row_names_the_node_that_was_asked_if_that_is_known() -> None:
+    nodes = ("n0", "n2", "", "n0")
+    ops = (replace(op(i, 4, 2 * i, 2 * i + 1), node=node) for i, node in enumerate(nodes))
+    drawing = layout_ops(History(tuple(ops)), range(len(nodes)))
+    assert drawing is not None
+    assert [row.text for row in drawing.rows] == ["process 4 at n0", "process 4 at n2", "process 4"]
+    assert all(bar.x > drawing.left for bar in drawing.bars)

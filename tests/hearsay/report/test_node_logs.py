@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from hearsay.base.units import Nanos
-from hearsay.histories.cluster.observation import LogSize
+from hearsay.histories.cluster.observation import HostAddress, LogSize
 from hearsay.histories.op import FOREVER
 from hearsay.report.node_logs import LINE_BYTES_MAX, NEAR_LINES_MAX, NodeLogs
 
@@ -60,3 +60,17 @@ def test_an_excerpt_of_a_chatty_log_has_the_lines_near_each_kind_of_moment(tmp_p
     near = [*range(1, NEAR_LINES_MAX + 1), *range(2_000 - half, 2_000 + half)]
     assert ([line.at for line in excerpt.lines], excerpt.is_whole) == (near, False)
     assert logs_of(tmp_path, b"x\ny\n", {1: 4}).around([], [0]).is_whole
+
+
+@pytest.mark.parametrize(
+    "shown",
+    [
+        "tcp:10.77.0.11:7000[n1]: connection dropped",
+        "/10.77.0.11[n1] has lost 10.77.0.11[n1].",
+        "10.77.0.110:7000, 110.77.0.11 and 10.77.0.1 are no nodes",
+    ],
+)
+def test_the_address_of_a_host_gets_the_name_of_its_node(tmp_path: Path, shown: str) -> None:
+    (log := tmp_path / "server.log").write_text(shown.replace("[n1]", ""))
+    (line,) = NodeLogs({"n0": log}, [HostAddress(Nanos(0), "n1", "10.77.0.11")], 0).lines()
+    assert line.text == shown

@@ -263,6 +263,7 @@ async def as_in_a_notebook():
     options = {"nodes": 2, "faults": "none", "time": 1, "timeout": "60s", "store": sys.argv[1]}
     run = hearsay.run(Mine(), workload=Greetings(), network="hosts", **options)
     assert run, run
+    assert '"n1","10.77.0.11"' in run.directory.observations.read_text()
 
 if __name__ == "__main__":
     asyncio.run(as_in_a_notebook())
