@@ -144,8 +144,8 @@ def explain_missing_failover(attempts: Sequence[FailoverAttempt]) -> str:
     return (
         f"{format_count(len(attempts), 'fault')} stopped or isolated the leader, for up to"
         f" {longest_ns / 1e9:.1f} s, but no other node took over; allow more time with"
-        " --failover-time (or a longer --fault-time), or declare automatic_failover = False in your"
-        " system's class"
+        " --failover-time (or longer faults, if you have set their length), or declare"
+        " automatic_failover = False in your system's class"
     )
 
 

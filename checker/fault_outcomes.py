@@ -60,7 +60,8 @@ def check_upgraded(events: Iterable[Event]) -> Inconclusive | None:
     """Return the verdict on a run that was to test the next version, if no node has run it."""
     if any(isinstance(it, FaultBegan) and it.kind == "upgrade" for it in events):
         return None
-    return Inconclusive(Cause.NO_EFFECT, "no node was upgraded; raise --time, or use fewer faults")
+    detail = "no node was upgraded; that needs a longer run, or fewer other faults"
+    return Inconclusive(Cause.NO_EFFECT, detail)
 
 
 def fault_outcomes(events: Iterable[Event]) -> tuple[FaultOutcome, ...]:

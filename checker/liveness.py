@@ -159,7 +159,7 @@ def _assertion_anomaly(failure: AssertionFailed) -> Anomaly:
 def _unrecovered_anomaly(stuck: Stuck, events: Sequence[Event]) -> Anomaly:
     failed = [it for it in events if type(it) is Completed and it.op in stuck.ops]
     nodes = sorted({it.node for it in failed if it.node}, key=natural_key)
-    late = "an answer that came after the time-out (--timeout)"
+    late = "an answer that came after the time-out"
     answers = [
         (it.node, late if isinstance(it.outcome, Ok) else it.outcome.reason) for it in failed
     ]

@@ -1,4 +1,8 @@
-"""Warn when a live run tested less than its options suggest.  Warnings never change a verdict."""
+"""Warn when a live run tested less than its options suggest.  Warnings never change a verdict.
+
+A stored run does not say who chose its options: the user, a default or a campaign.  So a warning
+asks to change an option only if nobody but the user can have given it that value.
+"""
 
 from __future__ import annotations
 
@@ -180,8 +184,8 @@ def _missed_rate(options: RunOptions, call_count: int, seconds: float) -> Iterat
     if call_count < min(RATE_SHARE_MIN * expected, expected - RATE_SIGMAS * math.sqrt(expected)):
         yield (
             "while no fault was active, the clients made only"
-            f" {call_count / seconds:,.0f} calls a second instead of {options.rate_hz:,.0f}; raise"
-            " --concurrency, or lower --rate"
+            f" {call_count / seconds:,.0f} calls a second instead of {options.rate_hz:,.0f};"
+            " that rate needs more clients, or faster answers"
         )
 
 
@@ -191,10 +195,11 @@ def _early_fault(
     if faults and options.nodes > 1:
         count = bisect_left(calls, faults[0].began, key=attrgetter("invoked"))
         if count < 2 * options.nodes:
+            advice = "; start the fault later" if options.schedule else ""
             yield (
                 f"the first fault began after only {format_count(count, 'call')}, so Hearsay could"
                 " not learn how many nodes normally serve calls, and cannot check that they all"
-                " recover; start the fault later"
+                f" recover{advice}"
             )
 
 

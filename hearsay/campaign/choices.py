@@ -170,6 +170,8 @@ class _ChoicesBuilder:
             self._prepare(sampled)
         except InapplicableGuarantee as error:
             return error.reason  # Workloads with the same reason are listed together.
+        except BadOption as error:
+            return error.problem  # The campaign has tried this option; the user has not given it.
         except BadInput as error:
             return str(error)
         return None

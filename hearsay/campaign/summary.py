@@ -426,7 +426,7 @@ def _too_few_answers(
             headline = "hardly any answers were checked"
             detail = (
                 f"{headline}: {system} answered only {format_count(count, 'call')} in total,"
-                f" although --rate asks for {requested[system]:,}; raise --budget or --concurrency"
+                f" although {requested[system]:,} were planned; it needs more time or more clients"
             )
             yield InconclusiveReason(Cause.LITTLE_TESTED, detail, headline=headline)
 

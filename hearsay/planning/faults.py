@@ -176,11 +176,12 @@ def describe_omitted_faults(options: RunOptions, catalogue: Catalogue) -> list[s
     lines = []
     for kind in filter(catalogue.kinds.__contains__, options.faults):
         if catalogue.is_noop(kind, nodes):
-            lines.append(f"--faults {kind} does nothing: a single node has no links to other nodes")
+            lines.append(f"Fault kind {kind!r} does nothing: a single node has no links to others")
         # A run that is repeated brings its schedule along.
         with suppress(ImpossiblePlan, EnvironmentFailure):
             lines += [
-                f"--faults {kind} leaves out {it}" for it in catalogue.describe_missing(kind, nodes)
+                f"Fault kind {kind!r} leaves out {it}"
+                for it in catalogue.describe_missing(kind, nodes)
             ]
     if ALL in options.faults:
         for reason, kinds in catalogue.excluded_kinds(nodes).items():

@@ -9,6 +9,7 @@ from typing import Any
 
 import pytest
 
+import hearsay
 from hearsay import (
     Campaign,
     Client,
@@ -161,6 +162,15 @@ class WithHelpers(Base):
 
 def test_options_and_helpers_may_resemble_members() -> None:
     prepared(WithHelpers(), settings={"log": "yes", "durable": "yes"})
+
+
+@pytest.mark.parametrize("given", [{}, {"faults": "kill"}])
+def test_an_impossible_fault_is_blamed_on_the_option_only_if_that_was_given(
+    given: dict[str, Any], tmp_path: Path
+) -> None:
+    with pytest.raises(BadInput, match=r"needs kill\(\)") as refused:
+        hearsay.run(system(address=method), store=tmp_path, **given)
+    assert ("--faults" in str(refused.value)) == bool(given)
 
 
 def test_nodes_that_run_elsewhere_support_what_their_methods_allow() -> None:

@@ -112,6 +112,7 @@ def test_a_final_call_that_is_never_answered_is_reported(key: str, *, is_warned:
 def test_a_missed_rate_is_reported(tmp_path: Path) -> None:
     (warning,) = warnings_of(stored(tmp_path, rate_hz=100))
     assert "made only 20 calls a second instead of 100" in warning
+    assert "--" not in warning, "a campaign or a default may have chosen the rate"
 
 
 def test_a_node_that_answered_nothing_is_reported(tmp_path: Path) -> None:
