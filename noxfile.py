@@ -52,6 +52,12 @@ QUICK_OR_DEEP = "(deep or not deep)"
 RANDOMIZED = ("-m", f"hypothesis and not live and {QUICK_OR_DEEP}")
 """Selects the randomized tests, which get more thorough with more examples or seeds."""
 SOAK: dict[str, list[tuple[str, ...]]] = {
+    "cases": [(*PYTEST, "-m", "soak")],
+    "examples": [(*PYTEST, *RANDOMIZED, "--histories", "150")],
+    "thresholds": [
+        (*PYTEST, *RANDOMIZED, "--thresholds", side, "tests/checker", "tests/histories")
+        for side in ("low", "high")
+    ],
     "properties": [(*PYTEST, *RANDOMIZED, "--histories", "1000", *PROPERTIES)],
     # Compare every model's checker with brute force; then no run of a correct cluster may fail.
     "definition": [
@@ -62,7 +68,7 @@ SOAK: dict[str, list[tuple[str, ...]]] = {
     "endurance": [(PYTHON, "-m", "tests.system_under_test.gossip_raft.runtime.endurance")],
     "witness": [(PYTHON, "-m", "tests.witness"), (PYTHON, "-m", "tests.witness", "--image")],
 }
-SEARCHES = {"properties": "nightly", "definition": "quick"}
+SEARCHES = {"examples": "deep", "properties": "nightly", "definition": "quick"}
 """The parts of ``SOAK`` that get a new seed each time, and their profiles of Hypothesis."""
 TEST_PACKAGES = ("gcc", "git", "libc6-dev")
 """Debian packages that the tests need, for the small programs that they inject faults into."""
@@ -171,15 +177,10 @@ def full(session: nox.Session) -> None:
 
 @nox.session
 def thorough(session: nox.Session) -> None:
-    """Run the tests with the marker ``full``, and the randomized ones with more examples."""
+    """Run the tests with the marker ``full``; arguments go to pytest."""
     _pip_install(session, "test")
     _apt_install(session, *TEST_PACKAGES, *DEEP_PACKAGES, *FULL_PACKAGES)
     session.run(*PYTEST, *WAITING, "-m", "full", *session.posargs)
-    profile = {"HYPOTHESIS_PROFILE": "deep"}
-    session.run(*PYTEST, *RANDOMIZED, "--histories", "150", *session.posargs, env=profile)
-    for side in ("low", "high"):
-        paths = ("tests/checker", "tests/histories")
-        session.run(*PYTEST, *RANDOMIZED, "--thresholds", side, *paths, *session.posargs)
 
 
 @nox.session
@@ -204,7 +205,7 @@ def browser(session: nox.Session) -> None:
     if not shutil.which("npm"):
         _apt_install(session, "npm")
     session.run(PYTHON, "-m", "tests.hearsay.report.bundle", "--check")
-    session.run(PYTHON, "-m", "pytest", "-m", "browser", "tests/hearsay", *session.posargs)
+    session.run(*PYTEST, "-m", "browser", "tests/hearsay", *session.posargs)
 
 
 @nox.session
@@ -307,15 +308,16 @@ def docs(session: nox.Session) -> None:
 
 @nox.session
 def soak(session: nox.Session) -> None:
-    """Run very long tests: properties, definition, differential, endurance or witness.
+    """Run very long tests; by default all of them.
 
-    The first argument names one of them; by default all run.  Further arguments go to that test.
+    The first argument names one: cases, examples, thresholds, properties, definition,
+    differential, endurance or witness.  Further arguments go to that test.
     """
     names = session.posargs[:1] or list(SOAK)
     if not set(names) <= SOAK.keys():
         session.error(f"name one of {', '.join(SOAK)}")
     _pip_install(session, "test")
-    _apt_install(session, *DEEP_PACKAGES)
+    _apt_install(session, *TEST_PACKAGES, *DEEP_PACKAGES)
     for name in names:
         profile = {"HYPOTHESIS_PROFILE": SEARCHES.get(name, "quick")}
         arguments: Sequence[str] = session.posargs[1:]

@@ -14,7 +14,8 @@ from tests.processes import ROOT
 pytestmark = pytest.mark.deep
 
 TIERS = """
-import pytest, subprocess, sys
+import itertools, pytest, subprocess, sys
+from tests.tiers import covering_sample
 BURN = [sys.executable, "-c", "import time\\nwhile time.process_time() < 0.6: pass"]
 
 def test_cheap(): pass
@@ -30,6 +31,10 @@ def test_slow(): subprocess.run(BURN)
 @pytest.mark.deep
 @pytest.mark.full
 def test_slowest(): pass
+
+@pytest.mark.full
+@pytest.mark.parametrize("one, other", covering_sample(itertools.product("abc", "xy")))
+def test_pair(one, other): pass
 """
 
 
@@ -46,7 +51,8 @@ def run_pytest(folder: Path, source: str, *options: str) -> subprocess.Completed
     [
         (("-p", "xdist", "-n", "1"), {"cheap", "costly", "allowed", "other"}, ["costly"]),
         (("-m", "deep"), {"slow"}, []),
-        (("-m", "full"), {"slowest"}, []),
+        (("-m", "full"), {"slowest", "pair[a-x]", "pair[b-y]", "pair[c-x]"}, []),
+        (("-m", "soak"), {"pair[a-y]", "pair[b-x]", "pair[c-y]"}, []),
     ],
 )
 def test_a_tier_has_its_own_tests_and_only_the_quick_one_has_an_allowance(
@@ -54,7 +60,7 @@ def test_a_tier_has_its_own_tests_and_only_the_quick_one_has_an_allowance(
 ) -> None:
     done = run_pytest(tmp_path, TIERS, *options)
     assert done.returncode == 0, done
-    assert set(re.findall(r"PASSED .*::test_(\w+)", done.stdout)) == selected
+    assert set(re.findall(r"PASSED .*::test_(\S+)", done.stdout)) == selected
     assert re.findall(r" s of 0.5 s .*::test_(\w+)", done.stdout) == named
 
 

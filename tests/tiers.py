@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import os
 import re
+from collections import Counter
 from collections.abc import Generator, Iterable
 from typing import Any, Final
 
@@ -15,7 +16,9 @@ import pytest
 
 from hearsay.base import wall_clock
 
-OPT_IN_MARKERS: Final = frozenset({"browser", "deep", "deterministic", "full"})
+SLOW_TIERS: Final = ("deep", "full", "soak")
+"""A test that has several of these markers is in the last of their tiers."""
+OPT_IN_MARKERS: Final = frozenset({"browser", "deterministic", *SLOW_TIERS})
 CPU_ALLOWANCE_S: Final = 0.5
 """The CPU time that a quick case may take, with its fixtures and the processes that it awaits.
 
@@ -35,6 +38,27 @@ def deep_after(count: int, cases: Iterable[object]) -> list[object]:
 def full_after(count: int, cases: Iterable[object]) -> list[object]:
     """Return ``cases`` as test parameters; all but the first ``count`` get ``pytest.mark.full``."""
     return _marked_after(count, cases, pytest.mark.full)
+
+
+def soak_after(count: int, cases: Iterable[object]) -> list[object]:
+    """Return ``cases`` as test parameters; all but the first ``count`` get ``pytest.mark.soak``."""
+    return _marked_after(count, cases, pytest.mark.soak)
+
+
+def covering_sample(cases: Iterable[tuple[object, ...]]) -> list[object]:
+    """Return ``cases`` as test parameters: a sample in the tier ``full``, and the rest in ``soak``.
+
+    The sample has each value of each parameter, and spreads them evenly: of the product of "abc"
+    and "xy", it has ax, by and cx.
+    """
+    rows = [(case, list(enumerate(map(repr, case)))) for case in cases]
+    uses = Counter[tuple[int, str]]()
+    sample = []
+    while useful := [row for row in rows if not all(uses[value] for value in row[1])]:
+        case, values = min(useful, key=lambda row: sum(uses[value] for value in row[1]))
+        sample.append(case)
+        uses.update(values)
+    return [*full_after(0, sample), *soak_after(0, (it for it, _ in rows if it not in sample))]
 
 
 def _marked_after(count: int, cases: Iterable[object], mark: pytest.MarkDecorator) -> list[object]:
@@ -91,7 +115,7 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
 def _opt_in_markers(item: pytest.Item) -> frozenset[str]:
     """Return the markers that ``-m`` must name to select ``item``; none if it is a quick test."""
     markers = OPT_IN_MARKERS.intersection(marker.name for marker in item.iter_markers())
-    return markers - {"deep"} if "full" in markers else markers
+    return markers.difference([tier for tier in SLOW_TIERS if tier in markers][:-1])
 
 
 def _cpu_seconds() -> float:

@@ -104,16 +104,20 @@ jobs:
       - run: ./setup
       - run: .venv/bin/nox -s full
 
-  properties:
+  soak:
     runs-on: ubuntu-latest
     timeout-minutes: 90
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [cases, examples, thresholds, properties]
     steps:
       - uses: actions/checkout@v5
       - uses: actions/setup-python@v6
         with:
           python-version: "3.11"
       - run: ./setup
-      - run: .venv/bin/nox -s soak -- properties
+      - run: .venv/bin/nox -s soak -- ${{ matrix.part }}
 
   schedules:
     runs-on: ubuntu-latest

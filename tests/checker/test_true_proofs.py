@@ -39,7 +39,11 @@ MODELS: dict[str, Model[Any]] = {
     "list-append": AppendList(),
     "growing set": SetModel(),
 }
-SEEDS = [range(12), pytest.param(range(12, 3_000), marks=pytest.mark.full)]
+SEEDS = [
+    range(12),
+    pytest.param(range(12, 500), marks=pytest.mark.full),
+    pytest.param(range(500, 3_000), marks=pytest.mark.soak),
+]
 
 
 def anomalies_of(verdict: Verdict) -> tuple[Anomaly, ...]:
@@ -87,7 +91,7 @@ def printed(history: History) -> str:
     return "\n".join(map(describe_op, history.ops))
 
 
-@pytest.mark.parametrize("seeds", SEEDS, ids=["few", "many"])
+@pytest.mark.parametrize("seeds", SEEDS, ids=["few", "many", "rest"])
 @pytest.mark.parametrize("lists", [True, False], ids=["lists", "registers"])
 def test_proofs_about_transactions_are_true(seeds: range, *, lists: bool) -> None:
     for seed in seeds:
@@ -97,7 +101,7 @@ def test_proofs_about_transactions_are_true(seeds: range, *, lists: bool) -> Non
         )
 
 
-@pytest.mark.parametrize("seeds", SEEDS, ids=["few", "many"])
+@pytest.mark.parametrize("seeds", SEEDS, ids=["few", "many", "rest"])
 @pytest.mark.parametrize("name", MODELS)
 def test_proofs_of_nonlinearizability_are_true(seeds: range, name: str) -> None:
     for seed in seeds:

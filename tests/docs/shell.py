@@ -42,6 +42,7 @@ LIMITS: Final = {
     # Beside other tests, there is no room for two clusters of five nodes.
     r"^nox -s (?!zoo )": "--time 8 --budget 30 --seed 1 --nodes 3",
     r"^hearsay shrink ": "--runs 8",
+    r"^hearsay simulate .*--schedule ": "--seeds 0",
 }
 """The options that a test appends to long commands: runs last 8 s, and there are few of them."""
 

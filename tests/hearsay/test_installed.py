@@ -127,9 +127,8 @@ def test_a_zip_archive_gives_the_same_files_as_a_checkout(site: Path, tmp_path: 
 @pytest.mark.full
 def test_commands_find_their_data_and_no_commit_of_somebody_elses(run: Run, tmp_path: Path) -> None:
     assert "/site/hearsay/" in run("-c", "import hearsay; print(hearsay.__file__)").stdout
-    hunted = run(
-        "-c", COMMAND, "simulate", "--seeds", "1", "--bug", "minority-commit", "--store", "s"
-    )
+    small = ("--seeds", "1", "--workload", "register", "--nodes", "3", "--time", "5")
+    hunted = run("-c", COMMAND, "simulate", *small, "--bug", "minority-commit", "--store", "s")
     assert hunted.returncode == 1, hunted
     live = run("-c", COMMAND, "run", "--time", "1", "--faults", "none", "--seed", "1")
     assert "report " in live.stdout, live

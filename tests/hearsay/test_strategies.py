@@ -41,7 +41,7 @@ def test_no_schedule_breaks_the_built_in_cluster(
     assert run
 
 
-@pytest.mark.full
+@pytest.mark.soak
 def test_a_planted_bug_is_found_and_shrunk_to_one_kill(tmp_path: Path) -> None:
     options = SIMULATED | {"workload": "register", "time": 4, "store": tmp_path}
     options["seed"] = 2  # With some seeds, nodes also crash without a planned fault.

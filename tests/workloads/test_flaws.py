@@ -25,7 +25,7 @@ from hearsay.workloads.base import Workload
 from hearsay.workloads.catalogue import WORKLOADS
 from tests.golden_files import GoldenFiles
 from tests.hearsay.driver.fake_store import HEALED_AT, Request
-from tests.tiers import full_after
+from tests.tiers import covering_sample, full_after
 from tests.workloads.flawed_stores import (
     CRASH_AT,
     FLAWS,
@@ -106,8 +106,7 @@ def catches(
         yield isinstance(combine(store.fake.verdicts().values()), Invalid)
 
 
-@pytest.mark.full
-@pytest.mark.parametrize(("workload", "flaw"), CAUGHT)
+@pytest.mark.parametrize(("workload", "flaw"), covering_sample(CAUGHT))
 def test_a_flaw_is_caught_with_nine_of_ten_seeds(workload: str, flaw: str) -> None:
     assert sum(catches(FLAWS[flaw], workload, 10)) >= 9
 
@@ -162,12 +161,18 @@ MAY_LAG: Final[list[tuple[str, dict[str, Any]]]] = [
 ]
 
 
+LAGS: Final = [
+    (workload, options, lag_ns, lagging)
+    for lag_ns in (300 * MS, 20 * MS, 2 * SECOND, 8 * SECOND)
+    for lagging in ((0, 1, 2), (1,))
+    for workload, options in MAY_LAG
+]
+
+
 @pytest.mark.deep
 @pytest.mark.parametrize(
-    ("lag_ns", "lagging"),
-    full_after(1, product((300 * MS, 20 * MS, 2 * SECOND, 8 * SECOND), ((0, 1, 2), (1,)))),
+    ("workload", "options", "lag_ns", "lagging"), [*LAGS[:5], *covering_sample(LAGS[5:])]
 )
-@pytest.mark.parametrize(("workload", "options"), full_after(5, MAY_LAG))
 def test_reads_may_lag_where_the_guarantee_allows_it(
     workload: str, options: dict[str, Any], lag_ns: int, lagging: tuple[int, ...]
 ) -> None:

@@ -124,14 +124,14 @@ def plan_of(
 KINDS: Final = (*SIMULATED_FAULTS.default_kinds(), *variants_of("calls"))
 PAIRS: Final = [
     pytest.param(
-        workload, kind, marks=[pytest.mark.full] if position % len(WORKLOADS) != number else []
+        workload, kind, marks=[pytest.mark.soak] if position % len(WORKLOADS) != number else []
     )
     for position, kind in enumerate(KINDS)
     for number, workload in enumerate(WORKLOADS)
 ]
 """All (workload, kind of fault) pairs.
 
-After a push only one workload runs for each kind; the other pairs need ``pytest -m full``.
+After a push only one workload runs for each kind; the other pairs need ``pytest -m soak``.
 """
 
 

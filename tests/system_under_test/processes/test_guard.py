@@ -17,7 +17,7 @@ from hearsay import Node
 from tests.commands import command
 from tests.processes import eventually
 from tests.skips import needs_root, require_supervisor
-from tests.tiers import full_after
+from tests.tiers import full_after, soak_after
 
 pytestmark = pytest.mark.live
 
@@ -69,7 +69,7 @@ def test_a_program_runs_as_the_user_of_its_node() -> None:
 
 
 @pytest.mark.deep
-@pytest.mark.parametrize("seed", full_after(3, range(60)))
+@pytest.mark.parametrize("seed", [*full_after(3, range(12)), *soak_after(0, range(12, 60))])
 def test_nothing_is_left_if_hearsay_ends_during_a_start(tmp_path: Path, seed: int) -> None:
     require_supervisor()
     (tmp_path / "system.py").write_text(SYSTEM)

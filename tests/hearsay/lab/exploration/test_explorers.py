@@ -16,13 +16,13 @@ from hearsay.lab.simulated.plan import read_plan
 from hearsay.lab.simulated.run import simulate
 from tests.hearsay.lab.simulated.determinism import lines
 from tests.hearsay.stored import store_run
-from tests.tiers import full_after
+from tests.tiers import full_after, soak_after
 
 GIVEN = {"workload": "register", "time_s": 5.0, "rate_hz": 50.0}
 
 
 @pytest.mark.deep
-@pytest.mark.parametrize("seed", full_after(1, range(20)))
+@pytest.mark.parametrize("seed", [*full_after(1, range(5)), *soak_after(0, range(5, 20))])
 def test_correct_nodes_pass_and_a_stored_run_can_be_run_again(seed: int, tmp_path: Path) -> None:
     last = simulate(sample_plan(seed, GIVEN))
     assert not isinstance(last.verdict(Budget()), Invalid)

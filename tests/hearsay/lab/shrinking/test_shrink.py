@@ -130,7 +130,7 @@ def fault(at_ms: int, lasts_ms: int, what: Kill | Isolate | Pause) -> TimedFault
     return TimedFault(at_ns=Nanos(at_ms * MS), duration_ns=Nanos(lasts_ms * MS), fault=what)
 
 
-@pytest.mark.full
+@pytest.mark.soak
 def test_hundreds_of_operations_and_eight_faults_shrink_to_a_handful_that_fails(
     tmp_path: Path,
 ) -> None:

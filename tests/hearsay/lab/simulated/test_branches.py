@@ -68,7 +68,7 @@ def test_a_future_can_branch_again_later_or_earlier() -> None:
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("futures", [5, pytest.param(50, marks=pytest.mark.deep)])
+@pytest.mark.parametrize("futures", [5, pytest.param(50, marks=pytest.mark.soak)])
 def test_correct_nodes_have_no_failing_future(futures: int) -> None:
     plan = sample_plan(2, {**SMALL, "time_s": 4.5})
     for seed in range(futures):

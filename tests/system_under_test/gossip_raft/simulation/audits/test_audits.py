@@ -45,7 +45,7 @@ from hearsay.system_under_test.gossip_raft.runtime.wire.network import GrpcNetwo
 from hearsay.system_under_test.gossip_raft.simulation.audits.catalogue import Audit
 from hearsay.system_under_test.gossip_raft.simulation.audits.gossip import GossipAudit
 from tests.golden_files import GoldenFiles
-from tests.tiers import full_after
+from tests.tiers import full_after, soak_after
 from tests.zoo.patch import Patch, applied
 
 ROOT: Final = Path(__file__).parents[5]
@@ -179,7 +179,9 @@ def test_a_follower_that_cannot_reach_its_leader_must_pull_from_one_that_can() -
 
 
 @pytest.mark.deep
-@pytest.mark.parametrize("seed", full_after(4, range(len(PAIRED))))
+@pytest.mark.parametrize(
+    "seed", [*full_after(4, range(16)), *soak_after(0, range(16, len(PAIRED)))]
+)
 def test_no_check_blames_a_correct_cluster(seed: int) -> None:
     verdicts = simulate((long_faults if seed % 30 == 7 else pairs)(seed, {})).verdicts(Budget())
     assert not isinstance(verdicts[AUDITS], Inconclusive), verdicts[AUDITS]
