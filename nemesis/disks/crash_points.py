@@ -8,7 +8,6 @@ import os
 import random
 import threading
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
-from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
@@ -156,6 +155,7 @@ class CrashPoints:
             self._evidence = Evidence(f"{calls}: {point.seen:,}", effect=False)
             return
         call, what = reached
+        problem = ""
         if point.moment in _AFTER:
             when = "after"
             expired = loop_deadline(RETURN_TIMEOUT_S)
@@ -163,11 +163,15 @@ class CrashPoints:
                 await pause(tree.POLL_INTERVAL_S)
         else:
             await pause(LINGER_S)
-            written = 0 if point.tear_rng is None else _write_prefix(call, point.tear_rng)
+            try:
+                written = 0 if point.tear_rng is None else _write_prefix(call, point.tear_rng)
+            except OSError as error:
+                written, problem = 0, f", which Hearsay could not tear: {error.strerror}"
             when = f"after {format_count(written, 'byte')} of a" if written else "before"
         await self._kill()
         self._point = None
-        self._evidence = Evidence(f"{self._directory.name} crashed {when} {what}", effect=True)
+        description = f"{self._directory.name} crashed {when} {what}{problem}"
+        self._evidence = Evidence(description, effect=not problem)
 
 
 def _tear_offsets(call: SystemCall) -> tuple[int, range]:
@@ -186,10 +190,8 @@ def _tear_offsets(call: SystemCall) -> tuple[int, range]:
 
 def _write_prefix(call: SystemCall, rng: random.Random) -> int:
     """Do the beginning of a write that is being held; return the number of bytes written."""
-    with suppress(OSError):  # The node has died meanwhile.
-        # Only now: writes that were under way may have moved it.
-        start, offsets = _tear_offsets(call)
-        if offsets:
-            with open(call.open(os.O_WRONLY), "wb") as file:  # noqa: PTH123  It is a descriptor.
-                return os.pwrite(file.fileno(), call.data()[: rng.choice(offsets) - start], start)
-    return 0
+    start, offsets = _tear_offsets(call)  # Only now: writes that were under way may have moved it.
+    if not offsets:
+        return 0
+    with open(call.open(os.O_WRONLY), "wb") as file:  # noqa: PTH123  It is a descriptor.
+        return os.pwrite(file.fileno(), call.data()[: rng.choice(offsets) - start], start)

@@ -7,6 +7,7 @@ import random
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
@@ -108,3 +109,17 @@ async def test_a_torn_write_leaves_only_what_a_crash_can(
         did = await tearing
     assert (outcome, did.effect) == (("", True) if states else ("ok", False))
     assert (tmp_path / "n0/d/1.wal").read_bytes() in (states or [b"n" * 20 + b"o" * 1004])
+
+
+async def test_a_write_that_cannot_be_torn_does_not_count_as_torn(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    refuse = Mock(side_effect=PermissionError(13, "Permission denied"))
+    monkeypatch.setattr("hearsay.nemesis.supervisor.system_call.SystemCall.open", refuse)
+    with crashable(tmp_path) as (program, points):
+        program.do("file = os.open('d/1.wal', os.O_RDWR | os.O_CREAT)")
+        await points.arm(CrashMoment.BEFORE_WRITE, 1, "", random.Random(1))
+        await asyncio.to_thread(program.do, "os.write(file, b'record')")
+        did = await points.report()
+    assert did.effect is False
+    assert "could not tear: Permission denied" in did.description
