@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import fcntl
 import os
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -85,3 +86,14 @@ def read_json(path: Path, value_type: type[Value], version_max: int | None = Non
             " update hearsay to read it"
         )
     return value
+
+
+@contextmanager
+def lock_folder(folder: Path) -> Iterator[int]:
+    """Yield a descriptor of ``folder``; raise ``OSError`` if it is locked already, or a link."""
+    fd = os.open(folder, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW)
+    try:
+        fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        yield fd
+    finally:
+        os.close(fd)

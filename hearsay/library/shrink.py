@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import fcntl
 import math
-import os
 import shutil
 import tempfile
 from collections.abc import Callable, Iterator
@@ -19,7 +17,7 @@ from msgspec import structs
 from hearsay.base import mounts
 from hearsay.base.errors import EnvironmentFailure, HearsayError
 from hearsay.base.exit_codes import ExitCode
-from hearsay.base.files import wrap_os_errors, write_atomically
+from hearsay.base.files import lock_folder, wrap_os_errors, write_atomically
 from hearsay.base.operating_system import cpu_count
 from hearsay.base.wall_clock import monotonic_seconds
 from hearsay.histories.errors import HistoryError
@@ -400,24 +398,14 @@ def scratch_dir(store: RunStore) -> Iterator[Path]:
     """
     # A folder is locked before anything is put into it.
     for leftover in {path.parent for path in store.root.glob(f"{_SCRATCH_PREFIX}*/*")}:
-        with suppress(OSError), _lock(leftover):
+        with suppress(OSError), lock_folder(leftover):
             mounts.remove_tree(leftover)
     with wrap_os_errors(store.root):
         store.make_folder(store.root)
         scratch = Path(tempfile.mkdtemp(prefix=_SCRATCH_PREFIX, dir=store.root)).resolve()
         shutil.copymode(store.root, scratch)  # Some databases run as another user.
     try:
-        with _lock(scratch):
+        with lock_folder(scratch):
             yield scratch
     finally:
         mounts.remove_tree(scratch)
-
-
-@contextmanager
-def _lock(folder: Path) -> Iterator[None]:
-    fd = os.open(folder, os.O_RDONLY)
-    try:
-        fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        yield
-    finally:
-        os.close(fd)
