@@ -25,7 +25,7 @@ cp ../forgetful/s*.py 'my store'
 echo 'def test_own(): pass' > 'my store/tests/test_own.py'
 echo 'project.dependencies = ["psycopg[binary]", "pytest"]' > pyproject.toml
 "$0" init --ci 'my store/system.py'
-printf 'time = 6\\nrate = 50\\nfault_pool = ["kill", "pause"]\\n' >> 'my store/nightly.toml'
+printf 'time = 6\\nrate = 50\\nfaults = "kill"\\nat_events = false\\n' >> 'my store/nightly.toml'
 """
 
 
@@ -111,7 +111,7 @@ def walk_through(project: Project) -> None:
     assert "1 passed" in shell("pytest -q")
     assert "1 passed" in shell("pytest -q -p no:hearsay")
 
-    # The suggested entry holds with other seeds, and with a workload that it has never met.
+    # The suggested entry holds with other seeds, and with a workload and a fault that are new.
     entry = re.findall(r"```toml\n(.*?)```", red.summary, re.DOTALL)[0]
     accepted = entry.replace('reason = ""', 'reason = "Bug 12."')
     shell(f"echo {shlex.quote(accepted)} >> known-failures.toml")
@@ -119,7 +119,7 @@ def walk_through(project: Project) -> None:
     assert "Known failures only" in known.summary
     assert "Earlier failure came back" in known.summary
     assert "set-full" not in red.summary
-    shell("hearsay campaign nightly.toml --budget 1s --workload set-full")
+    shell("hearsay campaign nightly.toml --budget 1s --workload set-full --faults kill:terminate")
 
     # The committed test fails with the proof; two runs will do, since this bug always shows.
     test = re.findall("Test to commit: `(.*)`", red.summary)[0]
