@@ -26,7 +26,8 @@ def test_the_seed_decides_the_examples(tmp_path: Path, monkeypatch: pytest.Monke
         (search,) = re.findall(r"@(settings\(.*\))", (ROOT / recipe).read_text(encoding="utf-8"))
         searches.append(search)
     tests = "".join(TEST.format(settings=it, index=index) for index, it in enumerate(searches))
-    (file := tmp_path / "test_it.py").write_text(f"from hypothesis import *\n{tests}")
+    imports = "from hypothesis import Phase, given, settings, strategies"
+    (file := tmp_path / "test_it.py").write_text(imports + tests)
     monkeypatch.setenv("CI", "true")
     monkeypatch.setenv("HYPOTHESIS_PROFILE", "ci")  # A user's recipe inherits from this profile.
 

@@ -70,6 +70,6 @@ def renew_shrunk_run(path: Path, caught: Iterable[Plan], seconds: float) -> Rene
 
 def rewrite_golden_files(jobs: int) -> bool:
     """Rewrite the transcripts and the other golden files; return whether their tests passed."""
-    selection = ("-m", "golden and (deep or not deep or full)")
+    selection = ("-m", "golden and (deep or not deep or full or soak)")
     command = (sys.executable, "-m", "pytest", "-q", "--rewrite", "-n", str(jobs), *selection)
     return subprocess.run(command, cwd=ROOT, check=False).returncode == 0

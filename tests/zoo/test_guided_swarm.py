@@ -15,7 +15,7 @@ from hearsay.nemesis.fault import kind_of
 from hearsay.nemesis.faults.clock import ClockRate
 from hearsay.nemesis.schedule import Schedule, TimedFault, encode, heal_at
 from hearsay.nemesis.target import Leader
-from tests.tiers import full_after
+from tests.tiers import soak_after
 from tests.zoo.bug_hunt import CORRECT, HuntBudget, hunt
 from tests.zoo.catalogue import CATALOGUE
 from tests.zoo.guided_swarm import (
@@ -95,15 +95,15 @@ def test_requests_are_few_and_faults_overlap_where_that_is_needed() -> None:
 @pytest.mark.full
 @pytest.mark.parametrize(
     ("bug", "checker"),
-    full_after(
-        1,
+    soak_after(
+        5,
         [
             ("old-news-postpones", "availability: no leader"),
             ("same-timeout", "availability: election time-outs are not random"),
             ("wraps-empty-anew", "raft: log matching"),
-            ("unbounded-queue", "backlog: unbounded backlog"),
             ("believes-failed-sync", "audits: disk errors are heeded"),
             ("forwards-as-new", "linearizable: nonlinearizable"),
+            ("unbounded-queue", "backlog: unbounded backlog"),
         ],
     ),
 )

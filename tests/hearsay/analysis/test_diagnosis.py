@@ -316,7 +316,7 @@ def test_writes_on_both_sides_of_a_partition_are_counted(
     assert message.endswith("n0 accepted 1 write, and n1 accepted 1") == is_split
 
 
-@pytest.mark.full
+@pytest.mark.soak
 @pytest.mark.usefixtures("zoo")
 def test_each_bug_of_the_zoo_keeps_its_headline_and_diagnosis(
     tmp_path: Path, golden: GoldenFiles

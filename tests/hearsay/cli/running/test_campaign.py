@@ -33,8 +33,6 @@ world = "simulated"
 workloads = ["register"]
 bugs = ["none", "forgets-vote"]
 faults = ["kill"]
-nodes = 3
-rate = 30
 time = [10]
 seeds = "0..2"
 """
@@ -245,7 +243,7 @@ def test_options_add_to_a_file_and_a_failure_is_reported_once(tmp_path: Path) ->
     text = '[budget]\ngroups = 0\n[[matrix]]\nworld = "simulated"\nseeds = {fresh = 2}\n'
     arguments = (
         *("campaign", written(tmp_path, text), "--store", tmp_path / "runs", "--seed", "0"),
-        *("--workload", "register", "--faults", "partition", "--time", "10", "--nodes", "3"),
+        *("--workload", "register", "--faults", "partition", "--time", "10"),
     )
     failed = hearsay(*arguments, "--bug", "stale-read")
     assert failed.returncode == 1, failed

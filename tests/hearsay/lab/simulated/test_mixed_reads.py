@@ -26,16 +26,18 @@ class SharesLease(Rules):
 
 @pytest.mark.full
 @pytest.mark.parametrize(
-    ("reads", "rules", "is_stale"),
+    ("reads", "rules", "is_stale", "seeds"),
     [
-        ("lease", Rules, True),
-        ("mixed", Rules, False),
-        ("mixed", SharesLease, True),
-        ("linearizable", SharesLease, False),
+        ("lease", Rules, True, 20),
+        ("mixed", Rules, False, 2),
+        ("mixed", SharesLease, True, 20),
+        ("linearizable", SharesLease, False, 2),
+        pytest.param("mixed", Rules, False, 20, marks=pytest.mark.soak),
+        pytest.param("linearizable", SharesLease, False, 20, marks=pytest.mark.soak),
     ],
 )
 def test_only_checked_reads_that_use_the_lease_are_stale(
-    reads: str, rules: type[Rules], is_stale: bool
+    reads: str, rules: type[Rules], is_stale: bool, seeds: int
 ) -> None:
     mutant = PlantedBug(name="test", summary="", rules=rules)
     given: GivenOptions = {
@@ -44,7 +46,9 @@ def test_only_checked_reads_that_use_the_lease_are_stale(
         "faults": ("clock-cut",),
         "reads": reads,
     }
-    verdicts = (simulate(sample_plan(seed, given), mutant).verdict(Budget()) for seed in range(20))
+    verdicts = (
+        simulate(sample_plan(seed, given), mutant).verdict(Budget()) for seed in range(seeds)
+    )
     assert any(isinstance(verdict, Invalid) for verdict in verdicts) == is_stale
 
 

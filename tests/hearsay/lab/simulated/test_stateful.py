@@ -66,7 +66,7 @@ class MinorityCommits(FaultFreeCluster):
     ("phases", "steps_max"),
     [
         pytest.param([Phase.generate], STEPS_MAX, id="found"),
-        pytest.param([Phase.generate, Phase.shrink], 4, id="shrunk"),
+        pytest.param([Phase.generate, Phase.shrink], 4, id="shrunk", marks=pytest.mark.soak),
     ],
 )
 def test_a_bug_is_found_and_its_example_shrinks_to_a_few_steps(
