@@ -86,6 +86,17 @@ def _set_up() -> None:
         fcntl.ioctl(sock, _SIOCSIFFLAGS, struct.pack("16sH22x", b"lo", _IFF_UP))
 
 
+def _prioritize_ksoftirqd() -> None:
+    """Keep the kernel's thread for deferred work out of the queue in which programs wait.
+
+    Freeing memory wakes it, so even an unrelated file in a folder changes how often it runs.  That
+    takes no time, but each turn in the queue could change the order of the others.
+    """
+    for name in Path("/proc").glob("[0-9]*/comm"):
+        if name.read_text().startswith("ksoftirqd/"):
+            os.sched_setscheduler(int(name.parent.name), os.SCHED_FIFO, os.sched_param(1))
+
+
 def _start_worker(job: dict[str, Any]) -> int:
     """Start the job's command as the user who runs Hearsay."""
     user, group = job["user"], job["group"]
@@ -206,6 +217,7 @@ def _next_data(file: IO[bytes], offset: int) -> int | None:
 
 def main() -> None:
     _set_up()
+    _prioritize_ksoftirqd()
     job = json.loads((SHARED_DIR / JOB_FILE).read_bytes())
     signal.pthread_sigmask(signal.SIG_BLOCK, _WAKE_SIGNALS)
     # With this priority nothing else runs while we do, so the files are those of one instant.
