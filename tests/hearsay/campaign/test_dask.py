@@ -32,9 +32,9 @@ keep = "all"
 
 [[matrix]]
 world = "live"
-time = [3]
-failover_time = 12  # On a busy machine, an election may outlast the run.
-faults = ["partition"]
+time = [5]
+rate = 20  # A campaign is inconclusive if a busy machine makes far fewer calls than planned.
+schedule = "faults.toml"
 seeds = "1"
 
 [[matrix]]
@@ -119,6 +119,9 @@ def test_a_worker_killed_in_the_middle_loses_nothing_and_nothing_counts_twice(
 
 @pytest.mark.full
 def test_live_runs_are_made_by_dask_workers(tmp_path: Path, cluster: Cluster) -> None:
+    # If the leader were cut off, an election could leave so short a run with too few answers.
+    fault = '[[fault]]\nat = 1.5\nlasts = 1\nkind = "partition:isolate"\ntarget = "follower"'
+    (tmp_path / "faults.toml").write_text(fault)
     file = written(tmp_path, LIVE)
     arguments = (file, "--scheduler", cluster.address, "--store", tmp_path / "runs")
     done = hearsay("campaign", *arguments, cwd=ROOT)
