@@ -136,7 +136,7 @@ class FaultyDisk:
                     if isinstance(each.condition, FailingSync) and self._on_failed_sync:
                         self._on_failed_sync(call)
                     _record_hit(each, f"{call.name} of {name} ({errno.errorcode[error]})")
-                    written = _write_part(each, call, name) if error == errno.ENOSPC else 0
+                    written = self._write_part(each, call, name) if error == errno.ENOSPC else 0
                     return SyscallResult(value=written) if written else SyscallResult(error)
             latency_ns = 0
             for each in matching:
@@ -153,6 +153,14 @@ class FaultyDisk:
             filter(None, (relative_name(self._directory, path) for path in call.paths)), None
         )
         return None if name is None or call.is_on_special_file else name
+
+    def _write_part(self, active: _ActiveCondition, call: SystemCall, name: str) -> int:
+        """Write half of the first write to a file that does not fit; return the number of bytes."""
+        if call.name not in WRITES or call.is_aio or name in active.filled:
+            return 0
+        active.filled.add(name)
+        # Only the model of a power loss listens for failed syncs.
+        return write_half(call, may_lose_power=self._on_failed_sync is not None)
 
 
 def _record_hit(active: _ActiveCondition, call: str) -> None:
@@ -181,14 +189,6 @@ def _injected_errno(active: _ActiveCondition, call: SystemCall) -> int:
             return 0
         case _:
             assert_never(active.condition)
-
-
-def _write_part(active: _ActiveCondition, call: SystemCall, name: str) -> int:
-    """Write half of the first write to a file that does not fit; return the number of bytes."""
-    if call.name not in WRITES or call.is_aio or name in active.filled:
-        return 0
-    active.filled.add(name)
-    return write_half(call)
 
 
 def _freed_bytes(call: SystemCall) -> int:

@@ -19,7 +19,7 @@ _UNWRITABLE: Final = (errno.EBADF, errno.ENOENT, errno.EIO, errno.EINVAL)
 """The call has a bad descriptor or address, or uses O_DIRECT, which takes only whole blocks."""
 
 
-def write_half(call: SystemCall) -> int:
+def write_half(call: SystemCall, *, may_lose_power: bool) -> int:
     """Write half of the data of ``call``; return the number of bytes, or 0 if it must fail whole.
 
     A real disk takes what fits into the file's last block, and fails only the next write. The half
@@ -34,7 +34,7 @@ def write_half(call: SystemCall) -> int:
             return 0
         span = call.write_span(status.st_size)
         # A power loss would drop our part, although the caller was told that it is durable.
-        if span.whence == "unknown" or span.is_durable:
+        if span.whence == "unknown" or (span.is_durable and may_lose_power):
             return 0
         end = span.start + span.length // 2
         end -= end % SECTOR_BYTES if span.start + span.length <= status.st_size else 0
@@ -65,7 +65,7 @@ def _reopen(call: SystemCall, span: WriteSpan, stack: ExitStack) -> int:
     assert call.dup2 is not None
     _, position, _, octal_flags, *rest = call.read_proc(f"fdinfo/{call.descriptor}").split()
     flags = int(octal_flags, 8)
-    file = call.open(flags & (os.O_ACCMODE | os.O_APPEND | os.O_DIRECT))
+    file = call.open(flags & (os.O_ACCMODE | os.O_APPEND | os.O_DIRECT | os.O_SYNC))
     stack.callback(os.close, file)
     os.set_blocking(file, not flags & os.O_NONBLOCK)
     os.lseek(file, int(position), os.SEEK_SET)

@@ -24,7 +24,10 @@ from hearsay.system_under_test.processes.users import read_as_owner
 SIDE_EFFECT_WINDOW_NS: Final = 10 * SECOND
 """For how long a side effect may explain the trouble of a node."""
 
-ACCESS_REMEDY: Final = "run as root (in Docker, with --cap-add SYS_PTRACE), or use other faults"
+ACCESS_REMEDY: Final = (
+    "run as root (in Docker, with --cap-add SYS_PTRACE), or leave out this kind of fault"
+    " (see 'hearsay docs install')"
+)
 """What helps if the machine keeps us from the memory or the descriptors of a node."""
 
 SYNCS: Final = ("fsync", "fdatasync", "msync", "sync", "syncfs")

@@ -112,6 +112,7 @@ def test_only_a_quota_gives_back_the_room_of_a_deleted_file(tmp_path: Path, recl
         ("os.write(appended, b'abcdefgh')", b"sixsixabcd", 0),
         ("os.writev(file, [b'abc', b'defgh'])", b"abcdix", 4),
         ("os.pwrite(file, b'abcdefgh', 5)", b"sixsiabcd", 0),
+        ("os.pwritev(file, [b'abcdefgh'], 5, os.RWF_DSYNC)", b"sixsiabcd", 0),
     ],
 )
 def test_a_full_disk_takes_a_part_of_a_write_before_it_fails(
