@@ -29,6 +29,9 @@ RUNS_MAX: Final = 30
 """The test asks for at most this many valid runs."""
 _MISS_PROBABILITY: Final = 0.01
 """The accepted chance that the test passes although the bug is there."""
+_EXTRA_S: Final = 5
+_EXTRA_CALLS: Final = 200
+"""An inconclusive run is repeated with this much more time, and at least this many more calls."""
 
 
 def options_of(original: RunOptions, candidate: Candidate) -> RunOptions:
@@ -127,6 +130,7 @@ def pytest_file(
             f"\n        machine = dict({_literal(settings)}, seed=seed)"
         )
         machine = ", machine=machine"
+    longer_s = math.ceil(options.time_s + max(_EXTRA_S, _EXTRA_CALLS / options.rate_hz))
     fallback = f", Path({_literal(str(folder))})" if is_local else ""
     return f'''"""Written by Hearsay: this test fails for as long as the bug exists.
 
@@ -160,6 +164,9 @@ def test_no_{name}_anomaly(hearsay_live, tmp_path, monkeypatch):
     inconclusive, valid = None, 0
     {loop}
         run = hearsay_live.judge(schedule=schedule{machine})
+        if not run and not run.anomalies:
+            # A few calls can prove a violation, but a valid run needs more of them.
+            run = hearsay_live.judge(schedule=schedule{machine}, time={longer_s})
         if run.anomalies:
             how = "as before" if SIGNATURE in run.signatures else "in another way than before"
             pytest.fail(f"{{run}}\\nIt fails {{how}} ({{SIGNATURE}}).", pytrace=False)

@@ -42,7 +42,7 @@ def test_a_failure_that_needs_no_fault_loses_them_all(
         shutil.copy(ROOT / "examples" / name, tmp_path)
     (tmp_path / "mine.py").write_text(SYSTEM)
     (tmp_path / "pause.toml").write_text('[[fault]]\nat = 0\nkind = "pause"\ntarget = "all"\n')
-    options = ("--schedule", "pause.toml", "--time", "1", "--seed", "1")
+    options = ("--schedule", "pause.toml", "--time", "1", "--rate", "25", "--seed", "1")
     failed = hearsay("run", "--system", "mine.py", *options, cwd=tmp_path)
     (named,) = re.findall("^shrink  hearsay (.*)", failed.stdout, re.MULTILINE)
 
@@ -56,10 +56,11 @@ def test_a_failure_that_needs_no_fault_loses_them_all(
     (tmp_path / result.regression_test.name).write_text(test)
     assert "1 failed" in pytest_in(tmp_path)
     (tmp_path / "mine.py").write_text(SYSTEM.replace("return Liar", "return Client"))
+    # The shrunk run has too few calls to be valid, so the test must lengthen it.
     assert "1 passed" in pytest_in(tmp_path)
 
     # One valid run does not make up for three inconclusive ones.
-    runs = [MagicMock(anomalies=(), __bool__=lambda _, n=n: n == 0) for n in range(4)]
+    runs = [MagicMock(anomalies=(), __bool__=lambda _, n=n: n == 0) for n in range(7)]
     (tmp_path / "twice.py").write_text(test.replace("RUNS = 1", "RUNS = 2"))
     *_, saved_test = runpy.run_path(str(tmp_path / "twice.py")).values()
     with pytest.raises(pytest.fail.Exception, match="too few runs were valid"):
