@@ -74,8 +74,8 @@ class Recurrence(Enum):
 
     CAME_BACK = "came back"
     DID_NOT_COME_BACK = "did not come back"
-    UNDECIDED = "may remain, since no repetition of it reached a verdict in time"
-    OUT_OF_SCOPE = "was not tried, since this campaign has other options"
+    UNDECIDED = "may remain, since no repetition of it has passed"
+    OUT_OF_SCOPE = "was not tried, since it was found with other options"
 
 
 class RetriedFailure(Struct, frozen=True):

@@ -8,12 +8,14 @@ by chance some of the cycles that follow from it.  The *general signature* of al
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Final
 
 from hearsay.checker.signature import by_signature
 from hearsay.checker.verdict import Anomaly, Invalid, Verdict
+from hearsay.histories.call import Dequeue, Increment, Ok, Read
 from hearsay.histories.history import History
+from hearsay.histories.op import Op, precedes
 
 LOST_WRITE: Final = "any: lost-write"
 STALE_READ: Final = "any: stale-read"
@@ -31,9 +33,9 @@ _CONSEQUENCES: Final = (
     _MISSES
     | {*_MISSING_CYCLES, "lost-update", "incompatible-order"}
     | {"diverging-logs", "inconsistent-offsets", "missed-event", "misordered-events"}
-    | {"impossible-read", "impossible-txn", "impossible-increment"}
 )
 """A lost write leads to these, because later calls build on the state before it."""
+_DUPLICATES: Final = ("duplicate-element", "duplicated-element")
 
 
 def general_signatures(verdicts: Mapping[str, Verdict], history: History) -> dict[str, str]:
@@ -44,12 +46,17 @@ def general_signatures(verdicts: Mapping[str, Verdict], history: History) -> dic
     general = {}
     for signature, anomalies in found.items():
         text = str(signature)
-        follows_loss = (
-            signature.checker in losing
-            and _name(text) in _CONSEQUENCES
-            and all(_spans_a_fault(it, history) for it in anomalies)
-        )
-        general[text] = LOST_WRITE if follows_loss else generalize(text)
+        if is_vague(text) and (of_counter := _old_sums(anomalies, history)):
+            name = of_counter
+        elif signature.checker in losing and all(
+            _may_follow_loss(text, it, history) for it in anomalies
+        ):
+            name = LOST_WRITE
+        else:
+            name = generalize(text)
+        # A write that vanishes before any fault shows another bug, such as a wrong comparison.
+        is_after_fault = all(_has_fault(history, 0, _ops(it, history)) for it in anomalies)
+        general[text] = name if is_after_fault or name != LOST_WRITE else text
     return general
 
 
@@ -69,12 +76,52 @@ def _name(signature: str) -> str:
     return signature.partition(": ")[2].removeprefix("nonlinearizable: ")
 
 
-def _spans_a_fault(anomaly: Anomaly, history: History) -> bool:
-    """Return whether a fault came between the operations of a proof, or before its only one.
+def _ops(anomaly: Anomaly, history: History) -> list[Op]:
+    return [history.op(index) for index in anomaly.evidence if index < len(history.ops)]
 
-    A weak isolation level shows the same cycles as a loss, but also while no fault is near.
-    """
-    ops = [history.op(index) for index in anomaly.evidence if index < len(history.ops)]
-    first_ns = min(op.invoked for op in ops) if len(ops) > 1 and not anomaly.given else 0
+
+def _has_fault(history: History, since_ns: int, ops: Sequence[Op]) -> bool:
+    """Return whether a fault was active between ``since_ns`` and the end of ``ops``."""
     last_ns = max((op.completed for op in ops), default=0)
-    return any(first_ns <= fault.ended and fault.began <= last_ns for fault in history.faults)
+    return any(since_ns <= fault.ended and fault.began <= last_ns for fault in history.faults)
+
+
+def _may_follow_loss(signature: str, anomaly: Anomaly, history: History) -> bool:
+    ops, name = _ops(anomaly, history), _name(signature)
+    is_lost_dequeue = name in _DUPLICATES and any(type(op.call) is Dequeue for op in ops)
+    # A weak isolation level shows the same cycles as a loss, but also while no fault is near.
+    since_ns = min(op.invoked for op in ops) if len(ops) > 1 and not anomaly.given else 0
+    is_consequence = name in _CONSEQUENCES or is_vague(signature) or is_lost_dequeue
+    return is_consequence and _has_fault(history, since_ns, ops)
+
+
+def _old_sums(anomalies: Sequence[Anomaly], history: History) -> str | None:
+    """Return the general signature if each anomaly shows a sum that its counter had earlier.
+
+    The increments in between are lost if the next one builds on that old sum, too.
+    """
+    sums = {op.index: total for op in history.ops if (total := _sum_before(op)) is not None}
+    is_lost = []
+    for anomaly in anomalies:
+        if anomaly.culprit not in sums:
+            return None
+        culprit, old = history.op(anomaly.culprit), sums[anomaly.culprit]
+        ops = [op for op in map(history.op, sums) if op.call.key == culprit.call.key]
+        if old != 0 and not any(sums[op.index] == old for op in ops if precedes(op, culprit)):
+            return None
+        later = [op for op in ops if type(op.call) is Increment and op.index >= culprit.index]
+        is_lost += [sums[op.index] == old for op in later[:1]]
+    if any(is_lost):
+        return LOST_WRITE
+    return STALE_READ if is_lost else None
+
+
+def _sum_before(op: Op) -> int | None:
+    """Return the sum that an operation found in its counter, if its answer shows that."""
+    match op.call, op.outcome:
+        case Read(), Ok(values=(int() | None as total,)):
+            return total or 0
+        case Increment(by=by), Ok(values=(int(total),)):
+            return total - by
+        case _:
+            return None

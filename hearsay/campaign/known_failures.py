@@ -218,7 +218,8 @@ def suggest_entry(
 def _kind_of(signature: str) -> list[str]:
     """Return what similar signatures share; a stale read is at times taken for a lost write."""
     general = generalize(signature)
-    return [] if general in (LOST_WRITE, STALE_READ) else general.split(": ")[:2]
+    may_be_miss = general in (LOST_WRITE, STALE_READ) or is_vague(general)
+    return [] if may_be_miss else general.split(": ")[:2]
 
 
 def _fault_aliases(fault: str, requested: Collection[str]) -> Iterator[str]:

@@ -496,7 +496,8 @@ def _retried_failures(
             yield RetriedFailure(failure, Recurrence.OUT_OF_SCOPE)
         elif results.has_come_back(failure.signature, retries[0], tasks):
             yield RetriedFailure(failure, Recurrence.CAME_BACK)
-        elif any(result.is_conclusive for result in made):
+        # Another failure, such as a crash, may have kept this one from showing.
+        elif any(result.verdict in ("valid", KNOWN) for result in made):
             yield RetriedFailure(failure, Recurrence.DID_NOT_COME_BACK)
         else:
             yield RetriedFailure(failure, Recurrence.UNDECIDED)

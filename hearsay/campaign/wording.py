@@ -14,6 +14,7 @@ from hearsay.campaign.summary import EndReason, FailureGroup, KnownSummary, Summ
 from hearsay.checker.impact import Impact, no_failover_warning
 from hearsay.checker.raft.violations import Invariant
 from hearsay.histories.formatting import describe_elapsed, format_count, join_names
+from hearsay.report.wording import printable
 from hearsay.runs.run_warnings import WarningKind
 
 _ROUTINE_WARNINGS: Final = (
@@ -206,8 +207,8 @@ def shrink_command(group: FailureGroup) -> str:
 def earlier_lines(summary: Summary) -> list[str]:
     """Say for each failure of an earlier campaign whether it came back."""
     return [
-        f"Earlier failure {it.recurrence.value}: {it.failure.signature}"
-        f" (from {it.failure.campaign})"
+        f"Earlier failure {it.recurrence.value}: {printable(it.failure.signature)}"
+        f" (from {printable(it.failure.campaign)})"
         for it in summary.earlier
     ]
 

@@ -212,8 +212,8 @@ def execute_campaign(
 def _export(options: CampaignOptions, junit_xml: bytes, text: str) -> None:
     """Write the files that ``--junit`` and ``--markdown`` name."""
     for path, mode, data in (
-        (options.junit, "wb", junit_xml),
         (options.markdown, "ab", text.encode()),
+        (options.junit, "wb", junit_xml),  # Last, so that it is never green after an error here.
     ):
         if path is not None:
             with wrap_os_errors(path):

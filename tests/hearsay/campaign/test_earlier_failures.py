@@ -52,7 +52,8 @@ class Night:
         self, folder: Path, matrix: str, *earlier: EarlierFailure, **typed: Any
     ) -> list[Recurrence]:
         file = folder / "night.toml"
-        file.write_text(f'canary = "none"\n[budget]\nseconds = 900\n[[matrix]]\n{matrix}')
+        limits = "groups = 0\nreruns = 0\n"
+        file.write_text(f'canary = "none"\n[budget]\nseconds = 900\n{limits}[[matrix]]\n{matrix}')
         seed = 100 if earlier else 1
         directory, record = open_campaign(
             folder, file, *read_spec(file, typed), seed=seed, earlier=earlier
@@ -77,6 +78,7 @@ def last_run(folder: Path, matrix: str, **typed: Any) -> tuple[Task, EarlierFail
     [
         ("known", 1, Recurrence.CAME_BACK),
         ("valid", TRIES, Recurrence.DID_NOT_COME_BACK),
+        ("invalid", TRIES, Recurrence.UNDECIDED),
         ("no-effect", TRIES, Recurrence.UNDECIDED),
     ],
 )

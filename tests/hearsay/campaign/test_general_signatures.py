@@ -23,7 +23,7 @@ def general(flaw: str, workload: str) -> set[str]:
 @pytest.mark.deep
 @pytest.mark.parametrize(
     "workload",
-    full_after(2, ["register", "append", "set-full", "mini", "counter", "multi-register", "kafka"]),
+    full_after(2, ["register", "append", "set-full", "mini", "counter", "queue", "kafka"]),
 )
 def test_a_loss_is_a_lost_write_in_any_workload(workload: str) -> None:
     assert general("last second", workload) == {LOST_WRITE}
@@ -32,10 +32,24 @@ def test_a_loss_is_a_lost_write_in_any_workload(workload: str) -> None:
 @pytest.mark.deep
 @pytest.mark.parametrize(
     ("flaw", "workload"),
-    full_after(1, [("garbage", "register"), ("twice", "append"), ("refused", "set-full")]),
+    full_after(
+        1,
+        [
+            ("garbage", "register"),
+            ("twice", "counter"),
+            ("twice", "append"),
+            ("refused", "set-full"),
+        ],
+    ),
 )
 def test_another_kind_of_bug_keeps_its_signature(flaw: str, workload: str) -> None:
     assert general(flaw, workload) - {LOST_WRITE, STALE_READ}
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("workload", ["register", "counter"])
+def test_a_stale_replica_is_no_loss(workload: str) -> None:
+    assert general("stale replica", workload) == {STALE_READ}
 
 
 @pytest.mark.parametrize(
@@ -44,6 +58,7 @@ def test_another_kind_of_bug_keeps_its_signature(flaw: str, workload: str) -> No
         (("lasting-loss", "G2-item"), 15, LOST_WRITE),
         (("lasting-loss", "G2-item"), 5, "a: G2-item"),
         (("lasting-loss", "G2-item"), 25, "a: G2-item"),
+        (("lost-write",), 25, "a: lost-write"),
         (("G2-item",), 15, "a: G2-item"),
         (("lasting-loss", "G1a"), 15, "a: G1a"),
         (("lost-element", "stale-read"), 15, STALE_READ),
