@@ -368,15 +368,14 @@ class Coordinator:
         if task.retries is not None:  # With other times, it would have other faults.
             return {}
         budget = self.spec.budget
+        has_time = TIME in task.fixed if task.is_random else "time_s" in task.given_options
         return durations_for(
             task,
             self._failover_attempts[task.configuration],
             seconds_left=min(
                 (budget.seconds or math.inf) - self.elapsed_s, budget.task_seconds / 2
             ),
-            may_lengthen=TIME not in task.fixed
-            if task.is_random
-            else "time_s" not in task.given_options,
+            may_lengthen=not has_time,
         )
 
     def _first_shrink(self) -> Job:

@@ -6,6 +6,7 @@ checkout, and learns of a job only through its summary and its artifact.
 
 from __future__ import annotations
 
+import os
 import re
 import shlex
 import shutil
@@ -16,11 +17,12 @@ from xml.etree import ElementTree as ET
 
 import yaml
 
-from tests.portable.user import PATH, UnprivilegedUser, run
+from tests.portable.user import UnprivilegedUser, run
 
 COMMIT: Final = "git add -A .. && git -c user.name=me -c user.email=me@example.org commit -qm work"
 NEW_PROJECT: Final = """
 git init -q project && mkdir -p 'project/my store/tests' && cd project
+echo __pycache__ > .gitignore
 cp ../forgetful/s*.py 'my store'
 echo 'def test_own(): pass' > 'my store/tests/test_own.py'
 echo 'project.dependencies = ["psycopg[binary]", "pytest"]' > pyproject.toml
@@ -49,7 +51,7 @@ class Project:
     def __init__(self, user: UnprivilegedUser, hearsay: Path, wheels: Path) -> None:
         self._user, self._jobs = user, 0
         self._variables = {
-            "PATH": f"{user.folder / 'runner/bin'}:{PATH}",
+            "PATH": f"{user.folder / 'runner/bin'}:{os.defpath}",
             "XDG_CACHE_HOME": str(user.folder / "home"),
             "PIP_NO_INDEX": "1",
             "PIP_FIND_LINKS": str(wheels),

@@ -9,7 +9,6 @@ import subprocess
 from pathlib import Path
 from typing import Any, Final
 
-PATH: Final = os.defpath
 STEP_MAX_S: Final = 600
 
 
@@ -27,7 +26,7 @@ class UnprivilegedUser:
 
     def run(self, *command: str | Path, code: int = 0, cwd: str = "", **variables: str) -> str:
         """Return a program's output; raise ``CalledProcessError`` unless it ends with ``code``."""
-        environment = {"PATH": PATH, "HOME": "/nonexistent", "TMPDIR": str(self.folder)}
+        environment = {"PATH": os.defpath, "HOME": "/nonexistent", "TMPDIR": str(self.folder)}
         environment["PIP_CONFIG_FILE"] = os.devnull
         return run(
             *command, code=code, cwd=self.folder / cwd, env=environment | variables, **self._account
