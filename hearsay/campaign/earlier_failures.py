@@ -122,8 +122,8 @@ def with_retries(
         # A change of settings may be the fix, so other settings will do if the old ones are gone.
         closest = sorted(models, key=lambda it: it.settings != failure.settings)
         if retry := next(filter(None, (_retry(failure, it, choices) for it in closest)), None):
-            others = [it for it in tasks if it.is_extra or _identity(it) != _identity(retry)]
-            # If the campaign's file lists this very run, the repetition takes its place.
+            others = [it for it in tasks if it.is_random or _identity(it) != _identity(retry)]
+            # If the campaign plans this very run anyway, the repetition takes its place.
             retries.append(replace(retry, retries=index, is_extra=len(others) == len(tasks)))
             tasks = others
     by_chance = [it for it in retries if it.is_extra and it.live and not it.is_deterministic]

@@ -41,8 +41,8 @@ _DUPLICATES: Final = ("duplicate-element", "duplicated-element")
 def general_signatures(verdicts: Mapping[str, Verdict], history: History) -> dict[str, str]:
     """Map each signature of a run to its general signature, or to itself if it has none."""
     found = by_signature(verdicts)
-    losing = {it.checker for it in found if _name(str(it)) in _LOSSES}
-    losing |= {name for name, it in verdicts.items() if isinstance(it, Invalid) and it.loss}
+    counted = {name for name, it in verdicts.items() if isinstance(it, Invalid) and it.loss}
+    losing = counted | {it.checker for it in found if _name(str(it)) in _LOSSES}
     general = {}
     for signature, anomalies in found.items():
         text = str(signature)
@@ -52,11 +52,16 @@ def general_signatures(verdicts: Mapping[str, Verdict], history: History) -> dic
             _may_follow_loss(text, it, history) for it in anomalies
         ):
             name = LOST_WRITE
+        elif signature.symptom == "lost-write" and not counted and _is_lag(anomalies, history):
+            name = STALE_READ
         else:
             name = generalize(text)
-        # A write that vanishes before any fault shows another bug, such as a wrong comparison.
-        is_after_fault = all(_has_fault(history, 0, _ops(it, history)) for it in anomalies)
-        general[text] = name if is_after_fault or name != LOST_WRITE else text
+        # A write that vanishes without a fault shows another bug, such as a wrong comparison.
+        is_other_bug = name == LOST_WRITE and (
+            not all(_has_fault(history, 0, _ops(it, history)) for it in anomalies)
+            or all(_outlived_faults(it, history) for it in anomalies)
+        )
+        general[text] = text if is_other_bug else name
     return general
 
 
@@ -84,6 +89,33 @@ def _has_fault(history: History, since_ns: int, ops: Sequence[Op]) -> bool:
     """Return whether a fault was active between ``since_ns`` and the end of ``ops``."""
     last_ns = max((op.completed for op in ops), default=0)
     return any(since_ns <= fault.ended and fault.began <= last_ns for fault in history.faults)
+
+
+def _outlived_faults(anomaly: Anomaly, history: History) -> bool:
+    """Return whether the node of a key's first wrong answer had read it since the last fault."""
+    if anomaly.symptom != "lost-write" or anomaly.culprit is None:
+        return False
+    culprit = history.op(anomaly.culprit)
+    return any(
+        (op.call, op.node) == (Read(culprit.call.key), culprit.node)
+        and isinstance(op.outcome, Ok)
+        and op.outcome != culprit.outcome
+        and precedes(op, culprit)
+        and not _has_fault(history, op.invoked, [culprit])
+        for op in history.ops
+    )
+
+
+def _is_lag(anomalies: Sequence[Anomaly], history: History) -> bool:
+    """Return whether just one read misses a write, which was made while its node had a fault."""
+    if len(anomalies) > 1 or len(ops := _ops(anomalies[0], history)) < 2:
+        return False
+    *_, write, read = ops
+    return type(read.call) is Read and any(
+        fault.confirmed <= write.invoked <= fault.ended
+        for fault in history.faults
+        if read.node in fault.nodes and write.node not in fault.nodes
+    )
 
 
 def _may_follow_loss(signature: str, anomaly: Anomaly, history: History) -> bool:

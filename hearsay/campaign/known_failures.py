@@ -175,9 +175,9 @@ def near_misses(
             similar = (it for it in found.values() if _kind_of(it) == _kind_of(entry.signature))
             if (other := next(similar, None)) is None:
                 continue
-            differences += [
-                f"signature = {_toml(entry.signature)}, and this run had {_toml(other)}"
-            ]
+            is_faultless = entry.signature == LOST_WRITE == generalize(other)
+            actual = "a loss that no fault explains" if is_faultless else _toml(other)
+            differences.append(f"signature = {_toml(entry.signature)}, and this run had {actual}")
         misses.append((len(differences), entry.reason, "; and it has ".join(differences)))
     return tuple(
         f'It resembles the known failure "{reason}", but that has {text}.'

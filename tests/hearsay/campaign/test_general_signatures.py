@@ -7,7 +7,7 @@ import pytest
 from hearsay.base.units import Nanos
 from hearsay.campaign.general_signatures import LOST_WRITE, STALE_READ, general_signatures
 from hearsay.checker.verdict import Anomaly, Invalid
-from hearsay.histories.call import Ok, Read
+from hearsay.histories.call import Call, Ok, Read, Write
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.op import Op, ProcessId
 from hearsay.histories.pairing import pair_events
@@ -78,3 +78,41 @@ def test_a_loss_explains_only_what_follows_from_it(
     verdict = Invalid(tuple(Anomaly(kind, "", ops=ops) for kind in kinds))
     found = general_signatures({"a": verdict}, History(ops, faults=(fault,)))
     assert found[f"a: {kinds[-1]}"] == expected
+
+
+@pytest.mark.parametrize(
+    ("down_ns", "writer", "expected"),
+    [
+        ((22, 28), "n0", LOST_WRITE),
+        ((12, 18), "n0", "a: nonlinearizable: lost-write"),
+        ((5, 28), "n1", STALE_READ),
+    ],
+)
+def test_a_missed_write_is_lost_only_if_a_fault_can_have_destroyed_it(
+    down_ns: tuple[int, int], writer: str, expected: str
+) -> None:
+    steps: tuple[tuple[Call, Ok, str], ...] = (
+        (Write("x", 1), Ok(), writer),
+        (Read("x"), Ok(1), writer),
+        (Read("x"), Ok(None), "n0"),
+    )
+    ops = tuple(
+        Op(
+            index=n,
+            process=ProcessId(n),
+            call=call,
+            outcome=outcome,
+            invoked=at,
+            completed=at,
+            node=node,
+        )
+        for n, (call, outcome, node) in enumerate(steps)
+        for at in [Nanos(10 * n + 10)]
+    )
+    began, ended = map(Nanos, down_ns)
+    fault = FaultWindow(
+        kind="kill", nodes=("n0",), detail="", began=began, ended=ended, evidence=""
+    )
+    anomaly = Anomaly("nonlinearizable", "", symptom="lost-write", evidence=(0, 2), culprit=2)
+    found = general_signatures({"a": Invalid((anomaly,))}, History(ops, faults=(fault,)))
+    assert list(found.values()) == [expected]
