@@ -8,7 +8,7 @@ import tempfile
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
-from functools import partial
+from functools import cache, partial
 from pathlib import Path
 from typing import Final, Self
 
@@ -91,6 +91,7 @@ class ShrinkResult:
         return f"fails in {rate}" if self.is_measured else f"failed in {rate} during the search"
 
 
+@cache  # A campaign asks for each run that it considers, and reading the cgroups takes a while.
 def default_jobs() -> int:
     """Return the number of trials at a time that this machine bears."""
     return min(JOBS_MAX, 2 * cpu_count())
