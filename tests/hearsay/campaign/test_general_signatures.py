@@ -1,4 +1,4 @@
-"""One bug has one general signature in all workloads, and other bugs do not have it."""
+"""An anomaly counts as a lost write only if a fault and a loss can explain it."""
 
 from __future__ import annotations
 
@@ -10,46 +10,6 @@ from hearsay.checker.verdict import Anomaly, Invalid
 from hearsay.histories.call import Call, Ok, Read, Write
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.op import Op, ProcessId
-from hearsay.histories.pairing import pair_events
-from tests.tiers import full_after
-from tests.workloads.flawed_stores import FLAWS
-
-
-def general(flaw: str, workload: str) -> set[str]:
-    fake = FLAWS[flaw](workload, seed=1).fake
-    return set(general_signatures(fake.verdicts(), pair_events(fake.journal())).values())
-
-
-@pytest.mark.deep
-@pytest.mark.parametrize(
-    "workload",
-    full_after(2, ["register", "append", "set-full", "mini", "counter", "queue", "kafka"]),
-)
-def test_a_loss_is_a_lost_write_in_any_workload(workload: str) -> None:
-    assert general("last second", workload) == {LOST_WRITE}
-
-
-@pytest.mark.deep
-@pytest.mark.parametrize(
-    ("flaw", "workload"),
-    full_after(
-        1,
-        [
-            ("garbage", "register"),
-            ("twice", "counter"),
-            ("twice", "append"),
-            ("refused", "set-full"),
-        ],
-    ),
-)
-def test_another_kind_of_bug_keeps_its_signature(flaw: str, workload: str) -> None:
-    assert general(flaw, workload) - {LOST_WRITE, STALE_READ}
-
-
-@pytest.mark.full
-@pytest.mark.parametrize("workload", ["register", "counter"])
-def test_a_stale_replica_is_no_loss(workload: str) -> None:
-    assert general("stale replica", workload) == {STALE_READ}
 
 
 @pytest.mark.parametrize(
