@@ -139,13 +139,13 @@ def _in_container(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.mark.usefixtures("_in_container")
-@pytest.mark.parametrize("obstacle", ["", "os.dup(it)", "os.lockf(it, os.F_LOCK, 0)"])
-def test_in_a_container_a_write_is_short_or_the_run_ends(tmp_path: Path, obstacle: str) -> None:
+@pytest.mark.parametrize("extra_use", ["", "os.dup(it)", "os.lockf(it, os.F_LOCK, 0)"])
+def test_in_a_container_a_write_is_short_or_the_run_ends(tmp_path: Path, extra_use: str) -> None:
     disk = FaultyDisk(tmp_path, [Full()])
     with supervised(tmp_path, disk) as program:
         for name, flags in (("a", os.O_APPEND), ("b", 0), ("c", os.O_NOFOLLOW)):
             opening = f"{name} = it = os.open('{name}', os.O_RDWR | os.O_CREAT | {flags})"
-            assert program.do(f"{opening}; os.write(it, b'12'); {obstacle}") == "ok"
+            assert program.do(f"{opening}; os.write(it, b'12'); {extra_use}") == "ok"
         assert program.do("import fcntl; flags = fcntl.fcntl(a, fcntl.F_GETFL)") == "ok"
         disk.impose(Full())
         assert program.do("assert os.write(a, b'3456') == os.pwrite(b, b'3456', 2) == 2") == "ok"
@@ -155,8 +155,8 @@ def test_in_a_container_a_write_is_short_or_the_run_ends(tmp_path: Path, obstacl
         disk.lift(Full())
         assert program.do("for it in (a, b, c): os.write(it, b'.')") == "ok"
         contents = [(tmp_path / name).read_text() for name in "abc"]
-        assert contents == ["1234.", "12.4", "123456." if obstacle else "1234."]
-        assert any("--cap-add SYS_PTRACE" in str(it) for it in program.failures) == bool(obstacle)
+        assert contents == ["1234.", "12.4", "123456." if extra_use else "1234."]
+        assert any("--cap-add SYS_PTRACE" in str(it) for it in program.failures) == bool(extra_use)
 
 
 @pytest.mark.parametrize(("length", "outcome", "end"), [(1400, "ok", 512), (100, "ENOSPC", 0)])
