@@ -21,7 +21,7 @@ from tests.hearsay.memory_cluster import (
     run_in_memory,
 )
 from tests.processes import python
-from tests.tiers import deep_after
+from tests.tiers import deep_after, full_after
 
 OF_EVERY_RUN = frozenset({"answers", "liveness", "vacuity"})
 """The checkers that every run has; ignored here, as they need more calls than a short run makes."""
@@ -40,7 +40,7 @@ def by_workload(verdicts: Mapping[str, Verdict]) -> Verdict:
     return combine(verdict for name, verdict in verdicts.items() if name not in OF_EVERY_RUN)
 
 
-@pytest.mark.parametrize("workload", WORKLOADS)
+@pytest.mark.parametrize("workload", deep_after(8, WORKLOADS))
 def test_a_correct_cluster_is_checked_valid(workload: str) -> None:
     assert isinstance(combine(checked_in_memory(long_run(workload), Behaviour()).values()), Valid)
 
@@ -87,7 +87,7 @@ for workload in sys.argv[1:]:
 
 
 @pytest.mark.deep
-@pytest.mark.parametrize("part", range(8))
+@pytest.mark.parametrize("part", full_after(1, range(8)))
 def test_no_run_of_the_default_size_imports_numba(part: int) -> None:
     python("-c", DEFAULT_RUNS, *list(WORKLOADS)[part::8])
 

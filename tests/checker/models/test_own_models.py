@@ -45,6 +45,7 @@ from hearsay.histories.notation_parser import parse_history
 from hearsay.histories.op import FOREVER, Op, answer_of, precedes, replace_fields
 from hearsay.histories.values import freeze
 from tests.checker.oracle import is_linearizable
+from tests.tiers import deep_after
 
 
 @dataclass(frozen=True)
@@ -326,7 +327,9 @@ def test_conditions_of_registers_need_a_model_that_says_what_it_writes_and_reads
 
 
 @pytest.mark.usefixtures("both_ways")
-@pytest.mark.parametrize("condition", [None, Condition.SEQUENTIAL, Condition.REGULAR])
+@pytest.mark.parametrize(
+    "condition", deep_after(2, [None, Condition.REGULAR, Condition.SEQUENTIAL])
+)
 def test_each_key_begins_in_the_state_that_is_given(condition: Condition | None) -> None:
     history, model = parse_history("0: read x -> 5 [0, 1]\n0: read y -> 0 [2, 3]"), Register()
     for contents, kind in (({"x": 5}, Valid), (5, Invalid), ({"y": 5}, Invalid)):

@@ -163,7 +163,7 @@ def test_campaigns_at_the_same_time_do_not_disturb_each_other(tmp_path: Path) ->
         kept |= own
 
 
-@pytest.mark.deep
+@pytest.mark.full
 @pytest.mark.live
 def test_live_and_simulated_runs_end_in_one_summary(tmp_path: Path) -> None:
     file = written(tmp_path, BOTH)

@@ -15,6 +15,7 @@ from hearsay.system_under_test.gossip_raft.runtime.configuration import (
     load_configuration,
 )
 from hearsay.system_under_test.gossip_raft.runtime.wire import rpc
+from tests.tiers import full_after
 
 pytestmark = [pytest.mark.live, pytest.mark.deep]
 
@@ -38,7 +39,7 @@ def test_a_plain_run_deletes_keys_and_ships_snapshots(tmp_path: Path) -> None:
     assert any(isinstance(call, Write) and call.value is None for call in writes)
 
 
-@pytest.mark.parametrize("workload", ["log", "register"])
+@pytest.mark.parametrize("workload", full_after(1, ["register", "log"]))
 def test_calls_go_through_gateways_that_fail_with_their_nodes(
     workload: str, tmp_path: Path
 ) -> None:

@@ -25,6 +25,7 @@ from tests.system_under_test.gossip_raft.watched import (
     WatchedCluster,
     done,
 )
+from tests.tiers import full_after
 
 pytestmark = pytest.mark.deep
 
@@ -82,7 +83,7 @@ def test_a_round_of_gossip_costs_a_node_its_fanout_whatever_the_size(
         assert cluster.statuses()[cluster.leading()].term == term
 
 
-@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("seed", full_after(1, range(3)))
 def test_a_leader_that_gossips_with_one_at_a_time_keeps_its_majority(seed: int) -> None:
     # In a chain, few nodes pull from the leader, so it hears of the others only by gossip.
     cluster = WatchedCluster(15, seed, {"fanout": 1, "children_max": 1})
