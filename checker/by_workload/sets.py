@@ -70,8 +70,7 @@ class SetFullChecker:
     of unknown outcome is lost only if it was seen earlier, and then by no final read.
 
     Attributes:
-        linearizable: True if stale elements are violations. If false, or if a worse violation is
-            found, stale elements are only counted.
+        linearizable: True if stale elements are violations. If false, they are only counted.
         allow_duplicates: True if a read may list an element more than once.
         quiesced: True if the final reads came after a pause for the nodes to converge. An element
             that was seen is then lost as soon as one of them lacks it.
@@ -102,8 +101,10 @@ class SetFullChecker:
                     tally.used += 1
                 elif element.acknowledged:
                     tally.left_out["elements added after the last read began"] += 1
-        if self.linearizable and not found:
-            found = [set_.stale_anomaly(element, read) for set_, element, read in stale]
+        if self.linearizable:
+            # Without a final read, a missing element may be one more of those that were lost.
+            shown = [it for it in stale if it[0].finals or not any(lost)]
+            found += [set_.stale_anomaly(element, read) for set_, element, read in shown]
         tally.allowed["stale elements"] = len(stale)
         note = format_count(len(stale), "stale element")
         return _with_loss(conclude(found, tally.count_observations(history), note), lost, history)

@@ -278,6 +278,22 @@ def test_an_element_that_nobody_looked_for_at_the_end_is_not_called_lost() -> No
         assert [anomaly.kind for anomaly in verdict.anomalies] == [kind]
 
 
+@pytest.mark.parametrize(
+    ("more", "kinds"),
+    [
+        ("0: read s -> [] [11, 12]", {"lost-element", "stale-read"}),
+        ("0: read s -> [2] [11, 12]", {"lost-element"}),
+        ("0: add t 3 [11, 12]\n0: read t -> [] [13, 14]", {"lost-element"}),
+    ],
+)
+def test_a_lost_element_hides_no_element_that_came_back(more: str, kinds: set[str]) -> None:
+    history = parse_history(f"{GOOD['set-full']}\n{more}\n0: read s -> [2] [20, 21]")
+    verdict = STRICT["set-full"].check(replace(history, last_reads_from=Nanos(20)), Budget())
+    assert isinstance(verdict, Invalid)
+    assert {anomaly.kind for anomaly in verdict.anomalies} == kinds
+    assert verdict.loss.startswith("1 of "), "the headline must still begin with the loss"
+
+
 def test_an_element_is_not_lost_if_the_read_invoked_last_has_it() -> None:
     reads = "\n0: read s -> [2] [11, 14]\n1: read s -> [1, 2] [11, 12]"
     verdict = SetFullChecker().check(parse_history(GOOD["set-full"] + reads), Budget())
@@ -301,14 +317,6 @@ def test_the_last_read_at_each_node_of_a_run_is_final(later: str, expected: type
     history = parse_history(f"{GOOD['set-full']}\n0 at n0: read s -> [2] [11, 14]\n{later}")
     verdict = SetFullChecker().check(replace(history, last_reads_from=Nanos(11)), Budget())
     assert isinstance(verdict, expected)
-
-
-def test_beside_a_lost_element_stale_ones_are_only_counted() -> None:
-    text = GOOD["set-full"] + "\n0: read s -> [] [11, 12]\n0: read s -> [2] [13, 14]"
-    verdict = checked("set-full", text)
-    assert isinstance(verdict, Invalid)
-    assert [anomaly.kind for anomaly in verdict.anomalies] == ["lost-element"]
-    assert "1 stale element" in verdict.note
 
 
 def test_the_first_read_without_a_lost_element_shows_when_it_was_lost() -> None:
