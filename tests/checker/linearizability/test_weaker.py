@@ -12,11 +12,13 @@ import pytest
 import hearsay
 from hearsay.checker.base import Budget
 from hearsay.checker.causes import Cause
+from hearsay.checker.failed_sources import with_failed_sources
 from hearsay.checker.linearizability.weaker.conditions import (
     Condition,
     NoSuchCondition,
     WeakerChecker,
 )
+from hearsay.checker.linearizability.weaker.sequential import check_sequential
 from hearsay.checker.model import Inconsistent, Model
 from hearsay.checker.models.queues import Queue
 from hearsay.checker.models.register import CasRegister
@@ -90,7 +92,13 @@ def test_sequential_consistency_is_that_of_the_definition(histories: int) -> Non
         assert verdicts.holds(verdict) == expected, print_history(history)
         of_each_sort[expected] += 1
         if isinstance(verdict, Invalid):
-            require_evidence(history, verdict.anomalies[0].evidence)
+            # The verdict adds the refused calls that tried to write a value of the minimal proof.
+            minimal = check_sequential(history, MODEL, Budget())
+            assert isinstance(minimal, Invalid)
+            require_evidence(history, minimal.anomalies[0].evidence)
+            completed = with_failed_sources(minimal, history)
+            assert isinstance(completed, Invalid)
+            assert verdict.anomalies[0].evidence == completed.anomalies[0].evidence
     assert min(of_each_sort) > 5
 
 
