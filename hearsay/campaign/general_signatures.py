@@ -11,27 +11,36 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Final
 
+from hearsay.checker.models.register import CasRegister
 from hearsay.checker.signature import by_signature
 from hearsay.checker.verdict import Anomaly, Invalid, Verdict
-from hearsay.histories.call import Dequeue, Increment, Ok, Read
+from hearsay.histories.call import CompareAndSet, Dequeue, Increment, Ok, Read
 from hearsay.histories.history import History
-from hearsay.histories.op import Op, precedes
+from hearsay.histories.op import Op, answer_of, precedes
 
 LOST_WRITE: Final = "any: lost-write"
 STALE_READ: Final = "any: stale-read"
 
 _LOSSES: Final = frozenset({"lost-write", "lost-element", "lost-entry", "lasting-loss"})
-_MISSING_CYCLES: Final = ("G-single", "G-nonadjacent", "G2-item", "G2")
-"""In these cycles, some transaction misses a write."""
+_UNSEEN_WRITES: Final = frozenset(
+    {"G-single", "G-nonadjacent", "G2-item", "G2", "G-cursor", "G-update", "write-skew"}
+    | {"long-fork", "prefix-violation", "causal-violation", "missed-past"}
+    | {f"no-{kind}-order" for kind in ("atomic", "causal", "snapshot", "serial")}
+)
+"""In these anomalies, some transaction does not see a write."""
+_CLIENT_ORDERS: Final = ("process", "realtime")
 _MISSES: Final = frozenset(
     {"missed-write", "non-monotonic", "write-causally-overwritten", "write-causally-missed"}
     | {"read-your-writes-violation", "monotonic-reads-violation"}
-    | {f"{cycle}-{order}" for cycle in _MISSING_CYCLES for order in ("process", "realtime")}
+    | {f"{kind}-{order}" for kind in _UNSEEN_WRITES for order in _CLIENT_ORDERS}
 )
 """An answer is too old, but the anomaly does not show whether the newer write still exists."""
 _CONSEQUENCES: Final = (
     _MISSES
-    | {*_MISSING_CYCLES, "lost-update", "incompatible-order"}
+    | _UNSEEN_WRITES
+    | {"lost-update", "write-conflict", "incompatible-order"}
+    # A lost write seems to come after the later writes, because no read shows it before them.
+    | {f"{cycle}-{order}" for cycle in ("G0", "G1c") for order in _CLIENT_ORDERS}
     | {"diverging-logs", "inconsistent-offsets", "missed-event", "misordered-events"}
 )
 """A lost write leads to these, because later calls build on the state before it."""
@@ -56,12 +65,7 @@ def general_signatures(verdicts: Mapping[str, Verdict], history: History) -> dic
             name = STALE_READ
         else:
             name = generalize(text)
-        # A write that vanishes without a fault shows another bug, such as a wrong comparison.
-        is_other_bug = name == LOST_WRITE and (
-            not all(_has_fault(history, 0, _ops(it, history)) for it in anomalies)
-            or all(_outlived_faults(it, history) for it in anomalies)
-        )
-        general[text] = text if is_other_bug else name
+        general[text] = text if _is_other_bug(name, anomalies, history) else name
     return general
 
 
@@ -91,18 +95,37 @@ def _has_fault(history: History, since_ns: int, ops: Sequence[Op]) -> bool:
     return any(since_ns <= fault.ended and fault.began <= last_ns for fault in history.faults)
 
 
+def _is_other_bug(general: str, anomalies: Sequence[Anomaly], history: History) -> bool:
+    """Return whether ``anomalies`` only look like ``general``, as a wrong compare-and-set does."""
+    if general == STALE_READ:
+        return all(
+            it.culprit is not None and _has_swapped(history.op(it.culprit)) for it in anomalies
+        )
+    return general == LOST_WRITE and (
+        not all(_has_fault(history, 0, _ops(it, history)) for it in anomalies)
+        or all(_outlived_faults(it, history) for it in anomalies)
+    )
+
+
+def _has_swapped(op: Op) -> bool:
+    return type(op.call) is CompareAndSet and not CasRegister().observes_only(
+        op.call, answer_of(op)
+    )
+
+
 def _outlived_faults(anomaly: Anomaly, history: History) -> bool:
-    """Return whether the node of a key's first wrong answer had read it since the last fault."""
+    """Return whether the node that misses a write had made or read it since the last fault."""
     if anomaly.symptom != "lost-write" or anomaly.culprit is None:
         return False
     culprit = history.op(anomaly.culprit)
+    read = Read(culprit.call.key)
+    other_reads = (op for op in history.ops if op.call == read and op.outcome != culprit.outcome)
     return any(
-        (op.call, op.node) == (Read(culprit.call.key), culprit.node)
+        op.node == culprit.node
         and isinstance(op.outcome, Ok)
-        and op.outcome != culprit.outcome
         and precedes(op, culprit)
         and not _has_fault(history, op.invoked, [culprit])
-        for op in history.ops
+        for op in (*_ops(anomaly, history), *other_reads)
     )
 
 

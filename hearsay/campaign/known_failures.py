@@ -37,6 +37,11 @@ _UNIQUE_FAULTS: Final = frozenset({"power", "disk", "damage", "clock", "upgrade"
 The others stand in for each other: a node lags after a partition, but also after a pause or a kill.
 """
 _NEAR_MISSES_MAX: Final = 2
+_LOOKALIKES: Final = {
+    LOST_WRITE: "a loss that no fault explains",
+    STALE_READ: "a compare-and-set that must not have succeeded",
+}
+"""What a run had if its signature has the name of a general one, but is not covered by it."""
 
 
 class KnownFailure(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -175,8 +180,8 @@ def near_misses(
             similar = (it for it in found.values() if _kind_of(it) == _kind_of(entry.signature))
             if (other := next(similar, None)) is None:
                 continue
-            is_faultless = entry.signature == LOST_WRITE == generalize(other)
-            actual = "a loss that no fault explains" if is_faultless else _toml(other)
+            is_lookalike = entry.signature == generalize(other)
+            actual = _LOOKALIKES[entry.signature] if is_lookalike else _toml(other)
             differences.append(f"signature = {_toml(entry.signature)}, and this run had {actual}")
         misses.append((len(differences), entry.reason, "; and it has ".join(differences)))
     return tuple(

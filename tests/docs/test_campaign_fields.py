@@ -34,7 +34,8 @@ TYPE_NAMES = {
 
 
 def table_of(kind: Any) -> Iterator[str]:
-    meanings = dict(re.findall(r"^    (\w+): (.*)$", getdoc(kind) or "", re.MULTILINE))
+    unwrapped = re.sub(r"\n {8}", " ", getdoc(kind) or "")
+    meanings = dict(re.findall(r"^    (\w+): (.*)$", unwrapped, re.MULTILINE))
     options = {name: one for one in OPTIONS.values() for name in one.spellings}
     yield from ("| field | type (default) | meaning |", "|---|---|---|")
     fields = structs.fields(kind)

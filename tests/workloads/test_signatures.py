@@ -10,8 +10,8 @@ from tests.tiers import full_after
 from tests.workloads.flawed_stores import FLAWS
 
 
-def general(flaw: str, workload: str) -> set[str]:
-    fake = FLAWS[flaw](workload, seed=1).fake
+def general(flaw: str, workload: str, seed: int = 1) -> set[str]:
+    fake = FLAWS[flaw](workload, seed=seed).fake
     return set(general_signatures(fake.verdicts(), pair_events(fake.journal())).values())
 
 
@@ -22,6 +22,13 @@ def general(flaw: str, workload: str) -> set[str]:
 )
 def test_a_loss_is_a_lost_write_in_any_workload(workload: str) -> None:
     assert general("last second", workload) == {LOST_WRITE}
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("seed", range(2, 22))
+@pytest.mark.parametrize("workload", ["append", "wr", "mini"])
+def test_a_loss_covers_the_anomalies_that_it_causes_by_chance(workload: str, seed: int) -> None:
+    assert general("last second", workload, seed) == {LOST_WRITE}
 
 
 @pytest.mark.deep

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
 from hearsay.base.units import Nanos
@@ -9,6 +11,7 @@ from hearsay.campaign.general_signatures import LOST_WRITE, STALE_READ, general_
 from hearsay.checker.verdict import Anomaly, Invalid
 from hearsay.histories.call import Call, Ok, Read, Write
 from hearsay.histories.history import FaultWindow, History
+from hearsay.histories.notation_parser import parse_history
 from hearsay.histories.op import Op, ProcessId
 
 
@@ -24,6 +27,12 @@ from hearsay.histories.op import Op, ProcessId
         (("lost-element", "stale-read"), 15, STALE_READ),
         (("G-single-realtime",), 15, STALE_READ),
         (("lasting-loss", "G-single-realtime"), 15, LOST_WRITE),
+        (("lasting-loss", "G0-realtime"), 15, LOST_WRITE),
+        (("lasting-loss", "G0-realtime"), 5, "a: G0-realtime"),
+        (("lasting-loss", "G0"), 15, "a: G0"),
+        (("lasting-loss", "long-fork"), 15, LOST_WRITE),
+        (("lasting-loss", "no-snapshot-order-process"), 15, LOST_WRITE),
+        (("lasting-loss", "fractured-read"), 15, "a: fractured-read"),
     ],
 )
 def test_a_loss_explains_only_what_follows_from_it(
@@ -75,4 +84,24 @@ def test_a_missed_write_is_lost_only_if_a_fault_can_have_destroyed_it(
     )
     anomaly = Anomaly("nonlinearizable", "", symptom="lost-write", evidence=(0, 2), culprit=2)
     found = general_signatures({"a": Invalid((anomaly,))}, History(ops, faults=(fault,)))
+    assert list(found.values()) == [expected]
+
+
+@pytest.mark.parametrize(
+    ("answer", "symptom", "fault_ns", "expected"),
+    [
+        ("read x -> nil", "lost-write", 15, LOST_WRITE),
+        ("read x -> nil", "lost-write", 5, "a: nonlinearizable: lost-write"),
+        ("cas x 2 -> 3: saw nil", "stale-read", 5, STALE_READ),
+        ("cas x nil -> 3: swapped", "stale-read", 5, "a: nonlinearizable: stale-read"),
+    ],
+)
+def test_a_wrong_swap_is_neither_a_loss_nor_a_stale_read(
+    answer: str, symptom: str, fault_ns: int, expected: str
+) -> None:
+    history = parse_history(f"0: cas x nil -> 1: swapped [10, 11]\n0: {answer} [20, 21]")
+    at = Nanos(fault_ns)
+    fault = FaultWindow(kind="kill", nodes=(), detail="", began=at, ended=at, evidence="")
+    anomaly = Anomaly("nonlinearizable", "", symptom=symptom, evidence=(0, 1), culprit=1)
+    found = general_signatures({"a": Invalid((anomaly,))}, replace(history, faults=(fault,)))
     assert list(found.values()) == [expected]

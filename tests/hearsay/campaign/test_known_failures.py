@@ -228,3 +228,13 @@ def test_a_near_miss_says_what_differs(entry: dict[str, Any], difference: str | 
     known = KnownFailure(reason="x", **entry)
     lines = near_misses([known], {"a: lost-entry": "any: lost-write"}, OPTIONS, ["kill"])
     assert [it.endswith(f"{difference}.") for it in lines] == ([True] if difference else [])
+
+
+@pytest.mark.parametrize(
+    ("kind", "actual"),
+    [("lost-write", "a loss that no fault"), ("stale-read", "a compare-and-set")],
+)
+def test_a_near_miss_says_why_a_general_signature_does_not_apply(kind: str, actual: str) -> None:
+    known = KnownFailure(signature=f"any: {kind}", reason="x")
+    (line,) = near_misses([known], {f"a: {kind}": f"a: {kind}"}, OPTIONS, ["kill"])
+    assert f"this run had {actual}" in line
