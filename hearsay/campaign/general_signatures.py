@@ -21,26 +21,34 @@ from hearsay.histories.op import Op, answer_of, precedes
 LOST_WRITE: Final = "any: lost-write"
 STALE_READ: Final = "any: stale-read"
 
+
+def _with_client_order(*kinds: str) -> frozenset[str]:
+    return frozenset(f"{kind}-{order}" for kind in kinds for order in ("process", "realtime"))
+
+
 _LOSSES: Final = frozenset({"lost-write", "lost-element", "lost-entry", "lasting-loss"})
-_UNSEEN_WRITES: Final = frozenset(
-    {"G-single", "G-nonadjacent", "G2-item", "G2", "G-cursor", "G-update", "write-skew"}
-    | {"long-fork", "prefix-violation", "causal-violation", "missed-past"}
-    | {f"no-{kind}-order" for kind in ("atomic", "causal", "snapshot", "serial")}
+_UNSEEN: Final = (
+    "G-single",
+    "G-nonadjacent",
+    "no-atomic-order",
+    "no-causal-order",
+    "no-snapshot-order",
 )
-"""In these anomalies, some transaction does not see a write."""
-_CLIENT_ORDERS: Final = ("process", "realtime")
-_MISSES: Final = frozenset(
-    {"missed-write", "non-monotonic", "write-causally-overwritten", "write-causally-missed"}
-    | {"read-your-writes-violation", "monotonic-reads-violation"}
-    | {f"{kind}-{order}" for kind in _UNSEEN_WRITES for order in _CLIENT_ORDERS}
+"""In these anomalies, a transaction does not see a write that its snapshot must have."""
+_SKEWS: Final = ("G2-item", "G2", "no-serial-order")
+"""Old answers lead to these, too, but so does snapshot isolation without any."""
+_MISSES: Final = (
+    _with_client_order(*_UNSEEN)
+    | {"missed-write", "non-monotonic", "write-causally-overwritten", "write-causally-missed"}
+    | {"read-your-writes-violation", "monotonic-reads-violation", "missed-past-process"}
 )
 """An answer is too old, but the anomaly does not show whether the newer write still exists."""
 _CONSEQUENCES: Final = (
     _MISSES
-    | _UNSEEN_WRITES
-    | {"lost-update", "write-conflict", "incompatible-order"}
     # A lost write seems to come after the later writes, because no read shows it before them.
-    | {f"{cycle}-{order}" for cycle in ("G0", "G1c") for order in _CLIENT_ORDERS}
+    | _with_client_order("G0", "G1c", *_SKEWS)
+    | {*_UNSEEN, *_SKEWS, "G-cursor", "G-update", "write-skew", "lost-update", "write-conflict"}
+    | {"long-fork", "prefix-violation", "causal-violation", "incompatible-order"}
     | {"diverging-logs", "inconsistent-offsets", "missed-event", "misordered-events"}
 )
 """A lost write leads to these, because later calls build on the state before it."""
@@ -52,6 +60,7 @@ def general_signatures(verdicts: Mapping[str, Verdict], history: History) -> dic
     found = by_signature(verdicts)
     counted = {name for name, it in verdicts.items() if isinstance(it, Invalid) and it.loss}
     losing = counted | {it.checker for it in found if _name(str(it)) in _LOSSES}
+    missing = {it.checker for it in found if it.kind in _MISSES}
     general = {}
     for signature, anomalies in found.items():
         text = str(signature)
@@ -61,7 +70,9 @@ def general_signatures(verdicts: Mapping[str, Verdict], history: History) -> dic
             _may_follow_loss(text, it, history) for it in anomalies
         ):
             name = LOST_WRITE
-        elif signature.symptom == "lost-write" and not counted and _is_lag(anomalies, history):
+        elif (signature.checker in missing and signature.kind in _with_client_order(*_SKEWS)) or (
+            signature.symptom == "lost-write" and not counted and _is_lag(anomalies, history)
+        ):
             name = STALE_READ
         else:
             name = generalize(text)
