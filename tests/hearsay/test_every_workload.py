@@ -21,7 +21,7 @@ from tests.hearsay.memory_cluster import (
     run_in_memory,
 )
 from tests.processes import python
-from tests.tiers import deep_after, full_after
+from tests.tiers import deep_after, soak_after
 
 OF_EVERY_RUN = frozenset({"answers", "liveness", "vacuity"})
 """The checkers that every run has; ignored here, as they need more calls than a short run makes."""
@@ -79,17 +79,16 @@ DEFAULT_RUNS = """
 import sys
 from hearsay.runs.options import RunOptions
 from tests.hearsay.memory_cluster import MS, Behaviour, Defect, checked_in_memory
-for workload in sys.argv[1:]:
-    for behaviour in Behaviour(), Behaviour(defect=Defect.LOSES, wrong=0.005, latency=100 * MS):
-        checked_in_memory(RunOptions(seed=1, workload=workload, faults=()), behaviour)
-        assert "numba" not in sys.modules, (workload, behaviour)
+for behaviour in Behaviour(), Behaviour(defect=Defect.LOSES, wrong=0.005, latency=100 * MS):
+    checked_in_memory(RunOptions(seed=1, workload=sys.argv[1], faults=()), behaviour)
+    assert "numba" not in sys.modules, behaviour
 """
 
 
 @pytest.mark.deep
-@pytest.mark.parametrize("part", full_after(1, range(8)))
-def test_no_run_of_the_default_size_imports_numba(part: int) -> None:
-    python("-c", DEFAULT_RUNS, *list(WORKLOADS)[part::8])
+@pytest.mark.parametrize("workload", soak_after(3, dict.fromkeys(["append", "wr", *WORKLOADS])))
+def test_no_run_of_the_default_size_imports_numba(workload: str) -> None:
+    python("-c", DEFAULT_RUNS, workload)
 
 
 @pytest.mark.parametrize("workload", WORKLOADS)
