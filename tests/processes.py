@@ -13,7 +13,8 @@ from hearsay.base.wall_clock import deadline_after
 from hearsay.system_under_test.processes.linux import pidfd_open
 
 ROOT = Path(__file__).parents[1]
-TIMEOUT_S = 120
+TIMEOUT_S = 300
+"""The deadline for hangs. Half a minute of CPU time can take two minutes beside other tests."""
 _POLL_INTERVAL_S = 0.002
 
 
