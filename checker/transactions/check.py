@@ -67,6 +67,7 @@ from hearsay.checker.transactions.polygraph.decide import (
     EQUIVALENT_MODEL,
     ORDER_SPECS,
     OrderSolver,
+    without_client_order,
 )
 from hearsay.checker.transactions.polygraph.open_reads import OpenReadSolver
 from hearsay.checker.transactions.polygraph.solve import Solution
@@ -90,7 +91,8 @@ from hearsay.histories.txn_columns import (
 _ALL_MODELS_TXNS_MAX: Final = 5_000
 """An invalid history of up to this many transactions is checked against every consistency model.
 
-In larger histories, a valid order is searched for only under the models that the user asked for.
+In larger histories, a valid order is searched for only under the models that the user asked for,
+with and without the order of clients.
 """
 
 _STEPS_MAX: Final = 200_000
@@ -525,12 +527,15 @@ def _analyze_once(
         orders.answers = dict.fromkeys(IMPLIES, Solution.TIME_LIMIT) | orders.answers
     answers = {model: orders.answer(model) for model in models if model not in broken}
     without_order = [model for model, answer in answers.items() if answer is Solution.NO_ORDER]
+    levels = []
     if explain and (without_order or not frozenset(broken).isdisjoint(models)):
         budget = orders.budget = budget.for_evidence()
+        # A stale read must not hide broken isolation: that is another bug, which may have no cycle.
+        levels = [it for it in map(without_client_order, models) if it not in broken]
     if explain and graph.txn_count <= _ALL_MODELS_TXNS_MAX and (broken or without_order):
         others = (model for model in IMPLIES if model not in (*broken, *answers))
         answers |= {model: orders.answer(model, tries_cases=False) for model in others}
-    for model in _weakest_without_order(orders, without_order):
+    for model in _weakest_without_order(orders, (*without_order, *levels)):
         if explain:
             findings.append(
                 explain_no_order(
@@ -539,6 +544,7 @@ def _analyze_once(
             )
         else:
             findings.append(Finding(kind=ANOMALIES[model], txns=(), description=""))
+    answers = {it: orders.answers[it] for it in levels if it in orders.answers} | answers
     kinds = _anomaly_kinds(findings, answers)
     ruled_out = ruled_out_by(kinds)
     return TransactionResult(
@@ -581,12 +587,13 @@ def _anomaly_kinds(findings: Iterable[Finding], answers: Mapping[str, Solution])
 def _weakest_without_order(orders: OrderSolver, models: Iterable[str]) -> Iterator[str]:
     """Yield the weakest consistency models that fail because no order of transactions fits them.
 
-    All of ``models`` fail in this way. If serializability is among them, but even read atomicity
-    fails, only read atomicity is yielded. A model is skipped if an earlier result rules it out.
+    If serializability is among ``models``, but even read atomicity fails, only read atomicity is
+    yielded. A model is skipped if an earlier result rules it out. Each is decided only when its
+    turn comes, so that a long search takes no time from the proofs before it.
     """
     found: set[str] = set()
     for model in models:
-        if model not in found:
+        if model not in found and orders.answer(model) is Solution.NO_ORDER:
             needed = implied_by(EQUIVALENT_MODEL.get(model, model)) | implied_by(model)
             weakest = next(
                 each
@@ -637,6 +644,12 @@ def _timeout_verdict(result: TransactionResult, models: Sequence[str]) -> Inconc
     for name in result.undecided:
         if not needed.isdisjoint(RULES_OUT[name]):
             return Inconclusive(Cause.TIME_LIMIT, f"the search for {name} took too long")
+    for model in (*models, *map(without_client_order, models)):
+        answer = result.answers.get(model)
+        if answer in (Solution.TIME_LIMIT, Solution.MEMORY_LIMIT):
+            cause = Cause.TIME_LIMIT if answer is Solution.TIME_LIMIT else Cause.MEMORY_LIMIT
+            reason = f"the search for an order that satisfies {model} was given up"
+            return Inconclusive(cause, f"{reason}: {answer.value}")
     return None
 
 
@@ -649,12 +662,7 @@ def _verdict_without_anomaly(
     if result.ambiguity:
         return Inconclusive(Cause.INCOMPLETE_EVIDENCE, result.ambiguity)
     for model in models:
-        answer = result.answers[model]
-        if answer in (Solution.TIME_LIMIT, Solution.MEMORY_LIMIT):
-            cause = Cause.TIME_LIMIT if answer is Solution.TIME_LIMIT else Cause.MEMORY_LIMIT
-            reason = f"the search for an order that satisfies {model} was given up"
-            return Inconclusive(cause, f"{reason}: {answer.value}")
-        if answer is Solution.UNKNOWN:
+        if result.answers[model] is Solution.UNKNOWN:
             reason = f"reads reveal too little of the order of writes to decide about {model}"
             return Inconclusive(Cause.INCOMPLETE_EVIDENCE, reason)
     answered = int(np.count_nonzero(columns.outcome == OK))

@@ -105,6 +105,17 @@ ANOMALIES: Final[Mapping[str, str]] = {
 """The anomaly to report if a search finds no order, for each model that has a search."""
 
 
+def without_client_order(model: str) -> str:
+    """Return the level in ``ORDER_SPECS`` that is ``model`` without process and real-time order.
+
+    If there is none, return ``model``.
+    """
+    levels = {
+        it.kind: name for name, it in ORDER_SPECS.items() if it.ignored_edges == _NO_CLIENT_ORDER
+    }
+    return levels.get(ORDER_SPECS[model].kind, model) if model in ORDER_SPECS else model
+
+
 class OrderSolver:
     """Decides whether the transactions can be ordered as a model demands, and caches the answers.
 

@@ -47,6 +47,12 @@ UNSEEN = """
     2: read y -> [1]                                       [20, 29]
     3: read z -> [1]                                       [20, 29]"""
 
+SKEW_WITHOUT_CYCLE = """
+    4: txn { read a; write c 1 } -> nil                    [10, 20]
+    5: txn { read b; write c 2 } -> nil                    [10, 20]
+    6: txn { read c; write b 1 } -> 1                      [10, 20]
+    7: txn { read c; write a 1 } -> 2                      [10, 20]"""
+
 
 def broken(text: str, model: str, workload: str = "wr") -> Invalid:
     verdict = check(parse_history(text), workload=workload, models=[model])
@@ -200,3 +206,22 @@ def test_the_note_does_not_blame_what_only_a_guessed_writer_breaks() -> None:
     verdict = check(history, workload="wr", models=["serializable"])
     assert isinstance(verdict, Valid)
     assert "breaks" not in verdict.note
+
+
+@pytest.mark.usefixtures("both_ways")
+@pytest.mark.parametrize("stale", [STALE, FORGOTTEN, DISAGREEING])
+def test_a_stale_read_neither_hides_nor_feigns_broken_isolation(stale: str) -> None:
+    alone, both = (
+        {it.kind for it in broken(text, "strict-serializable").anomalies}
+        for text in (stale, stale + SKEW_WITHOUT_CYCLE)
+    )
+    assert "no-serial-order" not in alone
+    assert both == {*alone, "no-serial-order"}
+
+
+def test_an_unfinished_search_behind_a_stale_read_is_reported() -> None:
+    history = parse_history(FORGOTTEN + SKEW_WITHOUT_CYCLE)
+    verdict = check(history, workload="wr", budget=Budget(on_violation=lambda: lambda: True))
+    assert isinstance(verdict, Invalid)
+    assert verdict.undecided
+    assert "satisfies serializable was given up" in verdict.undecided.detail
