@@ -267,7 +267,8 @@ def lint(session: nox.Session) -> None:
     session.run(PYTHON, "-m", "ruff", "format", "--check", ".")
     session.run(PYTHON, "-m", "ruff", "check", ".")
     session.run(LINT_IMPORTS, "--no-cache", "importlinter.toml")
-    session.run(PYTHON, "-m", "mypy", *TYPED, "tests", "noxfile.py")
+    workers = str(min(cpu_count(), 4))  # Each worker holds its own copy of the types.
+    session.run(PYTHON, "-m", "mypy", "--num-workers", workers, *TYPED, "tests", "noxfile.py")
     session.run(PYTHON, "-m", "hearsay.protos.generate", "--check")
     session.run(PYTHON, "-m", "tests.tidy.committed")
 
