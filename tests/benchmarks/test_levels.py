@@ -11,7 +11,7 @@ from hearsay.lab.simulated.run import simulate
 from tests.zoo.renewal import failing_plan
 
 
-@pytest.mark.deep
+@pytest.mark.full
 @pytest.mark.parametrize("seed", range(3))
 def test_correct_nodes_are_valid_and_undisturbed(seed: int) -> None:
     plan = sample_plan(seed, {"nodes": 3, "time_s": 6.0})

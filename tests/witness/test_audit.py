@@ -12,7 +12,7 @@ from hearsay.nemesis.links.link_state import LinkState
 from tests.skips import require_supervisor
 from tests.witness.audit import audit
 
-pytestmark = [pytest.mark.live, pytest.mark.deep]
+pytestmark = [pytest.mark.live, pytest.mark.full]
 
 FAULTS = {
     "nothing crosses a cut": '"partition:isolate"',

@@ -213,7 +213,7 @@ def failing_run(workload: str) -> SimulationResult | None:
     )
 
 
-@pytest.mark.parametrize("workload", CONTROLS)
+@pytest.mark.parametrize("workload", full_after(3, CONTROLS))
 @pytest.mark.usefixtures("zoo")
 def test_a_workload_finds_its_bug_by_itself(workload: str, monkeypatch: pytest.MonkeyPatch) -> None:
     # Some bugs keep the cluster from ever settling, so shorten the wait.

@@ -18,7 +18,7 @@ from tests.zoo.bug_hunt import (
 from tests.zoo.catalogue import CATALOGUE
 from tests.zoo.guided_swarm import plan_for_mutant
 
-pytestmark = pytest.mark.deep
+pytestmark = pytest.mark.full
 
 SMALL = HuntBudget(runs_max=8, seconds_max=1e9)
 
@@ -39,7 +39,6 @@ def test_a_bug_is_caught_and_its_seed_catches_it_again() -> None:
     assert one == hunt("skips-sync", 0, SMALL, at_no_cost, Budget)
 
 
-@pytest.mark.full
 def test_correct_nodes_are_not_blamed() -> None:
     one = hunt(CORRECT, 0, HuntBudget(runs_max=2), at_no_cost, Budget)
     assert (one.caught, one.runs) == (False, 2)

@@ -12,7 +12,7 @@ from hearsay.lab.shrinking.regression import read_regression, write_regression
 from tests.processes import ROOT, TIMEOUT_S
 from tests.zoo.renewal import SHRUNK, Renewal, failing_plan, renew_shrunk_run
 
-pytestmark = pytest.mark.deep
+pytestmark = pytest.mark.full
 
 
 def zoo(*arguments: str | Path) -> subprocess.CompletedProcess[str]:
@@ -23,7 +23,6 @@ def zoo(*arguments: str | Path) -> subprocess.CompletedProcess[str]:
     )
 
 
-@pytest.mark.full
 def test_only_a_stored_run_that_fails_no_more_is_replaced(tmp_path: Path) -> None:
     path = tmp_path / "stale-read.json"
     stale = msgspec.structs.replace(read_regression(SHRUNK / path.name), calls=(), seeds=2)

@@ -58,7 +58,7 @@ def only_run(store: Path) -> RunDirectory:
     return run
 
 
-@pytest.mark.deep
+@pytest.mark.full
 def test_the_zoo_is_hunted_live_where_it_can_be(tmp_path: Path) -> None:
     bugs = ("crashes-without-leader", "field-merge")
     table = tmp_path / "zoo.json"

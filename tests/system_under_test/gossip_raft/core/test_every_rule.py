@@ -30,7 +30,7 @@ from tests.system_under_test.gossip_raft.core.test_interaction import GOLDEN
 from tests.zoo.catalogue import CATALOGUE
 from tests.zoo.command import TRANSCRIPTS
 
-pytestmark = pytest.mark.deep
+pytestmark = pytest.mark.full
 
 Rule = Callable[..., Any]
 
