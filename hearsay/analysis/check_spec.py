@@ -377,7 +377,9 @@ def _spec_for_workload(
         peer = resolve_alias(name, is_foreign=opened is None)
         if peer.workload not in catalogue.WORKLOADS:
             if requested.model is not None:
-                raise BadOption("--model", not_one_of(name, MODELS))
+                # A stock model gets here only with an option for transactions.
+                problem = f"{name} has no transactions; leave out the options for them"
+                raise BadOption("--model", problem if name in MODELS else not_one_of(name, MODELS))
             known = catalogue.workload_names()
             where = (
                 "--workload" if requested.workload is not None else "the workload of the journal"

@@ -43,6 +43,7 @@ from hearsay.nemesis.supported import catalogue_of
 from hearsay.planning.defaults import with_defaults
 from hearsay.planning.faults import node_names
 from hearsay.planning.resolve import require_environment, resolve, with_images
+from hearsay.runs.ineffective import PLAIN_READ_WORKLOADS, needs_plain_reads
 from hearsay.runs.options import RunOptions
 from hearsay.runs.parsing import parse_options, parse_system_settings
 from hearsay.runs.system_table import BUILT_IN, SYSTEMS
@@ -208,6 +209,8 @@ class _ChoicesBuilder:
         entry = SYSTEMS.get(self._options.system)
         if self._options.system == BUILT_IN:
             listed = [*_BUILT_IN_FIRST_WORKLOADS, *STEP_WORKLOADS, *WORKLOADS]
+            if needs_plain_reads({"reads": self._options.reads}):
+                listed = [name for name in listed if name in PLAIN_READ_WORKLOADS]
         first = self._fixed.get(WORKLOAD) or self._system.defaults.workload
         first = first or next(iter(listed), self._options.workload)
         if WORKLOAD in self._fixed:

@@ -26,10 +26,11 @@ from hearsay.campaign.task import RANDOM, Task
 from hearsay.planning.defaults import with_defaults
 from hearsay.planning.faults import parse_fault_time
 from hearsay.planning.system_file import load_system
+from hearsay.runs.ineffective import without_ineffective
 from hearsay.runs.limits import LIMITS, parse_seeds, unknown_bug_message
 from hearsay.runs.option_types import setting_key
 from hearsay.runs.options import OPTIONS, GivenOptions, RunOption
-from hearsay.runs.parsing import parse_options, parse_system_settings
+from hearsay.runs.parsing import parse_options, parse_system_settings, refuse_ineffective
 from hearsay.runs.system_table import BUILT_IN, bugs_of
 from hearsay.runs.toml_file import TomlFile
 from hearsay.runs.workload_file import workloads_of
@@ -156,6 +157,10 @@ def read_spec(path: Path, raw_options: Mapping[str, Any] | None = None) -> tuple
     for number, matrix in enumerate(spec.matrix):
         try:
             systems |= check_matrix(matrix)
+            # The file is not to blame for an option that the command line has made ineffective.
+            if raw_options.keys().isdisjoint(("faults", "schedule", "workload", "set")):
+                in_file = {it.identifier for it in OPTIONS.values()} - raw_options.keys()
+                refuse_ineffective(*_typed_options(matrix), among=in_file)
         except BadOption as error:
             option, _, setting = error.option.removeprefix("--").partition(" ")
             if setting in parse_system_settings(raw_options) or (
@@ -167,6 +172,7 @@ def read_spec(path: Path, raw_options: Mapping[str, Any] | None = None) -> tuple
             raise file.error_at(field, str(error) if setting else error.problem) from error
         except BadInput as error:
             raise file.error_at(("matrix", number), str(error)) from error
+    refuse_ineffective(*chain.from_iterable(map(_typed_options, spec.matrix)), among=raw_options)
     canary = spec.canary or (DEFAULT_CANARY if BUILT_IN in systems else NO_CANARY)
     return replace(spec, canary=canary), file.text + json.dumps(raw_options, sort_keys=True)
 
@@ -201,6 +207,7 @@ def default_spec(raw_options: Mapping[str, Any], seconds: float) -> tuple[Spec, 
         # Shrinking repeats a run anyway.
         budget=CampaignBudget(seconds=seconds, reruns=0),
     )
+    refuse_ineffective(*_typed_options(spec.matrix[0]))
     return spec, text
 
 
@@ -285,6 +292,13 @@ def combinations(matrix: Matrix) -> list[GivenOptions]:
     ]
 
 
+def _typed_options(matrix: Matrix) -> list[GivenOptions]:
+    """Return the ``combinations`` without the defaults of options that the campaign varies."""
+    varied = {"faults", "workload"} if _is_random(matrix) else set()
+    varied -= {option.field for option, _, _ in _axes(matrix)}
+    return [{it: given[it] for it in given.keys() - varied} for given in combinations(matrix)]
+
+
 def raw_run_options(spec: Spec) -> Iterator[dict[str, Any]]:
     """Yield the options of each combination of each matrix, as the user typed them."""
     return (raw_options for matrix in spec.matrix for raw_options in _raw_combinations(matrix))
@@ -360,7 +374,7 @@ def _listed_tasks(matrix: Matrix, seeds: range) -> Iterator[Task]:
             number=0,
             live=matrix.world == "live",
             seed=seed,
-            given_options=dict(given),
+            given_options=without_ineffective(given),
             fixed=fixed,
             explore=matrix.explore,
             is_extra=isinstance(matrix.seeds, FreshSeeds)
@@ -388,7 +402,7 @@ def sampled_task(
         matrix=choices[index].matrix,
         live=True,
         seed=seed,
-        given_options=given,
+        given_options=without_ineffective(given),
         fixed=choices[index].fixed,
         choices_index=index,
         sampled=sampled,

@@ -56,22 +56,12 @@ def plan_faults(
             schedule file is wrong.
     """
     nodes = node_names(options)
-    if options.failover_time_s and (options.schedule or options.fault_time):
-        raise BadOption("--failover-time", "it cannot be combined with --schedule or --fault-time")
-    if options.at_leader and (options.schedule or options.fault_time or options.at_events):
-        raise BadOption(
-            "--at-leader", "it cannot be combined with --schedule, --fault-time or --at-events"
-        )
     if options.schedule is not None:
-        if options.fault_time is not None:
-            raise BadOption("--fault-time", "it cannot be combined with --schedule")
-        if options.at_events:
-            raise BadOption(
-                "--at-events",
-                "it cannot be combined with --schedule; give the faults in that file"
-                " the field 'when'",
-            )
         return load_schedule(options.schedule, nodes, catalogue)
+    if options.failover_time_s and options.fault_time:
+        raise BadOption("--failover-time", "it cannot be combined with --fault-time")
+    if options.at_leader and (options.fault_time or options.at_events):
+        raise BadOption("--at-leader", "it cannot be combined with --fault-time or --at-events")
     at_once = options.at_once
     if at_once is None:
         at_once = ALL_FAULTS_CONCURRENCY if ALL in options.faults else 1

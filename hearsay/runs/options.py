@@ -17,6 +17,7 @@ import msgspec
 from msgspec import NODEFAULT, Struct, structs
 
 from hearsay.base.seeds import derive_rng
+from hearsay.runs.ineffective import without_ineffective
 from hearsay.runs.option_types import (
     ASSIGNMENTS,
     CLIENT_COUNT,
@@ -411,7 +412,8 @@ OPTIONS: Final[Mapping[str, RunOption]] = {option.name: option for option in _de
 
 
 def option_strings(given: GivenOptions) -> Iterator[tuple[RunOption, str]]:
-    """Yield the options that are set, each with its value as people would type it."""
+    """Yield the options that are set and have an effect, each with its value as it is typed."""
+    given = without_ineffective(given)
     import_path = given.get("workload_place")
     # "SYSTEM.workloads[NAME]" is left out: a system finds its own workloads by their names.
     if import_path is not None and not import_path.endswith("]"):
@@ -421,8 +423,6 @@ def option_strings(given: GivenOptions) -> Iterator[tuple[RunOption, str]]:
         all_set = given.get("workload_options", {})
         others = {name: value for name, value in all_set.items() if preset.get(name) != value}
         given = {**given, "workload": alias, "workload_options": others}
-    if given.get("schedule") is not None:  # It lists the faults.
-        given = {**given, "faults": None}
     for option in OPTIONS.values():
         match given.get(option.field):
             case None | False:

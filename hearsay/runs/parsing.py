@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from types import NoneType
 from typing import Any, Final, get_args
 
@@ -11,8 +11,9 @@ from hearsay.base.loading import is_import_path
 from hearsay.base.spelling import not_one_of
 from hearsay.checker.metrics import MSGS_PER_OP
 from hearsay.machine.settings import machine_settings
+from hearsay.runs.ineffective import ineffective_options
 from hearsay.runs.limits import OPERATIONS_MAX, check_number, unknown_bug_message
-from hearsay.runs.options import OPTIONS, RunOptions
+from hearsay.runs.options import OPTIONS, GivenOptions, RunOptions
 from hearsay.runs.system_table import BUILT_IN, bugs_of, check_nodes
 from hearsay.runs.user_objects import NO_OBJECTS, UserObjects
 from hearsay.runs.workload_file import (
@@ -92,8 +93,6 @@ def normalize_options(raw: Mapping[str, Any]) -> dict[str, Any]:
 
 def _require_agreement(raw: Mapping[str, Any], given: Mapping[str, Any]) -> None:
     """Raise ``BadInput`` if two options decide the same thing, so that one would be ignored."""
-    if "faults" in given and "schedule" in given:
-        raise BadOption("--faults", "it cannot be combined with --schedule, which lists all faults")
     is_eventual = given.get("workload_options", {}).get("consistency") == "eventual"
     if is_eventual and (model := raw.get("consistency_model")) not in (None, "none"):
         raise BadOption(
@@ -110,6 +109,17 @@ def _require_agreement(raw: Mapping[str, Any], given: Mapping[str, Any]) -> None
             raise BadOption(
                 flag, f"{name}={value} contradicts --set {name}={setting}; give only one of them"
             )
+
+
+def refuse_ineffective(*runs: GivenOptions, among: Collection[str] = _BY_SPELLING.keys()) -> None:
+    """Raise ``BadInput`` if the user gave an option that has an effect in none of ``runs``.
+
+    Only the options whose identifiers are in ``among`` are refused.
+    """
+    for option in (it for it in OPTIONS.values() if it.identifier in among):
+        reasons = [ineffective_options(it).get(option.field) for it in runs if option.field in it]
+        if reasons and all(reasons):
+            raise BadOption(f"--{option.name}", str(reasons[0]))
 
 
 def parse_system_settings(raw: Mapping[str, Any]) -> dict[str, str]:
@@ -139,8 +149,6 @@ def validate_options(options: RunOptions) -> None:
         raise BadOption("--reads", not_one_of(options.reads, READ_MODES))
     if options.bug is not None and options.bug not in (bugs := bugs_of(BUILT_IN)):
         raise BadOption("--bug", unknown_bug_message(options.bug, bugs))
-    if options.machine and not options.deterministic:
-        raise BadOption("--machine", "it only applies to deterministic runs; add --deterministic")
     machine_settings(options.machine, options.seed)
 
 

@@ -11,6 +11,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final
 
+from msgspec import structs
 from msgspec.structs import asdict, replace
 
 from hearsay.base.loading import is_import_path
@@ -20,6 +21,7 @@ from hearsay.nemesis import toml_schedule
 from hearsay.nemesis.fault import kind_of
 from hearsay.planning.repeat_command import command_for, explicit_options
 from hearsay.planning.system_file import system_for
+from hearsay.runs.ineffective import without_ineffective
 from hearsay.runs.options import OPTIONS, RunOptions
 from hearsay.runs.project import source_file
 from hearsay.shrinking.candidate import Candidate
@@ -187,8 +189,9 @@ def _run_kwargs(options: RunOptions, folder: Path) -> Iterator[tuple[str, Any]]:
     yield "nodes", options.nodes
     # The fixture has a default time of its own.
     explicit = {"time", *explicit_options(options, system_for(options))}
+    effective = without_ineffective(structs.asdict(options))
     for option in OPTIONS.values():
-        value = getattr(options, option.field)
+        value = effective.get(option.field, option.default)
         is_set = value not in (option.default, {}) or option.name in explicit
         if is_set and option.name not in ("system", "workload", "nodes", "faults", "machine"):
             name = option.plural if option.name == "option" else option.identifier

@@ -88,7 +88,6 @@ def test_a_number_out_of_range_is_refused(typed: dict[str, Any], problem: str) -
         ({"set": ["a-b=1", "a_b=2"]}, "given twice"),
         ({"workload": "set", "workloads": "list"}, "the same option"),
         ({"option": "burst=1", "options": "burst=2"}, "the same option"),
-        ({"faults": "none", "schedule": "faults.toml"}, "cannot be combined with --schedule"),
     ],
 )
 def test_options_that_contradict_each_other_are_refused(

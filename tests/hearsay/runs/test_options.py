@@ -24,7 +24,7 @@ from hearsay.workloads.catalogue import WORKLOADS
 from hearsay.workloads.client_options import Contact
 
 EVERY = RunOptions(
-    workload="append",
+    workload="list",
     system="mine.py:SYSTEM",
     settings={"isolation": "serializable", "url": "a=b"},
     network="hosts",
@@ -53,10 +53,13 @@ EVERY = RunOptions(
 TYPED = {one.identifier for one in OPTIONS.values()}
 
 
-@pytest.mark.parametrize("unset", ["faults", "schedule"])  # These exclude each other.
-def test_the_replay_command_says_every_choice(unset: str) -> None:
+PLANNING = ["faults", "at-once", "at-events", "at-leader", "fault-time", "failover-time"]
+
+
+@pytest.mark.parametrize("unset", [PLANNING, ["schedule"]])  # These exclude each other.
+def test_the_replay_command_says_every_choice(unset: list[str]) -> None:
     # Parsed as the command line parses it, the command gives the same options again.
-    options = structs.replace(EVERY, **{unset: OPTIONS[unset].default})
+    options = structs.replace(EVERY, **{OPTIONS[it].field: OPTIONS[it].default for it in unset})
     run = get_command(create_app()).commands["run"]  # type: ignore[attr-defined]
     typed = run.make_context("run", shlex.split(options.command())[2:])
     again = {name: value for name, value in typed.params.items() if name in TYPED}
