@@ -78,7 +78,7 @@ def main(
     more: Annotated[str, typer.Option(help="More options for the campaign.")] = "",
 ) -> None:
     store = new_store(system)
-    typed = shlex.split(f"campaign {system} --seed {seed} --budget {budget} --keep all {more}")
+    typed = shlex.split(f"campaign {system} --seed {seed} --budget {budget} --keep {more}")
     with subprocess.Popen(  # noqa: S603  Our own.
         command(*typed, "--store", store), env=environment_for(system), cwd=ROOT
     ) as campaign:

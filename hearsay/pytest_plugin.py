@@ -14,7 +14,7 @@
         hearsay_live()
 
 A test fails if its run is invalid or inconclusive.  The report of the test then shows the
-evidence, and the run stays in the store (``--hearsay-store``) for ``hearsay explain``.
+evidence, and the run stays in the store (``--hearsay-store``) for ``hearsay check --verbose``.
 A test whose marker has options also fails if it makes no run with them.  A run without a
 ``seed`` gets a new one each time, unless ``--hearsay-seed`` is given.
 """

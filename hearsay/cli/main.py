@@ -39,7 +39,7 @@ EXIT_TIMEOUT_S: Final = 3.0
 
 @cache
 def create_app(*, only_check: bool = False) -> typer.Typer:
-    """Return the command ``hearsay`` with all subcommands, or only with ``check`` and ``explain``.
+    """Return the command ``hearsay`` with all subcommands, or only with ``check``.
 
     Typer builds every subcommand at each start, which takes longer than checking a small file.
     """
@@ -105,7 +105,7 @@ def main(commands: typer.Typer | None = None) -> None:
     ignore_broken_pipes()
     progress.displays.append(_stage_bar)
     relax_gc()
-    app = commands or create_app(only_check=sys.argv[1:2] in (["check"], ["explain"]))
+    app = commands or create_app(only_check=sys.argv[1:2] == ["check"])
     if COMPLETION_ENV_VAR in os.environ or "".join(sys.argv[1:2]).endswith("-completion"):
         app(prog_name="hearsay")  # Typer answers by itself, and exits.
     try:

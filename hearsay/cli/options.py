@@ -27,6 +27,7 @@ from hearsay.runs.limits import read_duration
 from hearsay.runs.options import CHECKING, DURATION, OPTIONS, RunOption
 
 EPILOG = "Exit codes: 0 valid, 1 invalid, 2 bad input, 3 inconclusive, 4 the environment failed."
+KEEP_HELP = "Keep every run in the store, not only those that fail."
 
 
 def duration_option(*flags: str, **kwargs: Any) -> Any:
@@ -200,7 +201,7 @@ BeginOption = Annotated[
 EndOption = Annotated[
     float | None,
     duration_option(
-        "--to",
+        "--until",
         help="End of the interval to show, as time since the run began.",
         rich_help_panel=SELECTING,
     ),
@@ -231,7 +232,7 @@ PruneOption = Annotated[
         rich_help_panel=DELETING,
     ),
 ]
-KeepOption = Annotated[
+KeepLastOption = Annotated[
     int | None,
     typer.Option(
         help="Number of runs that --prune keeps: the latest that match the filters. [default: 10]",
@@ -260,6 +261,19 @@ VerboseOption = Annotated[
 ]
 
 Command: TypeAlias = Callable[..., None]
+
+
+def typed_options(context: typer.Context) -> dict[str, list[str]]:
+    """Return the arguments of each option that the user typed, even if its value is the default."""
+    flags = {}
+    for parameter in context.command.params:
+        source = context.get_parameter_source(parameter.name or "")
+        if parameter.param_type_name == "option" and source and source.name == "COMMANDLINE":
+            flag, value = parameter.opts[0], context.params[parameter.name or ""]
+            values = value if isinstance(value, list | tuple) else [value]
+            pairs = [arg for each in values for arg in (flag, str(each))]
+            flags[flag] = [flag] if value is True else pairs
+    return flags
 
 
 def with_system_argument(options: Mapping[str, Any], argument: str | None) -> dict[str, Any]:

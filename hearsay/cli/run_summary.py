@@ -3,16 +3,19 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from dataclasses import asdict
 from typing import Final
 
 from rich.console import Console
+from rich.table import Table
 
 from hearsay.base.exit_codes import ExitCode
 from hearsay.checker.reasons import reasons_of
 from hearsay.checker.stats import stats
 from hearsay.checker.verdict import Inconclusive, Invalid, Valid
 from hearsay.cli.planted_bugs import style_verdict
-from hearsay.histories.formatting import format_count
+from hearsay.histories.formatting import format_count, list_names
+from hearsay.histories.history import FaultWindow, History
 from hearsay.library.run_result import RunResult
 from hearsay.report.text import (
     explanation_lines,
@@ -36,7 +39,7 @@ def print_run_summary(
     """Print the result of a run, followed by ``extra_lines``, and return its exit code.
 
     Unless ``verbose``, an invalid run shows only its first violation, and an error in the user's
-    code hides its consequences.  ``hearsay explain`` prints everything.
+    code hides its consequences.
     """
     verdict = run.overall
     message, style = style_verdict(verdict, run.message, run.options.bug)
@@ -47,6 +50,10 @@ def print_run_summary(
     if has_details:
         for line in _statistics_lines(run, verbose=verbose):
             console.print(line)
+    if verbose:
+        console.print(_operation_table(run.history))
+        if run.history.faults:
+            console.print(_fault_table(run.history.faults))
     for line in version_lines(run.options, run.events):
         console.print(f"  {line}.")
     # These may show a bug or its cause, so they come first, and are shown even beside a proof.
@@ -67,6 +74,24 @@ def print_run_summary(
     return run.exit_code
 
 
+def summary_of(run: RunResult) -> dict[str, object]:
+    """Return what ``--json`` says of a run, apart from the evidence for its verdict."""
+    counts = stats(run.history).counts
+    return {
+        "run": str(run.path),
+        "command": run.command,
+        "seed": run.options.seed,
+        "verdict": run.word,
+        "sentence": run.message,
+        "notes": {name: it.note for name, it in run.verdicts.items() if isinstance(it, Valid)},
+        "warnings": run.warnings,
+        "operations": {"ok": counts.ok, "failed": counts.failed, "unknown": counts.unknown},
+        "metrics": {name: asdict(metric) for name, metric in run.metrics.items()},
+        "reasons": [asdict(reason) for reason in reasons_of(run.history)],
+        "faults": [_fault_json(fault) for fault in run.history.faults],
+    }
+
+
 def first_warnings(warnings: Sequence[str]) -> Sequence[str]:
     """Return as many warnings as leave the verdict on the screen, and the number of the others."""
     if len(warnings) <= WARNINGS_MAX:
@@ -79,7 +104,7 @@ def _verdict_lines(run: RunResult, *, verbose: bool) -> Iterator[str]:
     if verbose:
         yield from explanation_lines(run.verdicts, run.history)
     elif isinstance(run.overall, Invalid):
-        explain = "" if run.directory is None else run.directory.command("explain")
+        explain = "" if run.directory is None else run.directory.command("check", "--verbose")
         yield from failure_lines(run.verdicts, run.history, explain)
     else:
         yield from omission_lines(run.verdicts)
@@ -105,10 +130,47 @@ def _statistics_lines(run: RunResult, *, verbose: bool) -> Iterator[str]:
 def _next_steps(run: RunResult, *, verbose: bool) -> Iterator[str]:
     is_undecided = isinstance(run.overall, Inconclusive) and not run.has_user_error
     if is_undecided and run.directory is not None and not verbose:
-        yield f"more    {run.directory.command('explain')}"
+        yield f"more    {run.directory.command('check', '--verbose')}"
     yield from run.report_lines()
     yield from run.debug_lines()
     if verbose or run.directory is None:
         yield f"repeat  {run.command}"
     elif is_undecided or isinstance(run.overall, Invalid):
         yield f"repeat  {run.directory.command('replay')}"
+
+
+def _operation_table(history: History) -> Table:
+    statistics = stats(history)
+    table = Table("function", "ok", "failed", "unknown", "p50 ms", "p99 ms", "max ms")
+    for f, counts in statistics.by_function.items():
+        latency = statistics.latency.get(f)
+        times_ns = () if latency is None else (latency.p50, latency.p99, latency.max)
+        numbers = (f"{count:,}" for count in (counts.ok, counts.failed, counts.unknown))
+        table.add_row(f, *numbers, *(f"{ns / 1e6:.1f}" for ns in times_ns))
+    return table
+
+
+def _fault_table(windows: Sequence[FaultWindow]) -> Table:
+    faults = Table("from s", "to s", "fault", "nodes", "detail", "what it did")
+    for fault in windows:
+        faults.add_row(
+            f"{fault.began / 1e9:.1f}",
+            f"{fault.ended / 1e9:.1f}",
+            fault.kind,
+            list_names(fault.nodes),
+            fault.detail,
+            fault.evidence,
+        )
+    return faults
+
+
+def _fault_json(fault: FaultWindow) -> dict[str, object]:
+    return {
+        "kind": fault.kind,
+        "nodes": list(fault.nodes),
+        "detail": fault.detail,
+        "began_ns": fault.began,
+        "ended_ns": fault.ended,
+        "evidence": fault.evidence,
+        "effect": fault.effect,
+    }

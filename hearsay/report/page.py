@@ -7,7 +7,6 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import cache
 from hashlib import sha256
-from pathlib import Path
 from typing import Final, assert_never
 
 from jinja2 import Environment
@@ -163,16 +162,6 @@ def _render(report: ReportData) -> str:
             ),
         )
     )
-
-
-def has_trusted_csp(page: Path) -> bool:
-    """Return whether a stored page begins with our policy, which lets no other script run."""
-    if page.is_symlink() or not page.is_file():
-        return False
-    head = _environment().get_template("head.html").render(script_hash=_script_hash())
-    text = page.read_text(encoding="utf-8", errors="replace").lstrip("\n")
-    # The policy does not stop a redirection to another page.
-    return text.startswith(head) and "http-equiv" not in text.removeprefix(head).lower()
 
 
 def _script_hash() -> str:

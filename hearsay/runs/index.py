@@ -92,8 +92,8 @@ class RunFilter:
         workload: One of our names includes the runs that were asked for by other tools' names.
         fault: A kind or variant of fault that the run's options include, or "none".
         bug: The name of a bug; "none" for correct nodes, "any" for nodes with any bug.
-        since, until: Prefixes of ISO timestamps ("2026-11-28", "2026-11-28T10"); both are
-            inclusive.
+        since, before: Prefixes of ISO timestamps ("2026-11-28", "2026-11-28T10"); the first is
+            inclusive, the second is not.
         text: Must occur in the run's name, one-line verdict, anomalies, system, bug or campaign;
             case is ignored.
     """
@@ -104,7 +104,7 @@ class RunFilter:
     fault: str | None = None
     bug: str | None = None
     since: str | None = None
-    until: str | None = None
+    before: str | None = None
     campaign: str | None = None
     text: str | None = None
 
@@ -462,9 +462,8 @@ def _conditions(query: RunFilter) -> Iterator[tuple[str, tuple[str, ...]]]:
         yield f"({any_of})", tuple(str(_to_sql((name,))) for name in names)
     if query.since is not None:
         yield "started >= ?", (query.since,)
-    if query.until is not None:
-        # "~" sorts after everything that can follow in an ISO time, so ``until`` is inclusive.
-        yield "started < ?", (query.until + "~",)
+    if query.before is not None:
+        yield "started < ?", (query.before,)
     if query.text is not None:
         text = query.text.lower()
         columns = ("name", "sentence", "found", "system", "bug", "campaign")

@@ -39,7 +39,7 @@ LIMITS: Final[Mapping[str, AllowedRange]] = {
     "within": AllowedRange(0, _INTEGER_MAX, " ms"),
     "first": AllowedRange(0, _INTEGER_MAX),
     "limit": AllowedRange(0, _INTEGER_MAX),
-    "keep": AllowedRange(0, _INTEGER_MAX),
+    "keep-last": AllowedRange(0, _INTEGER_MAX),
     "under": AllowedRange(0, 1_000_000, " GiB"),
     "port": AllowedRange(0, 65_535),
     "gateway-port": AllowedRange(0, 65_535),

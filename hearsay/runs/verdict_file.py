@@ -135,11 +135,6 @@ def read_verdicts(path: Path) -> dict[str, Verdict]:
     return {stored.checker: _from_stored(path, stored) for stored in file.checkers}
 
 
-def read_metrics(path: Path) -> dict[str, Metric]:
-    """Read the metrics in ``verdict.json``, by name; raises like ``read_verdicts``."""
-    return read_json(path, _VerdictFile, SCHEMA_VERSION).metrics or {}
-
-
 def _to_stored(name: str, verdict: Verdict) -> _StoredVerdict:
     match verdict:
         case Valid(observed=observed, note=note):

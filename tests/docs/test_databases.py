@@ -39,7 +39,7 @@ def test_the_page_of_etcd_quotes_its_recorded_run() -> None:
 @pytest.mark.parametrize("finding", RECORDED, ids=lambda finding: finding.history)
 def test_a_recorded_run_shows_its_finding(finding: record.Finding) -> None:
     own = ("--workload", finding.workload) if finding.workload else ()
-    done = hearsay_here("explain", PAGES / "histories" / finding.history, *own)
+    done = hearsay_here("check", "-v", PAGES / "histories" / finding.history, *own)
     assert done.returncode == 1
     assert re.search(finding.found, done.stdout)
 

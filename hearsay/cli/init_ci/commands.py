@@ -23,12 +23,12 @@ def init(
         ),
     ] = None,
     starter: Annotated[
-        Literal["http", "grpc", "sql", "redis"],
+        Literal["http", "grpc", "sql", "redis"] | None,
         typer.Option(
             help="Kind of your system: an HTTP/JSON service, a gRPC cluster, an SQL database, or a"
-            " server that speaks the protocol of Redis."
+            " server that speaks the protocol of Redis. [default: http]"
         ),
-    ] = "http",
+    ] = None,
     ci: Annotated[
         bool,
         typer.Option("--ci", help="Also write a campaign, a nox session and a GitHub workflow."),
@@ -46,10 +46,10 @@ def init(
     file is overwritten. See 'hearsay docs ci'.
     """
     from hearsay.cli.init_ci.scaffold import write_nightly
-    from hearsay.cli.init_ci.starters import SYSTEM_FILE, write_starter
+    from hearsay.cli.init_ci.starters import DEFAULT_STARTER, SYSTEM_FILE, write_starter
 
     if ci:
         raise typer.Exit(write_nightly(file, starter=starter, deterministic=deterministic))
     if deterministic:
         raise BadOption("--deterministic", "it is for the nightly job; add --ci")
-    raise typer.Exit(write_starter(starter, Path(file or SYSTEM_FILE)))
+    raise typer.Exit(write_starter(starter or DEFAULT_STARTER, Path(file or SYSTEM_FILE)))

@@ -16,9 +16,9 @@ from importlib.util import find_spec
 from pathlib import Path
 from typing import Final
 
-from hearsay.base.errors import BadInput
+from hearsay.base.errors import BadInput, BadOption
 from hearsay.base.exit_codes import ExitCode
-from hearsay.cli.init_ci.starters import install_commands, starter_files
+from hearsay.cli.init_ci.starters import DEFAULT_STARTER, install_commands, starter_files
 from hearsay.cli.init_ci.system_discovery import NamedSystem, find_system
 from hearsay.cli.init_ci.wheel import install_url, pack_wheel, wheel_name
 from hearsay.cli.printing import print_text
@@ -27,7 +27,7 @@ _TEMPLATES: Final = Path(__file__).with_name("templates")
 
 
 def write_nightly(
-    given: str | None, *, starter: str = "http", deterministic: bool = False
+    given: str | None, *, starter: str | None = None, deterministic: bool = False
 ) -> ExitCode:
     """Write the missing files of a nightly job for the system ``given``, and say what to do next.
 
@@ -40,6 +40,9 @@ def write_nightly(
     file = target.file
     if not (subdir := str(folder.relative_to(root))).isprintable() or "${{" in subdir:
         raise BadInput(f"{subdir!r}: a workflow cannot name this folder; rename it")
+    if starter is not None and (file is None or file.exists()):
+        raise BadOption("--starter", f"the system {target.system} exists already; leave it out")
+    starter = starter or DEFAULT_STARTER
     steps = []
     if file is None:
         steps.append(f"Install {given}, here and at the workflow's TODO.")

@@ -17,6 +17,7 @@ from hearsay.cli.printing import print_text
 from hearsay.planning.system_file import install_command
 from hearsay.system_under_test.programs import find_program
 
+DEFAULT_STARTER: Final = "http"
 SYSTEM_FILE: Final = "system.py"
 
 

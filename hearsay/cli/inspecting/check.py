@@ -18,6 +18,7 @@ from hearsay.base.exit_codes import ExitCode, worst
 from hearsay.base.garbage_collection import suspend_gc
 from hearsay.cli.check_progress import show_progress
 from hearsay.cli.errors import explain_failure
+from hearsay.cli.options import typed_options
 from hearsay.cli.printing import print_error, print_headline, print_json, print_text
 from hearsay.histories.formats.times import UNTIMED_NOTE
 from hearsay.histories.formatting import format_count
@@ -31,7 +32,9 @@ from hearsay.report.text import (
 )
 from hearsay.runs.target import STANDARD_INPUT, STANDARD_INPUTS, display_name, history_file, is_pipe
 
-_RECHECK_FLAGS: Final = frozenset({"--budget", "--json", "--store", "--report", "--system"})
+_RECHECK_FLAGS: Final = frozenset(
+    {"--budget", "--json", "--store", "--report", "--system", "--verbose"}
+)
 """A run's stored verdict is replaced only if the user gave no other options than these."""
 
 
@@ -43,38 +46,27 @@ def check_target(
     *,
     store: Path,
     as_json: bool,
+    verbose: bool,
 ) -> ExitCode:
-    """Do what ``check`` or ``explain``, the command in ``context``, does with one file or run.
+    """Check one file or run, and print the result.
 
     ``options`` are arguments of ``hearsay.check``; ``label`` tells this target from others.
     """
-    is_explain = context.info_name == "explain"
-    flags = _explicit_flags(context)
+    flags = typed_options(context)
     file = history_file(target, store)
     if file is not None or not flags.keys() <= _RECHECK_FLAGS:
-        argv = [arg for each in flags.values() for arg in each]
-        command, explain = (
-            _command(subcommand, target, file, argv)
-            for subcommand in (context.info_name, "explain")
-        )
+        if verbose and as_json:
+            raise BadOption("--verbose", "--json prints all details of this check; leave one out")
+        command = _command(target, file, [arg for each in flags.values() for arg in each])
         options = {**options, "command": command, "store": store}
-        return check_file(
-            file or target,
-            options,
-            as_json=as_json,
-            explain="" if is_explain else explain,
-            label=label,
-        )
+        explain = "" if verbose else f"{command} --verbose"
+        return check_file(file or target, options, as_json=as_json, explain=explain, label=label)
     if label and not as_json:
         from hearsay.runs.store import RunStore
 
         RunStore(store).find(target)  # An error needs no heading.
         print_text(label.rstrip())
-    if not is_explain:
-        return check_run(target, store, options["budget"], options["system"], as_json=as_json)
-    from hearsay.cli.inspecting.explain import explain_run
-
-    return explain_run(target, store, as_json=as_json)
+    return check_run(target, store, options, as_json=as_json, verbose=verbose)
 
 
 def check_file(
@@ -103,41 +95,29 @@ def check_file(
 
 
 def check_run(
-    name: str, store: Path, seconds: float, system: str | None, *, as_json: bool
+    name: str, store: Path, options: Mapping[str, Any], *, as_json: bool, verbose: bool
 ) -> ExitCode:
-    """Check a run again and store the new verdict; with ``as_json``, only print it."""
-    from hearsay.cli.run_summary import print_run_summary
+    """Check a run again, and store its new verdict and report; ``--json`` alone stores nothing."""
+    from hearsay.cli.run_summary import print_run_summary, summary_of
     from hearsay.cli.terminal import Terminal
     from hearsay.library.run_result import RunResult
 
+    # Only a verdict that is stored gets the diagnoses, which --verbose must show.
+    options = {**options, "report": options["report"] or verbose or not as_json}
     with show_progress() as progress:
-        run = check(
-            name, system=system, store=store, budget=seconds, report=not as_json, progress=progress
-        )
+        run = check(name, store=store, progress=progress, **options)
     assert isinstance(run, RunResult)
-    if as_json:
-        print_json(run.to_json())
-        return run.exit_code
-    return print_run_summary(run, Terminal())
+    if not as_json:
+        return print_run_summary(run, Terminal(), verbose=verbose)
+    details = summary_of(run) if verbose else {}
+    print_json(json.dumps(details | json.loads(run.to_json()), indent=2, ensure_ascii=False))
+    return run.exit_code
 
 
-def _explicit_flags(context: typer.Context) -> dict[str, list[str]]:
-    """Return the arguments of each option that the user typed, even if its value is the default."""
-    flags = {}
-    for parameter in context.command.params:
-        source = context.get_parameter_source(parameter.name or "")
-        if parameter.param_type_name == "option" and source and source.name == "COMMANDLINE":
-            flag, value = parameter.opts[0], context.params[parameter.name or ""]
-            values = value if isinstance(value, list | tuple) else [value]
-            pairs = [arg for each in values for arg in (flag, str(each))]
-            flags[flag] = [flag] if value is True else pairs
-    return flags
-
-
-def _command(subcommand: str | None, target: str, file: Path | None, options: Sequence[str]) -> str:
+def _command(target: str, file: Path | None, options: Sequence[str]) -> str:
     """Return the command that reads ``target`` again; a pipe must be filled again for that."""
     is_piped = file is not None and is_pipe(file)
-    command = shlex.join(("hearsay", subcommand or "check", "-" if is_piped else target, *options))
+    command = shlex.join(("hearsay", "check", "-" if is_piped else target, *options))
     return f"... | {command}" if is_piped else command
 
 

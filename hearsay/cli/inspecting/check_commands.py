@@ -1,4 +1,4 @@
-"""The commands ``check`` and ``explain``."""
+"""The command ``check``."""
 
 from __future__ import annotations
 
@@ -30,6 +30,7 @@ from hearsay.cli.options import (
     StoreOption,
     SystemOption,
     TimeUnitOption,
+    VerboseOption,
     WorkloadOption,
 )
 from hearsay.runs.options import DEFAULT_STORE
@@ -37,17 +38,7 @@ from hearsay.runs.options import DEFAULT_STORE
 app = typer.Typer(rich_markup_mode=None)
 
 
-@app.command(
-    "explain",
-    help="Explain the verdict on a run or a history file.\n\n"
-    "This prints all violations in full, and for a run also its statistics and faults.",
-    rich_help_panel=HISTORIES,
-)
-@app.command(
-    help="Check history files, or check stored runs again.",
-    epilog=EPILOG,
-    rich_help_panel=HISTORIES,
-)
+@app.command(epilog=EPILOG, rich_help_panel=HISTORIES)
 def check(
     context: typer.Context,
     targets: Annotated[
@@ -75,11 +66,16 @@ def check(
     draw: DrawOption = None,
     report: ReportOption = False,
     budget: BudgetOption = 300.0,
+    verbose: VerboseOption = False,
     json: JsonOption = False,
     system: SystemOption = None,
     store: StoreOption = DEFAULT_STORE,
 ) -> None:
-    """Check a history, or explain its verdict: ``check`` and ``explain`` share their options."""
+    """Check history files, or check stored runs again.
+
+    With --verbose, all violations are printed in full, and for a run also its statistics and
+    faults.
+    """
     from msgspec import UNSET, Raw
 
     from hearsay.analysis.check_spec import parse_renames
@@ -104,7 +100,7 @@ def check(
         "report": report,
         "draw": draw,
     }
-    check_one = partial(check_target, context, options, store=store, as_json=json)
+    check_one = partial(check_target, context, options, store=store, as_json=json, verbose=verbose)
     first, *others = targets or ["latest"]
     if not others:
         raise typer.Exit(check_one(first, ""))

@@ -7,6 +7,7 @@ from typing import Annotated
 
 import typer
 
+from hearsay.base.errors import BadOption
 from hearsay.cli.completion import (
     OPTION_COMPLETERS,
     complete_bug,
@@ -27,7 +28,7 @@ from hearsay.cli.options import (
     BeginOption,
     EndOption,
     JsonOption,
-    KeepOption,
+    KeepLastOption,
     ModelOption,
     PruneOption,
     StoreOption,
@@ -119,11 +120,11 @@ def log(
     If only operations are selected, they are shown as a table. If you give an option several times,
     a line may match any of the values.
     """
-    from hearsay.cli.inspecting.log import WITHIN_MS, LogSelection, show_log
+    from hearsay.cli.inspecting.log import LogSelection, show_log
 
     selection = LogSelection(
         around=around,
-        within_ms=WITHIN_MS if within is None else within,
+        within_ms=within,
         begin_s=begin,
         end_s=end,
         who=tuple(who or ()),
@@ -147,10 +148,10 @@ def report(
 ) -> None:
     """Open the report of a run or a history file in a browser.
 
-    If there is no report yet, the history is checked and the report is written. To check a file
-    with more options, use 'hearsay check FILE --report' first.
+    The history is checked and the report is written anew each time. To check with more options, use
+    'hearsay check --report', and open the page that it names.
     """
-    from hearsay.cli.inspecting.explain import open_report
+    from hearsay.cli.inspecting.report import open_report
 
     raise typer.Exit(open_report(target, store, model=model, workload=workload))
 
@@ -273,6 +274,8 @@ def systems(
     from hearsay.cli.inspecting.systems import copy_system, show_systems
 
     if copy is not None:
+        if json:
+            raise BadOption("--json", "--copy only writes a file; leave one out")
         raise typer.Exit(copy_system(name, copy))
     raise typer.Exit(show_systems(name, as_json=json))
 
@@ -356,10 +359,10 @@ def runs(
             rich_help_panel=SELECTING,
         ),
     ] = None,
-    until: Annotated[
+    before: Annotated[
         str | None,
         typer.Option(
-            help="List only runs that began at this time or earlier; same format as --since.",
+            help="List only runs that began before this time; same format as --since.",
             metavar="TIME|AGE",
             rich_help_panel=SELECTING,
         ),
@@ -388,11 +391,11 @@ def runs(
             rich_help_panel=SELECTING,
         ),
     ] = 0,
-    rebuild: Annotated[
-        bool, typer.Option("--rebuild", help="Rebuild the index of runs from their directories.")
+    reindex: Annotated[
+        bool, typer.Option("--reindex", help="Rebuild the index of runs from their directories.")
     ] = False,
     prune: PruneOption = False,
-    keep: KeepOption = None,
+    keep_last: KeepLastOption = None,
     under: UnderOption = None,
     json: JsonOption = False,
     store: StoreOption = DEFAULT_STORE,
@@ -410,13 +413,13 @@ def runs(
         fault=fault,
         bug=bug,
         since=since,
-        until=until,
+        before=before,
         campaign=campaign,
         text=text,
         limit=limit,
-        rebuild=rebuild,
+        reindex=reindex,
         prune=prune,
-        keep=keep,
+        keep_last=keep_last,
         under_gib=under,
     )
     raise typer.Exit(list_runs(options, store, as_json=json))
@@ -429,7 +432,7 @@ def serve(
 ) -> None:
     """Show all runs in the browser, on this machine only.
 
-    You can search and compare runs, open reports, logs and traces, and watch a run in progress.
+    You can search and compare runs, and open their reports and the summaries of campaigns.
     """
     from hearsay.cli.inspecting.serve import serve_store
 

@@ -42,7 +42,6 @@ from hearsay.runs.limits import require_known
 from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.runs.target import history_file
 
-WITHIN_MS: Final = MARGIN_NS / MS
 OUTCOMES: Final = {"ok": Ok, "failed": Failed, "unknown": Indeterminate}
 _JEPSENS_OUTCOMES: Final = {"fail": "failed", "info": "unknown"}
 _COLOURS: Final = {"faults": "red", "run": "yellow", "trace": "cyan", "log": "dim"}
@@ -59,7 +58,7 @@ _FILTERS: Final = {
     "who": "--who",
     "sources": "--only",
     "begin_s": "--from",
-    "end_s": "--to",
+    "end_s": "--until",
     "around": "--around",
 }
 
@@ -71,7 +70,7 @@ class LogSelection:
     """The options of ``hearsay log`` as typed; a filter that is unset matches everything."""
 
     around: str | None = None
-    within_ms: float = WITHIN_MS
+    within_ms: float | None = None
     begin_s: float | None = None
     end_s: float | None = None
     who: tuple[str, ...] = ()
@@ -83,16 +82,20 @@ class LogSelection:
     functions: tuple[str, ...] = ()
     outcomes: tuple[str, ...] = ()
 
+    @property
+    def margin_ms(self) -> float:
+        return MARGIN_NS / MS if self.within_ms is None else self.within_ms
+
     def validate(self) -> None:
         """Raise ``BadInput`` if an option is wrong; the message names the option."""
         if self.around is not None and (self.begin_s, self.end_s) != (None, None):
             raise BadOption(
                 "--around",
-                "cannot be combined with --from and --to;"
+                "cannot be combined with --from and --until;"
                 " use --within to set how much time to show before and after",
             )
         if self.begin_s is not None and self.end_s is not None and self.begin_s > self.end_s:
-            raise BadOption("--from", f"{self.begin_s:g} s is later than --to, {self.end_s:g} s")
+            raise BadOption("--from", f"{self.begin_s:g} s is later than --until, {self.end_s:g} s")
         for source in self.sources:
             if source not in SOURCES:
                 raise BadOption("--only", not_one_of(source, SOURCES))
@@ -133,17 +136,21 @@ def show_log(target: str, selection: LogSelection, store: Path, *, as_json: bool
     others = [source for source in selection.sources if source != "operations"]
     if reasons and others:
         raise BadInput(f"--only {others[0]}: with {reasons[0]}, only operations are shown")
-    if reasons or (selection.sources and not others):
-        _show_operations(target, replace(selection, sources=()), store, as_json=as_json)
-        return ExitCode.VALID
-    run = RunStore(store).find(target)
-    is_unfiltered = selection == LogSelection(within_ms=selection.within_ms) and not as_json
-    if is_unfiltered and (narrative := _failure_narrative(run, selection.within_ms)):
+    only_operations = bool(reasons or (selection.sources and not others))
+    is_unfiltered = selection == LogSelection(within_ms=selection.within_ms)
+    narrative = None
+    if is_unfiltered and not (only_operations or as_json):
+        narrative = _failure_narrative(RunStore(store).find(target), selection.margin_ms)
+    if narrative:
         Terminal().print(f"{narrative.title} (* marks the proof):", style="bold")
         _print(narrative.lines)
         Terminal().print(AROUND_FAILURE_HINT, style="dim")
+    elif selection.within_ms is not None and selection.around is None:
+        raise BadOption("--within", "it needs a moment to look around; add --around")
+    elif only_operations:
+        _show_operations(target, replace(selection, sources=()), store, as_json=as_json)
     else:
-        _show_lines(run, selection, as_json=as_json)
+        _show_lines(RunStore(store).find(target), selection, as_json=as_json)
     return ExitCode.VALID
 
 
@@ -182,7 +189,7 @@ def _show_lines(run: RunDirectory, selection: LogSelection, *, as_json: bool) ->
     require_known("--who", selection.who, (who for line in log for who in _actors_of(line)))
     if selection.around is not None:
         history = history_of(read_journal(run.journal))
-        window = window_around(selection.around, selection.within_ms, run, history)
+        window = window_around(selection.around, selection.margin_ms, run, history)
     lines = _select("line", log, LogSelection.accepts_line, selection, window, as_json=as_json)
     marked = frozenset() if window is None else window.ops
     shown = [
@@ -211,7 +218,7 @@ def _show_operations(target: str, selection: LogSelection, store: Path, *, as_js
     )
     require_known("--f", selection.functions, (function_of(op.call) for op in ops))
     if selection.around is not None:
-        window = window_around(selection.around, selection.within_ms, source.run, source.history)
+        window = window_around(selection.around, selection.margin_ms, source.run, source.history)
     chosen = _select("operation", ops, LogSelection.accepts_op, selection, window, as_json=as_json)
     shown = chosen[: selection.first]
     if as_json:

@@ -53,13 +53,13 @@ class RunsOptions:
     fault: str | None = None
     bug: str | None = None
     since: str | None = None
-    until: str | None = None
+    before: str | None = None
     campaign: str | None = None
     text: str | None = None
     limit: int = 0
-    rebuild: bool = False
+    reindex: bool = False
     prune: bool = False
-    keep: int | None = None
+    keep_last: int | None = None
     under_gib: float | None = None
 
     def filter(self) -> RunFilter:
@@ -68,13 +68,11 @@ class RunsOptions:
         Raises:
             BadInput: An option is wrong; the message names the option.
         """
-        for name, value in (("keep", self.keep), ("under", self.under_gib)):
+        for name, value in (("keep-last", self.keep_last), ("under", self.under_gib)):
             if value is not None and not self.prune:
                 raise BadOption(f"--{name}", "works only with --prune")
         if self.prune and self.limit:
-            raise BadOption(
-                "--limit", "cannot be combined with --prune; use --keep N to keep the latest N runs"
-            )
+            raise BadOption("--limit", "cannot be combined with --prune; use --keep-last N instead")
         if self.verdict is not None and self.verdict not in VERDICTS:
             raise BadOption("--verdict", not_one_of(self.verdict, VERDICTS))
         return RunFilter(
@@ -84,7 +82,7 @@ class RunsOptions:
             fault=self.fault,
             bug=self.bug,
             since=None if self.since is None else parse_time_bound("--since", self.since),
-            until=None if self.until is None else parse_time_bound("--until", self.until),
+            before=None if self.before is None else parse_time_bound("--before", self.before),
             campaign=self.campaign,
             text=self.text,
         )
@@ -131,7 +129,7 @@ def list_runs(options: RunsOptions, store: Path, *, as_json: bool) -> ExitCode:
     if not store.is_dir():
         raise BadInput(f"there are no runs in {store} yet; 'hearsay run' makes one")
     with closing(RunIndex(store)) as index:
-        if options.rebuild:
+        if options.reindex:
             index.rebuild()
         else:
             index.refresh()
@@ -205,7 +203,7 @@ def _prune(options: RunsOptions, run_filter: RunFilter, store: Path, *, as_json:
     deleted = prune(
         store,
         run_filter,
-        keep=DEFAULT_KEEP if options.keep is None else options.keep,
+        keep=DEFAULT_KEEP if options.keep_last is None else options.keep_last,
         max_bytes=round((options.under_gib or 0) * GIB),
     )
     if as_json:
@@ -225,7 +223,7 @@ def _prune(options: RunsOptions, run_filter: RunFilter, store: Path, *, as_json:
         if kept[verdict] and run_filter.verdict is None:
             print_text(
                 f"Kept {format_count(kept[verdict], f'{verdict} run')}. To delete such runs, add"
-                f" --keep 0 --verdict {verdict}."
+                f" --keep-last 0 --verdict {verdict}."
             )
     if kept[UNREADABLE]:
         print_text(

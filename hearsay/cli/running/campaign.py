@@ -7,7 +7,7 @@ from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, Literal, Self
+from typing import TYPE_CHECKING, Any, Final, Self
 
 import msgspec
 from msgspec.structs import replace
@@ -66,7 +66,7 @@ class CampaignOptions:
     seconds: float | None = None
     fail_fast: bool | None = None
     known: Path | None = None
-    keep: Literal["failures", "all"] | None = None
+    keep: bool = False
     junit: Path | None = None
     markdown: Path | None = None
     base: str | None = NO_BASE
@@ -81,6 +81,8 @@ class CampaignOptions:
         """Raise ``BadInput`` if options contradict each other; the message names them."""
         if self.scheduler is not None and self.dask:
             raise BadInput("--scheduler and --dask: give only one of them")
+        if self.scheduler is not None and self.jobs:
+            raise BadOption("--jobs", "the workers of --scheduler decide that; leave it out")
         for flag, path in (("--junit", self.junit), ("--markdown", self.markdown)):
             if path is not None and path.is_dir():
                 raise BadOption(flag, f"{path} is a directory; name a file")
@@ -175,7 +177,10 @@ def execute_campaign(
     record = replace(
         record,
         spec=replace(
-            record.spec, budget=budget, keep=options.keep or spec.keep, fail_fast=spec.fail_fast
+            record.spec,
+            budget=budget,
+            keep="all" if options.keep else spec.keep,
+            fail_fast=spec.fail_fast,
         ),
     )
     progress = CampaignProgress(console, store)

@@ -87,7 +87,7 @@ class CampaignProgress:
         self._counts[record.verdict] += 1
         if record.verdict == "invalid" and signature_of(record) not in self._signatures:
             self._signatures.add(signature_of(record))
-            explain = RunDirectory(self._store / record.run).command("explain")
+            explain = RunDirectory(self._store / record.run).command("check", "--verbose")
             self._console.print(f"A run failed. See: {explain}", style="red")
 
 
@@ -160,7 +160,7 @@ def _group_lines(
     near_misses = [f"  {line}" for line in group.near_misses]
     if not with_proof:
         yield from near_misses
-        yield f"more    {run.command('explain')}"
+        yield f"more    {run.command('check', '--verbose')}"
         return
     yield from group.evidence
     yield f"  {wording.describe_repeatability(group)}"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 from pathlib import Path
-from typing import Annotated, Any, Literal
+from typing import Annotated, Any
 
 import typer
 
@@ -16,6 +16,7 @@ from hearsay.cli.help import (
 )
 from hearsay.cli.options import (
     EPILOG,
+    KEEP_HELP,
     RunArgument,
     StoreOption,
     SystemOption,
@@ -98,7 +99,7 @@ def shrink(
         str | None,
         typer.Option(
             help="If the run has several violations, the one to keep. Give its signature, as"
-            " 'hearsay explain' prints it. [default: the run's first]"
+            " 'hearsay check --verbose' prints it. [default: the run's first]"
         ),
     ] = None,
     budget: Annotated[
@@ -193,14 +194,7 @@ def campaign(
             rich_help_panel=CAMPAIGN,
         ),
     ] = None,
-    keep: Annotated[
-        Literal["failures", "all"] | None,
-        typer.Option(
-            help="Which runs to keep in the store: failures or all. [default: as in the campaign"
-            " file, or failures]",
-            rich_help_panel=CAMPAIGN,
-        ),
-    ] = None,
+    keep: Annotated[bool, typer.Option("--keep", help=KEEP_HELP, rich_help_panel=CAMPAIGN)] = False,
     base: Annotated[
         str | None,
         typer.Option(
@@ -367,6 +361,11 @@ def replay(
     first = resolve_for_rerun(first, code_overrides(system, first))
     record = first.read_record()
     is_exact = record.options.deterministic and not simulated
+    has_futures = then is not None or (until is not None and not is_exact)
+    if jobs and not has_futures:
+        raise BadOption(
+            "--jobs", "a replay is a single run; leave it out, or add --until and --then"
+        )
     if pdb:
         if simulated or (until, command, then) != (None, None, None):
             raise BadOption(
@@ -381,7 +380,7 @@ def replay(
         raise BadOption("--exec", "it stops the run, so it cannot be combined with --then")
     if command is not None and (until is None or not is_exact):
         raise BadOption("--exec", "it needs --until, and a run made with --deterministic")
-    if then is not None or (until is not None and not is_exact):
+    if has_futures:
         raise typer.Exit(run_futures(first, store, until=until, then=then, jobs=jobs))
     if until is not None:
         raise typer.Exit(replay_and_inspect(first, store, until, command or ""))
@@ -400,8 +399,8 @@ def bisect(
     anomaly: Annotated[
         str | None,
         typer.Option(
-            help="The failure to look for, named by the signature that 'hearsay explain' prints."
-            " [default: the run's first]"
+            help="The failure to look for, named by the signature that 'hearsay check --verbose'"
+            " prints. [default: the run's first]"
         ),
     ] = None,
     jobs: Annotated[

@@ -117,7 +117,7 @@ def bisect_run(run: RunDirectory, store: Path, *, anomaly: str | None, jobs: int
     console.print("\n".join(result.report_lines()))
     if (interval_ns := bisection.interval_ns()) is not None:
         begin, end = map(exact_seconds, interval_ns)
-        console.print(f"log     {run.command('log', '--from', begin, '--to', end)}")
+        console.print(f"log     {run.command('log', '--from', begin, '--until', end)}")
     return ExitCode.INVALID if bisection.is_finished else ExitCode.INCONCLUSIVE
 
 

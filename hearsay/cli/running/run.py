@@ -16,10 +16,10 @@ from rich.console import Console
 from hearsay.base.exit_codes import ExitCode
 from hearsay.base.units import Nanos
 from hearsay.cli.check_progress import show_progress
-from hearsay.cli.inspecting.explain import open_in_browser, summary_of
+from hearsay.cli.inspecting.report import open_in_browser
 from hearsay.cli.inspecting.runs import warn_if_large
 from hearsay.cli.planted_bugs import list_bugs
-from hearsay.cli.run_summary import print_run_summary
+from hearsay.cli.run_summary import print_run_summary, summary_of
 from hearsay.cli.running.status_line import StatusLine
 from hearsay.cli.terminal import Terminal
 from hearsay.library.progress import CheckProgress
@@ -125,8 +125,8 @@ class TerminalWatcher(RunWatcher):
     def on_result(self, run: RunResult) -> None:
         print_run_summary(run, self.console, run.shrink_lines(), verbose=self.verbose)
         self.report = run.report
-        if self.as_json and run.directory is not None:
-            print(json.dumps(summary_of(run.directory), indent=2))
+        if self.as_json:
+            print(json.dumps(summary_of(run), indent=2))
 
 
 def replay_live(

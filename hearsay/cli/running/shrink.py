@@ -7,6 +7,7 @@ from pathlib import Path
 
 from rich.console import Console
 
+from hearsay.base.errors import BadOption
 from hearsay.base.exit_codes import ExitCode
 from hearsay.base.files import short_path
 from hearsay.base.wall_clock import monotonic_seconds
@@ -32,6 +33,8 @@ def shrink_run(shrink_options: ShrinkOptions, store: Path, system: str | None) -
     original = runs.find(shrink_options.run)
     original = resolve_for_rerun(original, code_overrides(system, original))
     options = original.read_record().options
+    if shrink_options.jobs > 1 and original.read_record().is_simulated:
+        raise BadOption("--jobs", "a simulated run is shrunk in one process; leave it out")
     with interrupted_once():
         if can_simulate(options.system) and not options.deterministic:
             code = simulator_of(options.system).shrink_run(runs, original, shrink_options)

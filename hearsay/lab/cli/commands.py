@@ -12,6 +12,7 @@ from hearsay.cli.help import (
 )
 from hearsay.cli.options import (
     EPILOG,
+    KEEP_HELP,
     JobsOption,
     StoreOption,
     VerboseOption,
@@ -56,14 +57,7 @@ def simulate(
             help="Stop after this many seeds have failed.", metavar="N", rich_help_panel=RUN
         ),
     ] = 10,
-    keep: Annotated[
-        bool,
-        typer.Option(
-            "--keep",
-            help="Store the run of every seed, not only of failing ones.",
-            rich_help_panel=RUN,
-        ),
-    ] = False,
+    keep: Annotated[bool, typer.Option("--keep", help=KEEP_HELP, rich_help_panel=RUN)] = False,
     resume: Annotated[
         bool, typer.Option("--resume", help="Resume after an interruption.", rich_help_panel=RUN)
     ] = False,
@@ -83,8 +77,8 @@ def simulate(
 
     if options.get("bug") == "list":
         raise typer.Exit(list_bugs(Terminal()))
-    campaign_options = CampaignOptions(typed=options, jobs=jobs, resume=resume, verbose=verbose)
-    code = run_seeds(
-        campaign_options, store, seeds=seeds, explore=explore, failures=failures, keep=keep
+    campaign_options = CampaignOptions(
+        typed=options, jobs=jobs, resume=resume, keep=keep, verbose=verbose
     )
+    code = run_seeds(campaign_options, store, seeds=seeds, explore=explore, failures=failures)
     raise typer.Exit(code)

@@ -8,7 +8,7 @@ from hearsay.base.errors import BadInput, BadOption
 from hearsay.base.exit_codes import ExitCode
 from hearsay.campaign.coordinator import CannotRun
 from hearsay.campaign.jobs import CampaignBudget
-from hearsay.campaign.spec import NO_CANARY, TASKS_MAX, Matrix, Spec, check_matrix
+from hearsay.campaign.spec import NO_CANARY, TASKS_MAX, Matrix, Spec, check_matrix, combinations
 from hearsay.cli.planted_bugs import describe_missed_bug
 from hearsay.cli.running.campaign import CampaignOptions, execute_campaign
 from hearsay.cli.running.campaign_output import print_summary
@@ -16,10 +16,11 @@ from hearsay.cli.terminal import Terminal
 from hearsay.lab.simulated.store import CHECK_SECONDS
 from hearsay.report.text import COLOURS
 from hearsay.runs.limits import LIMITS, parse_seeds
+from hearsay.runs.parsing import refuse_ineffective
 
 
 def run_seeds(
-    options: CampaignOptions, store: Path, *, seeds: str, explore: str, failures: int, keep: bool
+    options: CampaignOptions, store: Path, *, seeds: str, explore: str, failures: int
 ) -> ExitCode:
     """Run and check every seed, and return the worst exit code of all.
 
@@ -34,11 +35,11 @@ def run_seeds(
         raise BadOption("--seeds", f"{seeds!r} holds more than {TASKS_MAX:,} seeds")
     matrix = Matrix(world="simulated", seeds=seeds, explore=explore, **options.given)
     check_matrix(matrix)
+    refuse_ineffective(*combinations(matrix))
     spec = Spec(
         name="simulate",
         matrix=(matrix,),
         canary=NO_CANARY,
-        keep="all" if keep else "failures",
         budget=CampaignBudget(
             task_seconds=LIMITS["time"].maximum,  # A run with a long --time is not stuck.
             check_seconds=CHECK_SECONDS,

@@ -21,10 +21,10 @@ from hearsay.histories.cluster.event import (
     JournalHeader,
     Note,
 )
-from hearsay.histories.journal import JournalWriter
+from hearsay.histories.journal import JournalWriter, read_journal
 from hearsay.histories.notation_parser import parse_history
 from hearsay.histories.op import ProcessId
-from hearsay.histories.pairing import pair_events
+from hearsay.histories.pairing import history_of, pair_events
 from hearsay.runs.options import RunOptions
 from hearsay.runs.provenance import new_record
 from hearsay.runs.run_warnings import WarningKind
@@ -72,8 +72,9 @@ def stored(
 
 
 def warnings_of(run: RunDirectory) -> list[str]:
-    warnings: list[str] = json.loads(hearsay_here("explain", run.path, "--json").stdout)["warnings"]
-    return warnings
+    journal = read_journal(run.journal)
+    found = coverage_warnings(run.read_record(), journal.events, history_of(journal))
+    return [warning.text for warning in found]
 
 
 @pytest.mark.deep

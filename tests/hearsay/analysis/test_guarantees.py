@@ -1,4 +1,4 @@
-"""A valid verdict is one plain line that says what holds; ``explain`` has the rest."""
+"""A valid verdict is one plain line that says what holds; ``--verbose`` has the rest."""
 
 from __future__ import annotations
 
@@ -54,18 +54,20 @@ def test_the_line_names_the_condition(tmp_path: Path, options: str, holds: str) 
     assert first == f"Valid: {holds} (1 answer checked)."
 
 
-def test_the_engine_belongs_to_explain_and_json(tmp_path: Path) -> None:
+def test_the_engine_belongs_to_verbose_and_json(tmp_path: Path) -> None:
     assert "(by " not in "".join(output_of(tmp_path, "check", "h.txt", REGISTER))
-    assert "(by " in output_of(tmp_path, "explain", "h.txt", REGISTER)[1]
+    assert "(by " in output_of(tmp_path, "check", "h.txt", REGISTER, "-v")[1]
     assert "(by " in "".join(output_of(tmp_path, "check", "h.txt", REGISTER, "--json"))
 
 
-def test_other_levels_belong_to_explain(tmp_path: Path) -> None:
+def test_other_levels_belong_to_verbose(tmp_path: Path) -> None:
     options = "--workload append --consistency-model serializable"
     checked = output_of(tmp_path, "check", "h.edn", STALE, options)
     assert checked[0] == "Valid: the history is serializable (2 reads checked)."
     assert "satisfy" not in "".join(checked)
-    assert "it may still satisfy" in output_of(tmp_path, "explain", "h.edn", STALE, options)[1]
+    assert (
+        "it may still satisfy" in output_of(tmp_path, "check", "h.edn", STALE, f"{options} -v")[1]
+    )
 
 
 def test_what_was_left_out_is_reported_below_and_counted_once(tmp_path: Path) -> None:

@@ -73,8 +73,8 @@ def test_metrics_are_the_same_wherever_they_are_shown(tmp_path: Path) -> None:
     run = stored(tmp_path)
     assert LINE in output(tmp_path, "check", run.path).splitlines()
     assert LINE in output(tmp_path, "check", run.journal).splitlines()
-    assert LINE in output(tmp_path, "explain", run.path).splitlines()
-    shown = [output(tmp_path, command, run.path, "--json") for command in ("check", "explain")]
+    assert LINE in output(tmp_path, "check", run.path, "-v").splitlines()
+    shown = [output(tmp_path, "check", run.path, "--json", *more) for more in ((), ("-v",))]
     for text in (*shown, run.verdict.read_text()):
         assert json.loads(text)["metrics"]["all-msgs-per-op"]["value"] == 1.25
     assert "<dt>msgs-per-op</dt><dd>0.75</dd>" in run.report.read_text()

@@ -28,8 +28,8 @@ from tests.processes import python
         ("hearsay run --bug stale-r", ["stale-read"]),
         ("hearsay run --system m", ["maelstrom", "mariadb", "mongodb", "mine.py"]),
         ("hearsay check file --model q", ["queue"]),
-        ("hearsay explain --store runs 2026", ["20260102T030405Z-7"]),
-        ("hearsay explain --store runs latest", ["latest", "latest-failed"]),
+        ("hearsay check --store runs 2026", ["20260102T030405Z-7"]),
+        ("hearsay check --store runs latest", ["latest", "latest-failed"]),
     ],
 )
 def test_a_name_is_completed(tmp_path: Path, typed: str, completed: list[str]) -> None:
@@ -45,7 +45,17 @@ def test_a_name_is_completed(tmp_path: Path, typed: str, completed: list[str]) -
 
 TEXTS = (str, str | None, list[str] | None)
 OPEN_ENDED = {
-    *("--anomaly", "--around", "--campaign", "--f", "--initial", "--key", "--node", "--option"),
+    *(
+        "--anomaly",
+        "--before",
+        "--around",
+        "--campaign",
+        "--f",
+        "--initial",
+        "--key",
+        "--node",
+        "--option",
+    ),
     *("--out", "--rename", "--schedule", "--scheduler", "--seeds", "--set", "--since"),
     *("--text", "--then", "--until", "--who", "--concurrency", "--time", "--timeout"),
     *("--base", "--exec", "--failover-time", "--fault-time", "--machine"),

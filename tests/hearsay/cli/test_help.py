@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections import defaultdict
 from collections.abc import Iterator
 from typing import Any
 
@@ -87,11 +88,42 @@ def test_every_option_that_takes_a_time_takes_a_duration() -> None:
             assert done.stderr.startswith(f"hearsay: {flag}: {problem}")
 
 
-def test_there_are_eighteen_commands() -> None:
+def test_there_are_seventeen_commands() -> None:
     assert {path[0] for path in COMMANDS if path} == {
-        *("init", "run", "campaign", "shrink", "replay", "check", "explain", "log", "report"),
+        *("init", "run", "campaign", "shrink", "replay", "check", "log", "report"),
         *("export", "runs", "serve", "list", "docs", "simulate", "cluster", "kernel", "bisect"),
     }
+
+
+SHARED_MEANINGS = {
+    "--anomaly": "the signature of the failure that matters",
+    "--budget": "the time after which the command's search ends",
+    "--bug": "a planted bug",
+    "--configuration": "the configuration file of a cluster",
+    "--consistency-model": "the guarantee to check",
+    "--deterministic": "runs are made in virtual time",
+    "--jobs": "how much is done in parallel",
+    "--json": "print JSON",
+    "--network": "how nodes reach each other",
+    "--nodes": "the number of nodes",
+    "--resume": "continue after an interruption",
+    "--set": "an option of the system",
+    "--system": "the system under test",
+    "--until": "the time in a run at which to stop",
+    "--workload": "the workload of a run or a history",
+}
+"""The one meaning of each option that commands describe in different words."""
+
+
+def test_the_name_of_an_option_has_one_meaning() -> None:
+    helps, types = defaultdict(set), defaultdict(set)
+    for one in (one for _, one in OPTIONS if one.param_type_name == "option"):
+        helps[one.opts[0]].add(one.help.partition("[default")[0].strip())
+        types[one.opts[0]].add(one.is_flag)
+    assert [flag for flag, kinds in types.items() if len(kinds) > 1] == []
+    assert {flag for flag, texts in helps.items() if len(texts) > 1} == SHARED_MEANINGS.keys(), (
+        "if the option means the same in each command, add it to the table; otherwise rename one"
+    )
 
 
 @pytest.mark.parametrize(
@@ -124,7 +156,7 @@ def test_a_misplaced_option_is_refused(typed: str, message: str) -> None:
         ("check README.md --model qeue", "queue"),
         ("check README.md --format edn", "jepsen-edn"),
         ("check README.md --workload append --consistency-model serialisable", "serializable"),
-        ("explain lastest", "latest"),
+        ("check lastest", "latest"),
         ("docs fualts", "faults"),
     ],
 )

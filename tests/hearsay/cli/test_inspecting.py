@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import os
 import webbrowser
 from pathlib import Path
 
@@ -65,7 +64,7 @@ def test_operations_are_chosen_by_key_process_function_outcome_and_time(
     reads = rows(store, "--f", "read", "--outcome", "ok")
     assert 0 < len(reads) < len(history.ops)
     assert rows(store, "--outcome", "unknown") == rows(store, "--outcome", "info")
-    window = rows(store, "--from", "2", "--to", "3")
+    window = rows(store, "--from", "2", "--until", "3")
     assert [row["index"] for row in window] == [
         op.index for op in history.ops if op.invoked <= 3e9 and op.completed >= 2e9
     ]
@@ -90,8 +89,11 @@ def test_an_outcome_that_is_none_is_refused(store: Path) -> None:
         ("log latest --key nope", "--key: there is no 'nope', only k0, k1"),
         ("log latest --process 999", "--process: there is no '999', only 0, 1, 2"),
         ("log latest --f raed", "; did you mean read?"),
-        ("log latest --only operations --from 9 --to 3", "--from: 9 s is later than --to, 3 s"),
-        ("log latest --from 9 --to 3", "--from: 9 s is later than --to, 3 s"),
+        (
+            "log latest --only operations --from 9 --until 3",
+            "--from: 9 s is later than --until, 3 s",
+        ),
+        ("log latest --from 9 --until 3", "--from: 9 s is later than --until, 3 s"),
         ("log latest --who n9", "--who: there is no 'n9', only n0, n1, n2, p0"),
         ("runs --workload regster", "; did you mean register?"),
         ("runs --fault kil --prune", "; did you mean kill?"),
@@ -105,7 +107,7 @@ def test_a_mistyped_filter_is_refused(store: Path, typed: str, message: str) -> 
     assert message in done.stderr
 
 
-@pytest.mark.parametrize("typed", ["check --model queue", "explain", "log", "report", "export"])
+@pytest.mark.parametrize("typed", ["check --model queue", "check -v", "log", "report", "export"])
 def test_a_missing_file_is_not_taken_for_a_run(typed: str, tmp_path: Path) -> None:
     done = hearsay_here(*typed.split(), "nope.edn", cwd=tmp_path)
     assert (done.returncode, done.stderr) == (2, "hearsay: nope.edn: no such file\n")
@@ -170,7 +172,7 @@ def test_the_lines_of_any_log_can_be_selected(run: RunDirectory, tmp_path: Path)
     assert listed("--who n0") == [(10**9, "[red]one"), (2 * 10**9, "two"), (None, "last of n0")]
     assert listed("--from 1.5") == [(2 * 10**9, "two")]
     assert listed("--who n1") == [(None, "[red]one"), (None, "two"), (None, "last of n1")]
-    message = hearsay_here("log", tmp_path, "--only", "log", "--to", "1.5").stdout
+    message = hearsay_here("log", tmp_path, "--only", "log", "--until", "1.5").stdout
     assert "[red]one" in message
     assert "4 log lines without a time" in message
 
@@ -243,37 +245,34 @@ def opened(monkeypatch: pytest.MonkeyPatch) -> list[str]:
 
 
 @pytest.mark.deep
-def test_report_of_a_run_is_opened_and_written_only_if_it_is_missing(
-    store: Path, run: RunDirectory, opened: list[str]
-) -> None:
-    run.report.write_text(run.report.read_text() + "the old one")
-    assert hearsay_here("report", "--store", store).returncode == 0
-    assert run.report.read_text().endswith("the old one")
-    run.report.unlink()
+def test_report_of_a_run_is_built_anew(store: Path, run: RunDirectory, opened: list[str]) -> None:
+    run.report.write_text(run.report.read_text() + "doctored")
     assert f"report  {run.report}" in hearsay_here("report", "--store", store).stdout
     assert "<html" in run.report.read_text()
-    assert opened == [run.report.resolve().as_uri()] * 2
+    assert "doctored" not in run.report.read_text()
+    assert opened == [run.report.resolve().as_uri()]
 
 
-def test_report_of_a_file_is_written_again_when_the_file_has_changed(
-    tmp_path: Path, opened: list[str]
-) -> None:
+def test_report_of_a_file_is_built_anew(tmp_path: Path, opened: list[str]) -> None:
     file, page = tmp_path / "h.txt", tmp_path / "h.txt.report.html"
     file.write_text("0: write x 1 [0, 1]\n0: read x -> 2 [2, 3]\n")
     hearsay_here("check", file, "--report")
-    page.write_text(page.read_text() + "the old one")
-    assert hearsay_here("report", file).returncode == 0
-    assert page.read_text().endswith("the old one")
-    os.utime(page, (0, 0))
+    page.write_text(page.read_text().replace("INVALID", "VALID"))
     assert hearsay_here("report", file).returncode == 0
     assert "<title>INVALID" in page.read_text()
-    assert not page.read_text().endswith("the old one")
-    assert opened == [page.as_uri()] * 2
+    assert opened == [page.as_uri()]
+
+
+def test_a_page_that_cannot_be_replaced_is_not_opened(tmp_path: Path, opened: list[str]) -> None:
+    (file := tmp_path / "h.txt").write_text("0: write x 1 [0, 1]\n0: read x -> 2 [2, 3]\n")
+    (tmp_path / "h.txt.report.html").mkdir()
+    assert hearsay_here("report", file).returncode != 0
+    assert opened == []
 
 
 def test_explanation_of_a_run_has_its_statistics_and_faults_below_the_verdict(store: Path) -> None:
-    message = hearsay_here("explain", "--store", store).stdout
+    message = hearsay_here("check", "-v", "--store", store).stdout
     assert message.startswith("Valid: ")
     assert message.index("p99 ms") < message.index("what it did")
-    shown = json.loads(hearsay_here("explain", "--json", "--store", store).stdout)
+    shown = json.loads(hearsay_here("check", "-v", "--json", "--store", store).stdout)
     assert all(shown[field] for field in ("command", "operations", "faults", "checkers"))

@@ -15,7 +15,7 @@ from tests.hearsay.stored import store_run
 WIDTH = 80
 
 
-def test_check_leaves_a_long_explanation_to_explain(
+def test_check_leaves_a_long_explanation_to_verbose(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     calls = [
@@ -30,8 +30,8 @@ def test_check_leaves_a_long_explanation_to_explain(
     short = hearsay_here("check", "h.txt", cwd=tmp_path).stdout.splitlines()
     assert len(short) <= 15
     assert max(map(len, short)) <= WIDTH
-    assert short[-1] == "more    hearsay explain h.txt"
-    whole = hearsay_here("explain", "h.txt", cwd=tmp_path).stdout
+    assert short[-1] == "more    hearsay check h.txt --verbose"
+    whole = hearsay_here("check", "h.txt", "--verbose", cwd=tmp_path).stdout
     assert all(f"Stale read on k{key}:" in whole for key in range(10))
 
 
@@ -51,7 +51,6 @@ def test_a_stack_trace_is_mentioned_beside_the_proof(tmp_path: Path) -> None:
 def test_a_suggested_command_finds_its_run_in_any_store(tmp_path: Path) -> None:
     plan = sample_plan(0, {"bug": "stale-read", "time_s": 5.0})
     run = store_run(store := tmp_path / "it's my store", simulate(plan))
-    for verb, suggested in (("explain", "check"), ("check", "replay")):
-        done = hearsay_here(verb, "latest", "--store", store)
-        _, _, args = (done.stdout + done.stderr).partition(f" hearsay {suggested} ")
-        assert shlex.split(args.partition("\n")[0].removesuffix(" --pdb")) == [str(run.path)], done
+    done = hearsay_here("check", "latest", "--store", store)
+    _, _, args = done.stdout.partition(" hearsay replay ")
+    assert shlex.split(args.partition("\n")[0].removesuffix(" --pdb")) == [str(run.path)], done

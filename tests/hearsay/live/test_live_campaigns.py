@@ -89,7 +89,7 @@ def test_a_campaign_on_the_correct_cluster_is_valid_and_checked_alike_again(tmp_
     first = run.verdict.read_bytes()
     assert hearsay_here("check", run.path).returncode == 0
     assert run.verdict.read_bytes() == first
-    shown = json.loads(hearsay_here("explain", run.path, "--json").stdout)
+    shown = json.loads(hearsay_here("check", "-v", run.path, "--json").stdout)
     assert shown["verdict"] == "valid"
     assert shown["faults"]
 
@@ -108,7 +108,7 @@ def test_a_wrong_node_is_caught_and_the_anomaly_named(
 ) -> None:
     arguments = ("--bug", bug, "--faults", faults, "--time", "5", "--seed", "6")
     caught_live(tmp_path, *arguments)
-    explained = hearsay_here("explain", "latest-failed", "--store", tmp_path)
+    explained = hearsay_here("check", "-v", "latest-failed", "--store", tmp_path)
     assert explained.returncode == 1
     assert anomaly in explained.stdout
     assert f"--bug {bug} --seed 6" in explained.stdout

@@ -30,7 +30,7 @@ def anomaly(kind: str, *evidence: int, details: tuple[str, ...] = ()) -> Anomaly
 
 
 def screen(verdicts: Mapping[str, Verdict]) -> list[str]:
-    return failure_lines(verdicts, HISTORY, "hearsay explain it")
+    return failure_lines(verdicts, HISTORY, "hearsay check it --verbose")
 
 
 def test_a_screen_has_the_first_violation_and_says_how_to_see_the_others() -> None:
@@ -46,7 +46,7 @@ def test_a_screen_has_the_first_violation_and_says_how_to_see_the_others() -> No
     assert screen({"a": Invalid((late,)), "b": Invalid((early,))}) == [
         *proof,
         f"{kind} Hearsay found 1 more violation.",
-        "more    hearsay explain it",
+        "more    hearsay check it --verbose",
     ]
 
 
@@ -63,7 +63,7 @@ def test_a_screen_has_few_lines_and_cuts_no_message() -> None:
         lines = screen({"b": Invalid((each,))})
         assert len(lines) <= 16
         assert sum(line.lower().endswith(f"{long}.") for line in lines) == 4
-        assert lines[-1] == "more    hearsay explain it"
+        assert lines[-1] == "more    hearsay check it --verbose"
 
 
 @pytest.mark.parametrize(

@@ -179,7 +179,7 @@ def test_run_is_checked_again_by_the_file_that_it_names(
     code, message = command("check", latest)
     assert (code, "it is missing" in message) == (2, True)
     assert "draw" in command("log", latest, "--only", "operations")[1]
-    assert "large-ticket" in command("explain", latest)[1]
+    assert "it is missing" in command("check", "-v", latest)[1]
 
 
 @pytest.mark.deep

@@ -7,8 +7,9 @@ from typing import Annotated
 
 import typer
 
+from hearsay.base.errors import BadOption
 from hearsay.cli.completion import complete_bug
-from hearsay.cli.options import JsonOption
+from hearsay.cli.options import JsonOption, typed_options
 from hearsay.runs.system_table import BUILT_IN, check_nodes
 
 app = typer.Typer(help="Run a cluster by hand.", rich_markup_mode=None)
@@ -32,6 +33,7 @@ CLUSTER_DATA = Path("cluster-data")
 
 @app.command("up")
 def cluster_up(
+    context: typer.Context,
     nodes: Annotated[int, typer.Option(help="Number of nodes, 1 to 9.", metavar="N")] = 3,
     configuration: Annotated[
         Path | None,
@@ -58,6 +60,9 @@ def cluster_up(
     """Start a cluster and its HTTP gateway; Ctrl-C stops both."""
     from hearsay.lab.cli.cluster.up import up
 
+    for flag in ("--nodes", "--gateway-port"):
+        if configuration is not None and flag in typed_options(context):
+            raise BadOption(flag, "the file of --configuration decides that; leave one out")
     check_nodes(BUILT_IN, nodes)
     raise typer.Exit(up(nodes, configuration, gateway_port, data, bug, rebuild=rebuild))
 

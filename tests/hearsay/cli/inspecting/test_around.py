@@ -96,7 +96,7 @@ def test_options_that_select_nothing_print_no_table(
     show_log(
         str(run.path), LogSelection(end_s=-1, sources=("operations",)), tmp_path, as_json=False
     )
-    assert capsys.readouterr().out == "No operation matches --to -1 (out of 5 operations).\n"
+    assert capsys.readouterr().out == "No operation matches --until -1 (out of 5 operations).\n"
 
 
 @pytest.mark.parametrize(

@@ -215,7 +215,7 @@ def test_explain_takes_files_and_says_where_times_are_none(tmp_path: Path) -> No
         for kind in (":invoke", ":ok"):
             line = f"{{:process {process}, :type {kind}, :f {f}, :value {value}}}\n"
             path.write_text((path.read_text() if path.exists() else "") + line)
-    done = hearsay_here("explain", path)
+    done = hearsay_here("check", "-v", path)
     assert done.returncode == 1, done
     assert "These operations alone prove it:" in done.stdout
     assert "The file gives no times" in done.stdout
@@ -282,9 +282,8 @@ def test_a_small_journal_is_checked_without_what_takes_long_to_import(tmp_path: 
     assert not imported_by_check(journal, code=ExitCode.VALID) & {"numpy", *NEVER_NEEDED}
 
 
-@pytest.mark.parametrize("command", ["check", "explain"])
 def test_keys_that_are_searched_at_the_same_time_share_the_memory(
-    valid: Path, monkeypatch: pytest.MonkeyPatch, command: str
+    valid: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     budgets: list[Budget] = []
 
@@ -293,7 +292,7 @@ def test_keys_that_are_searched_at_the_same_time_share_the_memory(
         return run_checker(checker, history, budget)
 
     monkeypatch.setattr("hearsay.analysis.checks.run_checker", result)
-    assert hearsay_here(command, valid, "--jobs", "4").returncode == 0
+    assert hearsay_here("check", valid, "--jobs", "4").returncode == 0
     assert {budget.bytes_max for budget in budgets} == {Budget().bytes_max // 4}
 
 

@@ -36,7 +36,7 @@ def test_runs_are_listed_oldest_first_and_filtered(store: Path) -> None:
     assert seeds(store) == [1, 2, 3]
     assert seeds(store, "--limit", "2") == [2, 3]
     assert seeds(store, "--verdict", "invalid", "--fault", "kill", "--bug", "any") == [2]
-    assert seeds(store, "--since", "2026-01-02", "--until", "2026-01", "--rebuild") == [2]
+    assert seeds(store, "--since", "2026-01-02", "--before", "2026-02", "--reindex") == [2]
     table = hearsay_here("runs", "--store", store).stdout
     for text in ("20260102T030405Z-2", "invalid", "stale-read", "not checked"):
         assert text in table
@@ -64,7 +64,7 @@ def test_runs_show_system_and_workload_in_80_columns(
     [
         ("--workload set --bug any", "--workload set and --bug any together"),
         ("--workload set --fault clock", "--fault clock"),
-        ("--text nix --until 2020", "--until 2020, nor --text nix"),
+        ("--text nix --before 2020", "--before 2020, nor --text nix"),
     ],
 )
 def test_a_filter_that_matches_nothing_is_named(store: Path, options: str, named: str) -> None:
@@ -75,16 +75,18 @@ def test_a_filter_that_matches_nothing_is_named(store: Path, options: str, named
 
 
 def test_pruning_says_how_to_delete_what_it_spares(store: Path) -> None:
-    message = hearsay_here("runs", "--prune", "--keep", "0", "--store", store).stdout
+    message = hearsay_here("runs", "--prune", "--keep-last", "0", "--store", store).stdout
     assert "Deleted 1 run" in message
-    assert "Kept 1 invalid run. To delete such runs, add --keep 0 --verdict invalid." in message
+    assert (
+        "Kept 1 invalid run. To delete such runs, add --keep-last 0 --verdict invalid." in message
+    )
     assert "inconclusive" not in message
     assert "Kept 1 run without a verdict. Such runs may still be running" in message
 
 
 def test_pruning_counts_what_remains_even_if_the_index_cannot_be_written(store: Path) -> None:
     (store / FILE_NAME).mkdir()
-    message = hearsay_here("runs", "--prune", "--keep", "0", "--store", store).stdout
+    message = hearsay_here("runs", "--prune", "--keep-last", "0", "--store", store).stdout
     assert "; 2 runs (" in message
 
 

@@ -33,7 +33,7 @@ def piped(data: bytes, typed: str, cwd: Path) -> CompletedProcess[str]:
         return hearsay_here(*typed.split(), cwd=cwd)
 
 
-@pytest.mark.parametrize("command", ["check", "explain", "log", "export --to csv --out -"])
+@pytest.mark.parametrize("command", ["check", "check -v", "log", "export --to csv --out -"])
 def test_standard_input_is_read_like_a_file(command: str, folder: Path) -> None:
     from_file = piped(b"", f"{command} invalid.txt", folder)
     for data, name in ((INVALID, "-"), (gzip.compress(INVALID), "/dev/stdin")):

@@ -249,7 +249,7 @@ def test_options_add_to_a_file_and_a_failure_is_reported_once(tmp_path: Path) ->
     assert failed.returncode == 1, failed
     signature = "audits: a strong read is confirmed"
     _, notice, _, headline, *_ = failed.stdout.splitlines()
-    assert notice.startswith("A run failed. See: hearsay explain ")
+    assert notice.startswith("A run failed. See: hearsay check ")
     assert headline.startswith("Invalid: At ")
     for fact in ("Invalid: At ", "report.html", "The rule", "Diagnosis", "repeat  ", "debug  "):
         assert failed.stdout.count(fact) == 1, fact
@@ -263,7 +263,7 @@ def test_options_add_to_a_file_and_a_failure_is_reported_once(tmp_path: Path) ->
     assert excused.returncode == 0, excused
     assert f'seen in 2 runs: x ({signature} if faults = ["partition"])' in excused.stdout
 
-    valid = hearsay(*arguments, "--keep", "all", "-v")
+    valid = hearsay(*arguments, "--keep", "-v")
     assert [run.verdict for run in search_runs(tmp_path / "runs")].count("valid") == 2
     for tested in ("2 valid", "partition:", "linearizable (2 runs)", "log matching"):
         assert tested in valid.stdout

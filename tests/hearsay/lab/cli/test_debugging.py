@@ -138,6 +138,6 @@ def test_the_log_loads_no_code_that_a_foreign_run_names(tmp_path: Path) -> None:
 def test_a_transfer_is_dated_before_its_effect(tmp_path: Path) -> None:
     given = {"nodes": 3, "faults": ("membership:transfer",), "time_s": 8.0, "rate_hz": 1.0}
     transfer = stored(tmp_path, sample_plan(1, given)).history.effective_faults[0]
-    period = ("--from", str(transfer.began / 1e9 - 1e-6), "--to", str(transfer.confirmed / 1e9))
+    period = ("--from", str(transfer.began / 1e9 - 1e-6), "--until", str(transfer.confirmed / 1e9))
     log = hearsay_here("log", *period, "--store", tmp_path).stdout
     assert log.index("begins: membership:transfer") < log.index("became candidate")
