@@ -68,7 +68,26 @@ def store_verdict(store: RunStore, run: RunDirectory, analysis: Analysis) -> Sto
 
     If the store is read-only, the verdict is still returned, with the reason why it was not saved.
     """
+    _save(store, run, analysis)  # Now, because an error in a user's inspector must not lose it.
+    analysis, messages, routes = _inspect(run, analysis)
     save_error = _save(store, run, analysis)
+    report_error = ""
+    try:
+        page = _render_page(run, analysis, messages, routes)
+        with wrap_os_errors(run.report, ReportError):
+            write_atomically(run.report, page.encode("utf-8", "xmlcharrefreplace"))
+    except ReportError as error:
+        report_error = str(error)  # The verdict stands even without a report.
+    return StoreResult(analysis=analysis, report_error=report_error, save_error=save_error)
+
+
+def render_run(run: RunDirectory, analysis: Analysis) -> str:
+    """Return the report that ``store_verdict`` would write; raise ``ReportError`` if that fails."""
+    return _render_page(run, *_inspect(run, analysis))
+
+
+def _inspect(run: RunDirectory, analysis: Analysis) -> tuple[Analysis, Messages, Mapping[int, str]]:
+    """Return the analysis with its diagnoses, and the messages and routes for the report."""
     try:
         messages = messages_of(analysis)
         routes = call_inspector(analysis.inspector.routes, returns=Mapping, value_type=str)
@@ -80,14 +99,7 @@ def store_verdict(store: RunStore, run: RunDirectory, analysis: Analysis) -> Sto
         remark = f"Messages could not be collected: {type(error).__name__}: {printable(str(error))}"
         messages = Messages(arrows=(), remark=remark)
         routes = {}
-    else:
-        save_error = _save(store, run, analysis)
-    report_error = ""
-    try:
-        _write_report(run, analysis, messages, routes)
-    except ReportError as error:
-        report_error = str(error)  # The verdict stands even without a report.
-    return StoreResult(analysis=analysis, report_error=report_error, save_error=save_error)
+    return analysis, messages, routes
 
 
 def _save(store: RunStore, run: RunDirectory, analysis: Analysis) -> str:
@@ -131,13 +143,13 @@ def _with_diagnoses(analysis: Analysis) -> Analysis:
     return replace(analysis, verdicts=verdicts)
 
 
-def _write_report(
+def _render_page(
     run: RunDirectory, analysis: Analysis, messages: Messages, routes: Mapping[int, str]
-) -> None:
-    """Write ``report.html``.
+) -> str:
+    """Return the text of ``report.html``.
 
     Raises:
-        ReportError: The report could not be made or written.  The verdict stands nevertheless.
+        ReportError: The report could not be made.  The verdict stands nevertheless.
     """
     record, history = analysis.record, analysis.history
     events = without_calls(analysis.events)
@@ -155,7 +167,7 @@ def _write_report(
     fault_times += [event.time for event in events if isinstance(event, NodeDied)]
     bisection, bisection_narrative = _bisection(run, analysis)
     interval_ns = (bisection and bisection.interval_ns()) or ()
-    page = render(
+    return render(
         ReportData(
             run_name=f"{run.path.parent.name}/{run.path.name}",
             configuration=_configuration(record),
@@ -176,8 +188,6 @@ def _write_report(
             routes=routes,
         )
     )
-    with wrap_os_errors(run.report, ReportError):
-        write_atomically(run.report, page.encode("utf-8", "xmlcharrefreplace"))
 
 
 def _narrative(run: RunDirectory, analysis: Analysis, messages: Messages) -> Narrative | None:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from contextlib import closing
 from pathlib import Path
 from typing import Final
@@ -13,25 +12,24 @@ from starlette.datastructures import QueryParams
 from starlette.exceptions import HTTPException
 from starlette.middleware import Middleware
 from starlette.requests import Request
-from starlette.responses import (
-    FileResponse,
-    HTMLResponse,
-    Response,
-    StreamingResponse,
-)
+from starlette.responses import FileResponse, HTMLResponse, Response
 from starlette.routing import Route
 
-from hearsay.base.errors import BadInput
+from hearsay.analysis.stored_run import analyze
+from hearsay.base.errors import BadInput, HearsayError
 from hearsay.campaign.summary import Summary, read_summary
+from hearsay.histories.errors import HistoryError
+from hearsay.library.progress import CHECK_SECONDS, CheckProgress, budget_of
 from hearsay.nemesis.kinds import FAULT_KINDS
-from hearsay.runs.index import UNCHECKED, VERDICTS, RunFilter, RunIndex, RunSummary
-from hearsay.runs.store import CAMPAIGNS, LATEST, LATEST_FAILED, RunDirectory
+from hearsay.report.writing import render_run
+from hearsay.runs.index import UNCHECKED, VERDICTS, RunFilter, RunIndex
+from hearsay.runs.store import CAMPAIGNS, RunDirectory
 from hearsay.runs.system_table import BUILT_IN
-from hearsay.web.pages import compare_runs, page_of
-from hearsay.web.progress import is_in_progress, server_sent_events
+from hearsay.web.campaign_page import render_campaign_page
+from hearsay.web.comparison import compare_runs, facts_of
 from hearsay.web.rendering import read_static, render
-from hearsay.web.security import STORED_FILE_CSP, SecurityMiddleware
-from hearsay.web.store_files import lines_of, resolve_allowed_file
+from hearsay.web.security import SANDBOX_CSP, SecurityMiddleware
+from hearsay.web.store_files import is_in_progress, resolve_allowed_file
 
 RUNS_PER_PAGE: Final = 50
 CAMPAIGNS_MAX: Final = 200
@@ -48,12 +46,12 @@ def create_app(root: Path) -> Starlette:
     app = Starlette(
         routes=[
             Route("/", site.runs),
-            Route("/runs/{workload}/{run}", site.run),
-            Route("/runs/{workload}/{run}/lines/{file:path}", site.lines),
-            Route("/runs/{workload}/{run}/events", site.events),
             Route("/compare", site.compare),
             Route("/campaigns", site.campaigns),
-            Route("/store/{name:path}", site.stored_file),
+            # These paths are those of the stored pages, because a summary links to files.
+            Route("/store/{workload}/{run}/report.html", site.report),
+            Route("/store/campaigns/{name}/{started}/summary.html", site.summary),
+            Route("/store/{name:path}", site.generated_test),
             Route("/static/{name}", site.static),
         ],
         middleware=[Middleware(SecurityMiddleware)],
@@ -77,12 +75,14 @@ class _Site:
             total = index.count(run_filter)
             offset = (number - 1) * RUNS_PER_PAGE
             found = index.search(run_filter, limit=RUNS_PER_PAGE, offset=offset, valid_last=True)
+            unchecked = (
+                RunDirectory(self._root / it.name) for it in found if it.verdict == UNCHECKED
+            )
             return self._page(
                 "runs.html",
                 "runs",
                 runs=found,
-                under_way=self._in_progress(found),
-                reported={run.name for run in found if self._run(run.name).report.is_file()},
+                under_way={run.name for run in unchecked if is_in_progress(run)},
                 total=total,
                 all=index.count(),
                 first=offset + 1,
@@ -96,43 +96,33 @@ class _Site:
                 faults=("none", *FAULT_KINDS),
             )
 
-    def run(self, request: Request) -> Response:
-        run = self._requested_run(request)
-        return self._page("run.html", "runs", run=page_of(run))
+    def report(self, request: Request) -> Response:
+        """Check a run and return its report; the stored page may be a stranger's."""
+        run = self._find_run("{workload}/{run}".format_map(request.path_params))
+        if is_in_progress(run):
+            raise HTTPException(409, "The run is still going on. Reload this page when it is over.")
+        try:
+            page = render_run(run, analyze(run, budget_of(CHECK_SECONDS, CheckProgress())))
+        except (HearsayError, HistoryError) as error:
+            raise HTTPException(422, f"The report cannot be made: {error}") from error
+        return _standalone_page(page)
 
-    def lines(self, request: Request) -> Response:
-        run = self._requested_run(request)
-        name = request.path_params["file"]
-        path = resolve_allowed_file(self._root, f"{run.path.parent.name}/{run.path.name}/{name}")
-        if path is None:
-            raise HTTPException(
-                404, f"The run {run.path.name} has no file {name} that can be shown."
-            )
-        text = request.query_params.get("text", "")
-        first = _positive_int(request.query_params, "from")
-        return self._page(
-            "lines.html",
-            "runs",
-            run=f"{run.path.parent.name}/{run.path.name}",
-            title=run.path.name,
-            file=name,
-            text=text,
-            first=first,
-            lines=lines_of(path, first, text),
-            query=lambda number: urlencode({"from": number, "text": text}),
-        )
-
-    async def events(self, request: Request) -> Response:
-        return StreamingResponse(
-            server_sent_events(self._requested_run(request)), media_type="text/event-stream"
-        )
+    def summary(self, request: Request) -> Response:
+        """Return the page of a campaign, made from its ``summary.json`` for the same reason."""
+        name = "{name}/{started}".format_map(request.path_params)
+        file = resolve_allowed_file(self._root, f"{CAMPAIGNS}/{name}/summary.json")
+        if file is None or (summary := _summary(file.parent)) is None:
+            raise HTTPException(404, f"The campaign {name} has no summary that can be read.")
+        return _standalone_page(render_campaign_page(summary))
 
     def compare(self, request: Request) -> Response:
         names = request.query_params.getlist("run")
         if len(names) != 2:
             raise HTTPException(400, f"Choose exactly two runs to compare; you chose {len(names)}.")
-        left, right = (page_of(self._find_run(name)) for name in names)
-        return self._page("compare.html", "runs", both=compare_runs(left, right))
+        left, right = (facts_of(self._find_run(name)) for name in names)
+        return self._page(
+            "compare.html", "runs", runs=(left, right), tables=compare_runs(left, right)
+        )
 
     def campaigns(self, _: Request) -> Response:
         found = sorted(self._root.glob(f"{CAMPAIGNS}/*/*/campaign.json"), reverse=True)
@@ -140,17 +130,11 @@ class _Site:
         shown = [(f"{p.parent.parent.name}/{p.parent.name}", _summary(p.parent)) for p in latest]
         return self._page("campaigns.html", "campaigns", campaigns=shown)
 
-    def stored_file(self, request: Request) -> Response:
+    def generated_test(self, request: Request) -> Response:
         name = request.path_params["name"]
         path = resolve_allowed_file(self._root, name)
         if path is None:
             raise HTTPException(404, f"This store has no file {name} that can be shown.")
-        if path.suffix == ".html":
-            return FileResponse(
-                path,
-                media_type="text/html; charset=utf-8",
-                headers={"content-security-policy": STORED_FILE_CSP},
-            )
         return FileResponse(path, media_type="text/plain; charset=utf-8")
 
     def static(self, request: Request) -> Response:
@@ -163,23 +147,17 @@ class _Site:
         text = render(template, here=active_tab, store=str(self._root), **values)
         return HTMLResponse(text.encode("utf-8", "xmlcharrefreplace"))
 
-    def _requested_run(self, request: Request) -> RunDirectory:
-        return self._find_run(f"{request.path_params['workload']}/{request.path_params['run']}")
-
     def _find_run(self, name: str) -> RunDirectory:
-        """Return the run ``name``, following the symlinks "latest/" and "latest-failed/"."""
-        links = {f"{LATEST}/": LATEST, f"{LATEST_FAILED}/": LATEST_FAILED}
-        record = resolve_allowed_file(self._root, f"{links.get(name, name)}/run.json")
+        record = resolve_allowed_file(self._root, f"{name}/run.json")
         if record is None:
             raise HTTPException(404, f"This store has no run {name}.")
         return RunDirectory(record.parent)
 
-    def _in_progress(self, found: Iterable[RunSummary]) -> frozenset[str]:
-        waiting = (run.name for run in found if run.verdict == UNCHECKED)
-        return frozenset(name for name in waiting if is_in_progress(self._run(name)))
 
-    def _run(self, name: str) -> RunDirectory:
-        return RunDirectory(self._root / name)
+def _standalone_page(page: str) -> Response:
+    """Return a page that brings its own script and styles, and so runs in a sandbox."""
+    headers = {"content-security-policy": SANDBOX_CSP}
+    return HTMLResponse(page.encode("utf-8", "xmlcharrefreplace"), headers=headers)
 
 
 def _filter(query: QueryParams) -> RunFilter:

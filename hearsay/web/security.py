@@ -16,8 +16,8 @@ CSP: Final = (
     "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:;"
     " connect-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
 )
-STORED_FILE_CSP: Final = "sandbox allow-scripts allow-downloads; frame-ancestors 'none'"
-"""The Content-Security-Policy for stored HTML files: a sandbox, cut off from this site's origin."""
+SANDBOX_CSP: Final = "sandbox allow-scripts allow-downloads; frame-ancestors 'none'"
+"""The Content-Security-Policy for reports and summaries, which cuts them off from this site."""
 
 _HEADERS: Final = {
     "x-content-type-options": "nosniff",

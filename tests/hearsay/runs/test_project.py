@@ -17,7 +17,9 @@ from hearsay.library.shrink import portable_test
 from hearsay.runs.project import resolve_for_rerun
 from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.shrinking.search import TrialCounts
+from hearsay.web.app import create_app
 from tests.commands import hearsay, hearsay_here
+from tests.hearsay.web.test_app import Client
 
 pytestmark = pytest.mark.live
 
@@ -144,11 +146,20 @@ def test_looking_runs_no_code_that_an_edited_run_names(
     forge(run := latest(home), field, f"{source.format(ci=ci)}:Inspector")
     run.report.unlink()
     (run.nodes / "n0/trace.jsonl").touch()  # Only then does ``log`` need the inspector.
-    for command in ("check", "report", "explain --initial 0", "log", "export --to shiviz"):
+    for command in (
+        "check",
+        "report",
+        "check -v",
+        "check --initial 0",
+        "log",
+        "export --to shiviz",
+    ):
         done = hearsay_here(*command.split(), cwd=home)
         assert (done.returncode, "does not load" in done.stderr) == (2, True), done
-    for command in ("explain", "runs", "check --model register", "export --to perfetto"):
+    for command in ("runs", "check --model register", "export --to perfetto"):
         hearsay_here(*command.split(), cwd=home)
+    page = Client(create_app(home / "runs")).get(f"/store/{run.name}/report.html")
+    assert (page.status_code, "does not load" in page.text) == (422, True)
     assert not (home / "ran").exists()
 
 
@@ -157,22 +168,6 @@ def test_another_user_must_name_the_code(home: Path, monkeypatch: pytest.MonkeyP
     monkeypatch.setenv("XDG_STATE_HOME", str(home / "state"))
     assert hearsay_here("check", cwd=home).returncode == 2
     assert hearsay_here("check", "--system", "harness/moving.py", cwd=home).returncode == 1
-
-
-@pytest.mark.deep
-@pytest.mark.parametrize(
-    ("page", "stays"),
-    [
-        ("{}<!-- brought -->", True),
-        ("<script>brought()</script>{}", False),
-        ('{}<meta HTTP-EQUIV="refresh" content="0; url=brought.html">', False),
-    ],
-)
-def test_a_report_that_could_run_scripts_is_replaced(home: Path, page: str, stays: bool) -> None:
-    report = latest(home).report
-    report.write_text(text := page.format(report.read_text()))
-    assert hearsay_here("report", cwd=home).returncode == 0
-    assert (report.read_text() == text) == stays
 
 
 @pytest.mark.parametrize("is_inside", [False, True])

@@ -9,21 +9,28 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import httpx
+import msgspec
 import pytest
 from starlette.applications import Starlette
 
-from hearsay.base.units import SECOND, Nanos
+from hearsay.base.units import Nanos
 from hearsay.checker.verdict import Anomaly, Invalid
 from hearsay.histories.call import Ok, Read, Write
 from hearsay.histories.cluster.event import Completed, FaultBegan, FaultEnded, Invoked, Note
 from hearsay.histories.journal import JournalWriter
 from hearsay.histories.op import ProcessId
+from hearsay.lab.exploration.swarm import sample_plan
+from hearsay.lab.simulated.run import simulate
 from hearsay.runs.options import RunOptions
 from hearsay.runs.store import RunDirectory
 from hearsay.web.app import create_app
-from hearsay.web.progress import ProgressReader
+from hearsay.web.campaign_page import render_campaign_page
 from tests.checker.verdicts import valid
+from tests.commands import hearsay_here
+from tests.hearsay.campaign.findings import task_result
+from tests.hearsay.campaign.test_summary import summary
 from tests.hearsay.runs.test_index import run_check, stored
+from tests.hearsay.stored import store_run
 
 HOSTILE = "<script>alert(1)</script><img src=x onerror=alert(2)>\x00\u202e'\""
 SECRET = "-----BEGIN PRIVATE KEY-----"  # noqa: S105  Not a real key.
@@ -119,7 +126,8 @@ def test_runs_that_failed_are_listed_first_and_can_be_filtered(client: Client, s
         ("text=stale", {2}),
         ("workload=set", set()),
         ("since=2026-01-03", set()),
-        ("verdict=&text=&since=2026-01-02&until=2026-01-02", {1, 2, 3}),
+        ("verdict=&text=&since=2026-01-02&before=2026-01-03", {1, 2, 3}),
+        ("before=2026-01-02", set()),
     ):
         page = client.get(f"/?{query}").text
         assert {seed for seed in (1, 2, 3) if name_of(store, seed) in page} == expected, query
@@ -142,20 +150,21 @@ def test_there_is_no_page_of_that_number(client: Client, number: str) -> None:
     assert client.get(f"/?page={number}").status_code == 400
 
 
-def test_a_run_is_shown_with_all_that_is_known_of_it(client: Client, store: Path) -> None:
-    page = client.get(f"/runs/{name_of(store, 2)}").text
-    for text in (
-        "stale-read",
-        "lost",
-        "kill",
-        "<b>Diagnosis:</b> n1 ",
-        "hearsay run --faults kill",
-        '<th class="number">ok</th>',
-    ):
-        assert text in page
-    assert f"/store/{name_of(store, 2)}/report.html" in page
-    assert "certificates" not in page
-    assert client.get("/runs/register/latest-failed").status_code == 404
+@pytest.mark.deep
+def test_a_run_leads_to_its_report_which_is_built_anew(tmp_path: Path) -> None:
+    run = store_run(tmp_path, simulate(sample_plan(0, {"bug": "stale-read", "time_s": 2.0})))
+    hearsay_here("check", run.path)
+    genuine = run.report.read_text()
+    run.report.write_text("doctored")
+    run.verdict.write_text(verdict := run.verdict.read_text().replace("lease", "doctored"))
+    client = Client(create_app(tmp_path))
+    (link,) = re.findall(r'class="what"><a href="([^"]+)"', client.get("/").text)
+    report = client.get(link)
+    assert report.text == genuine
+    assert (run.report.read_text(), run.verdict.read_text()) == ("doctored", verdict)
+    policy = report.headers["content-security-policy"]
+    assert policy.startswith("sandbox allow-scripts")
+    assert "allow-same-origin" not in policy
 
 
 def test_two_runs_are_compared(client: Client, store: Path) -> None:
@@ -168,39 +177,13 @@ def test_two_runs_are_compared(client: Client, store: Path) -> None:
     assert client.get(f"/compare?run={one}&run=../../etc").status_code == 404
 
 
-def test_logs_are_read_line_by_line_and_searched(client: Client, store: Path) -> None:
-    url = f"/runs/{name_of(store, 2)}/lines/nodes/n0/server.log"
-    page = client.get(url).text
-    assert "first line" in page
-    assert "last line" in page
-    page = client.get(f"{url}?text=last&from=2").text
-    assert "first line" not in page
-    assert "last line" in page
-    assert client.get(f"{url}?from=0").status_code == 400
-    assert client.get(f"{url}?from=x").status_code == 400
-
-
-def test_many_lines_come_in_parts(client: Client, store: Path) -> None:
-    log = store / name_of(store, 1) / "nodes" / "n0" / "server.log"
-    log.write_text("".join(f"line {n}!\n" for n in range(1, 901)))
-    url = f"/runs/{name_of(store, 1)}/lines/nodes/n0/server.log"
-    page = client.get(url).text
-    assert "line 400!" in page
-    assert "line 401!" not in page
-    assert "from=401" in page
-    assert "line 401!" in client.get(f"{url}?from=401").text
-
-
 def test_nothing_that_came_from_a_history_is_markup(client: Client, store: Path) -> None:
     one, other = name_of(store, 1), name_of(store, 2)
     for path in (
         "/",
-        f"/runs/{other}",
         f"/compare?run={one}&run={other}",
-        f"/runs/{other}/lines/nodes/n0/server.log",
-        f"/runs/{other}/lines/journal.jsonl",
         "/?text=%3Cscript%3Ealert(1)%3C/script%3E",
-        "/runs/%3Cscript%3Ealert(1)%3C/x",
+        "/store/%3Cscript%3Ealert(1)%3C/x",
     ):
         page = client.get(path).text
         assert "<script>alert" not in page, path
@@ -233,21 +216,22 @@ def test_no_path_leads_to_what_is_not_meant_to_be_seen(
 ) -> None:
     run = name_of(store, 2)
     client.get("/")  # This creates the index.
-    for path in (f"/store/{url.format(run=run)}", f"/runs/{run}/lines/{url.format(run='.')}"):
-        answer = client.get(path)
-        assert SECRET not in answer.text
-        assert answer.status_code in {400, 404}, path
+    answer = client.get(f"/store/{url.format(run=run)}")
+    assert SECRET not in answer.text
+    assert answer.status_code in {400, 404}
 
 
-def test_files_of_runs_are_text_and_reports_run_as_nobody(client: Client, store: Path) -> None:
+def test_no_other_spelling_leads_to_a_stored_page(client: Client, store: Path) -> None:
     run = name_of(store, 2)
-    log = client.get(f"/store/{run}/nodes/n0/server.log")
-    assert log.headers["content-type"] == "text/plain; charset=utf-8"
-    report = client.get(f"/store/{run}/report.html")
-    assert report.text == "<script>report()</script>"
-    policy = report.headers["content-security-policy"]
-    assert policy.startswith("sandbox allow-scripts")
-    assert "allow-same-origin" not in policy
+    (store / run / "test_shrunk.py").symlink_to("report.html")
+    for path in ("report.html", "nodes/%2e%2e/report.html", "/report.html", "test_shrunk.py"):
+        assert "<script>report()" not in client.get(f"/store/{run}/{path}").text
+
+
+def test_a_generated_test_is_shown_as_text(client: Client, store: Path) -> None:
+    (store / name_of(store, 2) / "test_shrunk.py").write_text("<b>")
+    test = client.get(f"/store/{name_of(store, 2)}/test_shrunk.py")
+    assert (test.text, test.headers["content-type"]) == ("<b>", "text/plain; charset=utf-8")
 
 
 def test_every_answer_carries_the_headers_that_keep_it_safe(client: Client) -> None:
@@ -279,57 +263,34 @@ def test_nothing_can_be_changed(client: Client) -> None:
         assert client.request(method, "/").status_code == 405
 
 
-def test_a_run_under_way_reports_itself_until_it_is_checked(client: Client, store: Path) -> None:
-    run = stored(store, RunOptions(seed=7), None)
-    name = name_of(store, 7)
-    trace = run.nodes / "n0" / "trace.jsonl"
-    trace.parent.mkdir()
-    trace.write_text('{"type":"role_changed","at":9,"role":"leader","term":4}\n{"type":"role_ch')
-    with journal_of(run):
-        page = client.get(f"/runs/{name}").text
-        assert f'data-events="/runs/{name}/events"' in page
+def test_a_run_under_way_has_no_report_yet(client: Client, store: Path) -> None:
+    with journal_of(stored(store, RunOptions(seed=7), None)):
         assert "running" in client.get("/").text
-        run_check(store, run, valid())
-    events = client.get(f"/runs/{name}/events").text
-    assert events.startswith(
-        'data: {"time":1500,"ok":2,"failed":0,"unknown":0,"leader":"n0, term 4"'
-    )
-    assert '"faults":["kill n1"],"seconds":[[2,true]]' in events
-    assert events.endswith("event: over\ndata: {}\n\n")
-    assert "data-events" not in client.get(f"/runs/{name}").text
+        assert "still going on" in client.get(f"/store/{name_of(store, 7)}/report.html").text
 
 
-def test_any_event_may_be_the_first_of_a_second(store: Path) -> None:
-    run = stored(store, RunOptions(seed=7), None)
-    with journal_of(run) as journal:
-        journal.write(FaultEnded(time=Nanos(SECOND + 1), fault=0, evidence=""))
-        journal.write(Note(time=Nanos(2 * SECOND + 1), text="healing"))
-    assert ProgressReader(run).poll().seconds == ((2, True), (0, True), (0, False))
-
-
-def test_a_broken_run_is_shown_as_far_as_it_goes(client: Client, store: Path) -> None:
+def test_a_broken_run_says_what_is_wrong(client: Client, store: Path) -> None:
     name = name_of(store, 1)
-    (store / name / "verdict.json").write_text("{")
     (store / name / "journal.jsonl").write_text("nonsense\n")
-    page = client.get(f"/runs/{name}").text
-    assert "unreadable" in page
-    assert "not JSON" in page
+    for path in (f"/store/{name}/report.html", f"/compare?run={name}&run={name_of(store, 2)}"):
+        assert "not JSON" in client.get(path).text
     (store / name / "run.json").write_text("[]")
-    assert client.get(f"/runs/{name}").status_code == 200
+    assert client.get(f"/store/{name}/report.html").status_code == 422
     assert "unreadable" in client.get("/").text
 
 
-def test_campaigns_are_listed_and_their_pages_lead_to_their_runs(
-    client: Client, store: Path
-) -> None:
+def test_campaigns_are_listed_and_their_pages_are_built_anew(client: Client, store: Path) -> None:
     assert "no campaigns yet" in client.get("/campaigns").text
     folder = store / "campaigns" / "nightly" / "20260102T030405Z"
     folder.mkdir(parents=True)
     (folder / "campaign.json").write_text("{}")
-    (folder / "summary.html").write_text("<p>the page")
+    (folder / "summary.html").write_text("<p>doctored")
     assert "nightly/20260102T030405Z" in client.get("/campaigns").text
-    page = client.get("/store/campaigns/nightly/20260102T030405Z/summary.html")
-    assert page.text == "<p>the page"
+    url = "/store/campaigns/nightly/20260102T030405Z/summary.html"
+    assert client.get(url).status_code == 404
+    made = summary(task_result(0))
+    (folder / "summary.json").write_bytes(msgspec.json.encode(made))
+    assert client.get(url).text == render_campaign_page(made)
 
 
 def test_a_store_without_runs_says_how_to_make_one(tmp_path: Path) -> None:

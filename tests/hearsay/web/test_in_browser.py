@@ -1,4 +1,4 @@
-"""Browser tests of ``hearsay serve``: clicks, filters, a run under way, both color schemes."""
+"""Browser tests of ``hearsay serve``: clicks, filters, both color schemes."""
 
 from __future__ import annotations
 
@@ -12,12 +12,8 @@ from pathlib import Path
 import pytest
 from playwright.sync_api import Page, expect, sync_playwright
 
-from hearsay.runs.options import RunOptions
-from hearsay.runs.store import RunDirectory
-from tests.checker.verdicts import valid
 from tests.commands import command
-from tests.hearsay.runs.test_index import run_check, stored
-from tests.hearsay.web.test_app import finished, journal_of, name_of, store
+from tests.hearsay.web.test_app import finished, name_of, store
 from tests.processes import ROOT
 
 __all__ = ["store"]  # A fixture that the tests use by its name.
@@ -66,23 +62,8 @@ def test_a_failing_run_is_found_compared_and_opened(page: Page, store: Path) -> 
     page.get_by_role("button", name="Find").click()
     expect(page.locator("table.runs tbody tr")).to_have_count(1)
     page.get_by_role("link", name=name_of(store, 2).partition("/")[2]).click()
-    expect(page.get_by_role("link", name="Report", exact=True)).to_be_visible()
-    page.get_by_role("link", name="nodes/n0/server.log").click()
-    expect(page.locator(".lines")).to_contain_text("last line")
-
-
-def test_a_run_under_way_is_watched_until_it_is_checked(page: Page, store: Path) -> None:
-    run = stored(store, RunOptions(seed=7), None)
-    with journal_of(run):
-        page.goto(f"/runs/{name_of(store, 7)}")
-        expect(page.locator("#ok")).to_have_text("2")
-        expect(page.locator("#faults")).to_have_text("kill n1")
-        expect(page.locator("#rate")).to_have_text("2")
-        expect(page.locator("#rates .fault")).to_have_count(1)
-        expect(page.locator("#events")).to_contain_text("kill n1 begins")
-        run_check(store, RunDirectory(run.path), valid("all well"))
-        expect(page.locator("h1 .badge")).to_have_text("valid")
-        expect(page.locator("[data-events]")).to_have_count(0)
+    expect(page).to_have_url(re.compile(r"/report\.html$"))
+    expect(page.locator("canvas").first).to_be_visible()
 
 
 def test_paper_and_ink_follow_the_colour_scheme(
