@@ -8,8 +8,9 @@ from typing import Final
 
 from msgspec import Struct
 
-from hearsay.checker.verdict import Anomaly, Invalid
-from hearsay.histories.formatting import capitalize, format_count
+from hearsay.checker.severity import Severity
+from hearsay.checker.verdict import Anomaly
+from hearsay.histories.formatting import capitalize
 
 _REPLICATION: Final = {
     "election safety": "a term must have at most one leader",
@@ -50,9 +51,6 @@ _REPLICATION: Final = {
 }
 
 _LIVENESS: Final = {
-    "unexpected death": "a node must run until a fault or an operator ends it",
-    "log alarm": "a node must not log a line that matches Logs.alarms",
-    "failed assertion": "a node must not violate an assertion in its own code",
     "never settles": "once every fault is healed, one node must lead and all nodes must agree",
     "never recovers": "once every fault is healed, the system must serve as it did before",
     "forgets": "a node that restarts must still have what it had written",
@@ -64,7 +62,6 @@ _LIVENESS: Final = {
     "leadership transfer failed": "a leader may hand over only to a node that has its whole log",
     "nothing is committed": "a leader that can reach a majority must commit what it appends",
     "a node falls behind": "a node that no fault disturbs must learn what was committed",
-    "limit exceeded": "the metrics of a run must stay within the limits that its options set",
     "unbounded backlog": "a leader must refuse writes while it has too many uncommitted entries",
 }
 
@@ -207,13 +204,6 @@ _VARIANTS: Final = {
 }
 
 
-_LABELS: Final = {
-    "nonlinearizable": "not linearizable",
-    "not sequentially consistent": "not sequentially consistent",
-}
-"""The kinds that say what the whole history is not."""
-
-
 class Headline(Struct, frozen=True):
     """The title of an anomaly.
 
@@ -226,29 +216,19 @@ class Headline(Struct, frozen=True):
 
 def headline_of(anomaly: Anomaly) -> Headline:
     """Return the headline of ``anomaly`` for the terminal, report files and web pages."""
-    return Headline(capitalize(anomaly.headline or anomaly.explanation), name_of_kind(anomaly.kind))
-
-
-def describe_findings(verdict: Invalid) -> str:
-    """Return sentences that name the kind of the first violation, and count the others."""
-    kind = verdict.anomalies[0].kind
-    if kind in _REPLICATION:
-        text = f'This violates the invariant "{kind}".'
-    elif kind in _LABELS:
-        text = f"The history is {_LABELS[kind]}."
-    else:
-        text = f'The kind of this violation is "{kind}".'
-    others = len(verdict.anomalies) - 1 + verdict.more
-    return f"{text} Hearsay found {format_count(others, 'more violation')}." if others else text
+    summary = anomaly.headline or anomaly.explanation
+    if anomaly.severity is Severity.RAFT_PROPERTY:  # People know these five by their names.
+        summary = f"{anomaly.kind.capitalize()} is violated: {summary}"
+    return Headline(capitalize(summary), name_of_kind(anomaly.kind))
 
 
 def name_of_kind(kind: str) -> str:
     """Return what people call anomalies of this ``kind``, or the rule that they break."""
-    return _LABELS.get(kind, kind)
+    return "not linearizable" if kind == "nonlinearizable" else kind
 
 
 def rule_broken_by(kind: str) -> str:
-    """Return the rule that anomalies of this ``kind`` break, or "" for an unknown kind.
+    """Return the rule that anomalies of this ``kind`` break, or "" if that needs no words.
 
     The rule is a sentence without an initial capital or a full stop. It says "must" or "may only",
     so that nobody mistakes it for a finding.

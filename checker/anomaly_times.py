@@ -4,17 +4,17 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from hearsay.checker.verdict import Anomaly, Invalid, Verdict, by_time
+from hearsay.checker.verdict import Anomaly, Invalid, Verdict, by_importance
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER
 
 
 def with_anomaly_times(verdict: Verdict, history: History) -> Verdict:
-    """Return ``verdict`` with ``at`` filled in for each anomaly, and the anomalies sorted by it."""
+    """Return ``verdict`` with ``at`` filled in for each anomaly, and the anomalies sorted."""
     if not isinstance(verdict, Invalid):
         return verdict
     timed = (replace(each, at=visible_at(each, history)) for each in verdict.anomalies)
-    return replace(verdict, anomalies=tuple(sorted(timed, key=by_time)))
+    return replace(verdict, anomalies=tuple(sorted(timed, key=by_importance)))
 
 
 def visible_at(anomaly: Anomaly, history: History) -> int | None:

@@ -14,6 +14,7 @@ from typing import Final
 
 from hearsay.checker.fault_timeline import AVAILABILITY_SOURCE, FaultTimeline
 from hearsay.checker.raft.timeline import SeriesByNode, cluster_timeline, value_at
+from hearsay.checker.severity import Severity
 from hearsay.checker.verdict import Anomaly, Observations, Verdict, conclude
 from hearsay.histories.cluster.event import Event
 from hearsay.histories.cluster.trace import (
@@ -403,7 +404,7 @@ def _late_commits(
                     "a node falls behind",
                     f"{leader.node} appended entry {index} at {at / 1e9:.3f} s;"
                     f" {limits.commit_ns / 1e9:.1f} s later {', '.join(behind)} did not yet know"
-                    " that it was committed, although no fault had ever hit them",
+                    " that it was committed, although no fault had ever stopped or isolated them",
                     *behind,
                     since=at,
                     at=deadline_ns,
@@ -416,6 +417,7 @@ def _anomaly(
 ) -> Anomaly:
     return Anomaly(
         kind=kind,
+        severity=Severity.NODE_TROUBLE,
         source=AVAILABILITY_SOURCE,
         evidence=(),
         explanation=explanation,

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 
 from hearsay.checker.base import Budget
 from hearsay.checker.causes import Cause
+from hearsay.checker.severity import Severity
 from hearsay.checker.verdict import Anomaly, Inconclusive, Observations, Verdict, conclude
 from hearsay.histories.call import Ok
 from hearsay.histories.history import History
@@ -35,6 +36,7 @@ class FinalAnswersChecker:
                 f"{node or 'the system'} did not answer its final read, although every fault had"
                 f" been healed: {outcome.reason}",
                 ops=ops,
+                severity=Severity.OUTAGE,
             )
             for node, ops in finals.items()
             if ops and not isinstance(outcome := ops[-1].outcome, Ok)

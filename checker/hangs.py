@@ -14,6 +14,7 @@ from hearsay.base.units import SECOND
 from hearsay.checker.causes import Cause
 from hearsay.checker.fault_timeline import FAULT_ONSET_SLACK_NS
 from hearsay.checker.liveness import MEMBER_LAGS
+from hearsay.checker.severity import Severity
 from hearsay.checker.verdict import Anomaly, AnomalySpan, Inconclusive, Invalid, Verdict
 from hearsay.histories.call import Ok
 from hearsay.histories.formatting import format_seconds, join_names
@@ -75,7 +76,11 @@ def _with_onset(anomaly: Anomaly, history: History) -> Anomaly:
         ended_ns=min(max(ended_ns, onset.at_ns) + _AFTERMATH_NS, anomaly.at or FOREVER),
     )
     headline = f"{_describe_onset(onset, history)}, and {ending}"
-    return replace(anomaly, headline=headline, why=anomaly.explanation, span=span)
+    # A cluster that does not settle is an outage only now that its clients have suffered from it.
+    severity = Severity.OUTAGE if anomaly.kind == "never settles" else anomaly.severity
+    return replace(
+        anomaly, severity=severity, headline=headline, why=anomaly.explanation, span=span
+    )
 
 
 def _find_onset(anomaly: Anomaly, history: History) -> tuple[_Onset, str] | None:

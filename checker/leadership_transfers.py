@@ -8,6 +8,7 @@ from typing import Final
 from hearsay.base.units import SECOND
 from hearsay.checker.fault_timeline import UndisturbedPeriods
 from hearsay.checker.raft.timeline import cluster_timeline, value_at
+from hearsay.checker.severity import Severity
 from hearsay.checker.verdict import Anomaly, Observations, Verdict, conclude
 from hearsay.histories.cluster.event import (
     Event,
@@ -71,6 +72,7 @@ def check_transfers(
 def _anomaly(failures: Sequence[FaultBegan], ends: Mapping[int, FaultEnded]) -> Anomaly:
     return Anomaly(
         kind="leadership transfer failed",
+        severity=Severity.NODE_TROUBLE,
         source="Ongaro 2014, section 3.10",
         explanation=f"{len(failures)} transfers of leadership failed in a row, although no other"
         " fault was active and their targets had kept up",

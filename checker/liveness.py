@@ -7,6 +7,7 @@ from typing import Final, assert_never
 
 from hearsay.checker.blame import Blame, excused
 from hearsay.checker.causes import Cause
+from hearsay.checker.severity import Severity
 from hearsay.checker.verdict import Anomaly, Inconclusive, Observations, Verdict, conclude
 from hearsay.histories.call import Code, Ok
 from hearsay.histories.cluster.event import (
@@ -50,10 +51,14 @@ def check_liveness(events: Sequence[Event], traces: Mapping[str, Sequence[NodeEv
     anomalies = list(_check_data_loss(cluster_events, traces))
     inconclusive = list[Inconclusive]()
     blame = Blame(events)
+    dead = _dead_for_good(cluster_events)
     for event in _failure_events(cluster_events):
         match event:
             case NodeDied():
-                anomaly, cause = _death_anomaly(event), blame.of_node(event.node, event.time)
+                anomaly, cause = (
+                    _death_anomaly(event, is_for_good=event.node in dead),
+                    blame.of_node(event.node, event.time),
+                )
             case LogAlarm():
                 anomaly, cause = _alarm_anomaly(event), blame.of_node(event.node, event.time)
             case AssertionFailed():
@@ -99,29 +104,34 @@ def _failure_events(
     for alarm in (event for event in events if isinstance(event, LogAlarm)):
         if (alarm.node, message_of(alarm.line).strip()) not in fatal:
             yield alarm
-    # Healing starts every node, so one that is dead for good has died again since.
-    healing = next((it.time for it in events if isinstance(it, Note) and it.topic == "healing"), 0)
-    has_dead_node = any(death.time >= healing for death in deaths)
     # Nodes cannot agree with one that is dead, but they must still serve, and catch up.
     unsettled = [
         event
         for event in events
         if isinstance(event, Settled) and not event.settled
-        if _lag_start_times(event) or not has_dead_node
+        if _lag_start_times(event) or not _dead_for_good(events)
     ]
     yield from unsettled
     if all(map(_lag_start_times, unsettled)):
         yield from (event for event in events if isinstance(event, Stuck))
 
 
-def _death_anomaly(death: NodeDied) -> Anomaly:
+def _dead_for_good(events: Sequence[Event]) -> set[str]:
+    # Healing starts every node, so one that is dead for good has died again since.
+    healing = next((it.time for it in events if isinstance(it, Note) and it.topic == "healing"), 0)
+    return {it.node for it in events if isinstance(it, NodeDied) and it.time >= healing}
+
+
+def _death_anomaly(death: NodeDied, *, is_for_good: bool) -> Anomaly:
     message = _fatal_message(death).strip()[:MESSAGE_CHARACTERS_MAX]
     cause = f"{death.status}: {message}" if message else death.status
+    ending = ", and was still down at the end" if is_for_good else ""
     return Anomaly(
         kind="unexpected death",
+        severity=Severity.OUTAGE if is_for_good else Severity.NODE_TROUBLE,
         symptom=_symptom(death),
         source=SOURCE,
-        explanation=f"{death.node} died by itself at {format_seconds(death.time)}: {cause}",
+        explanation=f"{death.node} died by itself at {format_seconds(death.time)}{ending}: {cause}",
         details=death.last_lines,
         at=death.time,
         nodes=(death.node,),
@@ -132,6 +142,7 @@ def _alarm_anomaly(alarm: LogAlarm) -> Anomaly:
     message = message_of(alarm.line)
     return Anomaly(
         kind="log alarm",
+        severity=Severity.NODE_TROUBLE,
         symptom=normalize_line(message),
         source="Logs.alarms",
         explanation=f"{alarm.node} logged a forbidden line at or before"
@@ -147,6 +158,7 @@ def _assertion_anomaly(failure: AssertionFailed) -> Anomaly:
     when = f"at or before {format_seconds(failure.time)}"
     return Anomaly(
         kind="failed assertion",
+        severity=Severity.NODE_TROUBLE,
         symptom=failure.message,
         source="the system's own assertions",
         explanation=f"{failure.node} {failure.description}, {when}",
@@ -199,6 +211,7 @@ def _unrecovered_anomaly(stuck: Stuck, events: Sequence[Event]) -> Anomaly:
         details.append("if such calls are only slow, give each more time with --timeout")
     return Anomaly(
         kind="never recovers",
+        severity=Severity.OUTAGE,
         symptom="some nodes" if stuck.serving else stuck.service if stuck.kind else "some keys",
         source=SOURCE,
         explanation=explanation,
@@ -217,6 +230,7 @@ def _unsettled_anomaly(
     since = min(_lag_start_times(event), default=healed)
     return Anomaly(
         kind="never settles",
+        severity=Severity.NODE_TROUBLE,
         symptom=MEMBER_LAGS if _lag_start_times(event) else "",
         source=SOURCE,
         explanation=f"the cluster did not settle {_describe_timeout(event.timeout_ns)}:"
@@ -271,6 +285,7 @@ def _check_data_loss(
             if isinstance(event, Booted) and event.recovering:
                 yield Anomaly(
                     kind="forgets",
+                    severity=Severity.NODE_TROUBLE,
                     source=SOURCE,
                     evidence=(),
                     explanation=f"{node} started at {event.at / 1e9:.3f} s without the data that it"

@@ -11,6 +11,7 @@ from msgspec import Struct
 
 from hearsay.checker.causes import Cause
 from hearsay.checker.reasons import reasons_of
+from hearsay.checker.severity import Severity
 from hearsay.checker.verdict import Anomaly, Inconclusive, Invalid, Observations, Valid, Verdict
 from hearsay.histories.call import Ok
 from hearsay.histories.formatting import format_count, list_names
@@ -88,11 +89,20 @@ def check_limits(
     }
     found = []
     if too_few := exceeded.pop(AVAILABILITY, ""):
-        anomaly = Anomaly(LIMIT_EXCEEDED, f"{too_few}.", symptom=AVAILABILITY)
+        anomaly = Anomaly(
+            LIMIT_EXCEEDED, f"{too_few}.", symptom=AVAILABILITY, severity=Severity.DELAY
+        )
         found.append(with_unanswered(anomaly, history))
     if exceeded:  # One anomaly for all, since a summary shows only the first.
         message = "; ".join(exceeded.values())
-        found.append(Anomaly(LIMIT_EXCEEDED, message, symptom=", ".join(sorted(exceeded))))
+        found.append(
+            Anomaly(
+                LIMIT_EXCEEDED,
+                message,
+                symptom=", ".join(sorted(exceeded)),
+                severity=Severity.DELAY,
+            )
+        )
     if found:
         return Invalid(tuple(found))
     for limit in limits:

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 
-from hearsay.checker.verdict import Anomaly, Invalid, Verdict, by_time
+from hearsay.checker.verdict import Anomaly, Invalid, Verdict, by_importance
 
 
 class Signature(NamedTuple):
@@ -35,15 +35,15 @@ def signature_of(checker: str, anomaly: Anomaly) -> Signature:
 
 
 def by_signature(verdicts: Mapping[str, Verdict]) -> dict[Signature, list[Anomaly]]:
-    """Return all anomalies by their signature, both in the order in which they became visible."""
+    """Return all anomalies by their signature, both in the order of ``by_importance``."""
     found: dict[Signature, list[Anomaly]] = {}
-    for checker, anomaly in sorted(_anomalies(verdicts), key=lambda each: by_time(each[1])):
+    for checker, anomaly in sorted(_anomalies(verdicts), key=lambda each: by_importance(each[1])):
         found.setdefault(signature_of(checker, anomaly), []).append(anomaly)
     return found
 
 
 def signatures(verdicts: Mapping[str, Verdict]) -> tuple[str, ...]:
-    """Return the signatures of ``verdicts`` as texts, in the order in which they became visible."""
+    """Return the signatures of ``verdicts`` as texts, that of the headline first."""
     return tuple(map(str, by_signature(verdicts)))
 
 

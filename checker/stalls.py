@@ -18,6 +18,7 @@ from hearsay.checker.fault_timeline import (
     INJECTION_MAX_NS,
     fault_periods,
 )
+from hearsay.checker.severity import Severity
 from hearsay.checker.verdict import Anomaly, Observations, Verdict, conclude
 from hearsay.histories.call import Ok, lacks_answer
 from hearsay.histories.cluster.event import (
@@ -115,6 +116,7 @@ def check_stalls(stalls: Sequence[Stall], history: History, stall_max_s: float) 
             f" {join_names(stall.nodes or ['the system'])} received"
             f" {format_count(stall.calls, 'call')}",
             symptom=stall.service or "",
+            severity=Severity.DELAY,
             source=AVAILABILITY_SOURCE,
             rule="while a majority of its nodes is healthy, the system must not stall for more than"
             f" {stall_max_s:g} s (stall_max_s)",

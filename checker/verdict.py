@@ -11,6 +11,7 @@ from msgspec import UNSET
 
 from hearsay.checker.causes import Cause, by_severity
 from hearsay.checker.log_diff import LogDiff
+from hearsay.checker.severity import Severity
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.formatting import format_count_phrase
 
@@ -63,6 +64,7 @@ class Anomaly:
         symptom: Tells apart different failures of one kind ("stale-read"), if there are any.  It
             must not vary with keys, values, nodes or times.  The checker's name, ``kind`` and
             ``symptom`` make up the *signature*, by which campaigns and shrinking know a failure.
+        severity: How bad it is; the most severe anomaly of a run becomes its headline.
         ops: The operations that show it.  They are kept as ``evidence``, by their indices.
         source: The publication that defines it ("Herlihy & Wing 1990", "Raft, Figure 3").
         evidence: Indices of the operations that suffice to show it, ascending; empty if node events
@@ -101,6 +103,7 @@ class Anomaly:
     _: KW_ONLY
     ops: Any = field(default=UNSET, repr=False)  # An ``InitVar``, which msgspec could not decode.
     symptom: str = ""
+    severity: Severity = Severity.WRONG_ANSWER
     source: str = ""
     evidence: tuple[int, ...] = ()
     details: tuple[str, ...] = ()
@@ -307,11 +310,11 @@ def with_left_out(verdict: Verdict, left_out: tuple[tuple[str, int], ...]) -> Ve
 
 
 def _earliest_per_kind(found: Iterable[Anomaly]) -> Iterator[Anomaly]:
-    shown = Counter[tuple[str, str]]()
+    shown = Counter[tuple[str, str, Severity]]()
     # Operations are numbered in order of time, so this keeps the earliest.
     for anomaly in sorted(found, key=lambda each: max(each.evidence, default=-1)):
-        shown[anomaly.kind, anomaly.symptom] += 1
-        if shown[anomaly.kind, anomaly.symptom] <= SHOWN_MAX:
+        shown[anomaly.kind, anomaly.symptom, anomaly.severity] += 1
+        if shown[anomaly.kind, anomaly.symptom, anomaly.severity] <= SHOWN_MAX:
             yield anomaly
 
 
@@ -329,9 +332,9 @@ def combine(verdicts: Iterable[Verdict]) -> Verdict:
 
     An invalid result has the anomalies and notes of all invalid verdicts.  An inconclusive result
     is the first of the inconclusive verdicts with the most severe cause.  A valid result adds up
-    all observations, but keeps only the first ``note`` and ``holds``.  The anomalies are in the
-    order in which they became visible, so that every report names the same one first.  Without any
-    verdict the result is ``Inconclusive``: a run that checked nothing does not pass.
+    all observations, but keeps only the first ``note`` and ``holds``.  The anomalies are sorted
+    ``by_importance``, so that every report names the same one first.  Without any verdict the
+    result is ``Inconclusive``: a run that checked nothing does not pass.
     """
     anomalies: list[Anomaly] = []
     unknowns: list[Inconclusive] = []
@@ -354,7 +357,7 @@ def combine(verdicts: Iterable[Verdict]) -> Verdict:
                 assert_never(verdict)
     unknowns.sort(key=lambda unknown: by_severity(unknown.cause))
     if anomalies:
-        ordered = tuple(sorted(anomalies, key=by_time))
+        ordered = tuple(sorted(anomalies, key=by_importance))
         return Invalid(
             ordered, _join_notes(*notes), omitted, loss, undecided=next(iter(unknowns), None)
         )
@@ -364,6 +367,11 @@ def combine(verdicts: Iterable[Verdict]) -> Verdict:
         return Inconclusive(Cause.NOTHING_TO_CHECK, "no checker ran")
     observed = _merge_observations([each.observed for each in valid])
     return Valid(observed, valid[0].note, holds=next((it.holds for it in valid if it.holds), ""))
+
+
+def by_importance(anomaly: Anomaly) -> tuple[int, ...]:
+    """Return a key that sorts the most severe anomalies first, and equally severe ones by time."""
+    return anomaly.severity, *by_time(anomaly)
 
 
 def by_time(anomaly: Anomaly) -> tuple[bool, int, bool, int, int]:

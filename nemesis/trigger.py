@@ -104,7 +104,9 @@ class LogsLine(_Trigger, frozen=True, tag="log"):
         return re.search(self.pattern, subject) is not None
 
     def _describe_event(self) -> str:
-        return f"logs {self.pattern!r}"
+        # People cannot read a regular expression in passing; the schedule's file has it.
+        is_plain = set(self.pattern).isdisjoint(r"\.^$*+?{}[]|()")
+        return f"logs {self.pattern!r}" if is_plain else "logs the awaited line"
 
 
 class ChangesFile(_Trigger, frozen=True, tag="file"):

@@ -4,17 +4,20 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Hashable, Iterable, Iterator
-from typing import TypeAlias
+from typing import Final, TypeAlias
 
 from msgspec import Struct, field
 
 from hearsay.checker.base import count_by_outcome
+from hearsay.checker.severity import Severity
 from hearsay.checker.verdict import Anomaly, Observations
 from hearsay.histories.call import Ok, Read, Txn, Value
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_value
 from hearsay.histories.op import Op
 from hearsay.histories.values import are_ints, fast_value_key, strict_equal
+
+_LOSSES: Final = ("lost-element", "lost-entry", "lost-write", "lost-commit", "lasting-loss")
 
 
 class Tally(Struct):
@@ -66,6 +69,7 @@ def anomaly(
     """Return an anomaly with ``ops`` as its evidence; ``elements`` are missing or differ."""
     return Anomaly(
         kind=kind,
+        severity=Severity.LOSS if kind in _LOSSES else Severity.WRONG_ANSWER,
         source=source,
         evidence=tuple(sorted({op.index for op in ops})),
         explanation=explanation,

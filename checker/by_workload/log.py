@@ -297,8 +297,8 @@ class _Log:
 
     def _lost_anomaly(self, op: Op, later: Op) -> Anomaly:
         text = (
-            f"{describe_key(self.key)} lacks an acknowledged batch of process {op.process}, "
-            f"but has a batch that process {later.process} sent later"
+            f"a read of {describe_key(self.key)} lacks an acknowledged batch"
+            f" of process {op.process}, but has a batch that process {later.process} sent later"
         )
         return self._anomaly("lost-entry", (op, later, *self._reads_of(later)), text)
 

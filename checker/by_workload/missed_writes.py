@@ -18,7 +18,8 @@ from msgspec import Struct
 
 from hearsay.checker.anomaly_times import visible_at
 from hearsay.checker.by_workload.common import elements_of, identities_of
-from hearsay.checker.verdict import Anomaly, AnomalySpan, Invalid, by_time
+from hearsay.checker.severity import Severity
+from hearsay.checker.verdict import Anomaly, AnomalySpan, Invalid, by_importance
 from hearsay.histories.abridging import abridge
 from hearsay.histories.call import (
     UNREPORTED,
@@ -126,6 +127,7 @@ class Miss(NamedTuple):
             f" {clock(proof.completed)}, but {reader} read {seen} at"
             f" {clock(read.completed)}, in a call that began afterwards",
             ops=(*self.sources, write, proof, read),
+            severity=Severity.LOSS if is_lost else Severity.WRONG_ANSWER,
             source="Jepsen, final reads" if is_lost else "Herlihy & Wing 1990",
             headline=f"{'Lost' if is_lost else 'Missed'} write on {key}: process {write.process}"
             f" {verb} {value}, but {reader} later read {seen}",
@@ -149,12 +151,14 @@ def with_short_proof(
         in_real_time: True if every read must see what was acknowledged before it began.  The first
             read that misses a write then proves it, and otherwise only a final read does.
     """
-    first = min(verdict.anomalies, key=lambda it: by_time(replace(it, at=visible_at(it, history))))
+    first = min(
+        verdict.anomalies, key=lambda it: by_importance(replace(it, at=visible_at(it, history)))
+    )
     is_long = not 0 < len(first.evidence) <= _PROOF_OPS_MAX
     # Such anomalies of transactions are what a loss leads to, so they explain it badly.
     may_follow = first.has_legend and len(first.evidence) > 1 and first.kind not in _DIRTY_READS
     proof = None
-    if lost and (is_long or may_follow):
+    if lost and (is_long or may_follow or first.severity > Severity.LOSS):
         if not in_real_time:
             proof = lost[0].final_anomaly()
         elif miss := _first_miss(history, {(it.write.op.index, it.write.key) for it in lost}):
@@ -164,10 +168,12 @@ def with_short_proof(
         proof = miss and miss.anomaly(is_lost=False)
     if proof is None:
         return verdict
+    if proof.severity is not Severity.LOSS:
+        proof = replace(proof, severity=first.severity)
     if first.kind == "nonlinearizable":  # A signature must not depend on which proof was found.
         proof = replace(proof, kind=first.kind, symptom=first.symptom, source=first.source)
-    # Anomalies are sorted by time wherever they are shown.  So the proof takes a time just before
-    # that of the first one, but is still shown at its own read.
+    # Equally severe anomalies are sorted by time.  So the proof takes a time just before that of
+    # the first one, but is still shown at its own read.
     seen_ns, first_ns = visible_at(proof, history) or 0, visible_at(first, history)
     if first_ns is not None and first_ns <= seen_ns:
         span = AnomalySpan(seen_ns, history.op(proof.evidence[0]).invoked, seen_ns)

@@ -39,7 +39,7 @@ _EXPLANATIONS = {
         "those elements precede the new one"
     ),
     "lost-element": "read {key}, but the answer does not begin with the initial elements",
-    "unexpected-element": "read an element of {key} that nobody had appended",
+    "unexpected-element": "read an element of {key} that no successful call had appended",
     "duplicated-element": "read {key} and found the same element twice",
 }
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Hashable, Iterator
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from operator import attrgetter
 from typing import Final
 
@@ -12,6 +12,7 @@ from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.common import Tally, anomaly, elements_of, identities_of
 from hearsay.checker.by_workload.losses import with_losses
 from hearsay.checker.by_workload.origins import OriginLabels, reads_without_origin
+from hearsay.checker.severity import Severity
 from hearsay.checker.verdict import Anomaly, Invalid, Verdict, conclude, with_loss
 from hearsay.histories.call import Add, Contains, Failed, Ok, Read, Remove, Value
 from hearsay.histories.final_reads import final_reads, marks_final_reads
@@ -186,17 +187,18 @@ class _Set:
 
     def stale_anomaly(self, element: _Element, read: Op) -> Anomaly:
         later_reads = [op for op in element.seen.values() if not precedes(op, read)]
-        suffix = "and that set had no final read"
+        title, severity = "Missing element", Severity.MISSED_WRITE
+        suffix = "and nobody saw it again, but that set had no final read"
         if later_reads:
+            title, severity = "Stale read", Severity.STALE_READ
             suffix = (
                 "although it is there again at"
                 f" {time_formatter_for((read, later_reads[-1]))(later_reads[-1].completed)}"
             )
-        value = describe_value(element.value)
-        key = describe_key(self.key)
-        missed = f"process {read.process} did not find {value}"
-        headline = f"Stale read of {key}: {missed}, which had been added"
-        return self._missing_anomaly("stale-read", element, read, suffix, headline)
+        missed = f"process {read.process} did not find {describe_value(element.value)}"
+        headline = f"{title} of {describe_key(self.key)}: {missed}, which had been added"
+        found = self._missing_anomaly("stale-read", element, read, suffix, headline)
+        return replace(found, severity=severity)
 
     def _proof_of_loss(self, element: _Element) -> Op | None:
         """Return a final read that proves the loss of ``element``, if there is one."""

@@ -8,6 +8,7 @@ from enum import Enum
 from typing import Final, Protocol
 
 from hearsay.checker.log_diff import LogDiff
+from hearsay.checker.severity import Severity
 from hearsay.checker.verdict import Anomaly, InvariantScope, Observations, Valid
 from hearsay.histories.cluster.trace import (
     Answered,
@@ -67,6 +68,19 @@ class Invariant(Enum):
     @property
     def source(self) -> str:
         return self.value[1]
+
+    @property
+    def severity(self) -> Severity:
+        return Severity.RAFT_PROPERTY if self in _PROPERTIES else Severity.INVARIANT
+
+
+_PROPERTIES: Final = (
+    Invariant.ELECTION_SAFETY,
+    Invariant.LEADER_APPEND_ONLY,
+    Invariant.LOG_MATCHING,
+    Invariant.LEADER_COMPLETENESS,
+    Invariant.STATE_MACHINE_SAFETY,
+)
 
 
 REQUIRED_EVIDENCE: Final = {
@@ -287,6 +301,7 @@ def _anomaly(invariant: Invariant, violation: _Violation) -> Anomaly:
     times = [witness.at for witness in shown if witness.at is not None]
     return Anomaly(
         kind=invariant.kind,
+        severity=invariant.severity,
         source=invariant.source,
         evidence=(),
         explanation=violation.explanation,

@@ -147,7 +147,7 @@ class Finding:
             if model not in weakest and not implied_by(model).isdisjoint(weakest)
         ]
         such_as = f", such as {join_names(violated)}" if violated else ""
-        names = f"; the cycle also counts as {join_names(kinds[1:])}" if len(kinds) > 1 else ""
+        names = f"; it also counts as {join_names(kinds[1:])}" if len(kinds) > 1 else ""
         if self.is_example:
             names += (
                 "; this proof assumes which write each read saw, but any other choice fails too"

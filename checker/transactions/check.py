@@ -700,10 +700,8 @@ def _summary(result: TransactionResult) -> str:
     weakest = describe_violated_levels(weakest_of(result.ruled_out))
     is_example = any(finding.is_example for finding in result.findings)
     kinds = "" if is_example else f" ({', '.join(result.kinds)})"
-    return (
-        f"the history violates {weakest}{kinds}; "
-        f"it may still satisfy {', '.join(result.strongest) or 'none'}"
-    )
+    rest = f"; it may still satisfy {', '.join(result.strongest)}" if result.strongest else ""
+    return f"the history violates {weakest}{kinds}{rest}"
 
 
 def _describe_ambiguity(inferred: Inferred, describer: TxnDescriber) -> str:

@@ -6,7 +6,7 @@ more than its history can say more, through its ``Inspector``.  This module does
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import replace
 from itertools import chain, islice
 from operator import attrgetter
@@ -83,48 +83,32 @@ _ZEROS: Final = frozenset(map(describe_value, (0, "", False, -1)))
 
 def add_diagnoses(
     verdict: Verdict,
-    history: History,
     diagnose: Callable[[Anomaly], Diagnosis],
-    first: Anomaly | None = None,
-    *,
-    is_simulated: bool = False,
+    leading: Collection[Anomaly] = (),
 ) -> Verdict:
     """Return ``verdict`` with a diagnosis added to each anomaly that can be explained.
 
     Besides adding a sentence, a diagnosis may change an anomaly's nodes and rule, and move its time
-    back to that of its cause.  It also says if no fault had begun by then.
+    back to that of its cause.
 
-    ``first`` is the run's earliest anomaly. Any other anomaly that cites no operations only gains
-    the sentence. It may be a consequence of ``first``, and moving it back in time could make it
-    look like the cause.
+    ``leading`` has those of the run's ``Failure``. Any other anomaly that cites no operations only
+    gains the sentence. It may be their consequence, and moving it back in time could make it look
+    like the cause.
     """
     if not isinstance(verdict, Invalid):
         return verdict
-    diagnosed = [
-        _apply_diagnosis(diagnose(each), each, is_first=each is first) for each in verdict.anomalies
-    ]
-    # Most simulations also lose messages and crash nodes at random, which no history lists.
-    no_fault_note = f"no {'planned ' if is_simulated else ''}fault had begun by then"
-    if not history.faults and not is_simulated:
-        no_fault_note = "this run had no faults"
+    diagnosed = tuple(
+        _apply_diagnosis(diagnose(it), it, is_leading=it in leading) for it in verdict.anomalies
+    )
     # A value that was there before the run can pass for an old value of this run.
     has_foreign_values = any(each.hint and _is_unwritten(each) for each in diagnosed)
-    return replace(
-        verdict,
-        loss="" if has_foreign_values else verdict.loss,
-        anomalies=tuple(
-            replace(each, diagnosis=join_sentences(each.diagnosis, no_fault_note))
-            if _is_before_faults(each, history)
-            else each
-            for each in diagnosed
-        ),
-    )
+    return replace(verdict, loss="" if has_foreign_values else verdict.loss, anomalies=diagnosed)
 
 
 def diagnose_by_faults(
     history: History, anomaly: Anomaly, describe_node: Callable[[Op], str] = lambda _: ""
 ) -> Diagnosis:
-    """Name the faults that can explain two contradictory answers, or that held a blamed node.
+    """Say what came between two contradictory answers, or which faults held a blamed node.
 
     ``describe_node`` returns a sentence about the state of the node that answered an operation, or
     "" if nothing is known of it.
@@ -240,11 +224,11 @@ def op_phrase(op: Op, describer: OpDescriber) -> str:
             return describer.noun_phrase(op)
 
 
-def _apply_diagnosis(diagnosis: Diagnosis, anomaly: Anomaly, *, is_first: bool) -> Anomaly:
+def _apply_diagnosis(diagnosis: Diagnosis, anomaly: Anomaly, *, is_leading: bool) -> Anomaly:
     description, nodes, at_ns, rule, hint = diagnosis
     if anomaly.evidence:
         nodes = anomaly.nodes or nodes
-    elif not is_first:
+    elif not is_leading:
         return replace(anomaly, diagnosis=description)
     if at_ns is not None:
         # A hang that began even earlier than the diagnosis knows is still shown where it began.

@@ -21,6 +21,7 @@ from hearsay.checker.by_workload.missed_writes import (
     MISSED_WRITE,
     accesses_of,
 )
+from hearsay.checker.fault_timeline import FAULT_ONSET_SLACK_NS
 from hearsay.checker.linearizability.explanation.symptoms import LOST_WRITE, STALE_READ
 from hearsay.checker.verdict import Anomaly
 from hearsay.histories.abridging import abridge
@@ -66,31 +67,39 @@ def explain_by_faults(
 ) -> tuple[str, tuple[str, ...]] | None:
     """Describe the faults between two of the ``answered`` operations that prove ``anomaly``.
 
-    Return the description and the nodes of the two operations, or ``None`` if no fault can explain
-    the anomaly.  ``culprit`` is the operation with the wrong answer.
+    If no fault had begun by then, say what that suggests.  Return the description and the nodes of
+    the two operations, or ``None`` if there were faults, but none can explain the anomaly.
+    ``culprit`` is the operation with the wrong answer.
     """
     if anomaly.kind == "lost-entry":  # The proof also has a later batch, which was not lost.
         answered = (answered[0], culprit)
     is_miss = not _MISSES.isdisjoint((anomaly.kind, anomaly.symptom))
     # What matters to a stale answer is the newer write, and the faults that came after that one.
-    ops = [op for op in answered if not (is_miss and _was_seen_by(op, culprit))]
+    seen = [op for op in answered if is_miss and _was_seen_by(op, culprit)]
+    ops = [op for op in answered if not any(op is it or precedes(op, it) for it in seen)]
     since_ns = max((op.completed for op in ops if is_miss and precedes(op, culprit)), default=0)
     faults = [it for it in history.faults if it.may_have_disturbed and it.ended >= since_ns]
     named = (node for fault in faults for cut in fault.cuts for node in cut)
     nodes = frozenset({op.node for op in history.ops if op.node}.union(named))
     latest_first = sorted(ops, key=lambda op: (op is culprit, op.completed), reverse=True)
-    for later, earlier in combinations([op for op in latest_first if op.node], 2):
-        pair = _Pair(history, nodes, faults, earlier, later)
+    pairs = [
+        _Pair(history, nodes, faults, earlier, later)
+        for later, earlier in combinations([op for op in latest_first if op.node], 2)
+    ]
+    for pair in pairs:
         if suspects := pair.suspects():
-            has_missed = (is_miss and later is culprit) or any(
-                (edge.kind, edge.earlier, edge.later) == ("rw", later.index, earlier.index)
+            has_missed = (is_miss and pair.later is culprit) or any(
+                (edge.kind, edge.earlier, edge.later)
+                == ("rw", pair.later.index, pair.earlier.index)
                 for edge in anomaly.cycle
             )
-            description = pair.describe(
-                suspects, time_formatter_for(answered), has_missed=has_missed
-            )
-            return description, tuple(dict.fromkeys((earlier.node, later.node)))
-    return None
+            clock = time_formatter_for(answered)
+            return pair.describe(suspects, clock, has_missed=has_missed), pair.blamed
+    if not pairs or any(
+        it.began - FAULT_ONSET_SLACK_NS <= culprit.completed for it in history.faults
+    ):
+        return None
+    return pairs[0].describe_without_faults(has_missed=is_miss), pairs[0].blamed
 
 
 @dataclass(frozen=True, slots=True)
@@ -102,6 +111,10 @@ class _Pair:
     faults: Sequence[FaultWindow]
     earlier: Op
     later: Op
+
+    @property
+    def blamed(self) -> tuple[str, ...]:
+        return tuple(dict.fromkeys((self.earlier.node, self.later.node)))
 
     def suspects(self) -> list[_Suspect]:
         """Return the faults that can explain the contradiction, in the order of time."""
@@ -162,9 +175,25 @@ class _Pair:
             "the history does not show which of these faults is the cause" if others else "",
         )
 
+    def describe_without_faults(self, *, has_missed: bool) -> str:
+        """Say how the two answers relate, and what it suggests that the bug needs no fault."""
+        earlier, later = self.earlier, self.later
+        if not precedes(earlier, later) and not precedes(later, earlier):
+            both = f"ops {min(earlier.index, later.index)} and {max(earlier.index, later.index)}"
+            return (
+                f"{both} ran at the same time at {join_names(self.blamed)}, and no fault had begun."
+                " That suggests a race between concurrent requests"
+            )
+        suspicion = f"which suggests that {later.node} answers without waiting for {earlier.node}"
+        return join_sentences(
+            f"{earlier.node} {_describe_answer(earlier)}",
+            self._describe_later(has_missed=has_missed, is_restarted=False),
+            f"no fault had begun, {suspicion if self.blamed[1:] else 'so the bug needs none'}",
+        )
+
     def _suspects_among(self, faults: Sequence[FaultWindow]) -> list[_Suspect]:
         found = [*islice(self._separations(faults), 1)]
-        for node in dict.fromkeys((self.earlier.node, self.later.node)):
+        for node in self.blamed:
             found += self._losses(faults, node)
         by_fault = {suspect.fault: suspect for suspect in reversed(found)}
         return sorted(by_fault.values(), key=lambda suspect: suspect.fault.began)

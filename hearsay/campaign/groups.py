@@ -1,6 +1,6 @@
 """Group failed runs by their signature, and choose which to shrink and to repeat.
 
-A run with several signatures goes by the first: the later ones are often its consequences.
+A run with several signatures goes by that of its headline, which is its worst harm.
 """
 
 from __future__ import annotations
@@ -50,7 +50,10 @@ class Group:
 
 
 def group_findings(results: CampaignResults) -> list[Group]:
-    """Group all failed runs: proven violations first, then shrunk ones, then the largest groups."""
+    """Group all failed runs: proven violations first, and of those the worst.
+
+    Among equally severe groups, shrunk ones come first, and then large ones.
+    """
     groups: dict[str, Group] = {}
     failures = [result for result in results.by_task.values() if result.has_failed]
     for failure in sorted(failures, key=lambda result: _shrink_priority(result, results)):
@@ -63,6 +66,7 @@ def group_findings(results: CampaignResults) -> list[Group]:
         groups.values(),
         key=lambda it: (
             not it.is_violation,
+            it.first.severity,
             it.fault_kinds is None,
             -len(it.members),
             it.signature,
@@ -108,6 +112,6 @@ def signature_of(failure: TaskResult) -> str:
     return f"{failure.verdict}: {normalize_line(failure.cause)}"
 
 
-def _shrink_priority(failure: TaskResult, results: CampaignResults) -> tuple[bool, int, int]:
-    """Return a sort key that puts already shrunk failures first, then those with fewer faults."""
-    return failure.task not in results.shrunk, len(failure.faults), failure.task
+def _shrink_priority(failure: TaskResult, results: CampaignResults) -> tuple[int, ...]:
+    """Return a sort key that puts shrunk failures first, then worse ones, then simpler ones."""
+    return failure.task not in results.shrunk, failure.severity, len(failure.faults), failure.task

@@ -34,6 +34,7 @@ from hearsay.campaign.spec import Spec
 from hearsay.campaign.task import Task
 from hearsay.checker.causes import RULES, Cause
 from hearsay.checker.impact import Impact
+from hearsay.checker.severity import Severity
 from hearsay.runs.run_warnings import RunWarning
 from hearsay.system_under_test.processes.line_coverage import Line
 
@@ -62,7 +63,9 @@ class TaskResult(Struct, frozen=True, kw_only=True, tag="Ran"):
         sentence: The verdict as a sentence.
         description: The same without the word for the verdict; empty if it could not be run.
         cause: Why the run could not be made or checked, if so: an error, or "time limit".
-        found: The signatures that are not known, in order of appearance.
+        found: The signatures that are not known, that of the headline first.
+        replay: The command that replays the stored run, if it is invalid.
+        severity: That of the headline, if the run is invalid.
         signatures: All signatures, known or not, each with its general signature.
         faults: The kinds of faults that were injected, each once, in alphabetical order.
         run: The run's path relative to the run store, or empty if the run was not kept.
@@ -107,6 +110,8 @@ class TaskResult(Struct, frozen=True, kw_only=True, tag="Ran"):
     checked: tuple[str, ...] = ()
     invariants: tuple[str, ...] = ()
     evidence: tuple[str, ...] = ()
+    replay: str = ""
+    severity: Severity = Severity.WRONG_ANSWER
     signatures: dict[str, str] = {}
     known: tuple[int, ...] = ()
     near_misses: tuple[str, ...] = ()

@@ -70,7 +70,10 @@ class EndReason(Enum):
 
 
 class FailedRun(Struct, frozen=True, kw_only=True):
-    """One failed run.  ``run`` is its path relative to the store, or "" if it was not kept."""
+    """One failed run.  ``run`` is its path relative to the store, or "" if it was not kept.
+
+    ``command`` makes it anew from its options.  ``replay`` is shorter, but needs the stored run.
+    """
 
     title: str
     verdict: str
@@ -78,6 +81,7 @@ class FailedRun(Struct, frozen=True, kw_only=True):
     description: str = ""
     run: str
     command: str
+    replay: str = ""
     is_bad_input: bool = False
 
 
@@ -540,7 +544,8 @@ def _shrink_arguments(group: Group) -> tuple[str, ...]:
         return ()
     run = (group.shrunk and group.shrunk.run) or group.first.run
     # By default, shrinking keeps the first signature of a run, which may be a known failure.
-    return (run, "--anomaly", group.signature) if len(group.first.signatures) > 1 else (run,)
+    is_first = next(iter(group.first.signatures), group.signature) == group.signature
+    return (run,) if is_first else (run, "--anomaly", group.signature)
 
 
 def _suggested_entries(
@@ -583,6 +588,7 @@ def _failed_run(result: TaskResult, task: Task) -> FailedRun:
         description=result.description,
         run=result.run or result.logs,
         command=task.command(),
+        replay=result.replay,
         is_bad_input=result.is_bad_input,
     )
 

@@ -38,7 +38,7 @@ def print_run_summary(
 ) -> ExitCode:
     """Print the result of a run, followed by ``extra_lines``, and return its exit code.
 
-    Unless ``verbose``, an invalid run shows only its first violation, and an error in the user's
+    Unless ``verbose``, an invalid run shows only its ``Failure``, and an error in the user's
     code hides its consequences.
     """
     verdict = run.overall

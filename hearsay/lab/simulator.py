@@ -132,7 +132,7 @@ def _store(
     )
     assert result.directory is not None
     fault_kinds = tuple(event.kind for event in result.events if isinstance(event, FaultBegan))
-    return ShrunkRun(result.directory, fault_kinds, describe_steps(plan))
+    return ShrunkRun(result.directory, fault_kinds, describe_steps(plan, result.history))
 
 
 def _budget(seconds: float) -> Budget:

@@ -18,7 +18,7 @@ from hearsay.checker.verdict import Anomaly, Invalid, Verdict, combine
 from hearsay.histories.cluster.event import Event
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.history import History
-from hearsay.report.text import metric_lines, verdict_lines
+from hearsay.report.text import failure_lines, metric_lines
 from hearsay.runs.verdict_file import encode_verdicts, exit_code_of, verdict_message, verdict_name
 
 if TYPE_CHECKING:
@@ -87,7 +87,7 @@ class Result:
 
     @property
     def anomalies(self) -> tuple[Anomaly, ...]:
-        """The violations in the order in which they became visible; at most ten of each kind."""
+        """The violations, the worst first and then by time; at most ten of each kind."""
         overall = self.overall
         return overall.anomalies if isinstance(overall, Invalid) else ()
 
@@ -179,7 +179,7 @@ class Result:
         return [] if self.report is None else [f"report  {short_path(self.report)}"]
 
     def _lines(self) -> Iterator[str]:
-        yield from verdict_lines(self.verdicts, self.history)
+        yield from failure_lines(self.verdicts, self.history)
         yield from metric_lines(self.metrics)
         yield from self.notes
         yield from (f"warning: {warning}" for warning in self.warnings)

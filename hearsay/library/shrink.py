@@ -40,7 +40,7 @@ from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.shrinking.candidate import Candidate, ViolationTiming, until_violation
 from hearsay.shrinking.reproduction import command_of, options_of, pytest_file, schedule_file
 from hearsay.shrinking.search import LiveSearch, LiveTrial, TrialCounts
-from hearsay.shrinking.target_failure import stored_verdicts, target_signatures, violation_timing
+from hearsay.shrinking.target_failure import stored_verdicts, target_signature, violation_timing
 from hearsay.system_under_test.definition import has_fixed_size
 from hearsay.system_under_test.system import overrides
 
@@ -114,7 +114,7 @@ def shrink_live(
     Ctrl-C ends the search and returns its result.  No other trial stays in the store.
 
     Args:
-        anomaly: The signature to keep; by default the run's first.
+        anomaly: The signature to keep; by default that of the headline.
         seconds: The budget, on the clock.  With one job, a slow last trial may overrun it.
         jobs: The number of trials at a time; 0 chooses it.  One job forks no worker.
         campaign: The campaign that the result belongs to.
@@ -126,7 +126,7 @@ def shrink_live(
         EnvironmentFailure: No trial came to a verdict, or the store cannot be written.
     """
     verdicts = stored_verdicts(run)
-    anomaly = target_signatures(run, verdicts, anomaly)[0]
+    anomaly = target_signature(run, verdicts, anomaly)
     spec, original = _load_original(run)
     options = spec.options
     symptom = violation_timing(anomaly, verdicts, read_journal(run.journal).events)

@@ -47,7 +47,7 @@ class ReportData:
         checks: The verdicts that it was combined from.
         cluster: The nodes' roles and terms over time, with times on the history's clock.
         logs: Lines of the nodes' logs, at least those around the violations.
-        narrative: What led up to the first violation of a run.
+        narrative: What led up to the failure of a run.
         bisection: The result of ``hearsay bisect``, if the run has one.
         bisection_narrative: What happened in the interval that it has found.
         notes: The journal's notes, such as phases and nodes that died by themselves.

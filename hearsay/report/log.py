@@ -93,8 +93,8 @@ def journal_lines(events: Sequence[Event]) -> Iterator[LogLine]:
             case NodeDied(node=node, status=status):
                 text = f"died by itself: {status}"
                 yield LogLine(at=event.time, source="run", who=node, text=text)
-            case LogAlarm(node=node, line=line, pattern=pattern):
-                text = f"alarm: the node's log matches {pattern!r}: {line}"
+            case LogAlarm(node=node, line=line):
+                text = f"logged a forbidden line: {line}"
                 yield LogLine(at=event.time, source="run", who=node, text=text)
             case AssertionFailed(node=node):
                 yield LogLine(at=event.time, source="run", who=node, text=event.description)

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+import re
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from itertools import groupby
 from operator import attrgetter
@@ -10,8 +11,9 @@ from typing import Final
 
 from hearsay.analysis.diagnosis import lost_addition
 from hearsay.analysis.messages import Arrow
-from hearsay.base.units import MS, Nanos
+from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.checker.anomalies import headline_of
+from hearsay.checker.failure import Failure
 from hearsay.checker.verdict import Anomaly, AnomalySpan
 from hearsay.histories.call import Failed
 from hearsay.histories.cluster import trace
@@ -54,11 +56,13 @@ _STATE_CHANGES: Final = (
 
 _CONTEXT_LINES: Final = 3
 _MESSAGES_BEFORE: Final = 12
-_LINES_MAX: Final = 120
+_TRAFFIC: Final = ("operations", "messages")
+_TIME: Final = re.compile(r"(\d+\.\d{3,}) s\b")
+"""A diagnosis, even a user's, cites a fault or an event by its time."""
 
 
 def narrative_of(
-    anomaly: Anomaly,
+    failure: Failure,
     run: RunDirectory,
     history: History,
     events: Sequence[Event],
@@ -72,27 +76,39 @@ def narrative_of(
     These are the operations on the failing keys that may have taken effect, the faults, the nodes'
     restarts, changes of role and log lines, and the messages that were lost or name a lost element.
     If the run has no record of messages, the ``arrows`` next to the violation stand in for it.
+    Whatever the failure's rule or diagnosis cites is included too, however early it was.
 
     Raises:
         HistoryError: The record of messages cannot be read.
     """
+    anomaly = failure.headline
     if (span := span_of(anomaly, history)) is None:
         return None
     begin_ns, end_ns = span.began_ns - margin_ns, span.ended_ns + margin_ns
     keys = failing_keys(anomaly, history)
     observations = read_observations(run.observations)
     logs = NodeLogs(run.logs(), observations, run.read_record().clock_origin_ns)
+    spans = [(it, found) for it in failure.leading if (found := span_of(it, history))]
     # A fault that began earlier may still be at work.
-    active = {fault.began for fault in history.faults if fault.began < begin_ns <= fault.ended}
+    moments_ns = (begin_ns, *(it.at_ns for _, it in spans))
+    cited = {
+        format_seconds(fault.began)
+        for fault in history.faults
+        if any(fault.began <= at_ns <= fault.ended for at_ns in moments_ns)
+    }
+    cited.update(
+        format_seconds(round(float(it) * SECOND)) for it in _TIME.findall(failure.diagnosis)
+    )
+    quoted = {line.strip() for line in anomaly.details}
     journal = journal_lines([it for it in without_calls(events) if not _is_phase_note(it)])
     others = (
         *journal,
         *process_lines(observations),
-        *(line for node in traces for line in _node_lines(node, traces[node], anomaly, span)),
-        *logs.lines(begin_ns, end_ns),
+        *(line for node in traces for line in _node_lines(node, traces[node], failure)),
+        *(replace(it, is_proof=it.text.strip() in quoted) for it in logs.lines(begin_ns, end_ns)),
         *_message_lines(run, anomaly, history, begin_ns, end_ns),
     )
-    before, after = _arrow_lines(() if run.messages.exists() else arrows, anomaly, span)
+    before, after = _arrow_lines(() if run.messages.exists() else arrows, failure, span)
     # Lines of the same instant keep this order, which is that of cause and effect.
     lines = [
         *before,
@@ -100,19 +116,23 @@ def narrative_of(
         *(
             it
             for it in others
-            if begin_ns <= it.at <= end_ns or (it.source == "faults" and it.at in active)
+            if begin_ns <= it.at <= end_ns or it.is_proof or format_seconds(it.at) in cited
         ),
-        LogLine(
-            at=Nanos(span.at_ns),
-            source="violation",
-            who=",".join(anomaly.nodes),
-            text=printable(headline_of(anomaly).summary),
-            is_proof=True,
+        *(
+            LogLine(
+                at=Nanos(when.at_ns),
+                source="violation",
+                who=",".join(it.nodes),
+                text=printable(headline_of(it).summary),
+                is_proof=True,
+            )
+            for it, when in reversed(spans)
         ),
         *after,
     ]
+    first_ns = min(span.began_ns, *moments_ns[1:])
     on = f" on {list_names([describe_key(key) for key in keys])}" if any(keys) else ""
-    when = f"from {format_seconds(span.began_ns)} to" if span.began_ns < span.ended_ns else "around"
+    when = f"from {format_seconds(first_ns)} to" if first_ns < span.ended_ns else "around"
     return Narrative(
         f"What happened{on} {when} {format_seconds(span.ended_ns)}",
         tuple(sorted(lines, key=attrgetter("at"))),
@@ -122,7 +142,7 @@ def narrative_of(
 def narrative_between(
     run: RunDirectory, begin_ns: int, end_ns: int, proof: Collection[int]
 ) -> Narrative:
-    """Return the run's log of an interval, and the faults and operations of ``proof`` near it.
+    """Return the abridged log of an interval, and the faults and operations of ``proof`` near it.
 
     Errors are those of ``read_run_log``.
     """
@@ -133,35 +153,36 @@ def narrative_between(
     )
     return Narrative(
         f"What happened from {format_seconds(begin_ns)} to {format_seconds(end_ns)}",
-        tuple(it for it in near if begin_ns <= it.at <= end_ns or _is_essential(it)),
+        _abridged(
+            (it for it in near if begin_ns <= it.at <= end_ns or _is_essential(it)), _is_essential
+        ),
     )
 
 
-def abridged(narrative: Narrative) -> Narrative:
-    """Return ``narrative`` with long sequences of similar lines cut down to their two ends."""
-    lines = list(
-        _collapse(groupby(narrative.lines, lambda it: "" if _is_essential(it) else it.source))
-    )
-    if len(lines) > _LINES_MAX:
-        lines = list(
-            _collapse(groupby(narrative.lines, lambda it: "" if _is_essential(it) else "any"))
-        )
-    return replace(narrative, lines=tuple(lines))
+def without_traffic(narrative: Narrative) -> Narrative:
+    """Drop the operations and messages that the proof does not cite; abridge the nodes' logs."""
+    lines = (it for it in narrative.lines if it.is_proof or it.source not in _TRAFFIC)
+    return replace(narrative, lines=_abridged(lines, lambda it: it.source != "log" or it.is_proof))
 
 
 def _is_essential(line: LogLine) -> bool:
     return line.is_proof or line.source in ("faults", "run")
 
 
-def _collapse(groups: Iterable[tuple[str, Iterable[LogLine]]]) -> Iterator[LogLine]:
-    for kind, group in groups:
-        lines = list(group)
-        if kind and len(middle := lines[_CONTEXT_LINES:-_CONTEXT_LINES]) > 1:
+def _abridged(
+    lines: Iterable[LogLine], must_stay: Callable[[LogLine], bool]
+) -> tuple[LogLine, ...]:
+    """Cut each long sequence of lines that need not stay down to its two ends."""
+    kept: list[LogLine] = []
+    for stays, group in groupby(lines, must_stay):
+        part = list(group)
+        if not stays and len(middle := part[_CONTEXT_LINES:-_CONTEXT_LINES]) > 1:
             text = f"... {format_count(len(middle), 'more line')}; 'hearsay log' shows them"
-            lines[_CONTEXT_LINES:-_CONTEXT_LINES] = [
+            part[_CONTEXT_LINES:-_CONTEXT_LINES] = [
                 LogLine(at=middle[0].at, source="", who="", text=text)
             ]
-        yield from lines
+        kept += part
+    return tuple(kept)
 
 
 def _is_phase_note(event: Event) -> bool:
@@ -203,36 +224,35 @@ def _may_touch(op: Op, keys: Sequence[str]) -> bool:
 
 
 def _node_lines(
-    node: str, events: Sequence[trace.NodeEvent], anomaly: Anomaly, span: AnomalySpan
+    node: str, events: Sequence[trace.NodeEvent], failure: Failure
 ) -> Iterator[LogLine]:
-    """Yield a node's rare events; if its own events are the proof, also those just before them."""
-    shown = {index for index, event in enumerate(events) if isinstance(event, _STATE_CHANGES)}
-    times_ns: set[int] = set()
-    if node in anomaly.nodes and not anomaly.evidence:
-        times_ns = {span.began_ns, span.at_ns, span.ended_ns}
-    for index, event in enumerate(events):
-        if event.at in times_ns:
-            shown.update(range(max(0, index - _CONTEXT_LINES), index + 1))
-    chosen = [events[index] for index in sorted(shown)]
+    """Yield a node's rare events, and those that prove a broken rule or a wrong step."""
+    cited = [event for it in failure.leading for owner, event in it.node_events if owner == node]
+    chosen = [it for it in events if isinstance(it, _STATE_CHANGES) or it in cited]
     for event, line in zip(chosen, trace_lines(node, chosen), strict=True):
-        yield replace(line, is_proof=(node, event) in anomaly.node_events)
+        yield replace(line, is_proof=event in cited)
 
 
 def _arrow_lines(
-    arrows: Sequence[Arrow], anomaly: Anomaly, span: AnomalySpan
+    arrows: Sequence[Arrow], failure: Failure, span: AnomalySpan
 ) -> tuple[list[LogLine], list[LogLine]]:
-    """Return the last messages of the blamed nodes before the violation, and the first after it."""
-    nodes = set(anomaly.nodes)
+    """Return the last messages of the blamed nodes before the violation, and the first after it.
+
+    The messages that a node handled in a wrong step are part of the proof, wherever they are.
+    """
+    nodes = {node for it in failure.leading for node in it.nodes}
+    steps = {(node, it.at) for it in failure.leading if not it.evidence for node in it.nodes}
     # A blamed client has no lane of its own.
     own = [it for it in arrows if nodes & {it.source, it.target}] or arrows
     before, after = list[LogLine](), list[LogLine]()
     for arrow in own:
-        line = _arrow_line(arrow, nodes)
+        line = replace(_arrow_line(arrow, nodes), is_proof=(arrow.target, arrow.arrived) in steps)
         is_before = arrow.departed < span.at_ns and line.at <= span.at_ns
-        (before if is_before else after).append(line)
+        (before if is_before or line.is_proof else after).append(line)
     before.sort(key=attrgetter("at"))
     after.sort(key=attrgetter("at"))
-    return before[-_MESSAGES_BEFORE:], after[:_CONTEXT_LINES]
+    guilty = [it for it in before[:-_MESSAGES_BEFORE] if it.is_proof]
+    return guilty + before[-_MESSAGES_BEFORE:], after[:_CONTEXT_LINES]
 
 
 def _arrow_line(arrow: Arrow, nodes: Collection[str]) -> LogLine:

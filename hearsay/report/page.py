@@ -12,8 +12,8 @@ from typing import Final, assert_never
 from jinja2 import Environment
 
 from hearsay.base.errors import ReportError
-from hearsay.checker.anomalies import headline_of, rule_broken_by
-from hearsay.checker.anomaly_times import visible_at
+from hearsay.checker.anomalies import headline_of
+from hearsay.checker.failure import failure_of, rule_of
 from hearsay.checker.stats import UNAVAILABLE_AFTER, TimeSpan, stats
 from hearsay.checker.verdict import Anomaly, AnomalySpan, Inconclusive, Invalid, Valid, Verdict
 from hearsay.histories.formatting import format_count, format_seconds
@@ -54,7 +54,6 @@ DRAWING_WIDTH_MAX_PX: Final = 720
 If the drawing is wider, the operations are listed instead.
 """
 
-NEVER: Final = 2**63
 NOTES_MAX: Final = 500
 
 
@@ -85,7 +84,6 @@ class AnomalyView:
         number: Its position on the page, counted from 0.
         is_first: True if it is the first of its kind.
         checker: The checker that found it.
-        rule: The rule that it breaks.
         span: The time at which it happened, or ``None`` if that is unknown.
         drawing: A timeline of its operations; ``None`` if it is a cycle or has no operations.
         cycle: Its dependency cycle as an ``<svg>`` element, if it is one.
@@ -95,7 +93,6 @@ class AnomalyView:
     anomaly: Anomaly
     is_first: bool
     checker: str
-    rule: str
     span: AnomalySpan | None
     drawing: Drawing | None
     cycle: str | None
@@ -133,6 +130,7 @@ def _render(report: ReportData) -> str:
             report=report,
             overall=verdict_name(report.verdict),
             headline=headline(report, anomalies),
+            failure=failure_of(report.verdict) if isinstance(report.verdict, Invalid) else None,
             anomalies=anomalies,
             detail_lines_max=DETAIL_LINES_MAX,
             drawing_width_max=DRAWING_WIDTH_MAX_PX,
@@ -200,36 +198,23 @@ def verdict_note(verdict: Verdict) -> str:
 
 
 def anomaly_views(report: ReportData) -> tuple[AnomalyView, ...]:
-    """Return the anomalies to show: the earliest of each kind first, then the remaining ones.
-
-    Both groups are in time order. The first violation is most often the cause of the others.
-    """
+    """Return the anomalies to show: those of the ``Failure`` in its order, and then the rest."""
     if not isinstance(report.verdict, Invalid):
         return ()
-    history = report.history
-    ordered = sorted(
-        report.verdict.anomalies,
-        key=lambda anomaly: NEVER if (at := visible_at(anomaly, history)) is None else at,
-    )
-    spans = [(span_of(anomaly, history), anomaly) for anomaly in ordered]
-    seen = set[str]()
-    firsts = list[tuple[AnomalySpan | None, Anomaly]]()
-    others = list[tuple[AnomalySpan | None, Anomaly]]()
-    for each in spans:
-        (others if each[1].kind in seen else firsts).append(each)
-        seen.add(each[1].kind)
+    failure = failure_of(report.verdict)
+    firsts = (*failure.leading, *failure.others)
+    ordered = (*firsts, *(it for it in report.verdict.anomalies if it not in firsts))
     return tuple(
         AnomalyView(
             number=number,
             anomaly=anomaly,
             is_first=number < len(firsts),
             checker=_checker_of(anomaly, report),
-            rule=anomaly.rule or rule_broken_by(anomaly.kind),
-            span=span,
+            span=span_of(anomaly, report.history),
             drawing=None if anomaly.cycle else _drawing(anomaly, report),
-            cycle=draw_cycle(anomaly, history),
+            cycle=draw_cycle(anomaly, report.history),
         )
-        for number, (span, anomaly) in enumerate([*firsts, *others][:ANOMALIES_MAX])
+        for number, anomaly in enumerate(ordered[:ANOMALIES_MAX])
     )
 
 
@@ -269,5 +254,6 @@ def _environment() -> Environment:
         scope=describe_scope,
         sentence=as_sentence,
         headline=headline_of,
+        rule=rule_of,
         log_rows=log_diff_rows,
     )

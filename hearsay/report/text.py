@@ -7,11 +7,12 @@ from itertools import groupby
 from string import digits
 from typing import Final, assert_never
 
-from hearsay.checker.anomalies import describe_findings, headline_of, name_of_kind, rule_broken_by
+from hearsay.checker.anomalies import headline_of, name_of_kind
+from hearsay.checker.failure import failure_of, rule_of
 from hearsay.checker.fault_outcomes import fault_outcomes
 from hearsay.checker.metrics import Metric
 from hearsay.checker.reasons import Reason
-from hearsay.checker.signature import signature_of
+from hearsay.checker.signature import by_signature, signature_of
 from hearsay.checker.verdict import (
     SHOWN_MAX,
     Anomaly,
@@ -20,7 +21,6 @@ from hearsay.checker.verdict import (
     InvariantScope,
     Valid,
     Verdict,
-    by_time,
     combine,
     is_user_error,
 )
@@ -93,26 +93,34 @@ def metric_lines(metrics: Mapping[str, Metric]) -> list[str]:
 def failure_lines(
     verdicts: Mapping[str, Verdict], history: History, explain: str = ""
 ) -> list[str]:
-    """Return what follows the headline of the first violation: its proof and its diagnosis.
+    """Return what follows the headline of a failure: its proof, the broken rule and the cause.
 
-    If anything is left out, the last line suggests the command ``explain``, if one is given.
-    If the verdict is not invalid, return the lines of ``verdict_lines`` instead.
+    Each further kind of violation gets one line.  If anything is left out, the last line suggests
+    the command ``explain``, if one is given.  If the verdict is not invalid, return the lines of
+    ``verdict_lines`` instead.
     """
     overall = combine(verdicts.values())
     if not isinstance(overall, Invalid):
         return list(verdict_lines(verdicts, history))
-    first, *others = overall.anomalies
-    lines = list(_summary(first, history, _SUMMARY_LINES))
-    is_truncated = lines != list(_summary(first, history, _PROOF_MAX))
-    lines.append(f"  {printable(describe_findings(overall))}")
-    if others and first.has_legend and overall.note:  # Later cycles may break weaker levels.
-        lines.append(f"  In all, {printable(overall.note)}.")
-    if explain and (others or is_truncated):
+    failure = failure_of(overall)
+    lines = list(_proof_lines(failure.headline, history, _SUMMARY_LINES))
+    is_truncated = lines != list(_proof_lines(failure.headline, history, _PROOF_MAX))
+    if invariant := failure.invariant:
+        lines.append(f"  Behind it: {printable(as_sentence(headline_of(invariant).summary))}")
+        lines += _log_lines(invariant)
+    if rule := rule_of(failure.broken):
+        lines.append(f"  The rule: {printable(rule)}.")
+    lines += _diagnosis_lines(failure.diagnosis, failure.headline.hint)
+    others = (as_sentence(headline_of(it).summary) for it in failure.others)
+    lines += (_elide_middle(f"  Also: {printable(it)}") for it in dict.fromkeys(others))
+    if failure.others and failure.headline.has_legend and overall.note:
+        lines.append(f"  In all, {printable(overall.note)}.")  # Others may break weaker levels.
+    if explain and (overall.anomalies[1:] or is_truncated):
         lines.append(f"more    {explain}")
     return lines
 
 
-def _summary(anomaly: Anomaly, history: History, shown_max: int) -> Iterator[str]:
+def _proof_lines(anomaly: Anomaly, history: History, shown_max: int) -> Iterator[str]:
     if anomaly.why:
         yield f"  {printable(as_sentence(anomaly.why))}"
     if anomaly.has_legend:  # A proof that lacks a step proves nothing.
@@ -122,20 +130,22 @@ def _summary(anomaly: Anomaly, history: History, shown_max: int) -> Iterator[str
         yield f"  {anomaly.caption}:"
         yield from map(_elide_middle, _evidence_lines(anomaly, history, shown_max))
     elif anomaly.logs is not None:
-        yield f"  {_LOGS_CAPTION}"
-        yield from map(_indented, log_diff_lines(anomaly.logs))
+        yield from _log_lines(anomaly)
     elif anomaly.details:
         yield "  The evidence:"
         yield from map(_indented, _excerpt(anomaly.details, shown_max))
     elif anomaly.headline and anomaly.explanation != anomaly.why:
         yield f"  {printable(as_sentence(anomaly.explanation))}"
-    yield from _diagnosis_lines(anomaly)
-    if anomaly.rule:
-        yield f"  The rule: {anomaly.rule}."
 
 
-def _diagnosis_lines(anomaly: Anomaly) -> Iterator[str]:
-    for label, text in (("Diagnosis", anomaly.diagnosis), ("Hint", anomaly.hint)):
+def _log_lines(anomaly: Anomaly) -> Iterator[str]:
+    if anomaly.logs is not None:
+        yield f"  {_LOGS_CAPTION}"
+        yield from map(_indented, log_diff_lines(anomaly.logs))
+
+
+def _diagnosis_lines(diagnosis: str, hint: str) -> Iterator[str]:
+    for label, text in (("Diagnosis", diagnosis), ("Hint", hint)):
         if text:
             yield f"  {label}: {printable(text)}."
 
@@ -213,20 +223,11 @@ def describe_scope(verdict: Verdict) -> list[str]:
 
 
 def _invalid_lines(verdicts: Mapping[str, Verdict], history: History) -> Iterator[str]:
-    found = [
-        (checker, anomaly)
-        for checker, verdict in verdicts.items()
-        if isinstance(verdict, Invalid)
-        for anomaly in verdict.anomalies
-    ]
-    kinds: dict[tuple[str, str], list[tuple[str, Anomaly]]] = {}
-    for checker, anomaly in sorted(found, key=lambda each: by_time(each[1])):
-        kinds.setdefault((anomaly.kind, anomaly.symptom), []).append((checker, anomaly))
-    for first, *others in kinds.values():
-        yield from _anomaly_lines(*first, history)
+    for signature, (first, *others) in by_signature(verdicts).items():
+        yield from _anomaly_lines(signature.checker, first, history)
         if others:
             yield f"  And {len(others):,} more like it (--json prints their evidence):"
-        summaries = dict.fromkeys(headline_of(other).summary for _, other in others)
+        summaries = dict.fromkeys(headline_of(other).summary for other in others)
         for summary in list(summaries)[:SHOWN_MAX]:
             yield _elide_middle(f"    {summary}")
 
@@ -236,15 +237,13 @@ def _anomaly_lines(checker: str, anomaly: Anomaly, history: History) -> Iterator
     yield f"{name_of_kind(anomaly.kind)}{source}, found by the checker {checker!r}:"
     yield f"  {anomaly.explanation}"
     yield f"  (the signature: {signature_of(checker, anomaly)})"
-    if rule := anomaly.rule or rule_broken_by(anomaly.kind):
-        yield f"  (the rule: {rule})"
     if anomaly.evidence and not anomaly.has_legend:
         yield f"  {anomaly.caption}:"
         yield from map(_elide_middle, _evidence_lines(anomaly, history))
-    if anomaly.logs is not None:
-        yield f"  {_LOGS_CAPTION}"
-        yield from (f"    {printable(line)}" for line in log_diff_lines(anomaly.logs))
-    yield from _diagnosis_lines(anomaly)
+    yield from _log_lines(anomaly)
+    if rule := rule_of(anomaly):
+        yield f"  The rule: {rule}."
+    yield from _diagnosis_lines(anomaly.diagnosis, anomaly.hint)
     if anomaly.details:
         yield "  These transactions prove it:" if anomaly.has_legend else "  Details:"
     # A truncated proof proves nothing.

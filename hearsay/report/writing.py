@@ -16,6 +16,7 @@ from hearsay.base.errors import BadInput, ReportError
 from hearsay.base.files import read_json, wrap_os_errors, write_atomically
 from hearsay.base.units import SECOND
 from hearsay.base.user_errors import UserCodeFailed
+from hearsay.checker.failure import failure_of
 from hearsay.checker.signature import by_signature
 from hearsay.checker.stalls import STALLS
 from hearsay.checker.verdict import Anomaly, Invalid
@@ -25,7 +26,7 @@ from hearsay.histories.formatting import format_seconds
 from hearsay.histories.journal import read_observations, read_polls
 from hearsay.report.cluster_timeline import build_timeline
 from hearsay.report.data import CheckResult, Narrative, ReportData, span_of
-from hearsay.report.narrative import abridged, narrative_between, narrative_of
+from hearsay.report.narrative import narrative_between, narrative_of, without_traffic
 from hearsay.report.node_logs import NodeLogs
 from hearsay.report.page import render
 from hearsay.report.versions import version_lines
@@ -135,10 +136,9 @@ def _with_diagnoses(analysis: Analysis) -> Analysis:
     if not isinstance(overall := analysis.verdict, Invalid):
         return analysis
     diagnose = partial(call_inspector, analysis.inspector.diagnose, returns=Diagnosis)
-    first, is_simulated = overall.anomalies[0], analysis.record.is_simulated
+    leading = failure_of(overall).leading
     verdicts = {
-        name: add_diagnoses(one, analysis.history, diagnose, first, is_simulated=is_simulated)
-        for name, one in analysis.verdicts.items()
+        name: add_diagnoses(one, diagnose, leading) for name, one in analysis.verdicts.items()
     }
     return replace(analysis, verdicts=verdicts)
 
@@ -171,7 +171,7 @@ def _render_page(
         ReportData(
             run_name=f"{run.path.parent.name}/{run.path.name}",
             configuration=_configuration(record),
-            replay_command=record.command,
+            replay_command=run.command("replay"),
             verdict=analysis.verdict,
             checks=tuple(CheckResult(*item) for item in analysis.verdicts.items()),
             history=history,
@@ -195,7 +195,7 @@ def _narrative(run: RunDirectory, analysis: Analysis, messages: Messages) -> Nar
         return None
     try:
         narrative = narrative_of(
-            verdict.anomalies[0],
+            failure_of(verdict),
             run,
             analysis.history,
             analysis.events,
@@ -204,7 +204,7 @@ def _narrative(run: RunDirectory, analysis: Analysis, messages: Messages) -> Nar
         )
     except HistoryError:  # The record of messages is damaged, as the report says elsewhere.
         return None
-    return narrative and abridged(narrative)
+    return narrative and without_traffic(narrative)
 
 
 def _bisection(run: RunDirectory, analysis: Analysis) -> tuple[Bisection | None, Narrative | None]:
@@ -216,7 +216,7 @@ def _bisection(run: RunDirectory, analysis: Analysis) -> tuple[Bisection | None,
             return bisection, None
         found = {str(name): it for name, it in by_signature(analysis.verdicts).items()}
         proof = {op for it in found.get(bisection.anomaly, ()) for op in it.evidence}
-        return bisection, abridged(narrative_between(run, *interval_ns, proof))
+        return bisection, narrative_between(run, *interval_ns, proof)
     except (BadInput, HistoryError) as error:
         raise ReportError(str(error)) from error
 
@@ -238,7 +238,9 @@ def messages_of(analysis: Analysis) -> Messages:
 def _violation_times_ns(analysis: Analysis) -> list[int]:
     """Return the first few moments at which violations showed, or else began."""
     verdict = analysis.verdict
-    found = verdict.anomalies if isinstance(verdict, Invalid) else ()
+    found = (
+        (*failure_of(verdict).leading, *verdict.anomalies) if isinstance(verdict, Invalid) else ()
+    )
     spans = [span_of(anomaly, analysis.history) for anomaly in found]
     known = [span for span in spans if span is not None]
     times_ns = dict.fromkeys([*(each.at_ns for each in known), *(each.began_ns for each in known)])
@@ -247,6 +249,7 @@ def _violation_times_ns(analysis: Analysis) -> list[int]:
 
 def _configuration(record: RunRecord) -> dict[str, str]:
     return {
+        "command": record.command,
         "started": record.started,
         **format_options(record.options),
         **{f"{name} version": version for name, version in record.versions.items()},

@@ -187,7 +187,7 @@ def _from_stored(path: Path, stored: _StoredVerdict) -> Verdict:
 
 
 def anomaly_labels(verdicts: Mapping[str, Verdict]) -> tuple[str, ...]:
-    """Return "checker: kind" for each kind of anomaly, in the order in which they appeared."""
+    """Return "checker: kind" for each kind of anomaly, the most severe first."""
     return tuple(dict.fromkeys(each.without_symptom for each in by_signature(verdicts)))
 
 

@@ -25,10 +25,10 @@ def stored_verdicts(run: RunDirectory) -> dict[str, Verdict]:
     return read_verdicts(run.verdict)
 
 
-def target_signatures(
+def target_signature(
     run: RunDirectory, verdicts: Mapping[str, Verdict], anomaly: str | None
-) -> tuple[str, ...]:
-    """Return the signatures to keep: the one asked for, or all in their order.
+) -> str:
+    """Return the signature to keep: the one asked for, or else that of the headline.
 
     Raises:
         BadInput: The run shows no anomaly, or not that one.
@@ -40,7 +40,7 @@ def target_signatures(
         )
     if anomaly is not None and anomaly not in found:
         raise BadOption("--anomaly", not_one_of(anomaly, found))
-    return found if anomaly is None else (anomaly,)
+    return anomaly or found[0]
 
 
 def violation_timing(

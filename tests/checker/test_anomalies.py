@@ -2,10 +2,10 @@ from __future__ import annotations
 
 import pytest
 
-from hearsay.checker.anomalies import _RULES, describe_findings, headline_of, rule_broken_by
+from hearsay.checker.anomalies import _RULES, headline_of, rule_broken_by
 from hearsay.checker.consistency_models import RULES_OUT
 from hearsay.checker.raft.violations import Invariant
-from hearsay.checker.verdict import Anomaly, Invalid
+from hearsay.checker.verdict import Anomaly
 
 
 @pytest.mark.parametrize("kind", [*RULES_OUT, *(each.kind for each in Invariant)])
@@ -36,15 +36,3 @@ def test_of_an_unknown_kind_nothing_is_reported() -> None:
 )
 def test_a_headline_says_only_what_happened(explanation: str, brief: str, headline: str) -> None:
     assert headline_of(Anomaly("G0", explanation, headline=brief)).summary == headline
-
-
-@pytest.mark.parametrize(
-    ("kind", "more", "text"),
-    [
-        ("terms never go back", 0, 'This violates the invariant "terms never go back".'),
-        ("nonlinearizable", 4, "The history is not linearizable. Hearsay found 4 more violations."),
-        ("G-cursor", 0, 'The kind of this violation is "G-cursor".'),
-    ],
-)
-def test_the_kind_and_the_count_are_whole_sentences(kind: str, more: int, text: str) -> None:
-    assert describe_findings(Invalid((Anomaly(kind, ""),), more=more)) == text

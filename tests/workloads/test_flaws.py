@@ -16,11 +16,13 @@ import pytest
 
 from hearsay.base.units import MS, SECOND
 from hearsay.checker.by_workload.common import elements_of
+from hearsay.checker.severity import Severity
 from hearsay.checker.verdict import Anomaly, Invalid, combine
 from hearsay.histories.call import Call, Ok, Outcome, Read, Write
 from hearsay.histories.final_reads import steps_of
 from hearsay.histories.history import History
 from hearsay.histories.pairing import pair_events
+from hearsay.runs.verdict_file import describe_verdict
 from hearsay.workloads.base import Workload
 from hearsay.workloads.catalogue import WORKLOADS
 from tests.golden_files import GoldenFiles
@@ -294,3 +296,12 @@ def test_the_page_has_the_table(golden: GoldenFiles) -> None:
     )
     assert found == 1
     golden.check(PAGE, text)
+
+
+@pytest.mark.deep
+@pytest.mark.parametrize("workload", ["register", "set", "set-full", "list", "append", "causal"])
+def test_a_loss_leads_although_reads_went_wrong_earlier(workload: str) -> None:
+    verdict = combine(FLAWS["empty replica"](workload, seed=1).fake.verdicts().values())
+    assert isinstance(verdict, Invalid)
+    assert verdict.anomalies[0].severity is Severity.LOSS
+    assert "stale" not in describe_verdict(verdict).lower()

@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from hearsay.lab.shrinking.regression import encode, read_regression
 from hearsay.lab.shrinking.shrink import describe_steps
+from hearsay.lab.simulated.run import simulate
 from tests.golden_files import GoldenFiles
 from tests.tiers import deep_after, full_after
 from tests.zoo.renewal import SHRUNK, failing_plan
@@ -39,13 +40,13 @@ def test_a_shrunk_run_passes_without_its_bug(path: Path, tmp_path: Path) -> None
     replace(read_regression(path), seeds=1, leader_hits=()).assert_fixed(tmp_path)
 
 
-@pytest.mark.parametrize("path", FILES, ids=[path.stem for path in FILES])
+@pytest.mark.parametrize("path", in_tiers(5, 25), ids=[path.stem for path in FILES])
 def test_a_shrunk_run_is_reported_as_it_goes(
     path: Path, tmp_path: Path, golden: GoldenFiles
 ) -> None:
     regression = read_regression(path)
-    redescribed = replace(regression, story=describe_steps(regression.plan))
-    if redescribed != regression:
+    story = describe_steps(regression.plan, simulate(regression.plan).history())
+    if (redescribed := replace(regression, story=story)) != regression:
         golden.check(path, encode(redescribed).decode())
     again = tmp_path / path.name
     again.write_bytes(encode(regression))

@@ -52,6 +52,7 @@ from hearsay.checker.models.sequences import AppendList
 from hearsay.checker.models.sets import RepeatingSet, SetModel
 from hearsay.checker.models.text import Text
 from hearsay.checker.models.versioned_register import VersionedRegister
+from hearsay.checker.severity import Severity
 from hearsay.checker.verdict import Anomaly
 from hearsay.histories.abridging import abridge
 from hearsay.histories.call import (
@@ -79,6 +80,11 @@ from hearsay.histories.op import Op
 
 KIND: Final = "nonlinearizable"
 SOURCE: Final = "Herlihy & Wing 1990"
+
+_SEVERITIES: Final = {
+    symptoms.LOST_WRITE: Severity.LOSS,
+    symptoms.STALE_READ: Severity.MISSED_WRITE,
+}
 
 _DEAD_ENDS_SHOWN: Final = 10
 _READABLE_OPS_MAX: Final = 12
@@ -267,6 +273,9 @@ def _anomaly(
     return Anomaly(
         kind=KIND,
         symptom=explanation.symptom,
+        severity=Severity.STALE_READ
+        if explanation.has_come_back
+        else _SEVERITIES.get(explanation.symptom, Severity.WRONG_ANSWER),
         source=SOURCE,
         evidence=tuple(sorted({op.index for op in (*evidence, *explanation.failed)})),
         explanation=f"key {name}: {explanation.description}",

@@ -46,6 +46,7 @@ class Explanation(NamedTuple):
         failed: The ops that the explanation blames for taking effect although they were reported as
             failed, if any.
         elements: The printed elements of a list or set that it is about (``Anomaly.elements``).
+        has_come_back: True if an answer missed a write that a later answer shows.
         is_generic: True if the headline only names the answer, and not why it is impossible.
     """
 
@@ -55,6 +56,7 @@ class Explanation(NamedTuple):
     brief: str = ""
     failed: tuple[Op, ...] = ()
     elements: tuple[str, ...] = ()
+    has_come_back: bool = False
     is_generic: bool = False
 
 

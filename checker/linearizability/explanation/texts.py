@@ -24,7 +24,7 @@ from hearsay.histories.op import Op
 def explain_stale_text(
     ops: Sequence[Op], evidence: Sequence[Op], read: Op, clock: TimeFormatter
 ) -> tuple[Explanation, list[Op]] | None:
-    """Explain that ``read`` is stale, and return the few ops that prove it; None if it is not.
+    """Explain that ``read`` misses a change, and return the few ops that prove it; else None.
 
     The object is a string that clients overwrite and append to. A read of "abc" must stem from a
     write of a prefix, such as "a". The read is stale if it misses a write or append that ran
@@ -65,7 +65,7 @@ def explain_stale_text(
                 " that change had finished at"
                 f" {clock(change.completed)}, before the read began, and no later write explains"
                 " the text",
-                "Stale read",
+                "Missed write",
                 f"process {read.process} missed {missed}",
             )
             return explanation, [*prefix_writes[-1:], change, read]

@@ -169,15 +169,7 @@ class _ValueExplainer:
                 f" although {self.describer.noun_phrase(other)} had finished at "
                 f"{self.clock(other.completed)}, before the {call_noun(op.call)} began, and {again}"
             )
-            name = "Stale read"
-            brief = self._stale_headline(op, other)
-            if self.index.is_lost(other):
-                lost = describe_written(other.call)
-                reason = f"nobody ever saw {lost}, so that write may have been lost"
-                return Explanation(symptoms.LOST_WRITE, f"{finished}; {reason}", name, brief)
-            return Explanation(
-                symptoms.LOST_WRITE, f"{finished}, so that value is stale", name, brief
-            )
+            return self._old_value(op, other, finished)
         return None
 
     def explain_replaced(self, op: Op) -> Explanation | None:
@@ -193,23 +185,31 @@ class _ValueExplainer:
                 and len(sources := self.index.possible_sources(op)) == 1
                 and self.index.possible_sources(other) == sources
             ):
-                return Explanation(
-                    symptoms.LOST_WRITE,
+                return self._old_value(
+                    op,
+                    other,
                     f"{self.describer.timed_action(op)},"
                     f" although {self.describer.noun_phrase(other)} had finished at "
                     f"{self.clock(other.completed)}, before the {call_noun(op.call)} began: "
                     "the value can only have come from"
                     f" {self.describer.noun_phrase(sources[0])}, and "
                     f"process {other.process} had already replaced it",
-                    "Stale read",
-                    self._stale_headline(op, other),
                 )
         return None
 
-    def _stale_headline(self, op: Op, other: Op) -> str:
+    def _old_value(self, op: Op, other: Op, description: str) -> Explanation:
+        """Explain that ``op`` missed ``other``; that is a stale read if the new value came back."""
+        has_come_back = self.index.is_seen_after(other, op)
+        ending = "came back" if has_come_back else "was never seen again, so it may be lost"
         found = "read" if isinstance(op.call, Read) else "found"
-        old = f"process {op.process} {found} the old value {describe_seen(op)}"
-        return f"{old} after {self.describer.past_action(other)}"
+        return Explanation(
+            symptoms.LOST_WRITE,
+            f"{description}; the newer value {ending}",
+            "Stale read" if has_come_back else "Missed write",
+            f"process {op.process} {found} the old value {describe_seen(op)}"
+            f" after {self.describer.past_action(other)}",
+            has_come_back=has_come_back,
+        )
 
     def explain_lost_update(self, op: Op) -> Explanation | None:
         """Explain that more compare-and-sets replaced a value than there were writes of it."""
@@ -346,10 +346,18 @@ class _ValueIndex:
         installed = self._model.installs(op.call, op.outcome)
         return self.value_seen(op) if installed is None else installed
 
-    def is_lost(self, op: Op) -> bool:
-        """Return whether ``op`` is an acknowledged write whose value nobody ever saw."""
-        installed = self._model.installs(op.call, answer_of(op))
-        return installed is not None and installed not in self._seen_first
+    def is_seen_after(self, newer: Op, op: Op) -> bool:
+        """Return whether the value of ``newer`` was seen by a call that did not precede ``op``.
+
+        Calls that may have got the value from a later write do not count.
+        """
+        value = self.value_after(newer)
+        rewrites = (it.invoked for it in self._writers.get(value, ()) if it.index > newer.index)
+        rewritten_ns = min(rewrites, default=FOREVER)
+        return any(
+            not precedes(it, op) and it.completed < rewritten_ns and self.value_seen(it) == value
+            for it in self._ops
+        )
 
     def sources_completed_at(self, op: Op) -> Nanos:
         """Return the time from which to look for an op that overwrote the value that ``op`` saw.

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
-from functools import partial
 from itertools import islice, takewhile
 from typing import Final, TypeAlias
 
@@ -21,6 +20,7 @@ from hearsay.checker.linearizability.explanation.states import explain_by_states
 from hearsay.checker.linearizability.near_linear.base import PatternCounterexample
 from hearsay.checker.model import Model, State
 from hearsay.checker.models.guarded import GuardedModel
+from hearsay.checker.severity import Severity
 from hearsay.checker.verdict import SHOWN_MAX, Anomaly
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER
@@ -68,8 +68,7 @@ def explain_violations(
             history, ((key, parts[key]) for key in keys_until_deadline()), model
         )
         if misses.are_stale_reads():
-            stale = partial(replace, symptom=symptoms.STALE_READ)
-            shown = [stale(each) if each.symptom == symptoms.LOST_WRITE else each for each in shown]
+            shown = [_as_stale(it) if it.symptom == symptoms.LOST_WRITE else it for it in shown]
             reported = {each.symptom for each in shown}
             if loss := misses.lost_in_a_crash():
                 hidden[symptoms.LOST_WRITE] = explain_loss(loss)
@@ -81,6 +80,11 @@ def explain_violations(
         *shown[-1:] * omitted,
         *(hidden[name] for name in hidden if name not in reported),
     ]
+
+
+def _as_stale(anomaly: Anomaly) -> Anomaly:
+    severity = Severity.MISSED_WRITE if anomaly.severity is Severity.LOSS else anomaly.severity
+    return replace(anomaly, symptom=symptoms.STALE_READ, severity=severity)
 
 
 def _noticed_at(proof: _Proof) -> int:

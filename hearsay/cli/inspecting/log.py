@@ -17,6 +17,7 @@ from hearsay.base.errors import BadInput, BadOption
 from hearsay.base.exit_codes import ExitCode
 from hearsay.base.spelling import not_one_of
 from hearsay.base.units import MS
+from hearsay.checker.failure import failure_of
 from hearsay.checker.verdict import Invalid
 from hearsay.cli.inspecting.no_match import print_no_match
 from hearsay.cli.inspecting.source import read_source
@@ -160,11 +161,10 @@ def _failure_narrative(run: RunDirectory, within_ms: float) -> Narrative | None:
     journal = read_journal(run.journal)
     history = history_of(journal)
     traces = read_traces(run, journal)
-    anomaly = verdict.anomalies[0]
-    span = span_of(anomaly, history)
+    span = span_of(verdict.anomalies[0], history)
     arrows = read_messages_near(run, journal, span.at_ns).arrows if span else ()
     return narrative_of(
-        anomaly,
+        failure_of(verdict),
         run,
         history,
         journal.events,

@@ -99,7 +99,7 @@ def shrink(
         str | None,
         typer.Option(
             help="If the run has several violations, the one to keep. Give its signature, as"
-            " 'hearsay check --verbose' prints it. [default: the run's first]"
+            " 'hearsay check --verbose' prints it. [default: that of the headline]"
         ),
     ] = None,
     budget: Annotated[
@@ -400,7 +400,7 @@ def bisect(
         str | None,
         typer.Option(
             help="The failure to look for, named by the signature that 'hearsay check --verbose'"
-            " prints. [default: the run's first]"
+            " prints. [default: that of the headline]"
         ),
     ] = None,
     jobs: Annotated[

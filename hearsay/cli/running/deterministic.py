@@ -11,7 +11,7 @@ from hearsay.base import files, mounts
 from hearsay.base.errors import BadOption
 from hearsay.base.exit_codes import ExitCode
 from hearsay.base.files import short_path
-from hearsay.checker.verdict import Invalid
+from hearsay.checker.verdict import Invalid, by_time
 from hearsay.cli.printing import print_text
 from hearsay.cli.progress_bar import stage_bar
 from hearsay.cli.running.run import replay_live
@@ -92,7 +92,7 @@ def parse_until_ns(run: RunDirectory, store: Path, until: str) -> int:
         )
         if not isinstance(verdict := result.overall, Invalid):
             raise BadOption("--until", f"{run.path.name} shows no violation; give a time")
-        if (span := span_of(verdict.anomalies[0], result.history)) is None:
+        if (span := span_of(min(verdict.anomalies, key=by_time), result.history)) is None:
             raise BadOption("--until", "the violation has no single moment; give a time")
         return span.ended_ns
     check_number("until", until_s := read_duration("until", until))

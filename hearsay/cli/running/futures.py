@@ -28,7 +28,7 @@ from hearsay.runs.limits import parse_seeds
 from hearsay.runs.pool import imap_unordered
 from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.shrinking.bisection import FUTURES_AT_END, Bisection, BranchPoint
-from hearsay.shrinking.target_failure import stored_verdicts, target_signatures
+from hearsay.shrinking.target_failure import stored_verdicts, target_signature
 
 DEFAULT_SEEDS: Final = "0..99"
 """The default of ``--then`` for a simulated run."""
@@ -95,7 +95,7 @@ def bisect_run(run: RunDirectory, store: Path, *, anomaly: str | None, jobs: int
     console = Terminal()
     runs = RunStore(store)
     futures = Futures(run)
-    anomaly = target_signatures(run, stored_verdicts(run), anomaly)[0]
+    anomaly = target_signature(run, stored_verdicts(run), anomaly)
     console.print(f"Bisecting {run.name} ({anomaly}).", style="dim")
     started_s = monotonic_seconds()
     point: BranchPoint | None = None
@@ -124,7 +124,7 @@ def bisect_run(run: RunDirectory, store: Path, *, anomaly: str | None, jobs: int
 class _Continuation(NamedTuple):
     """The result of one seed.
 
-    ``anomaly_name`` is the rule that its first violation breaks, or "".
+    ``anomaly_name`` is the rule that its worst violation breaks, or "".
     """
 
     code: ExitCode

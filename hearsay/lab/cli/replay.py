@@ -13,6 +13,8 @@ from hearsay.base.errors import BadOption
 from hearsay.base.exit_codes import ExitCode
 from hearsay.base.wall_clock import deadline_after
 from hearsay.checker.base import Budget
+from hearsay.checker.failure import failure_of
+from hearsay.checker.verdict import Invalid
 from hearsay.cli.run_summary import print_run_summary
 from hearsay.cli.terminal import Terminal
 from hearsay.lab.diagnosis.steps import debug, find_step
@@ -82,11 +84,11 @@ def debug_simulated(run: RunDirectory) -> ExitCode:
     with TemporaryDirectory() as scratch:
         store = RunStore(Path(scratch))
         result = analyze_simulated(store, simulate(plan), "", check_seconds=CHECK_SECONDS)
-    if not result.anomalies:
+    if not isinstance(verdict := result.overall, Invalid):
         raise BadOption(
             "--pdb", f"the replay of {run.path} is {result.word}: no step breaks a rule"
         )
-    if (found := find_step(plan, result.anomalies[0])) is None:
+    if (found := find_step(plan, failure_of(verdict).leading[-1])) is None:
         raise BadOption("--pdb", f"no step of a node is to blame; see {run.command('log')}")
     step, description = found
     console = Terminal()

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from contextlib import suppress
 from typing import Final
 
@@ -14,7 +14,7 @@ from hearsay.base.exit_codes import ExitCode
 from hearsay.base.files import short_path
 from hearsay.base.wall_clock import cpu_deadline_after, deadline_after
 from hearsay.checker.base import Budget
-from hearsay.checker.signature import Signature
+from hearsay.checker.signature import signatures
 from hearsay.checker.verdict import Verdict
 from hearsay.cli.run_summary import print_run_summary
 from hearsay.cli.terminal import Terminal
@@ -27,14 +27,13 @@ from hearsay.lab.shrinking.regression import (
     regression_of,
     store_regression,
 )
-from hearsay.lab.shrinking.shrink import BudgetExhausted, Shrinker, count_steps, failures_in
+from hearsay.lab.shrinking.shrink import BudgetExhausted, Shrinker, count_steps
 from hearsay.lab.simulated.plan import Plan, read_plan
 from hearsay.lab.simulated.run import simulate
 from hearsay.lab.simulated.store import CHECK_SECONDS
-from hearsay.runs.record import RunRecord
 from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.shrinking.options import ShrinkOptions
-from hearsay.shrinking.target_failure import stored_verdicts, target_signatures
+from hearsay.shrinking.target_failure import stored_verdicts, target_signature
 
 TRIAL_CHECK_SECONDS: Final = 30.0
 DEFAULT_BUDGET_S: Final = 120.0
@@ -53,27 +52,30 @@ def shrink_simulated(
     seconds = options.seconds or DEFAULT_BUDGET_S
     is_out_of_time = cpu_deadline_after(seconds * (1 - MEASURING_SHARE))
     if not record.is_simulated:
+        signature = target_signature(original, stored_verdicts(original), options.anomaly)
+        plans = reseeded_plans(plan_from_live_run(original, record))
         # Live trials may need the other half of the time.
         with console.status("looking for a simulated run that fails in the same way"):
             found = _find_failing_plan(
-                original, record, options, cpu_deadline_after(seconds / 2), console
+                plans, signature, options.runs, cpu_deadline_after(seconds / 2), console
             )
         if found is None:
             return None
-        plan, failures = found
+        plan, verdicts = found
     else:
         plan = read_plan(original)
         verdicts = simulate(plan).verdicts(trial_budget())
-        if not failures_in(verdicts):
+        if not signatures(verdicts):
             raise BadInput(
                 f"{original.path}: a replay with the present code shows no anomaly, so there is"
                 " nothing to shrink"
             )
-        failures = _target_signatures(verdicts, options.anomaly, original)
+        signature = target_signature(original, verdicts, options.anomaly)
     with console.status("") as status:
         shrinker = Shrinker(
             plan,
-            failures,
+            verdicts,
+            signature,
             make_budget=trial_budget,
             should_continue=lambda progress: progress.runs < options.runs and not is_out_of_time(),
             on_run=lambda progress: _show_progress(status, progress),
@@ -111,39 +113,30 @@ def trial_budget() -> Budget:
 
 
 def _find_failing_plan(
-    run: RunDirectory,
-    record: RunRecord,
-    options: ShrinkOptions,
+    plans: Iterable[Plan],
+    signature: str,
+    runs_max: int,
     is_out_of_time: Callable[[], bool],
     console: Console,
-) -> tuple[Plan, tuple[Signature, ...]] | None:
-    """Find a simulated run that fails like the live ``run``; return its plan and failures.
+) -> tuple[Plan, dict[str, Verdict]] | None:
+    """Return the first of ``plans`` that fails with ``signature``, and its verdicts.
 
     Return ``None`` if the time or the number of runs allowed is used up first.
     """
-    wanted = _target_signatures(stored_verdicts(run), options.anomaly, run)
-    for number, plan in enumerate(reseeded_plans(plan_from_live_run(run, record))):
-        if number == options.runs or is_out_of_time():
+    for number, plan in enumerate(plans):
+        if number == runs_max or is_out_of_time():
             console.print(
                 f"None of {number:,} similar simulated runs failed in the same way, so the run is"
                 " shrunk with live trials.",
                 style="yellow",
             )
             return None
-        found = failures_in(simulate(plan).verdicts(trial_budget()))
-        if failures := tuple(failure for failure in found if failure in wanted):
+        if signature in signatures(verdicts := simulate(plan).verdicts(trial_budget())):
             console.print(
                 f"A simulated run fails in the same way (attempt {number + 1:,}).", style="dim"
             )
-            return plan, failures
+            return plan, verdicts
     return None
-
-
-def _target_signatures(
-    verdicts: dict[str, Verdict], anomaly: str | None, run: RunDirectory
-) -> tuple[Signature, ...]:
-    wanted = target_signatures(run, verdicts, anomaly)
-    return tuple(failure for failure in failures_in(verdicts) if str(failure) in wanted)
 
 
 def _search(shrinker: Shrinker) -> str:

@@ -12,6 +12,7 @@ from typing import Final
 
 import msgspec
 
+from hearsay.checker.severity import Severity
 from hearsay.checker.verdict import Anomaly, Observations, Verdict, conclude
 from hearsay.histories.history import History
 from hearsay.system_under_test.gossip_raft.core.describe import body
@@ -143,7 +144,8 @@ def check_indexes(attempts: Mapping[int, Sequence[Attempt]]) -> Verdict | None:
         Anomaly(
             "shared-index",
             f"ops {ops[0]} and {ops[1]} were both acknowledged as entry {index} of the log",
-            rule="each write has an entry of its own",
+            rule="each write must have an entry of its own",
+            severity=Severity.INVARIANT,
             evidence=tuple(ops[:2]),
         )
         for index, ops in ops_by_index.items()

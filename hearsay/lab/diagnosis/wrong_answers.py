@@ -19,7 +19,7 @@ from hearsay.analysis.fault_context import describe_active_faults
 from hearsay.checker.linearizability.explanation.phrases import OpDescriber
 from hearsay.checker.linearizability.explanation.symptoms import DUPLICATE
 from hearsay.checker.verdict import Anomaly
-from hearsay.histories.call import Append, Failed, Ok
+from hearsay.histories.call import Append, Failed, Ok, Read
 from hearsay.histories.cluster.trace import (
     Answered,
     Appended,
@@ -30,6 +30,7 @@ from hearsay.histories.cluster.trace import (
     SnapshotInstalled,
     describe_session,
 )
+from hearsay.histories.final_reads import steps_of
 from hearsay.histories.formatting import format_times, join_names, join_sentences
 from hearsay.histories.history import History
 from hearsay.histories.notation import time_formatter_for
@@ -117,7 +118,10 @@ class TraceDiagnoser:
             return NO_DIAGNOSIS
         entries = [self._entries[op.index] for op in ops if op.index in self._entries]
         entries.sort(key=lambda entry: entry.index, reverse=True)
-        for entry in entries:
+        # A transaction that only reads has an entry too, but nothing is lost with it.
+        for entry in (
+            it for it in entries if any(type(s) is not Read for s in steps_of(it.op.call))
+        ):
             if (found := self._diagnose_lost_write(entry, describer)) is not NO_DIAGNOSIS:
                 return found
         if anomaly.cycle:  # No single answer is wrong.

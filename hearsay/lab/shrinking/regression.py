@@ -34,7 +34,6 @@ from hearsay.lab.shrinking.shrink import (
     Shrinker,
     count_steps,
     describe_steps,
-    failures_in,
 )
 from hearsay.lab.shrinking.simpler_plans import (
     calls_of,
@@ -234,14 +233,14 @@ def regression_of(plan: Plan, failure: Signature) -> Regression:
         # A fix may remove the event that a fault waits for.
         if step.when is None and Leader() in astuple(step.fault)
     }
-    hits = _leader_hits(simulate(plan)) if aimed else set()
+    simulated = simulate(plan)
     return Regression(
         checker=failure.checker,
         kind=failure.kind,
         symptom=failure.symptom,
-        story=describe_steps(plan),
+        story=describe_steps(plan, simulated.history()),
         election=first_election(plan),
-        leader_hits=tuple(sorted((number, role) for number, role in hits if number in aimed)),
+        leader_hits=tuple(sorted(hit for hit in _leader_hits(simulated) if hit[0] in aimed)),
         options=plan.options,
         world=plan.simulation,
         final_reads=script.final_reads,
@@ -290,15 +289,14 @@ def shrink_to_regression(
     Shrinking first replaces the workload by a fixed list of the calls that it made. If the plan
     then no longer fails, return ``None``. ``make_budget()`` returns the checkers' budget for one
     run. Shrinking stops after ``seconds`` of CPU time, or once ``is_late()`` is true. It keeps
-    ``signature``, or any of the plan's.
+    ``signature``, by default that of the headline.
     """
     is_spent = cpu_deadline_after(seconds)
     must_measure = cpu_deadline_after(seconds * (1 - MEASURING_SHARE))
-    found = failures_in(simulate(plan).verdicts(make_budget()))
-    failures = [failure for failure in found if signature in ("", str(failure))]
     shrinker = Shrinker(
         plan,
-        failures,
+        simulate(plan).verdicts(make_budget()),
+        signature,
         make_budget=make_budget,
         should_continue=lambda _: not (must_measure() or is_late()),
     )

@@ -1,7 +1,7 @@
 """Shrink a failing simulated run to the fewest steps (calls and faults) that still fail.
 
-The search tries smaller plans, called candidates. It keeps a candidate if it fails with the same
-signature. If the nodes have a planted bug, there is a second condition: the
+The search tries smaller plans, called candidates. It keeps a candidate if it shows the same harm,
+and explains it as well. If the nodes have a planted bug, there is a second condition: the
 candidate must not be invalid with correct nodes.
 
 Much in a run depends on chance, and each step that is dropped changes all later random choices. So
@@ -11,10 +11,10 @@ some candidates are also tried with a few other seeds.
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Callable, Iterable, Iterator, Sequence
-from itertools import combinations
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from itertools import chain, combinations, takewhile
 from math import comb
-from typing import Final, TypeVar
+from typing import Final, NamedTuple, TypeVar
 
 import msgspec
 from msgspec.structs import replace
@@ -23,9 +23,12 @@ from hearsay.base.errors import BadInput
 from hearsay.base.units import MS
 from hearsay.checker.base import Budget
 from hearsay.checker.delta_debugging import ddmin, shrink_greedily
+from hearsay.checker.failure import failure_of
+from hearsay.checker.severity import Severity
 from hearsay.checker.signature import Signature, by_signature
-from hearsay.checker.verdict import Invalid, Verdict
+from hearsay.checker.verdict import Invalid, Verdict, by_importance
 from hearsay.histories.cluster.event import FaultBegan
+from hearsay.histories.history import History
 from hearsay.histories.notation import describe_call
 from hearsay.lab.shrinking import simpler_plans as simpler
 from hearsay.lab.simulated.audits import AUDITS
@@ -75,17 +78,33 @@ So a trial that passes is cut off early, and need not heal, settle and read.
 NODES_MIN: Final = 3
 """Shrinking keeps at least this many nodes, because a smaller cluster tolerates no faults."""
 
-PREFERRED_CHECKERS: Final = (AUDITS, "raft", "linearizable")
-"""The checkers whose failures shrinking prefers, best first: they need few calls and faults."""
+
+class _Outline(NamedTuple):
+    """What a reader is shown of a failure; a smaller run must show the same.
+
+    ``rule`` is the name of the invariant behind the headline if it is one of Raft's properties, or
+    is shown with two logs. ``has_cause`` is true if a wrong step is known.
+    """
+
+    signature: Signature
+    severity: Severity
+    rule: str
+    has_cause: bool
+
+    def is_kept_in(self, other: _Outline) -> bool:
+        is_same = (self.signature, self.severity) == (other.signature, other.severity)
+        return is_same and self.rule in ("", other.rule) and self.has_cause <= other.has_cause
 
 
-def failures_in(verdicts: dict[str, Verdict]) -> tuple[Signature, ...]:
-    """Return the signatures in ``verdicts``, those of ``PREFERRED_CHECKERS`` first."""
-    last = len(PREFERRED_CHECKERS)
-    rank = {name: index for index, name in enumerate(PREFERRED_CHECKERS)}
-    return tuple(
-        sorted(by_signature(verdicts), key=lambda failure: rank.get(failure.checker, last))
-    )
+def _outline(verdicts: Mapping[str, Verdict], ignored: Collection[Signature]) -> _Outline | None:
+    """Return the outline of ``verdicts`` without the ``ignored`` anomalies, if others remain."""
+    found = {name: it for name, it in by_signature(verdicts).items() if name not in ignored}
+    if not found:
+        return None
+    failure = failure_of(Invalid(tuple(sorted(chain(*found.values()), key=by_importance))))
+    broken = failure.broken
+    rule = broken.kind if broken.logs or broken.severity is Severity.RAFT_PROPERTY else ""
+    return _Outline(next(iter(found)), failure.headline.severity, rule, failure.step is not None)
 
 
 class BudgetExhausted(Exception):
@@ -101,7 +120,8 @@ class Shrinker:
     def __init__(
         self,
         plan: Plan,
-        failures: Sequence[Signature],
+        verdicts: Mapping[str, Verdict],
+        signature: str = "",
         *,
         make_budget: Callable[[], Budget],
         should_continue: Callable[[Shrinker], bool],
@@ -110,7 +130,8 @@ class Shrinker:
         """Prepare to shrink ``plan``.
 
         Args:
-            failures: The failures that ``plan`` shows; shrinking preserves the earliest one.
+            verdicts: Those of ``plan``, which must be invalid.
+            signature: That of the failure to keep; by default, that of the headline.
             make_budget: Returns the budget of the checkers for one run.
             should_continue: Called before a run; if it returns false, the search raises
                 ``BudgetExhausted``. The first runs, which turn the workload into a fixed list of
@@ -119,8 +140,13 @@ class Shrinker:
         """
         self.best = plan
         self.trail: list[Plan] = []
-        # An audit fails at the mistake itself, so whatever else has failed comes later.
-        self.failures = tuple(it for it in failures if it.checker == AUDITS) or tuple(failures)
+        self._ignored = tuple(
+            takewhile(lambda it: signature not in ("", str(it)), by_signature(verdicts))
+        )
+        outline = _outline(verdicts, self._ignored)
+        assert outline is not None, "the plan must show the failure"
+        self._wanted = outline
+        self.failure: Final = outline.signature
         self.runs = 0
         self.phase = "recording the calls of the clients"
         self._make_budget = make_budget
@@ -150,7 +176,7 @@ class Shrinker:
         if not simpler.has_valid_settings(plan):
             return False
         try:
-            reproduced = self._reproduced_in(self._run(plan))
+            reproduced = self._is_reproduced_in(self._run(plan))
         except BudgetExhausted:
             raise
         except Exception:  # noqa: BLE001  A crash is not the failure being shrunk.
@@ -159,11 +185,15 @@ class Shrinker:
             return False
         return plan.options.bug is None or not self._fails_on_correct_nodes(plan)
 
-    def _reproduced_in(self, simulated: SimulationResult) -> tuple[Signature, ...]:
-        names = dict.fromkeys(failure.checker for failure in self.failures)
-        verdicts = {name: simulated.verdict_of(name, self._make_budget()) for name in names}
-        reproduced = by_signature(verdicts)
-        return tuple(one for one in self.failures if one in reproduced)
+    def _is_reproduced_in(self, simulated: SimulationResult) -> bool:
+        verdict = simulated.verdict_of(self.failure.checker, self._make_budget())
+        # One check is enough to reject most candidates.
+        if self.failure not in by_signature({self.failure.checker: verdict}):
+            return False
+        if self.failure.checker == AUDITS:  # The run was cut off, so no other check applies.
+            return True
+        outline = _outline(simulated.verdicts(self._make_budget()), self._ignored)
+        return outline is not None and self._wanted.is_kept_in(outline)
 
     def _fails_on_correct_nodes(self, plan: Plan) -> bool:
         return isinstance(simulate(plan, CORRECT).verdict(self._make_budget()), Invalid)
@@ -178,11 +208,11 @@ class Shrinker:
         return simulated
 
     def _simulate(self, plan: Plan) -> SimulationResult:
-        if self.failures[0].checker != AUDITS:
+        if self.failure.checker != AUDITS:
             return simulate(plan)
         simulated = simulate(plan, audit_until_ns=self._audit_until_ns)
         violation = simulated.audits.violation
-        if violation is not None and violation.audit == self.failures[0].kind:
+        if violation is not None and violation.audit == self.failure.kind:
             self._audit_until_ns = violation.at_ns + AUDIT_MARGIN_NS
         return simulated
 
@@ -197,7 +227,6 @@ class Shrinker:
             BudgetExhausted: The budget ran out first; ``best`` is still usable.
         """
         self._record_script()
-        self._choose_failure()
         self._reduce()
         # Not sooner: final reads adapt to a smaller run, but calls in a script do not.
         if self._record_final_reads():
@@ -246,25 +275,12 @@ class Shrinker:
     def _scripts(self) -> Iterator[Plan]:
         """Yield the variants of ``best`` that list the calls which its clients made."""
         simulated, concurrency = self._simulate(self.best), self.best.options.concurrency
-        violation = simulated.audits.violation if self.failures[0].checker == AUDITS else None
+        violation = simulated.audits.violation if self.failure.checker == AUDITS else None
         for plan in simpler.scripted_variants(self.best, script_of(simulated.events, concurrency)):
             # Whatever the budget, nothing that comes after a failed audit needs to stay.
             if violation is not None and violation.at_ns < simpler.end_time_ns(plan):
                 yield simpler.end_at(plan, violation.at_ns // MS * MS + MS)
             yield plan
-
-    @property
-    def failure(self) -> Signature:
-        """Return the failure of the smallest plan found so far (``self.best``)."""
-        return self._reproduced_in(self._simulate(self.best))[0]
-
-    def _choose_failure(self) -> None:
-        """Keep only the first of the run's failures, so that everything after it can be cut off."""
-        if len(self.failures) > 1:
-            self.phase = "finding the first failure"
-            self._end_early()
-            self.failures = self._reproduced_in(self._run(self.best))[:1]
-            self._cache.clear()
 
     def _end_early(self) -> None:
         def earlier(plan: Plan) -> Iterator[Plan]:
@@ -456,15 +472,21 @@ def count_steps(plan: Plan) -> int:
     return len(simpler.faults_of(plan)) + len(simpler.calls_of(plan))
 
 
-def describe_steps(plan: Plan) -> tuple[str, ...]:
-    """Describe the faults and calls of ``plan`` in words, one per line, in order of time."""
+def describe_steps(plan: Plan, history: History) -> tuple[str, ...]:
+    """Describe the faults and calls of ``plan`` in words, one per line, in order of time.
+
+    The calls name their processes as in ``history``, which ``plan`` must have made: a worker gets
+    a new process after each unknown outcome.
+    """
     lines: list[tuple[int, str]] = [
         (step.at_ns, f"{step.fault.describe()}{_describe_duration(step.duration_ns)}")
         for step in simpler.faults_of(plan)
     ]
-    lines += [
-        (c.at_ns, f"client {c.worker}: {describe_call(c.call)}") for c in simpler.calls_of(plan)
-    ]
+    for worker in range(workers := plan.options.concurrency):
+        calls = (it for it in simpler.calls_of(plan) if it.worker == worker)
+        ops = (op for op in history.ops if op.process % workers == worker)
+        for call, op in zip(calls, ops, strict=False):  # Final reads follow, and are no steps.
+            lines.append((call.at_ns, f"process {op.process}: {describe_call(call.call)}"))
     return tuple(f"{_seconds(time)} s  {what}" for time, what in sorted(lines, key=lambda t: t[0]))
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 from typing import Final
 
@@ -9,12 +10,17 @@ import msgspec
 
 from hearsay.base.files import confined, read_json, wrap_os_errors
 from hearsay.checker.causes import Cause
+from hearsay.checker.severity import Severity
 from hearsay.checker.verdict import Anomaly, Inconclusive, Invalid, Observations, Verdict, conclude
+from hearsay.histories.formatting import format_seconds
 from hearsay.runs.store import RunDirectory
 from hearsay.system_under_test.gossip_raft.simulation.audits.catalogue import AuditReport
 
 AUDITS: Final = "audits"
 """The name of the check."""
+
+_CLIENT: Final = re.compile(r"(?<= )p(\d+)(?=[ ,:]|$)")
+"""The nodes know process 4 as the client p4."""
 
 
 def check_audits(report: AuditReport) -> Verdict:
@@ -24,7 +30,10 @@ def check_audits(report: AuditReport) -> Verdict:
         return conclude((), Observations(used=report.steps, what="steps of nodes and clients"))
     anomaly = Anomaly(
         kind=violation.audit,
-        explanation=f"at {violation.at_ns / 1e9:.3f} s, {violation.explanation}",
+        severity=Severity.WRONG_STEP,
+        explanation=_CLIENT.sub(
+            r"process \1", f"at {format_seconds(violation.at_ns)}, {violation.explanation}"
+        ),
         source=f"'hearsay docs protocol', {violation.source}",
         rule=violation.rule,
         at=violation.at_ns,

@@ -6,6 +6,7 @@ from collections import deque
 from collections.abc import Mapping, Sequence
 from typing import Final
 
+from hearsay.checker.severity import Severity
 from hearsay.checker.verdict import Anomaly, Invalid, Observations, Verdict, conclude
 from hearsay.histories.cluster.trace import (
     Appended,
@@ -51,6 +52,7 @@ def check_backlog(traces: Mapping[str, Sequence[NodeEvent]], entries_max: int) -
 def _anomaly(node: str, event: Appended, backlog: int, entries_max: int) -> Anomaly:
     return Anomaly(
         kind="unbounded backlog",
+        severity=Severity.NODE_TROUBLE,
         source=SOURCE,
         evidence=(),
         explanation=f"{node}, leader of term {event.term}, appended entry {event.index} at"

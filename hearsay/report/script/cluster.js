@@ -127,6 +127,9 @@ export function drawTimeline(context, shown, width, nodeIndex, top) {
   context.textBaseline = "middle";
   eachStretch(nodeIndex, shown, width, ({ status, reason, role, term }, left, right) => {
     const isLeader = role === "leader", isUp = status === "running", isPlain = !isLeader && !role.includes("candidate");
+    // The tints are translucent, and no line behind the bar may show through its label.
+    context.fillStyle = colour("paper");
+    context.fillRect(left, top, right - left - 0.5, BAND);
     context.fillStyle = status === "paused" ? tinted("pause", 0.3) : !isUp ? colour("paper") : isLeader ? colour(own) : isPlain ? tinted("muted", 0.14) : tinted(own, 0.4);
     context.fillRect(left, top, right - left - 0.5, BAND);
     if (!isUp) {
@@ -218,6 +221,7 @@ export function start() {
     const width = plot.clientWidth, context = begin(width, bottom + AXIS);
     view.drawTicks(context, width, TOP, bottom);
     shadeFaults(context, view, width, TOP, bottom);
+    clipped(context, GUTTER, 0, plotWidth(width), bottom, () => markMoment(context, view, width, TOP, bottom));
     nodes.forEach((node, nodeIndex) => {
       const top = TOP + nodeIndex * ROW;
       rowLabel(context, node.name, top + 3 + BAND / 2);
@@ -225,10 +229,7 @@ export function start() {
       context.fillRect(GUTTER - 7, top + 3, 4, BAND);
       drawNode(context, width, nodeIndex);
     });
-    clipped(context, GUTTER, 0, plotWidth(width), bottom, () => {
-      markMoment(context, view, width, TOP, bottom);
-      drawAnomaly(context, width);
-    });
+    clipped(context, GUTTER, 0, plotWidth(width), bottom, () => drawAnomaly(context, width));
   });
   navigable(plot, view, {
     label: `Roles, terms and partitions of ${nodes.length} nodes`,

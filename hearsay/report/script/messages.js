@@ -189,7 +189,7 @@ function nameArrows(context, layout, found) {
     if (!free) continue;
     const { left, y } = free;
     taken.push({ left, right: left + length, y, high: 13 });
-    context.fillStyle = tinted("paper", 0.85);
+    context.fillStyle = colour("paper");
     context.fillRect(left, y - 7, length, 14);
     context.fillStyle = shadeOf(i, layout);
     context.fillText(text, left + 3, y);
@@ -251,12 +251,13 @@ function drawOps(context, { view, width, anomaly, rows: bars, rowsAt }) {
     const left = view.xOf(ops.invoked[row], width);
     const right = Math.max(ended < 0 ? width : view.xOf(ended, width), left + 3);
     const shade = isProof(row, anomaly) ? "evidence" : SHADES[ops.outcome[row]];
+    context.fillStyle = colour("paper");
+    context.fillRect(left, y, right - left, BAR);
     context.fillStyle = tinted(shade, ops.index[row] === anomalies[anomaly]?.culprit ? 0.6 : 0.2);
     context.fillRect(left, y, right - left, BAR);
     context.strokeStyle = colour(row === picked.row && !isProof(row, anomaly) ? "focus" : shade);
     context.lineWidth = 1.5;
     context.strokeRect(left, y, right - left, BAR);
-    context.fillStyle = colour("ink");
     const name = anomalies[anomaly]?.names[ops.index[row]] ?? `#${ops.index[row]}`;
     const caption = cut(`${callOf(row)} ${answerOf(row)}`, LABEL_MAX);
     const begin = Math.max(left, GUTTER), end = Math.min(right, width - RIGHT);
@@ -265,6 +266,9 @@ function drawOps(context, { view, width, anomaly, rows: bars, rowsAt }) {
       const length = context.measureText(text).width + 8;
       const x = end - begin > length ? begin : end + length < width - RIGHT ? end : begin - length;
       if (x < GUTTER) continue;
+      context.fillStyle = colour("paper");
+      if (x !== begin) context.fillRect(x + 2, y + 1, length - 3, BAR - 2);
+      context.fillStyle = colour("ink");
       context.fillText(text, x + 5, y + BAR / 2 + 0.5);
       break;
     }
@@ -331,9 +335,10 @@ function diagram(plot, view, { label, named: isNamed, bars: rowsOf, choose, draw
       context.fillStyle = colour("muted");
       if (hasClients) context.fillRect(GUTTER, clientsAt - 0.5, plotWidth(width), 1);
       for (const name of services) context.fillRect(GUTTER, (yOf(layout, names.indexOf(name)) ?? 0) - 0.5, plotWidth(width), 1);
-      nodes.forEach((node, position) => drawTimeline(context, view, width, position, (yOf(layout, names.indexOf(node.name)) ?? 0) - BAND / 2));
+      // Lines go behind everything that has a label.
       markMoment(context, view, width, TOP + bands.height, bottom, layout.anomaly);
       drawArrows(context, layout, found);
+      nodes.forEach((node, position) => drawTimeline(context, view, width, position, (yOf(layout, names.indexOf(node.name)) ?? 0) - BAND / 2));
       drawOps(context, layout);
       if (isNamed) nameArrows(context, layout, found);
     });

@@ -295,9 +295,9 @@ export function start() {
     view.drawTicks(context, width, TOP, bottom);
     shadeFaults(context, view, width, TOP, bottom);
     clipped(context, GUTTER, shift ? TOP : 0, plotWidth(width), shift ? bottom - TOP : bottom, () => {
+      markMoment(context, view, width, TOP, bottom);
       drawBars(context, width);
       drawOrder(context, width);
-      markMoment(context, view, width, TOP, bottom);
     });
     drawLabels(context);
   });

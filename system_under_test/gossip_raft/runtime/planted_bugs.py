@@ -61,7 +61,7 @@ class ServesStaleReads(Rules):
     """Every node answers linearizable reads from what it happens to have applied.
 
     Mechanism: a local read is labeled as a linearizable one.
-    Needs: nothing, but a partition or a lagging follower makes stale reads frequent.
+    Needs: a read at a follower that lags, which a partition makes likely.
     Revealed by: stale reads.
     """
 

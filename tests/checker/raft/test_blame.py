@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+from hearsay.checker.failure import failure_of
 from hearsay.checker.verdict import Invalid, Valid, combine
 from tests.checker.raft.scripts import cluster, found, healthy, replicate, run_check, settle
 
 
-def test_a_leader_without_a_majority_is_reported_before_what_it_lacks() -> None:
+def test_a_leader_without_a_majority_is_the_cause_of_what_it_lacks() -> None:
     n0, n1, n2 = healthy()
     n0.append(1)
     replicate(n0, n1)
@@ -14,8 +15,8 @@ def test_a_leader_without_a_majority_is_reported_before_what_it_lacks() -> None:
     n2.lead(3)
     verdict = combine([run_check(n0, n1, n2)])
     assert isinstance(verdict, Invalid)
-    first, second = (anomaly.kind for anomaly in verdict.anomalies)
-    assert (first, second) == ("elected by a majority", "leader completeness")
+    headline, step = (anomaly.kind for anomaly in failure_of(verdict).leading)
+    assert (headline, step) == ("leader completeness", "elected by a majority")
 
 
 def test_only_who_commits_too_early_is_blamed_and_not_who_wrote_the_entry() -> None:
@@ -86,5 +87,5 @@ def test_a_leader_is_not_blamed_for_lacking_what_another_commits_without_a_major
     assert isinstance(verdict, Invalid)
     blamed = [(anomaly.kind, anomaly.nodes, anomaly.at) for anomaly in verdict.anomalies]
     first = n0.events[-2].at
-    assert blamed == [("commit rule", ("n0",), first), ("leader completeness", ("n0",), first)]
-    assert "committed entry 4 when only 1 of 3" in verdict.anomalies[0].explanation
+    assert blamed == [("leader completeness", ("n0",), first), ("commit rule", ("n0",), first)]
+    assert "committed entry 4 when only 1 of 3" in failure_of(verdict).diagnosis

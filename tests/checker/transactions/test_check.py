@@ -230,7 +230,7 @@ def test_every_edge_is_justified_from_the_operations() -> None:
         "But T2 must precede T1: T2 read y -> [], without the 1 that T1 appended, as the read of "
         "y -> [1] in op 2 shows",
         "This violates repeatable-read, update-serializable and all stronger levels, "
-        "such as serializable; the cycle also counts as G-update",
+        "such as serializable; it also counts as G-update",
     )
     assert verdict.anomalies[0].evidence == (0, 1)
 

@@ -50,7 +50,7 @@ def test_a_cycle_that_breaks_several_rules_is_reported_once() -> None:
     assert anomaly.explanation == (
         "T2 read y -> nil, not the 1 that T1 wrote, although it saw what T1 wrote to x"
     )
-    names = "the cycle also counts as fractured-read and observed-transaction-vanishes"
+    names = "it also counts as fractured-read and observed-transaction-vanishes"
     assert anomaly.details[-1].endswith(f"such as serializable; {names}")
 
 

@@ -38,7 +38,7 @@ def kill(began_ms: int) -> FaultWindow:
 
 
 def diagnosed(verdict: Verdict, history: History) -> Anomaly:
-    verdict = add_diagnoses(verdict, history, partial(diagnose_by_faults, history))
+    verdict = add_diagnoses(verdict, partial(diagnose_by_faults, history))
     assert isinstance(verdict, Invalid)
     return verdict.anomalies[0]
 
@@ -52,7 +52,11 @@ def diagnosed(verdict: Verdict, history: History) -> Anomaly:
             " After the restart, x was 1 again",
         ),
         (5_200, ""),  # It may have struck before it was confirmed.
-        (9_000, "no fault had begun by then"),
+        (
+            9_000,
+            "n0 acknowledged x = 2. Afterwards, n0 returned the older value x = 1."
+            " No fault had begun, so the bug needs none",
+        ),
     ],
 )
 def test_a_fault_is_blamed_or_cleared_only_if_the_times_allow_it(
@@ -152,6 +156,6 @@ def test_a_dependency_is_not_called_an_order_in_time() -> None:
 def test_data_from_before_the_run_is_not_counted_as_lost_writes() -> None:
     history = parse_history("0: read x -> 1 [1 s, 2 s]\n0: write x 1 [3 s, 4 s]")
     counted = with_loss(check(history, CasRegister()), 1, 1, "writes")
-    verdict = add_diagnoses(counted, history, partial(diagnose_by_faults, history))
+    verdict = add_diagnoses(counted, partial(diagnose_by_faults, history))
     assert isinstance(verdict, Invalid)
-    assert (verdict.loss, verdict.anomalies[0].diagnosis) == ("", "this run had no faults")
+    assert (verdict.loss, verdict.anomalies[0].diagnosis) == ("", "")

@@ -142,7 +142,6 @@ def test_node_that_called_an_effective_write_failed_is_blamed_for_that_answer() 
     traces: dict[str, list[NodeEvent]] = {"n0": [], "n1": [led], "n2": []}
     verdict = add_diagnoses(
         check(history, CasRegister()),
-        history,
         TraceDiagnoser(history, traces, {}, {0: sent}).diagnose,
     )
     assert isinstance(verdict, Invalid)
@@ -232,7 +231,7 @@ def test_only_the_first_anomaly_moves_to_where_it_was_caused() -> None:
     )
     found = TraceDiagnoser(HISTORY, {"n0": [RoleChanged(at=5, role="follower", term=1)]}, {}, {})
     for first, at in [(stuck, 0), (STALE, 90)]:
-        verdict = add_diagnoses(Invalid((stuck,)), HISTORY, found.diagnose, first)
+        verdict = add_diagnoses(Invalid((stuck,)), found.diagnose, (first,))
         assert isinstance(verdict, Invalid)
         (anomaly,) = verdict.anomalies
         assert "No node started an election" in anomaly.diagnosis

@@ -15,6 +15,7 @@ from hearsay.checker.verdict import Anomaly
 from hearsay.histories.cluster.observation import Leading
 from hearsay.histories.cluster.poll import Status, StatusPoll
 from hearsay.histories.cluster.trace import RoleChanged
+from hearsay.histories.formatting import capitalize
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.notation_parser import parse_history
 
@@ -192,4 +193,4 @@ def test_a_stale_node_is_called_a_follower_or_behind_if_the_records_show_it(
 ) -> None:
     anomaly = Anomaly("nonlinearizable", "", evidence=(0, 1, 2))
     found = diagnose_by_faults(lost_write(reader="n1"), anomaly, states.describe)
-    assert found.description == state
+    assert found.description.partition("waiting for n0")[2].removeprefix(". ") == capitalize(state)

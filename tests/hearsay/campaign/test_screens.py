@@ -29,6 +29,7 @@ STALE_READ = """\
 0: write k3 21: ok [0, 1]
 0: write k3 23: ok [2, 3]
 1: read k3 -> 21 [4, 5]
+1: read k3 -> 23 [6, 7]
 """
 
 

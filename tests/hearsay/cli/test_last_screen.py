@@ -32,7 +32,7 @@ def test_check_leaves_a_long_explanation_to_verbose(
     assert max(map(len, short)) <= WIDTH
     assert short[-1] == "more    hearsay check h.txt --verbose"
     whole = hearsay_here("check", "h.txt", "--verbose", cwd=tmp_path).stdout
-    assert all(f"Stale read on k{key}:" in whole for key in range(10))
+    assert all(f"Missed write on k{key}:" in whole for key in range(10))
 
 
 @pytest.mark.deep

@@ -138,7 +138,7 @@ def test_outcome_is_copied_and_printed_as_it_was_written(outcome: Ok, text: str)
 def test_verdict_shows_its_evidence_as_text_json_and_html(tmp_path: Path) -> None:
     verdict = check(stale("<b>", "b", "<b>"), report=tmp_path / "a.html")
     assert repr(verdict) == "<Result: invalid>"
-    assert str(verdict).startswith("Invalid: Stale read")
+    assert str(verdict).startswith("Invalid: Missed write")
     assert "op 2: process 2: read" in str(verdict)
     assert str(verdict).endswith(f"report  {tmp_path / 'a.html'}")
     assert json.loads(verdict.to_json())["verdict"] == "invalid"

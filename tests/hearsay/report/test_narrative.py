@@ -9,7 +9,10 @@ from pathlib import Path
 import msgspec
 import pytest
 
+from hearsay.analysis.messages import Arrow
 from hearsay.base.units import MS, SECOND, Nanos
+from hearsay.checker.failure import failure_of
+from hearsay.checker.severity import Severity
 from hearsay.checker.verdict import Anomaly, Invalid
 from hearsay.histories.cluster.messages import MessageWriter
 from hearsay.histories.cluster.observation import Down, LogSize, ProxyPort, Up
@@ -17,7 +20,7 @@ from hearsay.histories.cluster.trace import NodeEvent, RoleChanged, TermAdopted
 from hearsay.histories.history import History
 from hearsay.histories.notation_parser import parse_history
 from hearsay.report.data import Narrative
-from hearsay.report.narrative import abridged, narrative_of
+from hearsay.report.narrative import narrative_of, without_traffic
 from hearsay.runs.options import RunOptions
 from hearsay.runs.store import RunDirectory
 from tests.hearsay.runs.test_index import stored
@@ -45,7 +48,7 @@ def narrated(
     history: History = HISTORY,
     trace: Sequence[NodeEvent] = (),
 ) -> Narrative:
-    narrative = narrative_of(anomaly, run, history, (), {"n1": trace})
+    narrative = narrative_of(failure_of(Invalid((anomaly,))), run, history, (), {"n1": trace})
     assert narrative is not None
     lines = tuple(line for line in narrative.lines if line.source != "violation")
     assert len(lines) == len(narrative.lines) - 1
@@ -105,20 +108,37 @@ def test_of_a_trace_it_has_the_rare_events_and_those_of_the_proof(run: RunDirect
     shown = [
         (line.at // SECOND, line.is_proof) for line in narrated(run, broken, trace=trace).lines
     ]
-    assert shown == [
-        (1, True),
-        (8, False),
-        (16, False),
-        (17, False),
-        (18, False),
-        (19, True),
-        (19, False),
-    ]
+    assert shown == [(1, True), (8, False), (19, True), (19, False)]
 
 
-def test_the_report_cuts_long_stretches_but_never_the_proof(run: RunDirectory) -> None:
+def test_the_report_drops_other_operations_but_never_the_proof(run: RunDirectory) -> None:
     history = parse_history("\n".join(f"0: write x {n} [{n} s, {n}.5 s]" for n in range(1, 500)))
     narrative = narrated(run, replace(LOST, kind="other", evidence=(0, 250, 498)), history)
-    lines = abridged(narrative).lines
-    assert (len(narrative.lines), len(lines)) == (499, 17)
-    assert [line.op for line in lines if line.is_proof] == [0, 250, 498]
+    assert len(narrative.lines) == 499
+    assert [line.op for line in without_traffic(narrative).lines] == [0, 250, 498]
+
+
+@pytest.mark.parametrize("step_ms", [200, 3000, 5090])
+def test_the_message_of_the_wrong_step_stays_wherever_it_is(
+    run: RunDirectory, step_ms: int
+) -> None:
+    step = Anomaly("audit", "wrong", severity=Severity.WRONG_STEP, at=step_ms * MS, nodes=("n1",))
+    arrows = [
+        Arrow(departed=0, arrived=ms * MS, source="n0", target="n1", kind="entries", text=f"m{ms}")
+        for ms in range(10, 6000, 10)
+    ]
+    failure = failure_of(Invalid((replace(LOST, at=5100 * MS), step)))
+    narrative = narrative_of(failure, run, HISTORY, (), {}, arrows=arrows)
+    assert narrative is not None
+    shown = [line.text for line in without_traffic(narrative).lines if line.at == step.at]
+    assert shown == [f"receives from n0: m{step_ms}", "Wrong"]
+    assert len(without_traffic(narrative).lines) == 5
+
+
+@pytest.mark.parametrize(("diagnosis", "count"), [("", 0), ("n1 had led since 0.200 s", 1)])
+def test_an_early_event_is_shown_if_the_diagnosis_cites_it(
+    run: RunDirectory, diagnosis: str, count: int
+) -> None:
+    trace = [RoleChanged(at=200 * MS, role="leader", term=1)]
+    narrative = without_traffic(narrated(run, replace(LOST, diagnosis=diagnosis), trace=trace))
+    assert sum(line.source == "trace" for line in narrative.lines) == count

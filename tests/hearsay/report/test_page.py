@@ -199,7 +199,7 @@ def test_a_run_of_one_instant_renders() -> None:
 
 def test_only_some_of_very_many_anomalies_are_drawn() -> None:
     anomaly = Anomaly(kind="log matching", source="Raft, Figure 3", evidence=(), explanation="e")
-    many = Invalid((anomaly,) * (ANOMALIES_MAX + 7))
+    many = Invalid(tuple(replace(anomaly, at=at) for at in range(ANOMALIES_MAX + 7)))
     page = render(report_of(History(()), {"raft invariants": many}))
     assert page.count('<article class="anomaly"') == 1
     assert page.count('<details class="anomaly" id=') == ANOMALIES_MAX - 1
@@ -218,8 +218,9 @@ def test_one_anomaly_of_each_kind_comes_before_more_of_the_same() -> None:
 
 def test_violations_that_the_verdict_only_counts_are_counted() -> None:
     found = Anomaly(kind="a", source="s", evidence=(), explanation="e")
-    page = render(report_of(History(()), {"set-full": Invalid((found, found), more=78)}))
-    assert "79 more violations" in page
+    page = render(
+        report_of(History(()), {"set-full": Invalid((found, replace(found, at=1)), more=78)})
+    )
     assert "The first 2 of 80 violations." in page
 
 
@@ -237,11 +238,10 @@ def test_earliest_violation_comes_first() -> None:
 
 
 @pytest.mark.deep
-def test_an_anomaly_says_its_rule_its_moment_and_its_nodes() -> None:
+def test_the_harm_and_its_proof_come_before_the_rule() -> None:
     page = render(invalid_report())
-    assert "<dt>broken rule</dt><dd>A term must have at most one leader." in page
-    assert "<dt>moment</dt><dd>18.901 s</dd>" in page
-    assert "<dt>nodes</dt><dd>n0, n2, n1</dd>" in page
+    parts = ("<h1>", "These operations alone prove it", "<b>The rule:</b> A term")
+    assert sorted(parts, key=page.index) == list(parts)
     assert page.count('data-anomaly="') == 2
 
 

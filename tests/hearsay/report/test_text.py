@@ -41,11 +41,10 @@ def test_a_screen_has_the_first_violation_and_says_how_to_see_the_others() -> No
         "    op 3: process 0: write x 3: ok  [events 6, 7]",
         "  Diagnosis: n0 had it.",
     ]
-    kind = '  The kind of this violation is "found".'
-    assert screen({"b": Invalid((early,))}) == [*proof, kind]
+    assert screen({"b": Invalid((early,))}) == proof
     assert screen({"a": Invalid((late,)), "b": Invalid((early,))}) == [
         *proof,
-        f"{kind} Hearsay found 1 more violation.",
+        f"  Also: {late.explanation.capitalize()}.",
         "more    hearsay check it --verbose",
     ]
 

@@ -21,7 +21,7 @@ def difference(expected: Any, found: Any, path: str) -> str:
             if one != other:
                 return difference(one, other, path + inner)
         if type(expected) is tuple:
-            return f"{path} has {len(found)} items instead of {len(expected)}"
+            return f"the length of {path} is {len(found)} instead of {len(expected)}"
     return f"{path} is {_shown(found)} instead of {_shown(expected)}"
 
 

@@ -124,11 +124,11 @@ class DurabilityAudit:
         on_disk[node] = (view.durable,)
         if self._files.has_failed:
             raise Broken(
-                Audit.DISK_ERRORS, "took a write for durable, although its disk has failed"
+                Audit.DISK_ERRORS, "treated a write as durable, although its disk has failed"
             )
         is_writing = self._loop.job is not None
         if self._auditor.is_due(("files", self._writes, is_writing, self._disk_state())):
-            when = "took a write for durable, but after a power loss"
+            when = "treated a write as durable, but after a power loss"
             self._try_restart(Audit.FILES_HOLD_WRITES, when, False, lambda _: False)
             if self._unsynced():
                 self._try_restart(Audit.FILES_HOLD_WRITES, when, True, self._by_chance)
@@ -219,7 +219,7 @@ class DurabilityAudit:
         if found != expected:
             problem = difference(expected, found, "node")
             raise Broken(
-                Audit.RESTART_IS_EQUAL, f"would be another node after a restart: {problem}"
+                Audit.RESTART_IS_EQUAL, f"would have another state after a restart: {problem}"
             )
 
 

@@ -69,7 +69,7 @@ class LeadershipAudit(NodeAudit):
         bound = {self.state.id, *(peer for peer, since in promised if at_ns < since + lease_ns)}
         if is_majority(bound, membership):
             return ""
-        return f"{lacks_majority(bound, membership)} are still bound by a promise for certain"
+        return f"it can be sure of the promises of {lacks_majority(bound, membership)}"
 
     def on_message(self, message: Message) -> None:
         state, leadership, peer = self.state, self._leadership, message.source
@@ -132,7 +132,7 @@ class LeadershipAudit(NodeAudit):
             contacts = lacks_majority(self._contacts(since), state.membership)
             raise Broken(
                 Audit.CHECK_QUORUM,
-                f"still leads, although {contacts} were in contact in an election time-out",
+                f"still leads, although it has heard from {contacts} in an election time-out",
             )
 
     def on_ready(self) -> None:

@@ -121,7 +121,8 @@ class RequestAudit(NodeAudit):
         for waiting in () if state.is_leader else self._waiting.values():
             if type(waiting.message.body) is not TransferLeadership:
                 raise Broken(
-                    Audit.NO_REQUEST_WAITS, f"does not lead, but lets {_name(waiting)} wait"
+                    Audit.NO_REQUEST_WAITS,
+                    f"no longer leads, but has not answered {_name(waiting)}",
                 )
         for kind, limit in (
             (PutEntries, config.writes_waiting_max),
@@ -200,8 +201,10 @@ class RequestAudit(NodeAudit):
             )
         confirmers = leadership.confirmers(waiting.last_heartbeat)
         problem = ""
-        if not state.is_leader or state.term != waiting.term:
-            problem = f"it is not the leader of term {waiting.term} (the read arrived in that term)"
+        if not state.is_leader:
+            problem = "it is not the leader"
+        elif state.term != waiting.term:
+            problem = f"the read had arrived in term {waiting.term}, before it was elected"
         elif state.log.position_at(state.applied_index).term != state.term:
             problem = "it has not yet applied an entry of its own term"
         elif not is_majority(confirmers, membership):
@@ -250,4 +253,4 @@ class RequestAudit(NodeAudit):
 
 
 def _name(waiting: _Request) -> str:
-    return f"{type(waiting.message.body).__name__} of {waiting.message.source}"
+    return f"the {type(waiting.message.body).__name__} request of {waiting.message.source}"

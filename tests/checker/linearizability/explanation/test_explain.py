@@ -51,7 +51,7 @@ def test_a_planted_stale_read_is_found_and_explained() -> None:
     assert anomaly.evidence == (1, 3, 5)
     assert anomaly.explanation == (
         "key k7: process 4 read 7 at 1.204 s, although process 2's write of 9 had finished at "
-        "1.150 s, before the read began, and nothing wrote 7 again, so that value is stale"
+        "1.150 s, before the read began, and nothing wrote 7 again; the newer value came back"
     )
 
 
@@ -77,7 +77,7 @@ def test_a_first_write_that_is_lost_leaves_the_initial_value() -> None:
     anomaly = the_anomaly("0: write x 9 [3, 4]\n1: read x -> nil [7, 8]")
     assert anomaly.evidence == (0, 1)
     assert "nothing ever wrote nil" in anomaly.explanation
-    assert "nobody ever saw 9, so that write may have been lost" in anomaly.explanation
+    assert "the newer value was never seen again, so it may be lost" in anomaly.explanation
 
 
 def test_a_value_that_nobody_wrote_is_a_phantom() -> None:
@@ -438,8 +438,8 @@ def test_a_text_without_what_was_added_before_is_stale() -> None:
 @pytest.mark.parametrize(
     ("calls", "read", "name", "shown"),
     [
-        ("write a, append b, append c, append d", "abc", "Stale read", 3),
-        ("write a, append b, write c", "ab", "Stale read", 3),
+        ("write a, append b, append c, append d", "abc", "Missed write", 3),
+        ("write a, append b, write c", "ab", "Missed write", 3),
         ("write a, append b, append c", "acb", "Impossible answer", 4),
         ("write a, append b", "abb", "Impossible answer", 3),
         ("append b, write a", "a?", "Impossible answer", 2),

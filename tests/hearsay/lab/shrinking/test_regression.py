@@ -24,7 +24,7 @@ from hearsay.lab.shrinking.regression import (
     read_regression,
     regression_of,
 )
-from hearsay.lab.shrinking.shrink import Shrinker, failures_in
+from hearsay.lab.shrinking.shrink import Shrinker
 from hearsay.lab.shrinking.simpler_plans import calls_of, faults_of, with_calls, with_faults
 from hearsay.lab.shrinking.variations import first_election
 from hearsay.lab.simulated.plan import Plan
@@ -68,8 +68,8 @@ def saved(plan: Plan, seeds: int = 1) -> Regression:
 def shrinker_with(bug: str) -> Shrinker:
     plan = killed_leader()
     plan = replace(plan, options=structs.replace(plan.options, bug=bug))
-    failures = [it for it in failures_in(simulate(plan).verdicts(Budget())) if it.checker == "raft"]
-    return Shrinker(plan, failures, make_budget=Budget, should_continue=lambda _: True)
+    verdicts = simulate(plan).verdicts(Budget())
+    return Shrinker(plan, verdicts, make_budget=Budget, should_continue=lambda _: True)
 
 
 def test_the_first_replay_is_the_saved_run() -> None:

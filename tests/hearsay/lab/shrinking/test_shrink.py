@@ -12,7 +12,10 @@ from hearsay.base.errors import BadInput
 from hearsay.base.names import NodeId
 from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.checker.base import Budget
-from hearsay.checker.verdict import Valid
+from hearsay.checker.failure import failure_of
+from hearsay.checker.severity import Severity
+from hearsay.checker.signature import by_signature, signatures
+from hearsay.checker.verdict import Invalid, Valid
 from hearsay.histories.call import CompareAndSet, Read, Write
 from hearsay.histories.cluster.event import Completed, FaultBegan, Invoked
 from hearsay.lab.exploration.ordered import pairs
@@ -29,7 +32,6 @@ from hearsay.lab.shrinking.shrink import (
     Shrinker,
     count_steps,
     describe_steps,
-    failures_in,
 )
 from hearsay.lab.shrinking.simpler_plans import (
     calls_of,
@@ -59,7 +61,7 @@ from hearsay.runs.options import RunOptions
 from hearsay.shrinking.simplification import simpler_faults, without_triggers
 from hearsay.system_under_test.gossip_raft.simulation.cluster import ClusterOptions
 from hearsay.workloads.generators.scripted import ScriptedCall, script_of
-from tests.hearsay.stored import store_run, without_audits
+from tests.hearsay.stored import store_run
 from tests.zoo.renewal import SHRUNK, failing_plan
 
 
@@ -88,10 +90,9 @@ def padded() -> SimulationResult:
 
 
 def search_from(simulated: SimulationResult) -> Shrinker:
-    # The audits notice these bugs without any call or fault, which would leave nothing to test.
-    failures = failures_in(without_audits(simulated).verdicts(Budget()))
+    verdicts = simulated.verdicts(Budget())
     shrinking = Shrinker(
-        simulated.plan, failures, make_budget=Budget, should_continue=lambda _: True
+        simulated.plan, verdicts, make_budget=Budget, should_continue=lambda _: True
     )
     shrinking.search()
     return shrinking
@@ -148,9 +149,10 @@ def test_hundreds_of_operations_and_eight_faults_shrink_to_a_handful_that_fails(
 
 @pytest.mark.full
 def test_the_same_run_shrinks_to_three_idle_nodes_if_an_audit_may_name_the_mistake() -> None:
-    failures = failures_in(planted().verdicts(Budget()))
+    verdicts = planted().verdicts(Budget())
+    audit = signatures(verdicts)[-1]
     shrinking = Shrinker(
-        planted().plan, failures, make_budget=Budget, should_continue=lambda _: True
+        planted().plan, verdicts, audit, make_budget=Budget, should_continue=lambda _: True
     )
     shrinking.search()
     assert (shrinking.best.options.nodes, count_steps(shrinking.best)) == (3, 0)
@@ -182,12 +184,12 @@ def test_shrunk_plan_fails_and_without_any_one_step_it_does_not() -> None:
     best, failure = shrunk().best, shrunk().failure
     assert count_steps(padded().plan) == 14
     assert count_steps(best) == 2
-    assert failure in failures_in(simulate(best).verdicts(Budget()))
+    assert failure in by_signature(simulate(best).verdicts(Budget()))
     calls, faults = calls_of(best), faults_of(best)
     less = [with_calls(best, calls[:n] + calls[n + 1 :]) for n in range(len(calls))]
     less += [with_faults(best, faults[:n] + faults[n + 1 :]) for n in range(len(faults))]
     for plan in less:
-        assert failure not in failures_in(simulate(plan).verdicts(Budget()))
+        assert failure not in by_signature(simulate(plan).verdicts(Budget()))
 
 
 @pytest.mark.full
@@ -216,17 +218,45 @@ def test_a_recorded_script_gets_the_same_answers_at_the_same_times(seed: int) ->
 def test_final_reads_are_shrunk_and_reported_like_other_calls() -> None:
     plan = with_final_reads(RunOptions(seed=1, time_s=3.0, faults=(), bug="stale-read"))
     best = search_from(simulate(plan)).best
-    made = [event.call for event in simulate(best).events if isinstance(event, Invoked)]
-    write, read = made
-    assert (write, read) == (Write("k0", 1), Read("k0"))
-    assert len(describe_steps(best)) == 2
+    simulated = simulate(best)
+    # The last read shows that the first one was only stale.
+    assert [op.call for op in simulated.history()] == [Write("k0", 1), Read("k0"), Read("k0")]
+    assert len(describe_steps(best, simulated.history())) == 3
+
+
+@pytest.mark.full
+@pytest.mark.parametrize(
+    ("bug", "severity", "has_logs"),
+    [("stale-read", Severity.STALE_READ, False), ("minority-commit", Severity.LOSS, True)],
+)
+def test_a_shrunk_run_keeps_its_harm_its_two_logs_and_its_cause(
+    bug: str, severity: Severity, has_logs: bool
+) -> None:
+    options = (
+        RunOptions(seed=seed, time_s=6.0, rate_hz=10.0, faults=("partition",), bug=bug)
+        for seed in range(30)
+    )
+
+    def outline(simulated: SimulationResult) -> tuple[Severity, bool, bool] | None:
+        if not isinstance(verdict := simulated.verdict(Budget()), Invalid):
+            return None
+        failure = failure_of(verdict)
+        return failure.headline.severity, bool(failure.broken.logs), bool(failure.step)
+
+    runs = (simulate(with_final_reads(it)) for it in options)
+    whole = next(run for run in runs if outline(run) == (severity, has_logs, True))
+    best = search_from(whole).best
+    assert count_steps(best) <= 10 < count_steps(whole.plan)
+    assert outline(simulate(best)) == (severity, has_logs, True)
 
 
 @pytest.mark.deep
 def test_a_search_that_is_cut_short_keeps_the_best_so_far() -> None:
-    failures = failures_in(without_audits(padded()).verdicts(Budget()))
     shrinking = Shrinker(
-        padded().plan, failures, make_budget=Budget, should_continue=lambda now: now.runs < 12
+        padded().plan,
+        padded().verdicts(Budget()),
+        make_budget=Budget,
+        should_continue=lambda now: now.runs < 12,
     )
     with pytest.raises(BudgetExhausted):
         shrinking.search()
@@ -280,10 +310,19 @@ def test_the_steps_list_faults_and_calls_in_the_order_of_time() -> None:
     plan = small(
         call(300, 1, Write("k0", 1)), faults=(fault(200, 500, Isolate(Named((NodeId("n0"),)))),)
     )
-    assert describe_steps(plan) == (
+    assert describe_steps(plan, simulate(plan).history()) == (
         "0.2 s  isolate n0 for 0.5 s",
-        "0.3 s  client 1: write k0 1",
+        "0.3 s  process 1: write k0 1",
     )
+
+
+@pytest.mark.deep
+def test_the_steps_number_the_clients_as_the_proof_does() -> None:
+    calls = call(2000, 1, Write("k0", 1)), call(9000, 1, Read("k0"))
+    plan = small(*calls, faults=(fault(1900, 6000, Pause(All())),))
+    history = simulate(plan).history()
+    assert history.ops[1].process != 1, "the write must time out, which retires its process"
+    assert describe_steps(plan, history)[-1] == f"9 s  process {history.ops[1].process}: read k0"
 
 
 @pytest.mark.deep
@@ -345,7 +384,10 @@ def test_a_failure_with_another_signature_is_none() -> None:
 
 
 @pytest.mark.deep
-def test_whom_a_settled_run_blames_is_reported_once() -> None:
-    found = failures_in(planted().verdicts(Budget()))
-    assert len(found) == len(set(found))
-    assert [failure.checker for failure in found[:2]] == ["audits", "raft"]
+def test_the_harm_comes_before_the_invariants_and_the_audit_last() -> None:
+    checkers = [it.checker for it in by_signature(planted().verdicts(Budget()))]
+    assert [*dict.fromkeys(it for it in checkers if it != "liveness")] == [
+        "linearizable",
+        "raft",
+        "audits",
+    ]
