@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Final, Protocol, TypeAlias
+from typing import Final, TypeAlias
 
 CONTEXT_ENTRIES: Final = 2
 """An excerpt has this many entries on either side of the first difference."""
@@ -12,11 +12,16 @@ CONTEXT_ENTRIES: Final = 2
 
 @dataclass(frozen=True, slots=True)
 class ExcerptEntry:
-    """One entry of a log; ``digest`` is the printed digest of its contents, or "" if unknown."""
+    """One entry of a log.
+
+    ``digest`` is the printed digest of its contents, and ``command`` describes them ("put k1=22").
+    Each is "" if the node did not give it.
+    """
 
     index: int
     term: int
     digest: str
+    command: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,17 +48,7 @@ class LogDiff:
     differs_at: int
 
 
-class AnyEntry(Protocol):
-    """An entry of a log, however a checker keeps it."""
-
-    @property
-    def term(self) -> int: ...
-
-    @property
-    def digest(self) -> int | str | bytes | None: ...
-
-
-LabelledLog: TypeAlias = tuple[str, Callable[[int], AnyEntry | None]]
+LabelledLog: TypeAlias = tuple[str, Callable[[int], ExcerptEntry | None]]
 """A log's label, and a function from an index to its entry, or to ``None`` if none is known."""
 
 
@@ -68,17 +63,17 @@ def diff_logs(
         {*range(differs_at - CONTEXT_ENTRIES, differs_at + CONTEXT_ENTRIES + 1), *extra_indexes}
     )
 
-    def excerpt(label: str, entry_at: Callable[[int], AnyEntry | None]) -> LogExcerpt:
-        found = ((index, entry_at(index)) for index in indices)
-        shown = (
-            ExcerptEntry(i, e.term, _format_digest(e.digest)) for i, e in found if e is not None
-        )
-        return LogExcerpt(label, tuple(shown))
+    def excerpt(label: str, entry_at: Callable[[int], ExcerptEntry | None]) -> LogExcerpt:
+        return LogExcerpt(label, tuple(filter(None, map(entry_at, indices))))
 
     return LogDiff(excerpt(*left), excerpt(*right), differs_at)
 
 
-def _format_digest(digest: int | str | bytes | None) -> str:
+def excerpt_entry(
+    index: int, term: int, digest: int | str | bytes | None, command: str = ""
+) -> ExcerptEntry:
+    """Return an entry for an excerpt, with its digest printed."""
     if isinstance(digest, int):
-        return f"{digest:016x}" if digest >= 2**32 else str(digest)
-    return digest.hex() if isinstance(digest, bytes) else digest or ""
+        digest = f"{digest:016x}" if digest >= 2**32 else str(digest)
+    printed = digest.hex() if isinstance(digest, bytes) else digest or ""
+    return ExcerptEntry(index, term, printed, command)

@@ -18,6 +18,7 @@ from hearsay.checker.raft.leader_completeness import (
 )
 from hearsay.checker.raft.ledger import Ledger
 from hearsay.checker.raft.log_digest import EMPTY_DIGEST
+from hearsay.checker.raft.log_matching import check_logs
 from hearsay.checker.raft.membership import ReportedMemberships
 from hearsay.checker.raft.prefix import (
     Prefix,
@@ -30,7 +31,7 @@ from hearsay.checker.raft.prefix import (
 )
 from hearsay.checker.raft.rules import check_election
 from hearsay.checker.raft.violations import Invariant, TraceRef, Violations, describe_nodes
-from hearsay.histories.cluster.trace import Answered
+from hearsay.histories.cluster.trace import Answered, Appended
 
 BEFORE_ALL_TERMS: Final = -1
 """A term below all real ones: the term in which the empty log counts as committed."""
@@ -63,7 +64,8 @@ class ClusterMonitor:
         self.committed = self.root
         self._committed_ref: TraceRef | None = None
         self._violations = violations
-        self._entries: dict[tuple[int, int], Prefix] = {}
+        self.entries: dict[tuple[int, int], Prefix] = {}
+        """The first log that was seen ending at each (index, term)."""
         self._commits = LeaderCompleteness(self.root)
         self.memberships = ReportedMemberships(violations)
         self._elections: dict[int, list[Election]] = {}
@@ -117,37 +119,25 @@ class ClusterMonitor:
             self._report_lost_answer(self._acknowledged.record_election(term, log, ref))
 
     def record_append(
-        self, log: Prefix, term: int, digest: int, ref: TraceRef, *, is_leader: bool
+        self, log: Prefix, event: Appended, ref: TraceRef, *, is_leader: bool
     ) -> Prefix:
-        """Return ``log`` with one more entry, after checking log matching.
+        """Return ``log`` with the entry that ``event`` appends, and check log matching.
 
-        ``is_leader`` is true if the appending node is the leader of ``term``.
+        ``is_leader`` is true if the appending node is the leader of the entry's term.
 
         Raises:
-            OutOfRange: ``term`` or ``digest`` is not an unsigned 64-bit number.
+            OutOfRange: The term or the digest is not an unsigned 64-bit number.
         """
+        term, digest = event.term, event.digest
         prefix, new = extend(log, term, digest, ref)
         if new:
             self._by_chain[prefix.chain] = prefix
             if not is_leader:
                 self._orphan_entries[prefix] = None
-            other = self._entries.setdefault((prefix.index, term), prefix)
-            if other is not prefix:
-                assert other.seen is not None, "an entry has no record of who appended it"
-                differs_at = common_prefix(other, prefix).index + 1
-                self._violations.report(
-                    Invariant.LOG_MATCHING,
-                    f"{describe_nodes(other.seen, ref)} had different"
-                    f" entries of term {term} at index"
-                    f" {prefix.index}{other.seen.difference_from(ref)}"
-                    if differs_at == prefix.index
-                    else f"{describe_nodes(other.seen, ref)} both had an"
-                    f" entry {prefix.index} of term"
-                    f" {term}, but their logs before it differ, from entry {differs_at} on",
-                    other.seen,
-                    ref,
-                    logs=side_by_side((other.seen.node, other), (ref.node, prefix), prefix.index),
-                )
+            self.ledger.commands[digest] = event.commands
+            check_logs(
+                self._violations, self.entries.setdefault((prefix.index, term), prefix), prefix
+            )
         elif is_leader:
             self._orphan_entries.pop(prefix, None)
         return prefix

@@ -9,9 +9,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 
-from hearsay.checker.log_diff import CONTEXT_ENTRIES, LabelledLog, LogDiff, diff_logs
+from hearsay.checker.log_diff import CONTEXT_ENTRIES, LabelledLog, LogDiff, diff_logs, excerpt_entry
 from hearsay.checker.raft.violations import Invariant, Violations, Witness, describe_nodes
-from hearsay.histories.cluster.poll import LogEntry
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,14 +54,22 @@ class Ledger:
 
     Each method notes in ``violations`` which invariants it has exercised.  Digests of different
     sources need not be comparable, so each source has its own ledger; they share ``leaders``.
+
+    Attributes:
+        entries: The first entry that was seen at each (index, term).
+        predecessors: The first pair of neighbours that was seen ending at each (index, term).
+        first_of_term: The entry with the lowest index in each term. ``log_matching.check_entry``
+            fills these three.
+        commands: The commands of the entries, by digest, as far as the nodes recorded them.
     """
 
     def __init__(self, violations: Violations, leaders: dict[int, Witness]) -> None:
         self.violations = violations
         self.leaders = leaders
-        self._entries: dict[tuple[int, int | None], KnownEntry] = {}
-        self._predecessors: dict[tuple[int, int | None], tuple[KnownEntry, KnownEntry]] = {}
-        self._first_of_term: dict[int, KnownEntry] = {}
+        self.entries: dict[tuple[int, int | None], KnownEntry] = {}
+        self.predecessors: dict[tuple[int, int | None], tuple[KnownEntry, KnownEntry]] = {}
+        self.first_of_term: dict[int, KnownEntry] = {}
+        self.commands: dict[int | str | None, str] = {}
         self._committed: dict[int, KnownEntry] = {}
         self._by_commit_term: dict[int, KnownEntry] = {}
         """For each term, the last entry that is known to have been committed by then."""
@@ -84,43 +91,6 @@ class Ledger:
                 witness,
             )
 
-    def record_entry(self, entry: KnownEntry, before: KnownEntry | None) -> None:
-        """Record that a log had ``entry``, right after ``before`` if that is known.
-
-        Log matching follows by induction, if equal indexes and terms always come with equal digests
-        and with equal terms before them.
-        """
-        if entry.term is None:
-            return
-        position = (entry.index, entry.term)
-        if entry.index <= self._first_of_term.setdefault(entry.term, entry).index:
-            self._first_of_term[entry.term] = entry
-        if entry.digest is not None:
-            other = self._entries.setdefault(position, entry)
-            self._mark_exercised(Invariant.LOG_MATCHING, other, entry)
-            if other.contradicts(entry):
-                self._report_logs(
-                    Invariant.LOG_MATCHING,
-                    f"{describe_nodes(other.witness, entry.witness)} had different"
-                    f" entries of term {entry.term} at"
-                    f" index {entry.index}",
-                    [other],
-                    [entry],
-                )
-        if before is not None and before.term is not None:
-            other_before, other = self._predecessors.setdefault(position, (before, entry))
-            self._mark_exercised(Invariant.LOG_MATCHING, other, entry)
-            if other_before.term != before.term:
-                self._report_logs(
-                    Invariant.LOG_MATCHING,
-                    f"{describe_nodes(other.witness, entry.witness)} both had an {entry},"
-                    " but the entry before it is"
-                    f" of term {other_before.term} in one log and of term {before.term} in the"
-                    " other",
-                    [other_before, other],
-                    [before, entry],
-                )
-
     def record_commit(self, entry: KnownEntry, by_term: int | None = None) -> None:
         """Record that ``entry`` is committed: in ``by_term`` or earlier, if that is known."""
         if by_term is not None:
@@ -129,9 +99,9 @@ class Ledger:
             _keep_last(self._by_entry_term, entry.term, entry)
         elif entry.digest is None:
             return
-        self._mark_exercised(Invariant.COMMITTED_AGREE, self._committed.get(entry.index), entry)
+        self.mark_exercised(Invariant.COMMITTED_AGREE, self._committed.get(entry.index), entry)
         if other := _merge_or_conflict(self._committed, entry):
-            self._report_logs(
+            self.report_logs(
                 Invariant.COMMITTED_AGREE,
                 f"{describe_nodes(other.witness, entry.witness)} committed"
                 f" {_describe_conflict(other, entry)}",
@@ -142,7 +112,7 @@ class Ledger:
     def record_leader_log(self, term: int, last: KnownEntry, witness: Witness) -> None:
         """Record that the log of the leader of ``term`` ended with ``last``, while it led.
 
-        The entries before ``last`` are those that ``record_entry`` has recorded.
+        The entries before ``last`` are those in ``predecessors``.
         """
         self._leader_logs.append(_LeaderLog(term, last, witness))
 
@@ -152,7 +122,7 @@ class Ledger:
         if entry.index in self._applied and (entry.term, entry.digest) != (None, None):
             self.violations.checked.add(Invariant.STATE_MACHINE_SAFETY)
         if other := _merge_or_conflict(self._applied, entry):
-            self._report_logs(
+            self.report_logs(
                 Invariant.STATE_MACHINE_SAFETY,
                 f"{describe_nodes(other.witness, witness)} applied"
                 f" {_describe_conflict(other, entry)}",
@@ -196,7 +166,7 @@ class Ledger:
         later leaders lack it, too. That requires ``knows_all_terms``: every term with a leader.
         """
         logs = sorted((*self._leader_logs, *self._inferred_leader_logs()), key=lambda log: log.term)
-        terms = self.leaders.keys() | self._first_of_term.keys()
+        terms = self.leaders.keys() | self.first_of_term.keys()
         by_entry_term = self._by_entry_term if knows_all_terms else {}
         if logs and _last_before(self._by_commit_term | by_entry_term, logs[-1].term):
             self.violations.checked.add(Invariant.LEADER_COMPLETENESS)
@@ -212,7 +182,7 @@ class Ledger:
                 if never_had and all(term <= log.term or term in lacking for term in terms):
                     self._report_gap(log, entry)
 
-    def _mark_exercised(
+    def mark_exercised(
         self, invariant: Invariant, known: KnownEntry | None, entry: KnownEntry
     ) -> None:
         """Count ``invariant`` as exercised, unless one node has only shown its entry again."""
@@ -221,16 +191,16 @@ class Ledger:
 
     def _inferred_leader_logs(self) -> Iterable[_LeaderLog]:
         """Yield what each term's first entry shows of the log of the leader that created it."""
-        for term, first in self._first_of_term.items():
+        for term, first in self.first_of_term.items():
             unknown = KnownEntry(first.index - 1, None, None, first.witness)
-            before, _ = self._predecessors.get((first.index, term), (unknown, first))
+            before, _ = self.predecessors.get((first.index, term), (unknown, first))
             yield _LeaderLog(term, before, first.witness)
 
     def _lacks(self, log: _LeaderLog, entry: KnownEntry) -> bool:
         """Return whether ``log`` certainly lacks ``entry``."""
         current = log.last
         while current.index > entry.index and (
-            link := self._predecessors.get((current.index, current.term))
+            link := self.predecessors.get((current.index, current.term))
         ):
             current = link[0]
         is_other = current.index == entry.index and current.contradicts(entry)
@@ -238,7 +208,7 @@ class Ledger:
 
     def _report_gap(self, log: _LeaderLog, entry: KnownEntry) -> None:
         elected = self.leaders.get(log.term)
-        first = self._first_of_term.get(log.term)
+        first = self.first_of_term.get(log.term)
         leader = f"{elected.node} was" if elected else "a node was"
         self.violations.report(
             Invariant.LEADER_COMPLETENESS,
@@ -255,7 +225,7 @@ class Ledger:
             ),
         )
 
-    def _report_logs(
+    def report_logs(
         self,
         invariant: Invariant,
         explanation: str,
@@ -294,25 +264,28 @@ class Ledger:
             max(position - CONTEXT_ENTRIES, 0) : position + CONTEXT_ENTRIES + 1
         ]  # Indexes may have gaps.
         return diff_logs(
-            _labelled_log(left[0], one), _labelled_log(right[0], other), differs_at, *around, last
+            self._labelled_log(left[0], one),
+            self._labelled_log(right[0], other),
+            differs_at,
+            *around,
+            last,
         )
 
     def _log_ending_with(self, last: Sequence[KnownEntry]) -> dict[int, KnownEntry]:
         """Return the entries of a log by index, as far back as their terms are known."""
         log = {entry.index: entry for entry in last if entry.term is not None}
         current = last[0]
-        while link := self._predecessors.get((current.index, current.term)):
+        while link := self.predecessors.get((current.index, current.term)):
             current = log[link[0].index] = link[0]
         return log
 
-
-def _labelled_log(label: str, log: dict[int, KnownEntry]) -> LabelledLog:
-    known = {
-        index: LogEntry(index, entry.term, "" if entry.digest is None else entry.digest)
-        for index, entry in log.items()
-        if entry.term is not None
-    }
-    return label, known.get
+    def _labelled_log(self, label: str, log: dict[int, KnownEntry]) -> LabelledLog:
+        known = {
+            index: excerpt_entry(index, it.term, it.digest, self.commands.get(it.digest, ""))
+            for index, it in log.items()
+            if it.term is not None
+        }
+        return label, known.get
 
 
 def _differ(one: object, other: object) -> bool:

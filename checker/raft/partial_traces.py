@@ -24,6 +24,7 @@ from hearsay.checker.raft import rules
 from hearsay.checker.raft.invariants import EVENTS_PER_DEADLINE_CHECK, DeadlineExceeded
 from hearsay.checker.raft.known_log import KnownLog
 from hearsay.checker.raft.ledger import KnownEntry, Ledger
+from hearsay.checker.raft.log_matching import check_entry
 from hearsay.checker.raft.majorities import Majorities
 from hearsay.checker.raft.violations import Invariant, Witness
 from hearsay.checker.raft.votes import VoteMonitor
@@ -204,6 +205,8 @@ class _NodeMonitor:
         if not self._coverage.records_restarts:
             self._restart(None, None, witness, has_disk=True)
         entry = KnownEntry(event.index or 0, event.term, _normalize_digest(event.digest), witness)
+        if event.commands and entry.digest is not None:
+            self._ledger.commands[entry.digest] = event.commands
         last = None
         if event.last_index is not None:
             last = KnownEntry(event.last_index, event.last_term, None, witness)
@@ -400,7 +403,7 @@ class _NodeMonitor:
             and (self._knows_committed(committed) or not _is_older(entry, committed))
         ):
             self._report_dropped(committed, "overwrote", entry.witness)
-        self._ledger.record_entry(entry, self._log.get(entry.index - 1))
+        check_entry(self._ledger, entry, self._log.get(entry.index - 1))
         if self._coverage.records_log:
             self._log.append(entry)
 

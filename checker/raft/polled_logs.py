@@ -14,13 +14,14 @@ while the log grew more than once, or while the node came to rest::
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Container, Iterator, Mapping, Sequence
+from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from itertools import pairwise
 from typing import NamedTuple, TypeAlias
 
-from hearsay.checker.log_diff import diff_logs
+from hearsay.checker.log_diff import LabelledLog, diff_logs, excerpt_entry
 from hearsay.checker.raft.ledger import KnownEntry, Ledger
+from hearsay.checker.raft.log_matching import check_entry
 from hearsay.checker.raft.polled_statuses import leader_claims
 from hearsay.checker.raft.streaks import HOLD_NS, SHORT_HOLD_NS, Incarnation, PollWitness
 from hearsay.checker.raft.violations import Invariant
@@ -212,7 +213,7 @@ class _Recorder:
         if poll.added:
             witness = _witness(poll, "had", poll.added)
             for entry in poll.added:
-                self._ledger.record_entry(_known_entry(entry, witness), None)
+                check_entry(self._ledger, _known_entry(entry, witness), None)
         self._next_ordered = min(self._next_ordered, poll.kept[1])
         self._next_committed = min(self._next_committed, poll.kept[1])
         if not stable:
@@ -222,7 +223,7 @@ class _Recorder:
         for before, after in pairwise(
             _known_entry(entry, witness) for entry in stable[-new_count - 1 :]
         ):
-            self._ledger.record_entry(after, before)
+            check_entry(self._ledger, after, before)
         self._next_ordered = stable[-1].index + 1
         self._check_kept(view, witness)
         self._record_commits(view)
@@ -305,11 +306,15 @@ class _Recorder:
             witness,
             blamed=witness,
             logs=diff_logs(
-                (f"{witness.node}, committed", {entry.index: entry for entry in committed}.get),
-                (f"{witness.node}, later", {entry.index: entry for entry in stable}.get),
+                _labelled_log(f"{witness.node}, committed", committed),
+                _labelled_log(f"{witness.node}, later", stable),
                 lost.index,
             ),
         )
+
+
+def _labelled_log(label: str, log: Iterable[LogEntry]) -> LabelledLog:
+    return label, {it.index: excerpt_entry(it.index, it.term, it.digest) for it in log}.get
 
 
 def _end_index(poll: LogPoll) -> int:

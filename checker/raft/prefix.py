@@ -6,9 +6,10 @@ whichever nodes they belong to and whenever they existed.
 
 from __future__ import annotations
 
-from hearsay.checker.log_diff import LabelledLog, LogDiff, diff_logs
+from hearsay.checker.log_diff import ExcerptEntry, LabelledLog, LogDiff, diff_logs, excerpt_entry
 from hearsay.checker.raft.log_digest import EMPTY_DIGEST, chain_digest
 from hearsay.checker.raft.violations import TraceRef
+from hearsay.histories.cluster.trace import Appended
 
 
 class Prefix:
@@ -123,7 +124,16 @@ def side_by_side(
     """Return excerpts of two logs around their first difference, and at ``extra_indexes``."""
 
     def by_index(label: str, log: Prefix) -> LabelledLog:
-        return label, lambda index: prefix_at(log, index) if 0 < index <= log.index else None
+        return (
+            label,
+            lambda index: _last_entry(prefix_at(log, index)) if 0 < index <= log.index else None,
+        )
 
     differs_at = common_prefix(left[1], right[1]).index + 1
     return diff_logs(by_index(*left), by_index(*right), differs_at, *extra_indexes)
+
+
+def _last_entry(log: Prefix) -> ExcerptEntry:
+    event = log.seen and log.seen.event
+    command = event.commands if isinstance(event, Appended) else ""
+    return excerpt_entry(log.index, log.term, log.digest, command)

@@ -160,7 +160,7 @@ class ReplicaMonitor:
             )
             self._drop(event.index, "overwrote", ref)
         prefix = self._cluster.record_append(
-            self.last, event.term, event.digest, ref, is_leader=self._leader_term == event.term
+            self.last, event, ref, is_leader=self._leader_term == event.term
         )
         self._log.append(prefix)
         self._written.append(prefix)

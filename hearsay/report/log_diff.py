@@ -11,17 +11,19 @@ from msgspec import Struct
 from hearsay.checker.log_diff import ExcerptEntry, LogDiff
 
 _DIGEST_MAX: Final = 8
+_CONTENTS_MAX: Final = 28
+"""Two entries of this many characters fit into a line of 110 columns."""
 
 
 class LogCell(Struct, frozen=True):
-    """One entry in words: "term 3" and "5fa1c0de"; both are empty if it is not shown."""
+    """One entry in words: "term 3" and "put k1=22"; both are empty if it is not shown."""
 
     term: str = ""
-    digest: str = ""
+    contents: str = ""
     is_absent: bool = False
 
     def __str__(self) -> str:
-        return f"{self.term}  {self.digest}".rstrip()
+        return f"{self.term}  {self.contents}".rstrip()
 
 
 class LogRow(Struct, frozen=True, kw_only=True):
@@ -73,16 +75,23 @@ def log_diff_lines(logs: LogDiff) -> list[str]:
 def _cell(entry: ExcerptEntry | None, other: ExcerptEntry | None, *, is_marked: bool) -> LogCell:
     if entry is None:
         return LogCell("no entry", is_absent=True) if is_marked else LogCell()
-    digest, start = entry.digest, 0
-    if other is not None and other.digest != digest:
-        # Digests that begin alike must not look equal once they are cut.
-        shared = len(commonprefix((digest, other.digest)))  # noqa: RUF071  These are no paths.
-        start = shared - _DIGEST_MAX // 2 if shared >= _DIGEST_MAX else 0
-    end = start + _DIGEST_MAX
-    return LogCell(f"term {entry.term}", f"{'…' if start else ''}{digest[start:end]}")
+    other = other or entry
+    contents = _cut(entry.command or entry.digest, other.command or other.digest, _CONTENTS_MAX)
+    if entry.command and entry.command == other.command and entry.digest != other.digest:
+        # The entries differ in something that the command does not show, such as the client.
+        contents += f" ({_cut(entry.digest, other.digest, _DIGEST_MAX)})"
+    return LogCell(f"term {entry.term}", contents)
+
+
+def _cut(text: str, other: str, length: int) -> str:
+    """Return ``length`` characters of ``text``, chosen so that they differ from ``other``."""
+    shared = len(commonprefix((text, other)))  # noqa: RUF071  These are no paths.
+    start = shared - length // 2 if text != other and shared >= length else 0
+    end = start + length
+    return f"{'…' if start else ''}{text[start:end]}{'…' if end < len(text) else ''}"
 
 
 def _compare(one: ExcerptEntry | None, other: ExcerptEntry | None) -> str:
     if one is None or other is None:
         return ""
-    return "same" if one == other else "different"
+    return "same" if (one.term, one.digest) == (other.term, other.digest) else "different"

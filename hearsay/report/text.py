@@ -49,7 +49,7 @@ _EVIDENCE_FIRST: Final = 2
 _WIDTH_MAX: Final = 240
 _LINE_CHARS_MAX: Final = 1_000
 """No sentence of ours is this long, but a value in it or a line of a log may be."""
-_LOGS_CAPTION: Final = "The two logs, with the term and the digest of each entry:"
+_LOGS_CAPTION: Final = "The two logs, with the term and the contents of each entry:"
 
 _METRICS_WIDTH: Final = 80
 

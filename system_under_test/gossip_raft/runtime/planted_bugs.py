@@ -70,19 +70,19 @@ class ServesStaleReads(Rules):
         return True
 
 
-class ReadsUnconfirmed(Rules):
-    """The leader answers reads without asking whether it still leads.
+class PullsUnchecked(Rules):
+    """The sync source sends entries without checking that the puller's last entry matches its own.
 
-    Mechanism: the heartbeat round of ReadIndex is missing.
-    Seen: etcd and Consul: Jepsen 2014.
-    Needs: a leader that is cut off while another is elected, and a client that still reaches the
-        old leader. The window is short, because a leader that hears from no majority steps down.
-    Revealed by: stale reads.
+    Mechanism: only the index is compared, and not the term. So a deposed leader keeps its own last
+        entries, and appends those of the new leader after them.
+    Seen: the original implementation of gossip-Raft.
+    Needs: a node whose log ends in entries that the new leader lacks, after a change of leaders.
+    Revealed by: log matching; state-machine safety.
     """
 
-    def confirms_leadership(self, confirmations: int, voter_count: int) -> bool:
-        del confirmations, voter_count
-        return True
+    def log_matches(self, puller_last: Position, found: Position | None) -> bool:
+        del puller_last
+        return found is not None
 
 
 class ForgetsSessions(Rules):
@@ -263,9 +263,9 @@ _BUGS: Final = (
         rules=ServesStaleReads,
     ),
     PlantedBug(
-        name="unconfirmed-read",
-        summary="The leader answers reads without confirming that it still leads.",
-        rules=ReadsUnconfirmed,
+        name="unchecked-pull",
+        summary="A node sends entries to a follower without checking that their logs match.",
+        rules=PullsUnchecked,
     ),
     PlantedBug(
         name="no-dedup",

@@ -14,13 +14,17 @@ from hearsay.histories.call import Ok
 from hearsay.histories.cluster.event import FaultBegan, FaultEnded, Settled
 from hearsay.histories.journal import read_journal
 from hearsay.histories.pairing import history_of
+from hearsay.report.log_diff import log_diff_rows
 from hearsay.runs.store import RunDirectory, RunStore
+from hearsay.runs.verdict_file import read_verdicts
+from tests.checker.raft.scripts import found
 from tests.commands import caught_live, command, hearsay_here
 from tests.processes import TIMEOUT_S, wait_until_dead
 from tests.zoo.test_command import zoo
 
 pytestmark = pytest.mark.live
 
+DOCS = Path(__file__).parents[3] / "docs"
 ENDLESS = ("--time", "60", "--rate", "20", "--seed", "2")
 
 
@@ -112,6 +116,19 @@ def test_a_wrong_node_is_caught_and_the_anomaly_named(
     assert explained.returncode == 1
     assert anomaly in explained.stdout
     assert f"--bug {bug} --seed 6" in explained.stdout
+
+
+@pytest.mark.deep
+def test_the_documented_run_breaks_log_matching_and_shows_the_commands(tmp_path: Path) -> None:
+    arguments = "--bug unchecked-pull --faults partition --time 10 --seed 1"
+    assert f"hearsay run {arguments}\n" in (DOCS / "invariants.md").read_text()
+    caught_live(tmp_path, *arguments.split())
+    (path,) = tmp_path.glob("register/2*/verdict.json")
+    logs = found(read_verdicts(path)["raft"], "log matching").logs
+    assert logs is not None
+    *_, first, last = (row for row in log_diff_rows(logs) if row.is_marked or row.remark == "same")
+    assert (first.is_marked, last.remark) == (True, "same")
+    assert "no-op" in (first.left.contents, first.right.contents)
 
 
 @pytest.mark.deep

@@ -2,8 +2,15 @@
 
 from __future__ import annotations
 
+from functools import partial
+
+import pytest
+
 from hearsay.checker.log_diff import ExcerptEntry, LogDiff, LogExcerpt
+from hearsay.checker.raft.invariants import check_invariants
+from hearsay.checker.raft.partial_traces import record_partial_traces
 from hearsay.checker.verdict import Anomaly, Invalid, Verdict
+from hearsay.histories.cluster.partial_trace import PartialEvent
 from hearsay.histories.history import History
 from hearsay.report.log_diff import log_diff_lines, log_diff_rows
 from hearsay.report.page import render
@@ -68,8 +75,42 @@ def test_different_applied_entries_are_shown_side_by_side() -> None:
     assert _marked(anomaly) == ("1", "term 1  5", "term 1  6")
 
 
-def test_digests_that_begin_alike_still_look_different() -> None:
-    one, other = (LogExcerpt("n", (ExcerptEntry(1, 1, f"set counter to {n}"),)) for n in (4, 5))
+@pytest.mark.parametrize("kind", ["log matching", "one committed log", "state-machine safety"])
+def test_entries_are_shown_by_their_commands(kind: str) -> None:
+    n0, n1, n2 = cluster()
+    for node, digest, command in ((n0, 5, "put k1=22"), (n2, 6, "no-op")):
+        node.append(1, digest, commands=command)
+        node.commit_to(1)
+        node.apply()
+    anomaly = found(run_check(n0, n1, n2), kind)
+    assert _marked(anomaly) == ("1", "term 1  put k1=22", "term 1  no-op")
+    page = render(report_of(History(()), {"raft": Invalid((anomaly,))}))
+    assert "<code>put k1=22</code>" in page
+
+
+def test_partial_traces_may_give_commands_too() -> None:
+    event = partial(PartialEvent, line=1, type="appended", index=1, term=1)
+    traces = {
+        "n0": [event(node="n0", digest=5, commands="put x 1")],
+        "n1": [event(node="n1", digest=6)],
+    }
+    verdict = check_invariants([partial(record_partial_traces, traces, damaged=())])
+    assert verdict is not None
+    assert _marked(found(verdict, "log matching")) == ("1", "term 1  put x 1", "term 1  6")
+
+
+def test_different_entries_with_equal_commands_are_told_apart_by_their_digests() -> None:
+    one, other = (LogExcerpt("n", (ExcerptEntry(1, 1, it, "put k1=22"),)) for it in ("a7", "b8"))
     assert _marked(Anomaly("", "", logs=LogDiff(one, other, 1))) == (
-        *("1", "term 1  … to 4", "term 1  … to 5"),
+        *("1", "term 1  put k1=22 (a7)", "term 1  put k1=22 (b8)"),
+    )
+
+
+def test_digests_that_begin_alike_still_look_different() -> None:
+    one, other = (
+        LogExcerpt("n", (ExcerptEntry(1, 1, f"set the counter of the first shard to {n}"),))
+        for n in (4, 5)
+    )
+    assert _marked(Anomaly("", "", logs=LogDiff(one, other, 1))) == (
+        *("1", "term 1  …irst shard to 4", "term 1  …irst shard to 5"),
     )

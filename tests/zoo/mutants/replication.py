@@ -25,6 +25,7 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     Session,
     Term,
 )
+from hearsay.system_under_test.gossip_raft.runtime.planted_bugs import BUGS, PullsUnchecked
 from tests.zoo.mutant import Mutant, Need
 from tests.zoo.patch import Patch, Patched
 
@@ -95,20 +96,6 @@ class IgnoresIncarnation(Rules):
 
     def merge_records(self, old: GossipRecord, new: GossipRecord) -> GossipRecord:
         return new if new.counter > old.counter else old
-
-
-class PullsUnchecked(Rules):
-    """The sync source sends entries without checking that the puller's last entry matches its own.
-
-    Mechanism: only the index is compared, so different histories are joined together.
-    Seen: the original implementation of gossip-Raft.
-    Needs: a node whose log ends in entries that the new leader lacks, after a change of leaders.
-    Revealed by: log matching; state-machine safety.
-    """
-
-    def log_matches(self, puller_last: Position, found: Position | None) -> bool:
-        del puller_last
-        return found is not None
 
 
 class NeverRollsBack(Rules):
@@ -368,7 +355,7 @@ MUTANTS = (
     Mutant(
         name="unchecked-pull",
         catalogue_ids=("S12",),
-        summary="A sync source sends entries without checking that the puller's log matches.",
+        summary=BUGS["unchecked-pull"].summary,
         breaks=("log matching", "state-machine safety"),
         needs=(
             Need.ELECTION,

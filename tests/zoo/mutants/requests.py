@@ -22,11 +22,25 @@ from hearsay.system_under_test.gossip_raft.core.types import (
 from hearsay.system_under_test.gossip_raft.runtime.planted_bugs import (
     BUGS,
     ForgetsSessions,
-    ReadsUnconfirmed,
     ServesStaleReads,
 )
 from tests.zoo.mutant import Mutant, Need
 from tests.zoo.patch import Patch, Patched
+
+
+class ReadsUnconfirmed(Rules):
+    """The leader answers reads without asking whether it still leads.
+
+    Mechanism: the heartbeat round of ReadIndex is missing.
+    Seen: etcd and Consul: Jepsen 2014.
+    Needs: a leader that is cut off while another is elected, and a client that still reaches the
+        old leader. The window is short, because a leader that hears from no majority steps down.
+    Revealed by: stale reads.
+    """
+
+    def confirms_leadership(self, confirmations: int, voter_count: int) -> bool:
+        del confirmations, voter_count
+        return True
 
 
 class LeaseIgnoresDrift(Rules):
@@ -219,7 +233,7 @@ MUTANTS = (
     Mutant(
         name="unconfirmed-read",
         catalogue_ids=("M18",),
-        summary=BUGS["unconfirmed-read"].summary,
+        summary="The leader answers reads without confirming that it still leads.",
         breaks=("linearizability",),
         needs=(
             Need.READS,
