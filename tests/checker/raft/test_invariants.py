@@ -243,7 +243,7 @@ def test_log_matching_is_still_checked_after_a_gap_in_the_log(
     n1.append(term_before, 71)
     n1.append(2, digest)
     verdict = run_check(n0, n1, n2)
-    assert found(verdict, "log without gaps")
+    assert "log without gaps" in kinds(verdict)
     assert ("log matching" in kinds(verdict)) == is_broken
 
 
