@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from collections import Counter, deque
-from collections.abc import Iterable, Iterator
-from dataclasses import dataclass, field
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass, field, replace
 from operator import attrgetter
 from typing import Final
 
@@ -58,6 +58,7 @@ class CounterChecker:
                     )
                 elif not possible:
                     found.append(_impossible_sum_anomaly(key, answer, self.initial))
+        found = [replace(each, given="all increments") for each in found]
         verdict = conclude(found, tally.count_observations(history), undecided=undecided)
         return with_losses(verdict, history, in_real_time=True)
 
@@ -125,17 +126,17 @@ class _Answer:
 
     def is_possible(self, initial: int, sums_max: int) -> bool | None:
         """Return whether the increments can add up to ``self.value``; None if too costly."""
-        if type(self.value) is not int:
-            return False
-        # Start with all negative changes included: leaving one out then adds its absolute value,
-        # just as including a positive one does, and only positive sizes remain.
-        target = (
-            self.value
-            - initial
-            - self.required_sum
-            - sum(delta for delta in self.open_deltas if delta < 0)
+        return type(self.value) is int and can_add_up_to(
+            self.value - initial - self.required_sum, self.open_deltas, sums_max
         )
-        return _is_subset_sum(target, Counter(map(abs, self.open_deltas)), sums_max)
+
+
+def can_add_up_to(target: int, deltas: Sequence[int], sums_max: int = 10_000) -> bool | None:
+    """Return whether some of ``deltas`` add up to ``target``; None after ``sums_max`` sums."""
+    # Start with all negative changes included: leaving one out then adds its absolute value,
+    # just as including a positive one does, and only positive sizes remain.
+    lowest = sum(delta for delta in deltas if delta < 0)
+    return _is_subset_sum(target - lowest, Counter(map(abs, deltas)), sums_max)
 
 
 def _is_subset_sum(target: int, counts: Counter[int], sums_max: int) -> bool | None:

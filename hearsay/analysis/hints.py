@@ -9,15 +9,45 @@ from __future__ import annotations
 
 import json
 import shlex
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections import defaultdict
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from functools import reduce
 from typing import Final, Self
 
 from msgspec import Struct
 
 from hearsay.analysis.check_spec import CheckOptions, check_spec_of
 from hearsay.checker.by_workload.common import elements_of
-from hearsay.histories.call import Failed, Ok, Read, Txn, Write, functions_of
+from hearsay.checker.by_workload.counter import can_add_up_to
+from hearsay.histories.abridging import abridge
+from hearsay.histories.call import (
+    UNREPORTED,
+    Acquire,
+    Add,
+    Append,
+    Call,
+    CompareAndSet,
+    Contains,
+    Dequeue,
+    Enqueue,
+    Failed,
+    Increment,
+    MicroOp,
+    Ok,
+    Poll,
+    Put,
+    Read,
+    Release,
+    Remove,
+    Send,
+    Transfer,
+    Txn,
+    Value,
+    Write,
+    functions_of,
+    item_steps,
+)
 from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.formats.assembly import assemble
 from hearsay.histories.formats.codec import Codec, CodecError, Vocabulary
@@ -25,12 +55,21 @@ from hearsay.histories.formats.codec import Decoded as Exchanged
 from hearsay.histories.formats.entry import HistoryEntry
 from hearsay.histories.formats.read import ParsedHistory
 from hearsay.histories.history import History
-from hearsay.histories.initial_state import infer_initial_values
-from hearsay.histories.notation import describe_key, describe_value
-from hearsay.histories.values import value_key
+from hearsay.histories.initial_state import external_steps, infer_initial_values
+from hearsay.histories.notation import describe_key
+from hearsay.histories.op import Op
+from hearsay.histories.values import value_from_key, value_key
 
 _ENTRIES_MAX: Final = 20_000
 """Suggestions are tried on at most this many entries, from the beginning of a file."""
+
+_WRITTEN_FIELDS: Final[Mapping[type, str]] = {
+    **dict.fromkeys((Write, Put), "value"),
+    **dict.fromkeys((Append, Add, Enqueue, Send), "element"),
+    CompareAndSet: "replacement",
+    Acquire: "owner",
+}
+"""The field of each call that has the value which the call writes."""
 
 
 class _FileFeatures(Struct, frozen=True):
@@ -194,18 +233,87 @@ def has_versioned_puts(history: History) -> bool:
     return 2 * sum(each in stored for each in seen) > len(seen)
 
 
-def initial_state_hint(history: History) -> str:
-    """Return a hint to use ``--initial`` if a key had a value before any write; else ""."""
-    seen = infer_initial_values(history, before_writes=True)
-    if not seen:
-        return ""
-    key, value = next(iter(seen.items()))
-    message = (
-        f"{describe_key(key)} was read as {describe_value(value)} before any operation changed it."
+def initial_state_hint(history: History, evidence: Iterable[Op], *, in_real_time: bool) -> str:
+    """Return a hint to use ``--initial`` if ``evidence`` shows a value that nobody wrote; else "".
+
+    With ``in_real_time``, a write counts only if it began before the value was seen.
+    """
+    calls: dict[str, list[tuple[Op, Call | MicroOp]]] = defaultdict(list)
+    for op in history.ops:
+        for call in _changes(op):
+            calls[call.key].append((op, call))
+    kinds = {type(call) for each in calls.values() for _, call in each}
+    unwritten = (
+        (call.key, value)
+        for op in evidence
+        if isinstance(op.outcome, Ok)
+        for call, answer in external_steps(op)
+        for value in _unwritten(
+            call,
+            answer,
+            [
+                earlier
+                for other, earlier in calls[call.key]
+                if earlier is not call and (other.invoked <= op.completed or not in_real_time)
+            ],
+            kinds,
+        )
     )
+    if (found := next(unwritten, None)) is None:
+        return ""
+    key, value = found
+    message = f"{describe_key(key)} held {abridge(value)}, which no operation had tried to write."
     unknown = "--initial unknown to accept whatever was read first."
-    if len(set(map(value_key, seen.values()))) > 1:
+    seen = infer_initial_values(history)
+    if key not in seen or len(set(map(value_key, seen.values()))) > 1:
         # One value for all keys would turn the first reads of the others into violations.
         return f"{message} If the keys did not begin empty, add {unknown}"
-    quoted = shlex.quote(json.dumps(value))
-    return f"{message} If that was its initial value, add --initial {quoted}, or {unknown}"
+    quoted = shlex.quote(json.dumps(seen[key]))
+    return f"{message} If it did not begin empty, add --initial {quoted}, or {unknown}"
+
+
+def _changes(op: Op) -> Iterable[Call | MicroOp]:
+    """Return the steps with which ``op`` tried to change keys; a transfer is two increments."""
+    match op.call, op.outcome:
+        case Transfer(source=source, target=target, amount=amount), _:
+            return Increment(source, -amount), Increment(target, amount)
+        case CompareAndSet(expected=expected), Ok(values=(held,)) if held != expected:
+            return ()
+        case _:
+            return (step for step, _ in item_steps(op.call, op.outcome) if type(step) is not Read)
+
+
+def _unwritten(
+    call: Call | MicroOp, answer: Value, others: Sequence[Call | MicroOp], kinds: Container[type]
+) -> list[Value]:
+    """Return the values that ``call`` found at its key, although none of ``others`` wrote them.
+
+    ``kinds`` has the types of the history's calls, which tell a counter or a text from a register.
+    """
+    fields = ((it, _WRITTEN_FIELDS.get(type(it))) for it in others)
+    written = {value_key(getattr(it, name)) for it, name in fields if name}
+    match call, answer:
+        case Read() | Increment(), int(number) if Increment in kinds:
+            number -= call.by if isinstance(call, Increment) else 0
+            deltas = [it.by for it in others if isinstance(it, Increment)]
+            return [number] if can_add_up_to(number, deltas) is False else []
+        case Read(), str(text) if Append in kinds:
+            pieces = sorted(
+                (it for it in map(value_from_key, written) if isinstance(it, str)),
+                key=len,
+                reverse=True,
+            )
+            found: Sequence[Value] = [
+                reduce(lambda rest, piece: rest.replace(piece, ""), pieces, text)
+            ]
+        case Read(), (value, int()) if Put in kinds:
+            found = [value]
+        case Read() | CompareAndSet() | Dequeue(), _ if value_key(answer) not in written:
+            found = elements_of(answer)
+        case Poll(), tuple(records):
+            found = records[1::2]
+        case (Contains(element=value) | Remove(element=value), True) | (Release(owner=value), _):
+            found = [value]
+        case _:
+            found = []
+    return [it for it in found if it not in (None, "", UNREPORTED) and value_key(it) not in written]

@@ -87,7 +87,7 @@ def test_a_foreign_history_gets_a_report_with_its_nemesis(tmp_path: Path) -> Non
     assert done.returncode == 1, done
     assert json.loads(done.stdout)["verdict"] == "invalid"
     report = tmp_path / "history.edn.report.html"
-    assert done.stderr == f"report  {report}\n"
+    assert done.stderr.endswith(f"\nreport  {report}\n")
     page = report.read_text(encoding="utf-8")
     assert "partition" in page
     assert "--report --json" in page

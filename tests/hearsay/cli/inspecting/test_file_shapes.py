@@ -271,6 +271,50 @@ def test_a_hint_names_options_that_check_the_file_rightly(
     assert check(text, options).returncode == VALID
 
 
+@pytest.mark.parametrize(
+    ("options", "write", "unwritten", "written"),
+    [
+        ("--model register", "write x 1: ok", "read x -> 0", "read x -> 1"),
+        ("--model cas-register", "write x 1: ok", "cas x 0 -> 2: swapped", "cas x 1 -> 2: saw nil"),
+        ("--model counter", "increment x 1: ok", "read x -> 8", "read x -> 0"),
+        ("--model counter", "increment x 1: ok", "increment x 2 -> 9", "increment x 2 -> 2"),
+        ("--workload counter", "increment x 1: ok", "read x -> 8", "read x -> 0"),
+        ("--workload monotonic", "increment x 1: ok", "read x -> 8", "read x -> 0"),
+        ("--model set", "add x 1: ok", "read x -> [1, 7]", "read x -> []"),
+        ("--model set", "add x 1: ok", "contains x 7 -> true", "contains x 1 -> false"),
+        ("--workload set-full", "add x 1: ok", "read x -> [1, 7]", "read x -> []"),
+        ("--model list-append", "append x 1: ok", "read x -> [7, 1]", "read x -> [1, 1]"),
+        ("--model kv", 'append x "b": ok', 'read x -> "ab"', 'read x -> "bb"'),
+        ("--model queue", "enqueue x 1: ok", "dequeue x -> 7", "dequeue x: nothing"),
+        ("--model versioned-kv", "put x 1 0 -> true", "read x -> [7, 1]", "read x -> [1, 2]"),
+        ("--model owned-mutex", "acquire x 1: ok", "release x 7: ok", "acquire x 2: ok"),
+        (
+            "--model multi-register",
+            "txn { write x 1 }: ok",
+            "txn { read x } -> 0",
+            "txn { read x } -> nil",
+        ),
+        ("--workload wr", "txn { write x 1 }: ok", "txn { read x } -> 0", "txn { read x } -> nil"),
+        (
+            "--workload append",
+            "txn { append x 1 }: ok",
+            "txn { read x } -> [7, 1]",
+            "txn { read x } -> []",
+        ),
+    ],
+)
+def test_initial_is_suggested_exactly_if_nobody_wrote_the_value(
+    options: str, write: str, unwritten: str, written: str, check: Check
+) -> None:
+    for span in ("[2 s, 3 s]", "[5 s, 6 s]"):
+        done = check(f"process 1: {write} [1 s, 4 s]\nprocess 0: {unwritten} {span}\n", options)
+        assert done.returncode == INVALID, done
+        assert "--initial" in done.stdout
+    done = check(f"process 1: {write} [1 s, 4 s]\nprocess 0: {written} [5 s, 6 s]\n", options)
+    assert "--initial" not in done.stdout
+    assert done.returncode != REFUSED, done
+
+
 @pytest.mark.parametrize("seen", [("7", "7"), ("7", "8"), ('"a"', '"a"')])
 def test_a_hint_names_only_initial_values_that_suit_all_keys(
     seen: tuple[str, str], check: Check
