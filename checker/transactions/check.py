@@ -508,7 +508,10 @@ def _analyze_once(
     )
     findings = [
         *simple,
-        *(cycle_finding(cycle, describer) for cycle in simplify_cycles(cycles.found, columns)),
+        *(
+            cycle_finding(cycle, describer)
+            for cycle in simplify_cycles(cycles.found, columns, describer.ordered_appends)
+        ),
     ]
     if any(finding.kind == "fractured-read" for finding in findings):
         vanished = find_vanishing_txns(

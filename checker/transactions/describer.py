@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection, Container, Iterable, Iterator, Sequence
+from itertools import product
 from typing import Final
 
 from msgspec.structs import replace
@@ -297,6 +298,14 @@ class TxnDescriber:
         reason = self._why_later(later[-1])
         return f"{one} wrote {old} to {key}, and {other} overwrote it with {new}{reason}"
 
+    def ordered_appends(self, step: Step) -> list[tuple[int, int]]:
+        """Return the pairs of appends that a read shows in the order of a ww edge; else []."""
+        if not self._is_list_append or step.kind not in (WW, WW_INFERRED) or step.src == step.dst:
+            return []
+        position = self._inferred.position
+        pairs = product(self.writes(step.src, step.key), self.writes(step.dst, step.key))
+        return [(a, b) for a, b in pairs if 0 <= position[a] < position[b]]
+
     def _describe_append_order(self, step: Step, one: str, other: str) -> str:
         """Name two appends that show the order of a ww edge.
 
@@ -305,7 +314,7 @@ class TxnDescriber:
         key, position = self.key(step.key), self._inferred.position
         later = self.writes(step.dst, step.key)
         seen = [v for v in self.writes(step.src, step.key) if position[v] >= 0]
-        if pairs := [(a, b) for a in seen for b in later if position[a] < position[b]]:
+        if pairs := self.ordered_appends(step):
             first, second = min(pairs, key=lambda pair: position[pair[1]] - position[pair[0]])
             return (
                 f"{other} appended {self.value(second)} to {key} after {one} appended "

@@ -160,7 +160,7 @@ def _all_mutators(ops: Sequence[Op], model: Model[State]) -> list[list[int]]:
     mutators = [
         position
         for position, op in enumerate(ops)
-        if not (isinstance(op.outcome, Ok) and model.observes_only(op.call, op.outcome))
+        if not (isinstance(op.outcome, Failed) or model.observes_only(op.call, answer_of(op)))
     ]
     if not mutators:
         return [[] for _ in ops]

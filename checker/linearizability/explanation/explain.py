@@ -37,6 +37,7 @@ from hearsay.checker.linearizability.explanation.shrink import (
     shrink_excerpt,
     shrink_history,
 )
+from hearsay.checker.linearizability.explanation.sums import explain_sums
 from hearsay.checker.linearizability.explanation.texts import explain_stale_text
 from hearsay.checker.linearizability.explanation.values import (
     describe_sources,
@@ -46,6 +47,7 @@ from hearsay.checker.linearizability.explanation.values import (
 from hearsay.checker.linearizability.near_linear.base import PatternCounterexample
 from hearsay.checker.linearizability.near_linear.dispatch import decide_near_linear
 from hearsay.checker.model import ElementModel, Model, State
+from hearsay.checker.models.counter import Counter
 from hearsay.checker.models.locks import OwnedMutex
 from hearsay.checker.models.register import CasRegister
 from hearsay.checker.models.sequences import AppendList
@@ -87,7 +89,7 @@ _SEVERITIES: Final = {
 }
 
 _DEAD_ENDS_SHOWN: Final = 10
-_READABLE_OPS_MAX: Final = 12
+READABLE_OPS_MAX: Final = 12
 _TAIL_SHOWN: Final = 5
 _ORDER_MAX: Final = 500
 _EASY_STATES_MAX: Final = 1_000
@@ -170,13 +172,31 @@ def explain(
     reduced = shrink_history(
         suspects, prefix or counterexample, model, budget, is_first=prefix is not None
     )
-    if from_excerpt is not None and len(from_excerpt.evidence) <= _READABLE_OPS_MAX < len(
+    if from_excerpt is not None and len(from_excerpt.evidence) <= READABLE_OPS_MAX < len(
         reduced.ops
     ):
         return (
             from_excerpt  # This proof blames a later answer, but the first one is too long to read.
         )
     evidence = reduced.ops
+    if (
+        isinstance(model, Counter | VersionedRegister)
+        and (wrong := prefix or counterexample)
+        and (
+            by_sums := explain_sums(
+                part.ops, wrong.op, "sum" if isinstance(model, Counter) else "version"
+            )
+        )
+        and len(by_sums[1]) <= len(evidence)
+    ):
+        explanation, shown = by_sums
+        details = tuple(prefix_lines(part, prefix, time_formatter_for(shown)))
+        return _anomaly(key, explanation, shown, shown[-1], details=details, order=order_of(prefix))
+    if prefix is not None and len(evidence) > READABLE_OPS_MAX:
+        # The first impossible answer may be impossible only because of answers that came later.
+        whole = shrink_history(within or part.ops, counterexample, model, budget)
+        if len(whole.ops) <= READABLE_OPS_MAX:
+            reduced, evidence = whole, whole.ops
     culprit = _first_impossible_answer(evidence, model, budget, may_compile=may_compile)
     if culprit is None:
         # A search that looks ahead gets stuck early, perhaps at an answer that is not wrong.

@@ -69,6 +69,8 @@ def shrink_history(
     Cost: O(k log n) searches.  Here k is the size of the result, and n the size of the shortest
     non-linearizable window of the history.
     """
+    # A read without an answer proves nothing, and must go even if there is no time to shrink.
+    ops = [op for op in ops if isinstance(op.outcome, Ok) or not model.observes_only(op.call, None)]
     candidates = (
         _prefix_until(ops, counterexample.op.completed)
         if counterexample is not None and is_first

@@ -12,6 +12,7 @@ from hearsay.checker.base import Budget
 from hearsay.checker.linearizability.answer import SearchCounterexample
 from hearsay.checker.linearizability.explanation import symptoms
 from hearsay.checker.linearizability.explanation.explain import (
+    READABLE_OPS_MAX,
     explain,
     explain_loss,
     explain_origins,
@@ -22,6 +23,7 @@ from hearsay.checker.model import Model, State
 from hearsay.checker.models.guarded import GuardedModel
 from hearsay.checker.severity import Severity
 from hearsay.checker.verdict import SHOWN_MAX, Anomaly
+from hearsay.histories.call import Failed
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER
 
@@ -96,9 +98,23 @@ def _noticed_at(proof: _Proof) -> int:
 def _explain(
     key: str, part: History, proof: _Proof, model: Model[State], budget: Budget
 ) -> Anomaly:
+    """Return the anomaly of one key, with the smallest proof that can be found."""
     if isinstance(proof, PatternCounterexample):
-        return explain(
+        found = explain(
             key, part, None, model, budget, within=proof.evidence, culprits=proof.culprits
         )
-    explainer = explain_by_states if isinstance(model, GuardedModel) else explain
-    return explainer(key, part, proof, model, budget)
+    elif isinstance(model, GuardedModel):
+        return explain_by_states(key, part, proof, model, budget)
+    else:
+        found = explain(key, part, proof, model, budget)
+    if len(found.evidence) <= READABLE_OPS_MAX or not found.order:
+        return found
+    # No few operations prove it by themselves, so show those around the impossible answer.
+    culprit = SearchCounterexample(op=part.op(found.culprit or 0), explained=0, dead_ends=())
+    short = explain_by_states(key, part, culprit, model, budget)
+    if not short.order or short.culprit != found.culprit:
+        return found
+    if found.why:
+        return replace(short, symptom=found.symptom)
+    failed = (index for index in found.evidence if isinstance(part.op(index).outcome, Failed))
+    return replace(found, evidence=tuple(sorted({*short.evidence, *failed})), given=short.given)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 from typing import Final
 
@@ -19,14 +19,17 @@ _SHORTENED_MAX: Final = 100
 """Cycles with more steps than this are not shortened, as that takes quadratic time."""
 
 
-def simplify_cycles(cycles: Iterable[Cycle], columns: TxnColumns) -> Iterator[Cycle]:
+def simplify_cycles(
+    cycles: Iterable[Cycle], columns: TxnColumns, is_proven: Callable[[Step], object]
+) -> Iterator[Cycle]:
     """Yield each cycle shortened and rotated for the reader, skipping near duplicates.
 
     A cycle is skipped if it shares a transaction with one already yielded for the same anomaly.
+    ``is_proven`` says whether the history shows an edge that replaces several of its kind.
     """
     shown: dict[str, set[int]] = {}
     for cycle in cycles:
-        short = simplify_cycle(cycle, columns)
+        short = simplify_cycle(Cycle(cycle.name, _merge_edges(cycle.steps, is_proven)), columns)
         rows = {step.src for step in short.steps}
         if rows.isdisjoint(shown.setdefault(short.name, set())):
             shown[short.name] |= rows
@@ -41,7 +44,7 @@ def simplify_cycle(cycle: Cycle, columns: TxnColumns) -> Cycle:
     print alike.
     """
     if cycle.name.endswith(("-process", "-realtime")):
-        cycle = Cycle(cycle.name, _merge_process_edges(cycle.steps))
+        cycle = Cycle(cycle.name, _merge_edges(cycle.steps, lambda step: step.kind == PROCESS))
         while len(cycle.steps) <= _SHORTENED_MAX and (shorter := _shortcut(cycle, columns)):
             cycle = shorter
     steps = cycle.steps
@@ -54,12 +57,13 @@ def simplify_cycle(cycle: Cycle, columns: TxnColumns) -> Cycle:
     return Cycle(cycle.name, (*steps[first:], *steps[:first]))
 
 
-def _merge_process_edges(steps: tuple[Step, ...]) -> tuple[Step, ...]:
-    """Merge consecutive process-order edges of a cycle into single edges."""
+def _merge_edges(steps: tuple[Step, ...], is_proven: Callable[[Step], object]) -> tuple[Step, ...]:
+    """Merge consecutive edges of one kind and key into single edges, where these are proven."""
     joined = [steps[0]]
     for step in steps[1:]:
-        if step.kind == joined[-1].kind == PROCESS:
-            joined[-1] = replace(joined[-1], dst=step.dst)
+        merged = replace(step, src=joined[-1].src)
+        if merged == replace(joined[-1], dst=step.dst) and is_proven(merged):
+            joined[-1] = merged
         else:
             joined.append(step)
     return tuple(joined)

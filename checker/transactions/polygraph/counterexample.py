@@ -14,7 +14,7 @@ from hearsay.checker.transactions.anomalies import Finding, title_of
 from hearsay.checker.transactions.common_jit import RW, WR
 from hearsay.checker.transactions.cycles.classes import Step
 from hearsay.checker.transactions.describer import TxnDescriber
-from hearsay.checker.transactions.inference.base import Inferred
+from hearsay.checker.transactions.inference.base import Inferred, writer_mask
 from hearsay.checker.transactions.inference.client_orders import with_client_orders
 from hearsay.checker.transactions.polygraph.cases import FORBIDDEN_ANOMALY, Case
 from hearsay.checker.transactions.polygraph.decide import ORDER_SPECS, OrderSolver, OrderSpec
@@ -24,7 +24,7 @@ from hearsay.checker.transactions.polygraph.shrink import minimal_subset, shrink
 from hearsay.checker.transactions.polygraph.solve import Solution
 from hearsay.checker.transactions.polygraph.subhistory import subhistory
 from hearsay.histories.formatting import join_names
-from hearsay.histories.txn_columns import TxnColumns
+from hearsay.histories.txn_columns import OK, TxnColumns
 
 _PROOF_TXNS_MAX: Final = 200
 """If the time sufficed only to shrink the evidence to more transactions, no proof is written."""
@@ -100,6 +100,9 @@ def explain_no_order(
             refuter.failing_window(budget.deadline), txns, refuter.refutes, budget.deadline
         )
     rows = rows or minimal_subset(range(txns), fails, budget.deadline)
+    # Unanswered reads prove nothing, but are still there if the time did not suffice to shrink.
+    matters = writer_mask(inferred.columns) | (inferred.columns.outcome == OK)
+    rows = tuple(row for row in rows if matters[row])
     if model in FORBIDDEN_ANOMALY:
         search = solver_for(part(rows)).case_search(model)
         search.answer()
