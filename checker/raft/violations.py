@@ -148,7 +148,8 @@ class TraceRef:
         digests = "".join(
             f", {name.replace('_', ' ')} {getattr(event, name):016x}"
             for name in event.__struct_fields__
-            if name.endswith("digest")
+            # A digest tells a reader nothing if it is empty, or if the contents stand beside it.
+            if name.endswith("digest") and getattr(event, name) and not contents
         )
         return (
             f"{self.node} at {event.at / 1e9:.6f} s: {describe_event(event)}{contents}{digests}"

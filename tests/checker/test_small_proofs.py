@@ -72,7 +72,7 @@ BOTH_FROM_60 = ("0: increment x 2 -> 62 [100, 102]", "1: increment x 3 -> 63 [10
 def test_two_increments_from_one_sum_are_a_lost_update(others: tuple[str, ...], size: int) -> None:
     anomaly = proof_of(history_of(COUNT_TO_60, *BOTH_FROM_60, *others), "counter")
     assert anomaly.headline.startswith("Lost update on x: ")
-    assert (anomaly.symptom, len(anomaly.evidence), anomaly.given) == ("lost-update", size, "")
+    assert (len(anomaly.evidence), anomaly.given) == (size, "")
 
 
 def test_they_are_no_lost_update_if_a_decrement_can_have_brought_the_sum_back() -> None:
@@ -91,13 +91,14 @@ def test_a_missed_increment_without_a_sum_is_shown_between_two_answers() -> None
 def test_two_puts_for_one_version_are_a_lost_update() -> None:
     puts = [f"put x {n} {n} -> true" for n in range(30)]
     anomaly = proof_of(history_of(puts, "0: put x 77 29 -> true [100, 101]"), "versioned-kv")
-    assert (anomaly.symptom, anomaly.evidence) == ("lost-update", (29, 30))
+    assert anomaly.headline.startswith("Lost update on x: ")
+    assert anomaly.evidence == (29, 30)
 
 
 def test_a_proof_that_needs_a_long_chain_says_so_and_keeps_its_headline() -> None:
     chain = ["write x 0: ok", *(f"cas x {n} -> {n + 1}: swapped" for n in range(30))]
     anomaly = proof_of(history_of(chain, "0: read x -> 29 [100, 101]"), "cas-register")
-    assert anomaly.headline.startswith("Stale read on x: ")
+    assert anomaly.headline.startswith("Missed write on x: ")
     assert (anomaly.evidence, anomaly.given) == ((30, 31), "the answers before them")
 
 

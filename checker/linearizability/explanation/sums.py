@@ -79,19 +79,20 @@ def explain_sums(ops: Sequence[Op], culprit: Op, noun: str) -> tuple[Explanation
     )
     proof = [one.op, *between, other.op]
     describer = OpDescriber(time_formatter_for(proof))
+    symptom = symptoms.impossible_symptom(culprit)  # It must not depend on the proof.
     if _is_lost_update(one, other):
         brief = (
             f"{describer.action(one.op)} and {describer.action(other.op)} both began at the"
             f" {noun} {one.before}"
         )
         description = f"{brief}, and nothing between them can have brought that {noun} back"
-        return Explanation(symptoms.LOST_UPDATE, description, "Lost update", brief), proof
+        return Explanation(symptom, description, "Lost update", brief), proof
     description = (
         f"the {noun} was {one.after} after {describer.noun_phrase(one.op)}, but {other.before} just"
         f" before {describer.noun_phrase(other.op)}; no changes that can have come between them"
         " explain that"
     )
-    symptom, brief = symptoms.impossible_symptom(other.op), describer.action(other.op)
+    brief = describer.action(other.op)
     return Explanation(symptom, description, "Impossible answer", brief, is_generic=True), proof
 
 
