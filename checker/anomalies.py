@@ -6,8 +6,6 @@ from collections.abc import Mapping
 from types import MappingProxyType
 from typing import Final
 
-from msgspec import Struct
-
 from hearsay.checker.severity import Severity
 from hearsay.checker.verdict import Anomaly
 from hearsay.histories.formatting import capitalize
@@ -204,22 +202,12 @@ _VARIANTS: Final = {
 }
 
 
-class Headline(Struct, frozen=True):
-    """The title of an anomaly.
-
-    ``summary`` is a sentence about what happened; ``label`` names the broken rule or the anomaly.
-    """
-
-    summary: str
-    label: str
-
-
-def headline_of(anomaly: Anomaly) -> Headline:
+def headline_of(anomaly: Anomaly) -> str:
     """Return the headline of ``anomaly`` for the terminal, report files and web pages."""
     summary = anomaly.headline or anomaly.explanation
     if anomaly.severity is Severity.RAFT_PROPERTY:  # People know these five by their names.
         summary = f"{anomaly.kind.capitalize()} is violated: {summary}"
-    return Headline(capitalize(summary), name_of_kind(anomaly.kind))
+    return capitalize(summary)
 
 
 def name_of_kind(kind: str) -> str:

@@ -38,7 +38,7 @@ def with_failed_sources(verdict: Verdict, history: History) -> Verdict:
         for value in identities_of(elements_of(initial))
     }
     for op in history.ops:
-        for key, value, is_refused in _attempts(op):
+        for key, value, is_refused in attempted_writes(op):
             if is_refused or isinstance(op.outcome, Failed):
                 failed.setdefault((key, fast_value_key(value)), op)
             else:
@@ -58,7 +58,7 @@ def with_failed_sources(verdict: Verdict, history: History) -> Verdict:
     return replace(verdict, anomalies=tuple(map(completed, verdict.anomalies)))
 
 
-def _attempts(op: Op) -> Iterator[tuple[str, Value, bool]]:
+def attempted_writes(op: Op) -> Iterator[tuple[str, Value, bool]]:
     """Yield (key, value, whether the answer refuses it) for each write in ``op``."""
     for step, answer in item_steps(op.call, op.outcome):
         match step:

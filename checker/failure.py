@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from msgspec import Struct
 
-from hearsay.checker.anomalies import rule_broken_by
+from hearsay.checker.anomalies import headline_of, rule_broken_by
 from hearsay.checker.severity import Severity
 from hearsay.checker.verdict import Anomaly, Invalid, by_time
 from hearsay.histories.formatting import join_sentences
@@ -42,10 +42,9 @@ class Failure(Struct, frozen=True, kw_only=True):
     @property
     def diagnosis(self) -> str:
         """Return the cause in sentences, without the last full stop; "" if it is unknown."""
-        sentences = [it for anomaly in self.leading[::-1] for it in anomaly.diagnosis.split(". ")]
-        if (step := self.step) is not None:
-            sentences[:0] = (f"the first wrong step: {step.explanation}", f"but {rule_of(step)}")
-        return join_sentences(*dict.fromkeys(sentences))
+        causes = [diagnosis_of(it, is_step=it is self.step) for it in reversed(self.leading)]
+        # Two anomalies often have the same faults around them, and the same rule.
+        return join_sentences(*dict.fromkeys(join_sentences(*causes).split(". ")))
 
 
 def failure_of(verdict: Invalid) -> Failure:
@@ -54,26 +53,39 @@ def failure_of(verdict: Invalid) -> Failure:
     for anomaly in verdict.anomalies:
         firsts.setdefault((anomaly.kind, anomaly.symptom, anomaly.severity), anomaly)
     headline, *rest = firsts.values()
+    # A short proof may be followed by the checker's own account of the same operations.
+    told = (headline.kind, headline.symptom, headline.evidence)
+    rest = [it for it in rest if (it.kind, it.symptom, it.evidence) != told]
     rules = [it for it in rest if it.severity in (Severity.RAFT_PROPERTY, Severity.INVARIANT)]
     invariant = rules[0] if rules and headline.severity < Severity.RAFT_PROPERTY else None
     # The audits see every step, so an invariant can at best be broken in the same one.
     audits = [it for it in rest if it.severity is Severity.WRONG_STEP]
+    # Raft's properties say what a wrong step leads to, so only the other invariants can name one.
+    steps = audits or [it for it in rules if it.severity is Severity.INVARIANT]
     shown_ns = min(it.until or it.at or 0 for it in (headline, invariant) if it)
-    earlier = (it for it in audits or rules if it is not invariant and (it.at or 0) <= shown_ns)
+    earlier = (it for it in steps if it is not invariant and (it.at or 0) <= shown_ns)
     step = min(earlier, key=by_time, default=None)
-    # A write that may or may not have come back adds nothing to one of the same kind that did.
-    kinds = {(it.kind, it.symptom) for it in (headline, invariant, step) if it}
-    others = (
-        it
-        for it in rest
-        if it not in (invariant, step)
-        if it.severity is not Severity.MISSED_WRITE or (it.kind, it.symptom) not in kinds
-    )
-    return Failure(headline=headline, invariant=invariant, step=step, others=tuple(others))
+    shown = {headline_of(it) for it in (headline, invariant, step) if it}
+    others = {text: it for it in rest if (text := headline_of(it)) not in shown}
+    return Failure(headline=headline, invariant=invariant, step=step, others=tuple(others.values()))
 
 
 def rule_of(anomaly: Anomaly) -> str:
     """Return the rule that ``anomaly`` breaks, with its name if it has one; "" if there is none."""
     name = "linearizability" if anomaly.kind == "nonlinearizable" else anomaly.kind
     rule = rule_broken_by(anomaly.kind)
-    return anomaly.rule or (rule and f"{rule} ({name})")
+    # A more specific rule is told with the diagnosis, if there is one.
+    return f"{rule} ({name})" if rule and (anomaly.diagnosis or not anomaly.rule) else anomaly.rule
+
+
+def diagnosis_of(anomaly: Anomaly, *, is_step: bool = False) -> str:
+    """Return the cause of ``anomaly``, with the rule that the cause breaks if that is another.
+
+    If ``is_step``, the anomaly is itself the cause of a worse one.
+    """
+    sentences = anomaly.diagnosis.split(". ")
+    rule = anomaly.rule if anomaly.rule != rule_of(anomaly) else ""
+    if is_step:
+        sentences.insert(0, f"the first wrong step: {anomaly.explanation}")
+        rule = anomaly.rule or rule_of(anomaly)
+    return join_sentences(sentences[0], rule and f"but {rule}", *sentences[1:])

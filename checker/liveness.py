@@ -125,7 +125,7 @@ def _dead_for_good(events: Sequence[Event]) -> set[str]:
 def _death_anomaly(death: NodeDied, *, is_for_good: bool) -> Anomaly:
     message = _fatal_message(death).strip()[:MESSAGE_CHARACTERS_MAX]
     cause = f"{death.status}: {message}" if message else death.status
-    ending = ", and was still down at the end" if is_for_good else ""
+    ending = " and stayed down" if is_for_good else ""
     return Anomaly(
         kind="unexpected death",
         severity=Severity.OUTAGE if is_for_good else Severity.NODE_TROUBLE,

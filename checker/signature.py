@@ -5,7 +5,7 @@ Campaigns group by them, known failures name them, and shrinking keeps them.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from typing import NamedTuple
 
 from hearsay.checker.verdict import Anomaly, Invalid, Verdict, by_importance
@@ -37,7 +37,9 @@ def signature_of(checker: str, anomaly: Anomaly) -> Signature:
 def by_signature(verdicts: Mapping[str, Verdict]) -> dict[Signature, list[Anomaly]]:
     """Return all anomalies by their signature, both in the order of ``by_importance``."""
     found: dict[Signature, list[Anomaly]] = {}
-    for checker, anomaly in sorted(_anomalies(verdicts), key=lambda each: by_importance(each[1])):
+    invalid = ((name, it) for name, it in verdicts.items() if isinstance(it, Invalid))
+    pairs = ((checker, anomaly) for checker, it in invalid for anomaly in it.anomalies)
+    for checker, anomaly in sorted(pairs, key=lambda each: by_importance(each[1])):
         found.setdefault(signature_of(checker, anomaly), []).append(anomaly)
     return found
 
@@ -45,9 +47,3 @@ def by_signature(verdicts: Mapping[str, Verdict]) -> dict[Signature, list[Anomal
 def signatures(verdicts: Mapping[str, Verdict]) -> tuple[str, ...]:
     """Return the signatures of ``verdicts`` as texts, that of the headline first."""
     return tuple(map(str, by_signature(verdicts)))
-
-
-def _anomalies(verdicts: Mapping[str, Verdict]) -> Iterator[tuple[str, Anomaly]]:
-    for checker, verdict in verdicts.items():
-        if isinstance(verdict, Invalid):
-            yield from ((checker, anomaly) for anomaly in verdict.anomalies)

@@ -19,6 +19,7 @@ from msgspec import Struct
 from hearsay.checker.anomaly_times import visible_at
 from hearsay.checker.by_workload.common import elements_of, identities_of
 from hearsay.checker.severity import Severity
+from hearsay.checker.symptoms import IMPOSSIBLE, LOST_WRITE
 from hearsay.checker.verdict import Anomaly, AnomalySpan, Invalid, by_importance
 from hearsay.histories.abridging import abridge
 from hearsay.histories.call import (
@@ -36,7 +37,7 @@ from hearsay.histories.call import (
 from hearsay.histories.final_reads import full_key, steps_of
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key, describe_value, time_formatter_for
-from hearsay.histories.op import Op
+from hearsay.histories.op import Op, precedes
 from hearsay.histories.values import fast_value_key, strict_equal
 
 LASTING_LOSS: Final = "lasting-loss"
@@ -101,8 +102,21 @@ class Miss(NamedTuple):
     sources: tuple[Op, ...] = ()
     witness: Op | None = None
 
-    def anomaly(self, *, is_lost: bool) -> Anomaly:
-        """Describe the miss; ``is_lost`` means that the final reads lack the write, too."""
+    def is_ended_by(self, later: Access) -> bool:
+        """Return whether the read ``later`` shows the write."""
+        return fast_value_key(self.write.value) in identities_of(elements_of(later.value))
+
+    def lasts_through(self, later: Sequence[Access]) -> bool:
+        """Return whether no ``later`` read shows the write, and the last one misses it alike."""
+        is_alike = self.write.is_element or strict_equal(later[-1].value, self.read.value)
+        return is_alike and not any(map(self.is_ended_by, later))
+
+    def anomaly(self, *, is_lost: bool, is_stale: bool = False) -> Anomaly:
+        """Describe the miss.
+
+        The write ``is_lost`` if the final reads lack it too, and ``is_stale`` if it came back.
+        """
+        title = "Lost write" if is_lost else "Stale read" if is_stale else "Missed write"
         write, read = self.write.op, self.read.op
         key = describe_key(self.write.key)
         key = f"key {key}" if key.isdecimal() else key  # A number would look like a value.
@@ -129,7 +143,7 @@ class Miss(NamedTuple):
             ops=(*self.sources, write, proof, read),
             severity=Severity.LOSS if is_lost else Severity.WRONG_ANSWER,
             source="Jepsen, final reads" if is_lost else "Herlihy & Wing 1990",
-            headline=f"{'Lost' if is_lost else 'Missed'} write on {key}: process {write.process}"
+            headline=f"{title} on {key}: process {write.process}"
             f" {verb} {value}, but {reader} later read {seen}",
             culprit=read.index,
             elements=(value,) if self.write.is_element else (),
@@ -154,31 +168,53 @@ def with_short_proof(
     first = min(
         verdict.anomalies, key=lambda it: by_importance(replace(it, at=visible_at(it, history)))
     )
-    is_long = not 0 < len(first.evidence) <= _PROOF_OPS_MAX
+    is_search = first.kind == "nonlinearizable"
+    is_long = not 0 < len(first.evidence) <= _PROOF_OPS_MAX or (is_search and bool(first.given))
     # Such anomalies of transactions are what a loss leads to, so they explain it badly.
     may_follow = first.has_legend and len(first.evidence) > 1 and first.kind not in _DIRTY_READS
-    proof = None
-    if lost and (is_long or may_follow or first.severity > Severity.LOSS):
-        if not in_real_time:
-            proof = lost[0].final_anomaly()
-        elif miss := _first_miss(history, {(it.write.op.index, it.write.key) for it in lost}):
-            proof = miss.anomaly(is_lost=True)
-    if proof is None and in_real_time and (is_long or (may_follow and len(first.evidence) > 2)):
-        miss = _first_miss(history)
-        proof = miss and miss.anomaly(is_lost=False)
-    if proof is None:
+    # Nobody knows which increments a low sum lacks, so a proof must not name one.
+    lost = [it for it in lost if not (in_real_time and isinstance(it.write.op.call, Increment))]
+    if lost and (is_long or may_follow or is_search):
+        among = {(it.write.op.index, it.write.key) for it in lost}
+        miss = _first_miss(history, among) if in_real_time else None
+        # A write may be missed by a stale read, come back, and be lost only later.
+        is_loss = miss and miss.lasts_through(list(_later_reads(miss, history)))
+        proof = miss.anomaly(is_lost=True) if miss and is_loss else lost[0].final_anomaly()
+    elif (
+        in_real_time
+        and (is_long or (may_follow and len(first.evidence) > 2))
+        and (miss := _first_miss(history))
+    ):
+        is_stale = any(map(miss.is_ended_by, _later_reads(miss, history)))
+        proof = replace(miss.anomaly(is_lost=False, is_stale=is_stale), severity=first.severity)
+    else:
         return verdict
-    if proof.severity is not Severity.LOSS:
-        proof = replace(proof, severity=first.severity)
-    if first.kind == "nonlinearizable":  # A signature must not depend on which proof was found.
-        proof = replace(proof, kind=first.kind, symptom=first.symptom, source=first.source)
     # Equally severe anomalies are sorted by time.  So the proof takes a time just before that of
     # the first one, but is still shown at its own read.
     seen_ns, first_ns = visible_at(proof, history) or 0, visible_at(first, history)
-    if first_ns is not None and first_ns <= seen_ns:
+    if first_ns is not None and first_ns <= seen_ns and proof.severity is first.severity:
         span = AnomalySpan(seen_ns, history.op(proof.evidence[0]).invoked, seen_ns)
         proof = replace(proof, at=first_ns - 1, until=seen_ns, span=span)
+    return with_proof(verdict, proof, first)
+
+
+def with_proof(verdict: Invalid, proof: Anomaly, first: Anomaly) -> Invalid:
+    """Put ``proof`` before the anomalies of ``verdict``, of which ``first`` was the headline."""
+    if first.kind == "nonlinearizable":
+        # A signature must not depend on which proof was found.  But a loss must not pass for
+        # another bug, such as a stale read, or it would be hidden if that one is known.
+        is_other = proof.severity is Severity.LOSS and not first.symptom.startswith(IMPOSSIBLE)
+        symptom = LOST_WRITE if is_other else first.symptom
+        proof = replace(proof, kind=first.kind, symptom=symptom, source=first.source)
     return replace(verdict, anomalies=(proof, *verdict.anomalies))
+
+
+def _later_reads(miss: Miss, history: History) -> Iterator[Access]:
+    """Yield the reads of the key that may have come after the one that missed the write."""
+    ops = (op for op in history.ops if not precedes(op, miss.read.op))
+    return (
+        it for op in ops for it in accesses_of(op) if it.key == miss.read.key and not it.is_write
+    )
 
 
 def _first_miss(history: History, among: Collection[tuple[int, str]] | None = None) -> Miss | None:

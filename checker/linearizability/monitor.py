@@ -8,9 +8,9 @@ from dataclasses import dataclass, field
 from typing import Generic, TypeAlias
 
 from hearsay.base.units import Nanos
+from hearsay.checker import symptoms
 from hearsay.checker.base import Budget
 from hearsay.checker.linearizability.answer import SearchCounterexample
-from hearsay.checker.linearizability.explanation import symptoms
 from hearsay.checker.linearizability.explanation.explain import KIND, SOURCE
 from hearsay.checker.linearizability.search.breadth_first import IncrementalSearch
 from hearsay.checker.model import Model, State, object_key

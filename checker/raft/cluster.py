@@ -64,8 +64,7 @@ class ClusterMonitor:
         self.committed = self.root
         self._committed_ref: TraceRef | None = None
         self._violations = violations
-        self.entries: dict[tuple[int, int], Prefix] = {}
-        """The first log that was seen ending at each (index, term)."""
+        self._entries: dict[tuple[int, int], Prefix] = {}
         self._commits = LeaderCompleteness(self.root)
         self.memberships = ReportedMemberships(violations)
         self._elections: dict[int, list[Election]] = {}
@@ -136,7 +135,7 @@ class ClusterMonitor:
                 self._orphan_entries[prefix] = None
             self.ledger.commands[digest] = event.commands
             check_logs(
-                self._violations, self.entries.setdefault((prefix.index, term), prefix), prefix
+                self._violations, self._entries.setdefault((prefix.index, term), prefix), prefix
             )
         elif is_leader:
             self._orphan_entries.pop(prefix, None)
@@ -323,17 +322,12 @@ class ClusterMonitor:
         for entry in self._orphan_entries:
             assert entry.seen is not None, "an entry has no record of who appended it"
             original = written.get((entry.index, entry.term))
-            logs = None
-            if original is not None:
-                leader = (f"leader of term {entry.term}", original)
-                logs = side_by_side(leader, (entry.seen.node, entry), entry.index)
             violations.report(
                 Invariant.FROM_LEADERS,
                 f"{entry.seen.node} {self._describe_orphan(entry, original)}",
                 None if original is None else original.seen,
                 entry.seen,
                 blamed=entry.seen,
-                logs=logs,
             )
 
     def _describe_orphan(self, entry: Prefix, original: Prefix | None) -> str:
@@ -350,8 +344,6 @@ class ClusterMonitor:
             message = f"appended {what}, which {leader.node}, the leader, never wrote"
         elif entry.digest != original.digest:
             message = f"stored {what}, but leader {leader.node} wrote it differently"
-            if entry.seen and original.seen:
-                message += entry.seen.difference_from(original.seen)
         else:
             message = (
                 f"stored {what}, but the entries before it differ from those of leader"

@@ -13,13 +13,9 @@ entries, as polls and partial traces show them.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
-from itertools import pairwise
-
 from hearsay.checker.raft.ledger import KnownEntry, Ledger
 from hearsay.checker.raft.prefix import Prefix, common_prefix, side_by_side
-from hearsay.checker.raft.violations import Invariant, TraceRef, Violations, describe_nodes
-from hearsay.histories.cluster.trace import Appended, Booted, SnapshotInstalled, Truncated
+from hearsay.checker.raft.violations import Invariant, Violations, describe_nodes
 
 
 def check_logs(violations: Violations, first: Prefix, second: Prefix) -> None:
@@ -75,37 +71,4 @@ def check_entry(ledger: Ledger, entry: KnownEntry, before: KnownEntry | None) ->
                 " the other",
                 [other_before, other],
                 [before, entry],
-            )
-
-
-def check_untracked(
-    violations: Violations, logs: Iterable[Prefix], traces: Sequence[Sequence[TraceRef]]
-) -> None:
-    """Check the entries that nodes appended after the checker had lost track of their logs.
-
-    That happens after some other violations, such as a gap in a log. ``traces`` has each node's
-    events since then, and ``logs`` has a log for every other (index, term).
-    """
-    if not any(traces):
-        return
-    ledger = Ledger(violations, {})
-
-    def known(ref: TraceRef | None) -> KnownEntry | None:
-        if ref is None or not isinstance(event := ref.event, Appended):
-            return None
-        ledger.commands[event.digest] = event.commands
-        return KnownEntry(event.index, event.term, event.digest, ref)
-
-    pairs = [(known(log.parent.seen), known(log.seen)) for log in logs]
-    for trace in traces:
-        changes = (
-            ref
-            for ref in trace
-            if isinstance(ref.event, Appended | Truncated | SnapshotInstalled | Booted)
-        )
-        pairs += pairwise(map(known, (None, *changes)))
-    for before, entry in pairs:
-        if entry is not None:
-            check_entry(
-                ledger, entry, before if before and before.index == entry.index - 1 else None
             )

@@ -9,7 +9,6 @@ from hearsay.checker.causes import Cause
 from hearsay.checker.raft.cluster import ClusterMonitor, TraceGaps
 from hearsay.checker.raft.ledger import Ledger
 from hearsay.checker.raft.log_digest import OutOfRange
-from hearsay.checker.raft.log_matching import check_untracked
 from hearsay.checker.raft.prefix import Prefix
 from hearsay.checker.raft.replica import ReplicaMonitor
 from hearsay.checker.raft.violations import Invariant, TraceRef, Violations, is_wiped
@@ -111,8 +110,6 @@ class RaftMonitor:
             for waiting in self._waiting:
                 waiting.report_unknown_snapshot(violations)
         self._cluster.finish(gaps, violations)
-        untracked = [node.untracked_events() for node in self._nodes.values()]
-        check_untracked(violations, self._cluster.entries.values(), untracked)
         needs = self._unexercised()
         violations.required_evidence |= needs
         violations.checked = set(Invariant) - needs.keys()
@@ -175,7 +172,6 @@ class _NodeMonitor:
         self._durable_incarnation = 0
         self._has_first_boot = True
         self._queue: deque[NodeEvent] = deque()
-        self._untracked: list[TraceRef] = []
 
     @property
     def blocking_event(self) -> NodeEvent | None:
@@ -190,11 +186,6 @@ class _NodeMonitor:
     def complete(self) -> bool:
         """Return whether the node's trace was followed without a gap from its very first start."""
         return self._has_first_boot and self._replica.tracked and not self._queue
-
-    def untracked_events(self) -> list[TraceRef]:
-        """Return the node's events from the moment at which the checker lost track of its log."""
-        queued = enumerate(self._queue, self.line + 1)
-        return self._untracked + [TraceRef(self.name, line, event) for line, event in queued]
 
     def feed(self, event: NodeEvent) -> bool:
         """Check ``event`` and return true, or queue it and return false.
@@ -237,8 +228,6 @@ class _NodeMonitor:
                 self._dispatch(event, log, ref)
             except OutOfRange as problem:
                 raise MalformedTrace(f"{self.name} line {self.line}: {problem}") from problem
-        if not self._replica.tracked:
-            self._untracked.append(ref)
         return True
 
     def _on_event_while_down(self, ref: TraceRef) -> bool:

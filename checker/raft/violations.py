@@ -17,6 +17,7 @@ from hearsay.histories.cluster.trace import (
     Booted,
     Committed,
     NodeEvent,
+    describe_clients,
 )
 from hearsay.histories.cluster.trace_text import describe_event
 
@@ -305,7 +306,7 @@ def _anomaly(invariant: Invariant, violation: _Violation) -> Anomaly:
         severity=invariant.severity,
         source=invariant.source,
         evidence=(),
-        explanation=violation.explanation,
+        explanation=describe_clients(violation.explanation),
         details=tuple(details),
         logs=violation.logs,
         since=min(times, default=None),

@@ -603,6 +603,9 @@ def _dirty_updates(inferred: Inferred, describer: TxnDescriber) -> Iterator[Find
             f"appended to {describer.key(int(key))}:"
             f" T2 read {describer.describe_read(read, version)}",
             details=tuple(describer.legend(rows, {int(key)})),
+            headline=f"others built on the {describer.value(version)} that"
+            f" {describer.processes(row)} appended to {describer.key(int(key))} in a transaction"
+            " that failed",
         )
 
 

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import os
 import shutil
+from contextlib import chdir
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
@@ -48,8 +49,9 @@ def example_report() -> str:
     """Simulate a cluster whose followers answer reads, and return its report."""
     plan = sample_plan(RUN.seed, RUN.given_options)
     record = new_record(plan.options, RUN.command(), (), 0, simulation=plan.simulation)
-    with TemporaryDirectory() as folder:
-        store = RunStore(Path(folder))
+    # The report shows the path of its run, which should be the usual one.
+    with TemporaryDirectory() as folder, chdir(folder):
+        store = RunStore(Path("runs"))
         run = write_run(store, record, simulate(plan))
         store_verdict(store, run, analyze(run, Budget()))
         return run.report.read_text(encoding="utf-8")

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias, TypeVar
 from hearsay.analysis.final_reads import with_doubtful_polls, with_final_order, with_final_reads
 from hearsay.analysis.guarantees import with_guarantee
 from hearsay.analysis.metrics import metrics_of
-from hearsay.analysis.refusals import lead_with_refusals
+from hearsay.analysis.refusals import with_refusals
 from hearsay.base.errors import BadInput
 from hearsay.base.installation import installation_problem
 from hearsay.checker.anomaly_times import with_anomaly_times
@@ -237,7 +237,7 @@ def run_checks(evidence: Evidence, budget: Budget, only: str | None = None) -> d
     found |= {name: with_onsets(found[name], history) for name in found.keys() - others}
     order = (*_SHOWN_FIRST, *(it.name for it in checkers), *found)
     ordered = {name: found[name] for name in order if name in found}
-    return lead_with_refusals(ordered, evidence.cluster_events)
+    return with_refusals(ordered, evidence.cluster_events)
 
 
 def run_checker(checker: Checker, history: History, budget: Budget) -> Verdict:

@@ -25,7 +25,7 @@ from hearsay.checker.by_workload.missed_writes import accesses_of
 from hearsay.checker.fault_timeline import FAULT_ONSET_SLACK_NS
 from hearsay.checker.hangs import fault_at_onset
 from hearsay.checker.linearizability.explanation.phrases import OpDescriber
-from hearsay.checker.linearizability.explanation.symptoms import (
+from hearsay.checker.symptoms import (
     FAILED_WRITE,
     FROM_NOWHERE,
     FROM_THE_FUTURE,
@@ -127,7 +127,7 @@ def diagnose_by_faults(
         faults, node = history.effective_faults, culprit.node
         if stop := describe_latest_fault(faults, Effect.ENDS_PROCESS, node, culprit.invoked):
             node_state = join_sentences(
-                f"{node} had been stopped before that answer ({stop})", node_state
+                f"{node} had been stopped ({stop}) and restarted before that answer", node_state
             )
     blamed = (culprit.node,) if culprit.node and not anomaly.cycle else ()
     return Diagnosis(node_state, blamed, hint=_hint(anomaly, history))
@@ -226,6 +226,7 @@ def op_phrase(op: Op, describer: OpDescriber) -> str:
 
 def _apply_diagnosis(diagnosis: Diagnosis, anomaly: Anomaly, *, is_leading: bool) -> Anomaly:
     description, nodes, at_ns, rule, hint = diagnosis
+    description = join_sentences(anomaly.diagnosis, description)
     if anomaly.evidence:
         nodes = anomaly.nodes or nodes
     elif not is_leading:

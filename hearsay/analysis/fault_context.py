@@ -117,6 +117,8 @@ def _describe_effect(fault: FaultWindow, node: str) -> str:
     """Describe what a fault did to a node, as in "n0 was paused"; "" if nothing."""
     cut_inbound = {source for source, target in fault.cuts if target == node}
     cut_outbound = {target for source, target in fault.cuts if source == node}
+    if (peers := cut_inbound | cut_outbound) and effects_of(fault.kind) & Effect.DEGRADES_LINKS:
+        return f"{node} had a poor connection to {_format_nodes(peers)}"
     if both := cut_inbound & cut_outbound:
         return f"{node} had no connection to {_format_nodes(both)}"
     if cut_inbound:

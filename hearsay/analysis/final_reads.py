@@ -8,6 +8,7 @@ from typing import Final
 from hearsay.checker.base import Budget, Checker
 from hearsay.checker.by_workload.final_polls import FinalPolls
 from hearsay.checker.by_workload.losses import WriteOrder, with_losses, with_unread_keys
+from hearsay.checker.by_workload.missed_writes import with_proof
 from hearsay.checker.by_workload.total_queue import TotalQueueChecker
 from hearsay.checker.causes import Cause
 from hearsay.checker.consistency_models import canonical_model_name, implied_by
@@ -20,7 +21,7 @@ from hearsay.checker.transactions.checker import TransactionChecker
 from hearsay.checker.transactions.options import KeyAssumptions
 from hearsay.checker.transactions.scans import with_final_scans_as_reads
 from hearsay.checker.vacuity import VacuityChecker
-from hearsay.checker.verdict import Inconclusive, Invalid, Valid, Verdict
+from hearsay.checker.verdict import Inconclusive, Invalid, Valid, Verdict, by_importance
 from hearsay.histories.call import Enqueue
 from hearsay.histories.history import History
 
@@ -107,10 +108,13 @@ def _order_of_writes(models: set[str], assumed: KeyAssumptions) -> WriteOrder:
 
 
 def _with_lost_enqueues(verdict: Verdict, history: History) -> Verdict:
-    """Count what never came out of a run's queues; a file does not say if they were drained."""
+    """Show what never came out of a run's queues; a file does not say if they were drained."""
     if not isinstance(verdict, Invalid) or verdict.loss or not history.last_reads_from:
         return verdict
     if not any(type(op.call) is Enqueue for op in history.ops):
         return verdict
     total = TotalQueueChecker().check(history, Budget())
-    return replace(verdict, loss=total.loss) if isinstance(total, Invalid) else verdict
+    if not (isinstance(total, Invalid) and total.loss):
+        return verdict
+    first, proof = (min(it.anomalies, key=by_importance) for it in (verdict, total))
+    return replace(with_proof(verdict, proof, first), loss=total.loss)

@@ -47,6 +47,7 @@ from hearsay.histories.call import (
     Write,
     functions_of,
     item_steps,
+    key_of,
 )
 from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.formats.assembly import assemble
@@ -243,11 +244,16 @@ def initial_state_hint(history: History, evidence: Iterable[Op], *, in_real_time
         for call in _changes(op):
             calls[call.key].append((op, call))
     kinds = {type(call) for each in calls.values() for _, call in each}
+    answered = (op for op in history.ops if isinstance(op.outcome, Ok) and op.outcome.values)
+    latest_first = sorted(answered, key=lambda op: -op.completed)
+    first_answers = {key_of(op.call): op.completed for op in latest_first}
     unwritten = (
         (call.key, value)
         for op in evidence
         if isinstance(op.outcome, Ok)
         for call, answer in external_steps(op)
+        # Once an answer has shown a counter's sum, no initial value explains a wrong one.
+        if Increment not in kinds or op.invoked <= first_answers.get(call.key, op.invoked)
         for value in _unwritten(
             call,
             answer,
@@ -262,7 +268,9 @@ def initial_state_hint(history: History, evidence: Iterable[Op], *, in_real_time
     if (found := next(unwritten, None)) is None:
         return ""
     key, value = found
-    message = f"{describe_key(key)} held {abridge(value)}, which no operation had tried to write."
+    message = (
+        f"Key {describe_key(key)} held {abridge(value)}, which no operation had tried to write."
+    )
     unknown = "--initial unknown to accept whatever was read first."
     seen = infer_initial_values(history)
     if key not in seen or len(set(map(value_key, seen.values()))) > 1:

@@ -21,11 +21,12 @@ from hearsay.checker.by_workload.missed_writes import (
     MISSED_WRITE,
     accesses_of,
 )
+from hearsay.checker.failed_sources import attempted_writes
 from hearsay.checker.fault_timeline import FAULT_ONSET_SLACK_NS
-from hearsay.checker.linearizability.explanation.symptoms import LOST_WRITE, STALE_READ
+from hearsay.checker.symptoms import LOST_WRITE, STALE_READ
 from hearsay.checker.verdict import Anomaly
 from hearsay.histories.abridging import abridge
-from hearsay.histories.call import Add, Append, Ok, Txn, Write
+from hearsay.histories.call import Add, Append, Ok, Txn, Write, item_steps, key_of
 from hearsay.histories.cluster.fault_effects import Effect, effects_of
 from hearsay.histories.final_reads import steps_of
 from hearsay.histories.formatting import (
@@ -67,8 +68,8 @@ def explain_by_faults(
 ) -> tuple[str, tuple[str, ...]] | None:
     """Describe the faults between two of the ``answered`` operations that prove ``anomaly``.
 
-    If no fault had begun by then, say what that suggests.  Return the description and the nodes of
-    the two operations, or ``None`` if there were faults, but none can explain the anomaly.
+    If the anomaly needs no fault, say what that suggests.  Return the description and the nodes of
+    the two operations, or ``None`` if nothing is known.
     ``culprit`` is the operation with the wrong answer.
     """
     if anomaly.kind == "lost-entry":  # The proof also has a later batch, which was not lost.
@@ -95,11 +96,9 @@ def explain_by_faults(
             )
             clock = time_formatter_for(answered)
             return pair.describe(suspects, clock, has_missed=has_missed), pair.blamed
-    if not pairs or any(
-        it.began - FAULT_ONSET_SLACK_NS <= culprit.completed for it in history.faults
-    ):
-        return None
-    return pairs[0].describe_without_faults(has_missed=is_miss), pairs[0].blamed
+    if pairs and (text := pairs[0].describe_without_faults(has_missed=is_miss)):
+        return text, pairs[0].blamed
+    return None
 
 
 @dataclass(frozen=True, slots=True)
@@ -171,19 +170,25 @@ class _Pair:
             f"{format_count(omitted, 'more fault')} hit these nodes later" if omitted else "",
             *(describe_damage(it.fault, involved) for it in shown),
             self._describe_later(has_missed=has_missed, is_restarted=is_restarted),
+            self._describe_survivor(shown[-1].fault) if has_missed else "",
             *(self._describe_split_brain(it.fault) for it in shown),
             "the history does not show which of these faults is the cause" if others else "",
         )
 
     def describe_without_faults(self, *, has_missed: bool) -> str:
-        """Say how the two answers relate, and what it suggests that the bug needs no fault."""
+        """Say how the two answers relate, and what that suggests; "" if a fault may matter."""
         earlier, later = self.earlier, self.later
-        if not precedes(earlier, later) and not precedes(later, earlier):
-            both = f"ops {min(earlier.index, later.index)} and {max(earlier.index, later.index)}"
+        begun = [
+            it for it in self.history.faults if it.began - FAULT_ONSET_SLACK_NS <= later.completed
+        ]
+        is_concurrent = not (precedes(earlier, later) or precedes(later, earlier))
+        if is_concurrent and all(it.ended < min(earlier.invoked, later.invoked) for it in begun):
             return (
-                f"{both} ran at the same time at {join_names(self.blamed)}, and no fault had begun."
-                " That suggests a race between concurrent requests"
+                f"ops {earlier.index} and {later.index} ran at the same time at"
+                f" {join_names(self.blamed)} while no fault was active, which suggests a race"
             )
+        if begun or not precedes(earlier, later):
+            return ""
         suspicion = f"which suggests that {later.node} answers without waiting for {earlier.node}"
         return join_sentences(
             f"{earlier.node} {_describe_answer(earlier)}",
@@ -278,6 +283,34 @@ class _Pair:
         if is_restarted:
             return f"{when}, {key} was {value} again"
         return f"{when}, {later.node} returned the older value {key} = {value}"
+
+    def _describe_survivor(self, fault: FaultWindow) -> str:
+        """Name a newer write that outlived a stop, which tells a hole from a lost tail."""
+        writes = [
+            (op, (key, fast_value_key(value)))
+            for op in self.history.ops
+            for key, value, _ in attempted_writes(op)
+        ]
+        counts = Counter(value for _, value in writes)
+        seen = {
+            (key_of(step), value)
+            for op in self.history.ops
+            if op.invoked > fault.confirmed and op.node == self.later.node
+            for step, answer in item_steps(op.call, op.outcome)
+            for value in identities_of(elements_of(answer))
+        }
+        survivors = (
+            op
+            for op, value in writes
+            if precedes(self.earlier, op) and op.completed < fault.began
+            if op.node == self.earlier.node and counts[value] == 1 and value in seen
+        )
+        if not effects_of(fault.kind) & _STOPS or (op := next(survivors, None)) is None:
+            return ""
+        return (
+            f"op {op.index} ({describe_call(op.call)}) came later, but survived that fault. So what"
+            " is missing is not simply the newest writes"
+        )
 
     def _describe_split_brain(self, fault: FaultWindow) -> str:
         """Say that the earlier operation's node and one across a partition both took writes."""

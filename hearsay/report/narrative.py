@@ -123,7 +123,7 @@ def narrative_of(
                 at=Nanos(when.at_ns),
                 source="violation",
                 who=",".join(it.nodes),
-                text=printable(headline_of(it).summary),
+                text=printable(headline_of(it)),
                 is_proof=True,
             )
             for it, when in reversed(spans)

@@ -3,19 +3,18 @@
 from __future__ import annotations
 
 import base64
-from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import cache
 from hashlib import sha256
-from typing import Final, assert_never
+from typing import Final
 
 from jinja2 import Environment
 
 from hearsay.base.errors import ReportError
-from hearsay.checker.anomalies import headline_of
-from hearsay.checker.failure import failure_of, rule_of
+from hearsay.checker.anomalies import headline_of, name_of_kind
+from hearsay.checker.failure import diagnosis_of, failure_of, rule_of
 from hearsay.checker.stats import UNAVAILABLE_AFTER, TimeSpan, stats
-from hearsay.checker.verdict import Anomaly, AnomalySpan, Inconclusive, Invalid, Valid, Verdict
+from hearsay.checker.verdict import Anomaly, AnomalySpan, Invalid, Valid, Verdict
 from hearsay.histories.formatting import format_count, format_seconds
 from hearsay.histories.history import FaultWindow
 from hearsay.histories.notation import event_number
@@ -38,7 +37,7 @@ from hearsay.report.wording import (
     printable,
     relevant_elements,
 )
-from hearsay.runs.verdict_file import verdict_name
+from hearsay.runs.verdict_file import describe_verdict, verdict_name
 
 SCRIPT: Final = "report.js"
 STYLES: Final = ("uPlot.min.css", "report.css")
@@ -83,7 +82,6 @@ class AnomalyView:
     Attributes:
         number: Its position on the page, counted from 0.
         is_first: True if it is the first of its kind.
-        checker: The checker that found it.
         span: The time at which it happened, or ``None`` if that is unknown.
         drawing: A timeline of its operations; ``None`` if it is a cycle or has no operations.
         cycle: Its dependency cycle as an ``<svg>`` element, if it is one.
@@ -92,7 +90,6 @@ class AnomalyView:
     number: int
     anomaly: Anomaly
     is_first: bool
-    checker: str
     span: AnomalySpan | None
     drawing: Drawing | None
     cycle: str | None
@@ -129,7 +126,7 @@ def _render(report: ReportData) -> str:
         .render(
             report=report,
             overall=verdict_name(report.verdict),
-            headline=headline(report, anomalies),
+            headline=headline(report),
             failure=failure_of(report.verdict) if isinstance(report.verdict, Invalid) else None,
             anomalies=anomalies,
             detail_lines_max=DETAIL_LINES_MAX,
@@ -166,8 +163,8 @@ def _script_hash() -> str:
     return base64.b64encode(sha256(_static(SCRIPT).encode()).digest()).decode("ascii")
 
 
-def headline(report: ReportData, anomalies: Sequence[AnomalyView]) -> str:
-    """Summarize the verdict in one sentence; for an invalid run, describe ``anomalies[0]``."""
+def headline(report: ReportData) -> str:
+    """Summarize the verdict in one sentence."""
     match report.verdict:
         case Valid(note=note) if [check.name for check in report.checks] == ["raft"]:
             return f"No violation was found in {note}."
@@ -175,13 +172,8 @@ def headline(report: ReportData, anomalies: Sequence[AnomalyView]) -> str:
             ops = format_count(len(report.history.ops), "operation")
             faults = format_count(len(report.history.effective_faults), "fault")
             return f"No violation was found in {ops} under {faults}."
-        case Invalid(loss=loss):
-            first = as_sentence(headline_of(anomalies[0].anomaly).summary)
-            return f"{loss}. {first}" if loss else first
-        case Inconclusive(cause=cause, detail=detail):
-            return as_sentence(f"{cause.value}: {detail}")
         case _:
-            assert_never(report.verdict)
+            return as_sentence(describe_verdict(report.verdict))
 
 
 def verdict_note(verdict: Verdict) -> str:
@@ -191,10 +183,8 @@ def verdict_note(verdict: Verdict) -> str:
             return note
         case Invalid(anomalies=anomalies):
             return anomalies[0].explanation
-        case Inconclusive(cause=cause, detail=detail):
-            return f"{cause.value}: {detail}"
         case _:
-            assert_never(verdict)
+            return describe_verdict(verdict)
 
 
 def anomaly_views(report: ReportData) -> tuple[AnomalyView, ...]:
@@ -209,7 +199,6 @@ def anomaly_views(report: ReportData) -> tuple[AnomalyView, ...]:
             number=number,
             anomaly=anomaly,
             is_first=number < len(firsts),
-            checker=_checker_of(anomaly, report),
             span=span_of(anomaly, report.history),
             drawing=None if anomaly.cycle else _drawing(anomaly, report),
             cycle=draw_cycle(anomaly, report.history),
@@ -224,13 +213,6 @@ def _drawing(anomaly: Anomaly, report: ReportData) -> Drawing | None:
     return layout_ops(
         history, anomaly.evidence, anomaly.culprit, is_timed=report.is_timed, elements=elements
     )
-
-
-def _checker_of(anomaly: Anomaly, report: ReportData) -> str:
-    for check in report.checks:
-        if isinstance(check.verdict, Invalid) and anomaly in check.verdict.anomalies:
-            return check.name
-    return ""
 
 
 def _faults_during(window: TimeSpan, faults: tuple[FaultView, ...]) -> tuple[FaultView, ...]:
@@ -254,6 +236,8 @@ def _environment() -> Environment:
         scope=describe_scope,
         sentence=as_sentence,
         headline=headline_of,
+        kind_name=name_of_kind,
         rule=rule_of,
+        diagnosis=diagnosis_of,
         log_rows=log_diff_rows,
     )

@@ -8,7 +8,7 @@ from string import digits
 from typing import Final, assert_never
 
 from hearsay.checker.anomalies import headline_of, name_of_kind
-from hearsay.checker.failure import failure_of, rule_of
+from hearsay.checker.failure import diagnosis_of, failure_of, rule_of
 from hearsay.checker.fault_outcomes import fault_outcomes
 from hearsay.checker.metrics import Metric
 from hearsay.checker.reasons import Reason
@@ -96,23 +96,24 @@ def failure_lines(
     """Return what follows the headline of a failure: its proof, the broken rule and the cause.
 
     Each further kind of violation gets one line.  If anything is left out, the last line suggests
-    the command ``explain``, if one is given.  If the verdict is not invalid, return the lines of
-    ``verdict_lines`` instead.
+    the command ``explain``, if one is given.  Return what a valid verdict does not cover, or why
+    the checks were inconclusive, if there is no failure.
     """
     overall = combine(verdicts.values())
-    if not isinstance(overall, Invalid):
-        return list(verdict_lines(verdicts, history))
+    if isinstance(overall, Valid):
+        return list(omission_lines(verdicts))
+    if isinstance(overall, Inconclusive):
+        # After an error in the user's code, whatever the other checks miss is only a consequence.
+        return [] if is_user_error(overall) else list(explanation_lines(verdicts, history))
     failure = failure_of(overall)
     lines = list(_proof_lines(failure.headline, history, _SUMMARY_LINES))
     is_truncated = lines != list(_proof_lines(failure.headline, history, _PROOF_MAX))
     if invariant := failure.invariant:
-        lines.append(f"  Behind it: {printable(as_sentence(headline_of(invariant).summary))}")
+        lines.append(f"  Broken invariant: {printable(as_sentence(headline_of(invariant)))}")
         lines += _log_lines(invariant)
-    if rule := rule_of(failure.broken):
-        lines.append(f"  The rule: {printable(rule)}.")
-    lines += _diagnosis_lines(failure.diagnosis, failure.headline.hint)
-    others = (as_sentence(headline_of(it).summary) for it in failure.others)
-    lines += (_elide_middle(f"  Also: {printable(it)}") for it in dict.fromkeys(others))
+    lines += _cause_lines(failure.broken, failure.diagnosis, failure.headline.hint)
+    others = (as_sentence(headline_of(it)) for it in failure.others)
+    lines += (_elide_middle(f"  Also: {printable(it)}") for it in others)
     if failure.others and failure.headline.has_legend and overall.note:
         lines.append(f"  In all, {printable(overall.note)}.")  # Others may break weaker levels.
     if explain and (overall.anomalies[1:] or is_truncated):
@@ -144,8 +145,8 @@ def _log_lines(anomaly: Anomaly) -> Iterator[str]:
         yield from map(_indented, log_diff_lines(anomaly.logs))
 
 
-def _diagnosis_lines(diagnosis: str, hint: str) -> Iterator[str]:
-    for label, text in (("Diagnosis", diagnosis), ("Hint", hint)):
+def _cause_lines(broken: Anomaly, diagnosis: str, hint: str) -> Iterator[str]:
+    for label, text in (("The rule", rule_of(broken)), ("Diagnosis", diagnosis), ("Hint", hint)):
         if text:
             yield f"  {label}: {printable(text)}."
 
@@ -178,16 +179,6 @@ def explanation_lines(verdicts: Mapping[str, Verdict], history: History) -> Iter
                 assert_never(verdict)
     for verdict in verdicts.values():
         yield from (f"  {line}" for line in describe_scope(verdict))
-
-
-def verdict_lines(verdicts: Mapping[str, Verdict], history: History) -> Iterator[str]:
-    """Yield the lines below a verdict: its explanation, or what a valid one does not cover."""
-    overall = combine(verdicts.values())
-    if isinstance(overall, Valid):
-        return omission_lines(verdicts)
-    if is_user_error(overall):
-        return iter(())  # Whatever the other checks miss is only a consequence.
-    return explanation_lines(verdicts, history)
 
 
 def omission_lines(verdicts: Mapping[str, Verdict]) -> Iterator[str]:
@@ -227,7 +218,7 @@ def _invalid_lines(verdicts: Mapping[str, Verdict], history: History) -> Iterato
         yield from _anomaly_lines(signature.checker, first, history)
         if others:
             yield f"  And {len(others):,} more like it (--json prints their evidence):"
-        summaries = dict.fromkeys(headline_of(other).summary for other in others)
+        summaries = dict.fromkeys(headline_of(other) for other in others)
         for summary in list(summaries)[:SHOWN_MAX]:
             yield _elide_middle(f"    {summary}")
 
@@ -241,9 +232,7 @@ def _anomaly_lines(checker: str, anomaly: Anomaly, history: History) -> Iterator
         yield f"  {anomaly.caption}:"
         yield from map(_elide_middle, _evidence_lines(anomaly, history))
     yield from _log_lines(anomaly)
-    if rule := rule_of(anomaly):
-        yield f"  The rule: {rule}."
-    yield from _diagnosis_lines(anomaly.diagnosis, anomaly.hint)
+    yield from _cause_lines(anomaly, diagnosis_of(anomaly), anomaly.hint)
     if anomaly.details:
         yield "  These transactions prove it:" if anomaly.has_legend else "  Details:"
     # A truncated proof proves nothing.

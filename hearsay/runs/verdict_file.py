@@ -86,7 +86,7 @@ def describe_verdict(verdict: Verdict) -> str:
             return f"{holds or 'no violation found'}."
         case Invalid(anomalies=(first, *_)):
             loss = f"{verdict.loss}. " if verdict.loss else ""
-            return f"{loss}{headline_of(first).summary}"
+            return f"{loss}{headline_of(first)}"
         case Invalid():
             raise AssertionError("an invalid verdict must include evidence")
         case Inconclusive(cause=cause, detail=detail):

@@ -26,7 +26,6 @@ from hearsay.runs.index import UNCHECKED, VERDICTS, RunFilter, RunIndex
 from hearsay.runs.store import CAMPAIGNS, RunDirectory
 from hearsay.runs.system_table import BUILT_IN
 from hearsay.web.campaign_page import render_campaign_page
-from hearsay.web.comparison import compare_runs, facts_of
 from hearsay.web.rendering import read_static, render
 from hearsay.web.security import SANDBOX_CSP, SecurityMiddleware
 from hearsay.web.store_files import is_in_progress, resolve_allowed_file
@@ -34,7 +33,6 @@ from hearsay.web.store_files import is_in_progress, resolve_allowed_file
 RUNS_PER_PAGE: Final = 50
 CAMPAIGNS_MAX: Final = 200
 
-_STATIC: Final = {"hearsay.css": "text/css", "hearsay.js": "text/javascript"}
 _DIGITS_MAX: Final = 9
 """The most digits allowed in a numeric query parameter; huge numbers would break SQLite."""
 _FILTERS: Final = tuple(RunFilter.__dataclass_fields__)
@@ -46,13 +44,12 @@ def create_app(root: Path) -> Starlette:
     app = Starlette(
         routes=[
             Route("/", site.runs),
-            Route("/compare", site.compare),
             Route("/campaigns", site.campaigns),
             # These paths are those of the stored pages, because a summary links to files.
             Route("/store/{workload}/{run}/report.html", site.report),
             Route("/store/campaigns/{name}/{started}/summary.html", site.summary),
             Route("/store/{name:path}", site.generated_test),
-            Route("/static/{name}", site.static),
+            Route("/static/hearsay.css", site.style),
         ],
         middleware=[Middleware(SecurityMiddleware)],
         exception_handlers={HTTPException: _error_page},
@@ -115,15 +112,6 @@ class _Site:
             raise HTTPException(404, f"The campaign {name} has no summary that can be read.")
         return _standalone_page(render_campaign_page(summary))
 
-    def compare(self, request: Request) -> Response:
-        names = request.query_params.getlist("run")
-        if len(names) != 2:
-            raise HTTPException(400, f"Choose exactly two runs to compare; you chose {len(names)}.")
-        left, right = (facts_of(self._find_run(name)) for name in names)
-        return self._page(
-            "compare.html", "runs", runs=(left, right), tables=compare_runs(left, right)
-        )
-
     def campaigns(self, _: Request) -> Response:
         found = sorted(self._root.glob(f"{CAMPAIGNS}/*/*/campaign.json"), reverse=True)
         latest = sorted(found, key=lambda path: path.parent.name, reverse=True)[:CAMPAIGNS_MAX]
@@ -137,11 +125,8 @@ class _Site:
             raise HTTPException(404, f"This store has no file {name} that can be shown.")
         return FileResponse(path, media_type="text/plain; charset=utf-8")
 
-    def static(self, request: Request) -> Response:
-        name = request.path_params["name"]
-        if name not in _STATIC:
-            raise HTTPException(404, f"There is no file {name}.")
-        return Response(read_static(name), media_type=f"{_STATIC[name]}; charset=utf-8")
+    def style(self, _: Request) -> Response:
+        return Response(read_static("hearsay.css"), media_type="text/css; charset=utf-8")
 
     def _page(self, template: str, active_tab: str, **values: object) -> HTMLResponse:
         text = render(template, here=active_tab, store=str(self._root), **values)

@@ -12,6 +12,7 @@ disk has confirmed the write.
 
 from __future__ import annotations
 
+import re
 from typing import Final, Literal, TypeAlias
 
 from msgspec import Struct
@@ -266,6 +267,11 @@ NodeEvent: TypeAlias = (
     | SourceChosen
     | PullFailed
 )
+
+
+def describe_clients(text: str) -> str:
+    """Call the clients in ``text`` as a history does: the nodes know process 4 as "p4"."""
+    return re.sub(r"(?<= )(?:client )?p(\d+)(?=[ ,:]|$)", r"process \1", text)
 
 
 def describe_session(client: str, sequence: int) -> str:

@@ -35,4 +35,4 @@ def test_of_an_unknown_kind_nothing_is_reported() -> None:
     ],
 )
 def test_a_headline_says_only_what_happened(explanation: str, brief: str, headline: str) -> None:
-    assert headline_of(Anomaly("G0", explanation, headline=brief)).summary == headline
+    assert headline_of(Anomaly("G0", explanation, headline=brief)) == headline

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from itertools import permutations
 
 import pytest
@@ -77,7 +78,7 @@ def test_the_console_has_that_order_and_one_line_for_each_further_kind() -> None
     audit = Anomaly("a", "n0 voted", severity=Severity.WRONG_STEP, at=1, rule="it must not")
     verdict = Invalid((audit, COMMIT_RULE, LOG_MATCHING, STALE, again, LOSS))
     lines = failure_lines({"all": verdict}, History(()))
-    assert lines[0] == "  Behind it: Log matching is violated: log matching happened."
+    assert lines[0] == "  Broken invariant: Log matching is violated: log matching happened."
     assert lines[1].endswith("must agree on all earlier entries (log matching).")
     assert lines[2:] == [
         "  Diagnosis: the first wrong step: n0 voted. But it must not.",
@@ -116,5 +117,31 @@ def test_a_value_is_called_stale_only_if_it_came_back(text: str, is_stale: bool)
     if text.startswith(SET):
         checker = SetFullChecker(linearizable=True)
     first = told(run_checker(checker, parse_history(text), Budget())).headline
-    assert ("stale" in f"{headline_of(first).summary} {first.explanation}".lower()) == is_stale
+    assert ("stale" in f"{headline_of(first)} {first.explanation}".lower()) == is_stale
     assert (first.severity is Severity.STALE_READ) == is_stale
+
+
+def test_a_write_that_stays_missing_comes_before_an_earlier_stale_read() -> None:
+    missing = "2: write y 1 [10, 11]\n2: read y -> nil [12, 13]\n2: read y -> nil [14, 15]"
+    history = parse_history(f"{REGISTER}1: read x -> 2 [6, 7]\n{missing}")
+    failure = told(run_checker(LinearizabilityChecker(CasRegister()), history, Budget()))
+    assert headline_of(failure.headline).startswith("Missed write on y")
+    assert [headline_of(it)[:15] for it in failure.others] == ["Stale read on x"]
+
+
+def test_a_loss_after_a_stale_read_has_its_own_proof_and_signature() -> None:
+    history = parse_history(f"{REGISTER}1: read x -> 2 [6, 7]\n1: read x -> nil [20, 21]")
+    checker = LinearizabilityChecker(CasRegister())
+    verdict = run_checker(
+        checker, replace(history, last_reads_from=history.ops[-1].invoked), Budget()
+    )
+    assert told(verdict).headline.culprit == 4
+    symptoms = [it.rpartition(": ")[2] for it in signatures({"": verdict})]
+    assert symptoms == ["lost-write", "stale-read"]
+
+
+def test_the_operations_of_the_headline_are_not_told_twice() -> None:
+    proof = Anomaly("nonlinearizable", "short", evidence=(1, 2), severity=Severity.STALE_READ)
+    again = replace(proof, explanation="long", severity=Severity.MISSED_WRITE)
+    assert told(Invalid((proof, again))).others == ()
+    assert len(told(Invalid((proof, replace(again, evidence=(3, 4))))).others) == 1

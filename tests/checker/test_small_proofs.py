@@ -21,13 +21,10 @@ from hearsay.histories.history import History
 from hearsay.histories.notation_parser import parse_history
 from hearsay.histories.op import Op
 from hearsay.histories.op_classes import OpClassifier
-from hearsay.histories.pairing import pair_events
 from tests.checker import random_objects
 from tests.checker.oracle import is_linearizable
 from tests.checker.random_histories import Shape
-from tests.tiers import covering_sample, deep_after, full_after
-from tests.workloads.flawed_stores import FLAWS
-from tests.workloads.test_flaws import CAUGHT
+from tests.tiers import deep_after, full_after
 
 COUNT_TO_60 = [f"increment x 2 -> {2 * n}" for n in range(1, 31)]
 UP_AND_DOWN = replace(
@@ -164,14 +161,3 @@ def test_a_long_history_of_a_stock_model_has_a_short_proof(name: str) -> None:
             proof = list(map(history.op, verdict.anomalies[0].evidence))
             assert len(proof) <= 12, seed
             assert not any(map(is_unanswered_read, proof)), seed
-
-
-@pytest.mark.parametrize(("workload", "flaw"), covering_sample(CAUGHT))
-def test_no_proof_has_an_unanswered_read_even_without_time_to_shrink(
-    workload: str, flaw: str
-) -> None:
-    fake = FLAWS[flaw](workload, seed=1).fake
-    history = pair_events(fake.journal())
-    for verdict in fake.verdicts().values():
-        for anomaly in verdict.anomalies if isinstance(verdict, Invalid) else ():
-            assert not any(is_unanswered_read(history.op(it)) for it in anomaly.evidence), anomaly

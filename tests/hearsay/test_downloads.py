@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import nullcontext
 from pathlib import Path
 
 import pytest
@@ -9,7 +10,6 @@ import pytest
 from hearsay.base.errors import BadInput
 from hearsay.runs.options import RunOptions
 from hearsay.runs.target import history_file
-from hearsay.web.comparison import facts_of
 from tests.checker.verdicts import valid
 from tests.hearsay.runs.test_index import stored
 from tests.processes import python
@@ -50,7 +50,11 @@ def test_a_file_outside_the_run_is_refused(tmp_path: Path, link: str, *, leads_o
     run = stored(tmp_path / "runs", RunOptions(seed=1), valid())
     run.journal.touch()
     replace_by_link(run.path / link, tmp_path if leads_out else run.path)
-    assert (f"{link} is a link" in facts_of(run).description) == leads_out
+    refusal = pytest.raises(BadInput, match=f"{link} is a link") if leads_out else nullcontext()
+    with refusal:
+        run.read_record()
+        run.read_verdict()
+        run.journal.read_bytes()
 
 
 @pytest.mark.parametrize("name", ["journal.jsonl", "history.edn", "n0.jsonl"])

@@ -260,9 +260,9 @@ def test_a_plain_assert_shows_the_whole_evidence_of_its_own_verdict(suite: pytes
     done = suite.runpytest_subprocess("-rN")
     done.assert_outcomes(failed=3)
     done.stdout.fnmatch_lines(
-        ["E * Invalid: Stale read*", "E * op 0: *", "E * op 1: *", "E * op 2: *"] * 2
+        ["E * Invalid: Missed write*", "E * op 0: *", "E * op 1: *", "E * op 2: *"] * 2
     )
-    assert done.stdout.str().count("Invalid: Stale read") == 2
+    assert done.stdout.str().count("Invalid: Missed write") == 2
     assert "\\n" not in done.stdout.str()
     assert f"{ROOT}/hearsay" not in done.stdout.str().replace("hearsay/__init__.py", "")
 

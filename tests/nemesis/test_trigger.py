@@ -158,3 +158,8 @@ def test_drawn_triggers_use_the_lines_that_the_system_names() -> None:
     until = Nanos(200 * SECOND)
     made = plan(random.Random(1), ("kill",), NODES, until, at_events=True, catalogue=catalogue)
     assert {step.when.pattern for step in made.steps if isinstance(step.when, LogsLine)} == {"mine"}
+
+
+def test_a_trigger_is_described_without_a_regular_expression() -> None:
+    assert LogsLine("became leader").describe() == "when a node logs 'became leader'"
+    assert LogsLine(r"(?i)elect|snap\w+").describe() == "when a node logs the awaited line"

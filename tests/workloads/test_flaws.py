@@ -25,6 +25,7 @@ from hearsay.histories.pairing import pair_events
 from hearsay.runs.verdict_file import describe_verdict
 from hearsay.workloads.base import Workload
 from hearsay.workloads.catalogue import WORKLOADS
+from tests.checker.test_small_proofs import is_unanswered_read
 from tests.golden_files import GoldenFiles
 from tests.hearsay.driver.fake_store import HEALED_AT, Request
 from tests.tiers import covering_sample, full_after
@@ -111,6 +112,17 @@ def catches(
 @pytest.mark.parametrize(("workload", "flaw"), covering_sample(CAUGHT))
 def test_a_flaw_is_caught_with_nine_of_ten_seeds(workload: str, flaw: str) -> None:
     assert sum(catches(FLAWS[flaw], workload, 10)) >= 9
+
+
+@pytest.mark.parametrize(("workload", "flaw"), covering_sample(CAUGHT))
+def test_no_proof_has_an_unanswered_read_even_without_time_to_shrink(
+    workload: str, flaw: str
+) -> None:
+    fake = FLAWS[flaw](workload, seed=1).fake
+    history = pair_events(fake.journal())
+    for verdict in fake.verdicts().values():
+        for anomaly in verdict.anomalies if isinstance(verdict, Invalid) else ():
+            assert not any(is_unanswered_read(history.op(it)) for it in anomaly.evidence), anomaly
 
 
 @pytest.mark.full
@@ -299,9 +311,15 @@ def test_the_page_has_the_table(golden: GoldenFiles) -> None:
 
 
 @pytest.mark.deep
-@pytest.mark.parametrize("workload", ["register", "set", "set-full", "list", "append", "causal"])
-def test_a_loss_leads_although_reads_went_wrong_earlier(workload: str) -> None:
-    verdict = combine(FLAWS["empty replica"](workload, seed=1).fake.verdicts().values())
+@pytest.mark.parametrize(
+    ("workload", "flaw"),
+    [
+        *sorted(cells("register set set-full list append", "empty replica")),
+        ("queue", "last second"),
+    ],
+)
+def test_a_loss_leads_although_other_answers_went_wrong_earlier(workload: str, flaw: str) -> None:
+    verdict = combine(FLAWS[flaw](workload, seed=1).fake.verdicts().values())
     assert isinstance(verdict, Invalid)
     assert verdict.anomalies[0].severity is Severity.LOSS
     assert "stale" not in describe_verdict(verdict).lower()

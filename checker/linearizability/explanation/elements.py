@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from itertools import product
 from typing import Final
 
-from hearsay.checker.linearizability.explanation import symptoms
+from hearsay.checker import symptoms
 from hearsay.checker.linearizability.explanation.phrases import (
     Explanation,
     OpDescriber,
@@ -252,7 +252,8 @@ class _ElementExplainer:
             failed_adds = self.failed.get(token)
             if not failed_adds:
                 return Explanation(
-                    symptoms.FROM_NOWHERE, f"{saw} shows {element}, but nobody ever tried to add it"
+                    symptoms.FROM_NOWHERE,
+                    f"{saw} shows {element}, but nobody ever tried to store it",
                 )
             acts = OpDescriber(self.clock)
             return explain_failed(f"{saw} shows {element}", acts.action(op), failed_adds, acts)

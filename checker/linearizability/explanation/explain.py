@@ -10,11 +10,11 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
+from hearsay.checker import symptoms
 from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.common import elements_of
 from hearsay.checker.linearizability.answer import DeadEnd, SearchCounterexample
 from hearsay.checker.linearizability.engines import SMALL_OPS_MAX, search_exactly, split_by_element
-from hearsay.checker.linearizability.explanation import symptoms
 from hearsay.checker.linearizability.explanation.elements import (
     explain_duplicate,
     explain_elements,
@@ -83,10 +83,7 @@ from hearsay.histories.op import Op
 KIND: Final = "nonlinearizable"
 SOURCE: Final = "Herlihy & Wing 1990"
 
-_SEVERITIES: Final = {
-    symptoms.LOST_WRITE: Severity.LOSS,
-    symptoms.STALE_READ: Severity.MISSED_WRITE,
-}
+_MISSES: Final = (symptoms.LOST_WRITE, symptoms.STALE_READ)
 
 _DEAD_ENDS_SHOWN: Final = 10
 READABLE_OPS_MAX: Final = 12
@@ -293,9 +290,8 @@ def _anomaly(
     return Anomaly(
         kind=KIND,
         symptom=explanation.symptom,
-        severity=Severity.STALE_READ
-        if explanation.has_come_back
-        else _SEVERITIES.get(explanation.symptom, Severity.WRONG_ANSWER),
+        severity=explanation.severity
+        or (Severity.MISSED_WRITE if explanation.symptom in _MISSES else Severity.WRONG_ANSWER),
         source=SOURCE,
         evidence=tuple(sorted({op.index for op in (*evidence, *explanation.failed)})),
         explanation=f"key {name}: {explanation.description}",

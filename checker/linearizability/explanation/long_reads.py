@@ -10,7 +10,7 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import TypeAlias
 
-from hearsay.checker.linearizability.explanation import symptoms
+from hearsay.checker import symptoms
 from hearsay.checker.linearizability.explanation.elements import (
     explain_duplicate,
     explain_missing,
@@ -126,7 +126,7 @@ class _ElementIndex:
             "Unexpected element",
             read,
             element,
-            "nobody ever tried to add it",
+            "nobody ever tried to store it",
         )
 
     def wrong_count(self, read: Op, seen: Sequence[str], *, is_list: bool) -> Proof | None:

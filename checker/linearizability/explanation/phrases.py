@@ -6,7 +6,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from hearsay.checker.linearizability.explanation.symptoms import FAILED_WRITE
+from hearsay.checker.severity import Severity
+from hearsay.checker.symptoms import FAILED_WRITE
 from hearsay.histories.abridging import abridge
 from hearsay.histories.call import (
     UNREPORTED,
@@ -46,7 +47,7 @@ class Explanation(NamedTuple):
         failed: The ops that the explanation blames for taking effect although they were reported as
             failed, if any.
         elements: The printed elements of a list or set that it is about (``Anomaly.elements``).
-        has_come_back: True if an answer missed a write that a later answer shows.
+        severity: That of a missed write, if later answers show what became of it.
         is_generic: True if the headline only names the answer, and not why it is impossible.
     """
 
@@ -56,7 +57,7 @@ class Explanation(NamedTuple):
     brief: str = ""
     failed: tuple[Op, ...] = ()
     elements: tuple[str, ...] = ()
-    has_come_back: bool = False
+    severity: Severity | None = None
     is_generic: bool = False
 
 

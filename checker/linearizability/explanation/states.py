@@ -13,11 +13,11 @@ from dataclasses import replace
 from functools import cache
 from typing import Any, Final
 
+from hearsay.checker import symptoms
 from hearsay.checker.base import Budget
 from hearsay.checker.delta_debugging import ddmin
 from hearsay.checker.linearizability.answer import DeadEnd, SearchCounterexample, Undecided
 from hearsay.checker.linearizability.engines import search_exactly
-from hearsay.checker.linearizability.explanation import symptoms
 from hearsay.checker.linearizability.explanation.explain import (
     KIND,
     SOURCE,

@@ -19,8 +19,8 @@ from typing import Final
 
 from msgspec import Struct
 
+from hearsay.checker import symptoms
 from hearsay.checker.by_workload.counter import can_add_up_to
-from hearsay.checker.linearizability.explanation import symptoms
 from hearsay.checker.linearizability.explanation.phrases import Explanation, OpDescriber
 from hearsay.histories.call import Failed, Increment, Ok, Put, Read
 from hearsay.histories.notation import time_formatter_for
@@ -74,6 +74,7 @@ def explain_sums(ops: Sequence[Op], culprit: Op, noun: str) -> tuple[Explanation
         key=lambda it: (
             precedes(culprit, it[1].op) or not _is_lost_update(*it[:2]),
             it[1].op.completed,
+            not precedes(it[0].op, it[1].op),
             len(it[2]),
         ),
     )
@@ -88,9 +89,9 @@ def explain_sums(ops: Sequence[Op], culprit: Op, noun: str) -> tuple[Explanation
         description = f"{brief}, and nothing between them can have brought that {noun} back"
         return Explanation(symptom, description, "Lost update", brief), proof
     description = (
-        f"the {noun} was {one.after} after {describer.noun_phrase(one.op)}, but {other.before} just"
-        f" before {describer.noun_phrase(other.op)}; no changes that can have come between them"
-        " explain that"
+        f"the {noun} was {one.after} after {describer.noun_phrase(one.op)}, and {other.before} when"
+        f" {describer.noun_phrase(other.op)} took effect; but the changes that can have come"
+        f" between them do not add up to {other.before - (one.after or 0)}"
     )
     brief = describer.action(other.op)
     return Explanation(symptom, description, "Impossible answer", brief, is_generic=True), proof

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from hearsay.checker.linearizability.explanation import symptoms
+from hearsay.checker import symptoms
 from hearsay.checker.linearizability.explanation.phrases import Explanation, OpDescriber
 from hearsay.checker.models.text import text_of
 from hearsay.histories.call import (

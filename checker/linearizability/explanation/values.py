@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from hearsay.base.units import Nanos
-from hearsay.checker.linearizability.explanation import symptoms
+from hearsay.checker import symptoms
 from hearsay.checker.linearizability.explanation.dependencies import SourceIndex
 from hearsay.checker.linearizability.explanation.phrases import (
     Explanation,
@@ -21,6 +21,7 @@ from hearsay.checker.linearizability.explanation.phrases import (
 )
 from hearsay.checker.linearizability.explanation.zones import Zone, conflicting_zones
 from hearsay.checker.model import ValueModel
+from hearsay.checker.severity import Severity
 from hearsay.histories.call import Failed, Ok, Read
 from hearsay.histories.formatting import format_times
 from hearsay.histories.notation import TimeFormatter, time_formatter_for
@@ -199,16 +200,20 @@ class _ValueExplainer:
 
     def _old_value(self, op: Op, other: Op, description: str) -> Explanation:
         """Explain that ``op`` missed ``other``; that is a stale read if the new value came back."""
-        has_come_back = self.index.is_seen_after(other, op)
-        ending = "came back" if has_come_back else "was never seen again, so it may be lost"
+        later = self.index.seen_after(other, op)
+        severity, ending = None, "was never seen again, so it may be lost"
+        if self.index.value_after(other) in later:
+            severity, ending = Severity.STALE_READ, "came back"
+        elif set(later) == {self.index.value_seen(op)}:
+            severity, ending = Severity.LOSS, "is missing from all later answers, too"
         found = "read" if isinstance(op.call, Read) else "found"
         return Explanation(
             symptoms.LOST_WRITE,
             f"{description}; the newer value {ending}",
-            "Stale read" if has_come_back else "Missed write",
+            "Stale read" if severity is Severity.STALE_READ else "Missed write",
             f"process {op.process} {found} the old value {describe_seen(op)}"
             f" after {self.describer.past_action(other)}",
-            has_come_back=has_come_back,
+            severity=severity,
         )
 
     def explain_lost_update(self, op: Op) -> Explanation | None:
@@ -346,18 +351,21 @@ class _ValueIndex:
         installed = self._model.installs(op.call, op.outcome)
         return self.value_seen(op) if installed is None else installed
 
-    def is_seen_after(self, newer: Op, op: Op) -> bool:
-        """Return whether the value of ``newer`` was seen by a call that did not precede ``op``.
+    def seen_after(self, newer: Op, op: Op) -> list[Hashable]:
+        """Return the values that were seen by the other calls that did not precede ``op``.
 
-        Calls that may have got the value from a later write do not count.
+        Calls that may have got the value of ``newer`` from a later write do not count.
         """
-        value = self.value_after(newer)
-        rewrites = (it.invoked for it in self._writers.get(value, ()) if it.index > newer.index)
-        rewritten_ns = min(rewrites, default=FOREVER)
-        return any(
-            not precedes(it, op) and it.completed < rewritten_ns and self.value_seen(it) == value
-            for it in self._ops
+        writers = self._writers.get(self.value_after(newer), ())
+        rewritten_ns = min(
+            (it.invoked for it in writers if it.index > newer.index), default=FOREVER
         )
+        ops = (it for it in self._ops if it is not op and not precedes(it, op))
+        return [
+            seen
+            for it in ops
+            if it.completed < rewritten_ns and (seen := self.value_seen(it)) is not None
+        ]
 
     def sources_completed_at(self, op: Op) -> Nanos:
         """Return the time from which to look for an op that overwrote the value that ``op`` saw.

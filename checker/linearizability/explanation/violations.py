@@ -4,13 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
+from functools import partial
 from itertools import islice, takewhile
 from typing import Final, TypeAlias
 
+from hearsay.checker import symptoms
 from hearsay.checker.anomaly_times import visible_at
 from hearsay.checker.base import Budget
 from hearsay.checker.linearizability.answer import SearchCounterexample
-from hearsay.checker.linearizability.explanation import symptoms
 from hearsay.checker.linearizability.explanation.explain import (
     READABLE_OPS_MAX,
     explain,
@@ -70,23 +71,21 @@ def explain_violations(
             history, ((key, parts[key]) for key in keys_until_deadline()), model
         )
         if misses.are_stale_reads():
-            shown = [_as_stale(it) if it.symptom == symptoms.LOST_WRITE else it for it in shown]
+            stale = partial(replace, symptom=symptoms.STALE_READ)
+            shown = [stale(each) if each.symptom == symptoms.LOST_WRITE else each for each in shown]
             reported = {each.symptom for each in shown}
             if loss := misses.lost_in_a_crash():
                 hidden[symptoms.LOST_WRITE] = explain_loss(loss)
     for key in keys_until_deadline():
         for anomaly in explain_origins(key, parts[key], model):
             hidden.setdefault(anomaly.symptom, anomaly)
+    found = (*shown, *shown[-1:] * omitted, *(hidden[it] for it in hidden if it not in reported))
+    # All misses together have shown that such a write is gone, if its own key could not.
+    seems_gone = (symptoms.LOST_WRITE, Severity.MISSED_WRITE)
     return [
-        *shown,
-        *shown[-1:] * omitted,
-        *(hidden[name] for name in hidden if name not in reported),
+        replace(it, severity=Severity.LOSS) if (it.symptom, it.severity) == seems_gone else it
+        for it in found
     ]
-
-
-def _as_stale(anomaly: Anomaly) -> Anomaly:
-    severity = Severity.MISSED_WRITE if anomaly.severity is Severity.LOSS else anomaly.severity
-    return replace(anomaly, symptom=symptoms.STALE_READ, severity=severity)
 
 
 def _noticed_at(proof: _Proof) -> int:

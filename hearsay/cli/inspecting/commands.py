@@ -432,7 +432,7 @@ def serve(
 ) -> None:
     """Show all runs in the browser, on this machine only.
 
-    You can search and compare runs, and open their reports and the summaries of campaigns.
+    You can search the runs, and open their reports and the summaries of campaigns.
     """
     from hearsay.cli.inspecting.serve import serve_store
 

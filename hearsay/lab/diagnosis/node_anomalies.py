@@ -140,18 +140,6 @@ class NodeDiagnoser:
                 found = Diagnosis(self._describe_restart(node, at_ns))
             case "no leader":
                 found = stalls.diagnose_no_leader(run, anomaly.nodes, anomaly.since or 0, at_ns, ())
-            case "one vote a term":
-                term = value_at(self._timeline.terms.get(node, ()), at_ns, 0)
-                leaders = sorted(
-                    {
-                        leadership.node
-                        for leadership in self._timeline.leaderships
-                        if leadership.term == term
-                    }
-                )
-                if len(leaders) > 1:
-                    both = " and ".join(leaders)
-                    found = Diagnosis(f"as a result, {both} both became leader of that term")
             case "commit rule":
                 found = diagnose_commit(run, node, at_ns)
             case "entries come from leaders" | "log matching":

@@ -17,7 +17,7 @@ from hearsay.analysis.diagnosis import (
 )
 from hearsay.analysis.fault_context import describe_active_faults
 from hearsay.checker.linearizability.explanation.phrases import OpDescriber
-from hearsay.checker.linearizability.explanation.symptoms import DUPLICATE
+from hearsay.checker.symptoms import DUPLICATE
 from hearsay.checker.verdict import Anomaly
 from hearsay.histories.call import Append, Failed, Ok, Read
 from hearsay.histories.cluster.trace import (
@@ -31,7 +31,7 @@ from hearsay.histories.cluster.trace import (
     describe_session,
 )
 from hearsay.histories.final_reads import steps_of
-from hearsay.histories.formatting import format_times, join_names, join_sentences
+from hearsay.histories.formatting import format_times, join_sentences
 from hearsay.histories.history import History
 from hearsay.histories.notation import time_formatter_for
 from hearsay.histories.op import Op, precedes
@@ -89,13 +89,10 @@ class TraceDiagnoser:
         self._node_diagnoser = NodeDiagnoser(history.effective_faults, traces)
         self._entries: dict[int, _Entry] = {}
         self._applied: dict[int, dict[int, str]] = {}
-        self._results: dict[tuple[int, int], dict[int, str]] = {}
         for node in sorted(traces):
             for event in traces[node]:
                 if isinstance(event, Applied):
                     self._applied.setdefault(event.index, {}).setdefault(event.term, node)
-                    results = self._results.setdefault((event.index, event.term), {})
-                    results.setdefault(event.result_digest, node)
                 elif isinstance(event, Answered):
                     index = writes.get((event.client, event.sequence))
                     if index is not None:
@@ -125,7 +122,7 @@ class TraceDiagnoser:
             if (found := self._diagnose_lost_write(entry, describer)) is not NO_DIAGNOSIS:
                 return found
         if anomaly.cycle:  # No single answer is wrong.
-            return self._diagnose_cycle(answered, describer)
+            return NO_DIAGNOSIS
         if (found := self._diagnose_double_apply(anomaly, entries, describer)) is not NO_DIAGNOSIS:
             return found
         before = next((entry for entry in entries if precedes(entry.op, culprit)), None)
@@ -218,8 +215,7 @@ class TraceDiagnoser:
             node,
             culprit.completed if attempt is None else attempt.departed,
         )
-        parts = (retry_note, message, self._describe_nondeterminism(own), faults)
-        return Diagnosis(join_sentences(*parts), (node,))
+        return Diagnosis(join_sentences(retry_note, message, faults), (node,))
 
     def _answering_node(self, op: Op) -> str:
         """Return the node that answered ``op``; "" if that is unknown."""
@@ -227,31 +223,6 @@ class TraceDiagnoser:
             return own.node
         attempt = self._answered_attempt(op)
         return "" if attempt is None else attempt.node
-
-    def _diagnose_cycle(self, answered: Sequence[Op], describer: OpDescriber) -> Diagnosis:
-        """Say which node answered each operation of a dependency cycle.
-
-        No single answer in a cycle is wrong, so a node is blamed only if it gave all of them.
-        Return ``NO_DIAGNOSIS`` if it is unknown who answered one of the operations.
-        """
-        nodes = [self._answering_node(op) for op in answered]
-        if not all(nodes):
-            return NO_DIAGNOSIS
-        if len(set(nodes)) == 1:
-            return Diagnosis(f"{nodes[0]} answered all of these operations", (nodes[0],))
-        pairs = zip(answered, nodes, strict=True)
-        return Diagnosis(
-            join_names([f"{node} answered {op_phrase(op, describer)}" for op, node in pairs])
-        )
-
-    def _describe_nondeterminism(self, entry: _Entry | None) -> str:
-        """Name the nodes that got different results from applying ``entry``; "" if none did."""
-        found = {} if entry is None else self._results.get((entry.index, entry.term), {})
-        if entry is None or len(found) < 2:
-            return ""
-        return (
-            f"applying entry {entry.index} gave different results on {' and '.join(found.values())}"
-        )
 
     def _diagnose_double_apply(
         self, anomaly: Anomaly, entries: Sequence[_Entry], describer: OpDescriber

@@ -24,7 +24,7 @@ from hearsay.base.wall_clock import cpu_deadline_after
 from hearsay.checker.base import Budget
 from hearsay.checker.causes import RULES, Cause, Tolerance
 from hearsay.checker.signature import Signature, by_signature
-from hearsay.checker.verdict import Inconclusive, Valid, Verdict
+from hearsay.checker.verdict import Inconclusive, Invalid, Valid, Verdict
 from hearsay.histories.call import ABORT_KEY, Call, Ok, Release, function_of, key_of
 from hearsay.histories.cluster.event import FaultBegan
 from hearsay.histories.final_reads import steps_of
@@ -53,6 +53,7 @@ from hearsay.library.progress import CHECK_SECONDS
 from hearsay.library.run_result import RunResult, analyze_run
 from hearsay.nemesis.schedule import TIME_MAX_NS, Schedule, TimedFault, heal_at
 from hearsay.nemesis.target import Leader
+from hearsay.report.text import failure_lines
 from hearsay.runs.options import RunOptions
 from hearsay.runs.provenance import new_record
 from hearsay.runs.record import SCHEMA_VERSION, Script
@@ -271,7 +272,8 @@ def _seeds_needed(regression: Regression, is_out_of_time: Callable[[], bool]) ->
     for plan in islice(variations(regression.plan, regression.election), 1, 1 + TRIALS_MAX):
         if sum(outcomes) == FAILURES_WANTED or is_out_of_time():
             break
-        outcomes.append(regression.shows_in(plan))
+        # Any violation fails the test, and an audit often sees the wrong step without the harm.
+        outcomes.append(isinstance(simulate(plan).verdict(Budget()), Invalid))
     counts = TrialCounts(failures=sum(outcomes), passes=outcomes.count(False))
     # Twice as many, because so few trials give only a rough rate, which a change may lower, too.
     return max(SEEDS_MIN, 2 * runs_needed(counts)) if counts.failures else SEEDS_MAX
@@ -331,9 +333,11 @@ def store_regression(
     )
     run = write_run(runs, record, simulate(plan))
     write_regression(run.shrunk, regression)
+    result = analyze_run(runs, run, budget)
+    failure = (result.message, *failure_lines(result.verdicts, result.history))
     with wrap_os_errors(run.path):
-        run.write_test(pytest_file(regression, run.shrunk.name))
-    return analyze_run(runs, run, budget)
+        run.write_test(pytest_file(regression, run.shrunk.name, failure))
+    return result
 
 
 def encode(regression: Regression) -> bytes:
@@ -357,21 +361,20 @@ def read_regression(path: Path) -> Regression:
     return read_json(path, Regression, SCHEMA_VERSION)
 
 
-def pytest_file(regression: Regression, json_name: str) -> str:
+def pytest_file(regression: Regression, json_name: str, failure: Iterable[str] = ()) -> str:
     """Return the source of a pytest module for ``regression``.
 
     The module loads the regression from a JSON file in its own directory. ``json_name`` is the name
-    of that file.
+    of that file.  Its docstring has the lines of ``failure``, the steps and the signature.
     """
-    steps = "\n".join(f"    {line}" for line in regression.story)
-    signature = repr(str(regression.failure))[1:-1].replace('"', "'")  # It may quote a node.
+    lines = (*failure, "", *(f"    {it}" for it in regression.story), "", str(regression.failure))
+    # They may quote what a node has logged.
+    text = "\n".join(repr(line)[1:-1].replace('"', "'") for line in lines).lstrip()
     name = regression.options.bug or f"seed_{regression.options.seed}"
     expected = "" if regression.options.bug is None else "    assert REGRESSION.fails()\n"
     return f'''"""Written by ``hearsay shrink``.
 
-{steps}
-
-{signature}
+{text}
 """
 
 from pathlib import Path

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from pathlib import Path
 from typing import Final
 
@@ -12,15 +11,13 @@ from hearsay.base.files import confined, read_json, wrap_os_errors
 from hearsay.checker.causes import Cause
 from hearsay.checker.severity import Severity
 from hearsay.checker.verdict import Anomaly, Inconclusive, Invalid, Observations, Verdict, conclude
+from hearsay.histories.cluster.trace import describe_clients
 from hearsay.histories.formatting import format_seconds
 from hearsay.runs.store import RunDirectory
 from hearsay.system_under_test.gossip_raft.simulation.audits.catalogue import AuditReport
 
 AUDITS: Final = "audits"
 """The name of the check."""
-
-_CLIENT: Final = re.compile(r"(?<= )p(\d+)(?=[ ,:]|$)")
-"""The nodes know process 4 as the client p4."""
 
 
 def check_audits(report: AuditReport) -> Verdict:
@@ -31,17 +28,15 @@ def check_audits(report: AuditReport) -> Verdict:
     anomaly = Anomaly(
         kind=violation.audit,
         severity=Severity.WRONG_STEP,
-        explanation=_CLIENT.sub(
-            r"process \1", f"at {format_seconds(violation.at_ns)}, {violation.explanation}"
+        explanation=describe_clients(
+            f"at {format_seconds(violation.at_ns)}, {violation.explanation}"
         ),
-        source=f"'hearsay docs protocol', {violation.source}",
+        source=f"'hearsay docs protocol', {violation.source}; audited in {violation.location}",
         rule=violation.rule,
         at=violation.at_ns,
         nodes=(violation.culprit,),
         node_events=tuple((violation.culprit, event) for event in violation.events),
         details=(f"the message of that step, {violation.message}",) if violation.message else (),
-        hint=violation.location
-        and f"if you changed this rule on purpose, change its audit, too: {violation.location}",
     )
     return Invalid((anomaly,))
 

@@ -2,7 +2,7 @@
 
 import { SHADES, anomalies, answerOf, callOf, completedAt, faults, lastBefore, messages, names, nodes, ops, rowOf } from "./data.js";
 import { closeUp, isProof, overview, picked, pickOp, pickMoment } from "./chosen.js";
-import { BAND, drawTimeline, rowLabel, stateAt } from "./cluster.js";
+import { BAND, drawTimeline, rowLabel } from "./cluster.js";
 import { drawFaults, markMoment, named, shadeFaults } from "./faults.js";
 import { counted, cut, duration, instant, seconds } from "./format.js";
 import { navigable } from "./navigation.js";
@@ -211,14 +211,6 @@ function nameMoment(context, layout, bottom) {
     context.beginPath();
     context.arc(x, y - BAND / 2, 5, 0, 7);
     context.fill();
-    // A node may leave its term at once, too soon for its bar to show it.
-    const node = nodes.find((one) => one.name === name), term = node && stateAt(node, at).term;
-    if (typeof term !== "number" || anomalies[0].evidence.length) continue;
-    const caption = `term ${term}`, length = context.measureText(caption).width + 6;
-    context.fillStyle = colour("paper");
-    context.fillRect(x + 2, y - BAND / 2 + 2, length, BAND - 4);
-    context.fillStyle = colour("evidence");
-    context.fillText(caption, x + 2 + length / 2, y - 6);
   }
 }
 

@@ -10,7 +10,6 @@ from hearsay.checker.base import Budget
 from hearsay.checker.causes import Cause
 from hearsay.checker.raft.invariants import check_traces
 from hearsay.checker.verdict import Inconclusive, Valid
-from hearsay.histories.cluster.trace import SnapshotInstalled
 from tests.checker.raft.scripts import (
     Script,
     cluster,
@@ -228,32 +227,6 @@ def test_equal_entries_after_different_prefixes_are_found_where_they_differ() ->
     assert anomaly.explanation == (
         "n0 and n1 both had an entry 3 of term 3, but their logs before it differ, from entry 2 on"
     )
-
-
-@pytest.mark.parametrize(
-    ("term_before", "digest", "is_broken"), [(1, 72, False), (1, 73, True), (0, 72, True)]
-)
-def test_log_matching_is_still_checked_after_a_gap_in_the_log(
-    term_before: int, digest: int, is_broken: bool
-) -> None:
-    n0, n1, n2 = cluster()
-    for entry in ((1, 70), (1, 71), (2, 72)):
-        n0.append(*entry)
-    n1.log = n0.log[:1]  # Its trace lacks this entry.
-    n1.append(term_before, 71)
-    n1.append(2, digest)
-    verdict = run_check(n0, n1, n2)
-    assert "log without gaps" in kinds(verdict)
-    assert ("log matching" in kinds(verdict)) == is_broken
-
-
-def test_log_matching_is_still_checked_after_a_snapshot_of_an_unknown_log() -> None:
-    n0, n1, n2 = healthy()
-    n0.append(1, 71)
-    n1.events.append(SnapshotInstalled(n1.now(), index=3, term=1, log_digest=1, image_digest=1))
-    n1.append(1, 72)
-    anomaly = found(run_check(n0, n1, n2), "log matching")
-    assert anomaly.explanation == "n0 and n1 had different entries of term 1 at index 4"
 
 
 def test_one_node_that_contradicts_its_own_past_is_found() -> None:
@@ -635,7 +608,6 @@ def test_entries_that_differ_show_the_fields_that_differ(
     n0.append(1, session="p3#1", commands="put 1")
     verdict = run_check(n0, n1, n2)
     foreign = found(verdict, "entries come from leaders")
-    assert foreign.explanation.endswith(f"wrote it differently{difference}")
     assert any("session p3#1, commands put 1" in line for line in foreign.details)
     unmatched = found(verdict, "log matching").explanation
     assert all((field in unmatched) == (field in difference) for field in ("session", "commands"))

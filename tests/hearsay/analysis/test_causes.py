@@ -66,6 +66,29 @@ def test_a_fault_is_blamed_or_cleared_only_if_the_times_allow_it(
     assert diagnosed(check(history, CasRegister()), history).diagnosis == message
 
 
+@pytest.mark.parametrize(("final", "is_hole"), [("[2]", True), ("[]", False)])
+def test_a_newer_write_that_survived_tells_a_hole_from_a_lost_tail(
+    final: str, is_hole: bool
+) -> None:
+    adds = "0 at n0: add s 1 [1 s, 1.1 s]\n0 at n0: add s 2 [1.5 s, 1.6 s]"
+    history = parse_history(f"{adds}\n0 at n0: read s -> {final} [5 s, 6 s]")
+    lost = Invalid((Anomaly("lost-element", "", evidence=(0, 2)),))
+    diagnosis = diagnosed(lost, replace(history, faults=(kill(2_000),))).diagnosis
+    assert ("Op 1 (add s 2) came later, but survived" in diagnosis) == is_hole
+
+
+@pytest.mark.parametrize(("began_ms", "is_race"), [(1_000, True), (4_500, False)])
+def test_overlapping_calls_suggest_a_race_unless_a_fault_was_active(
+    began_ms: int, is_race: bool
+) -> None:
+    history = parse_history(
+        "0 at n0: increment x 1 -> 1 [5 s, 7 s]\n1 at n0: increment x 1 -> 1 [6 s, 8 s]"
+    )
+    found = Invalid((Anomaly("lost-update", "", evidence=(0, 1)),))
+    diagnosis = diagnosed(found, replace(history, faults=(kill(began_ms),))).diagnosis
+    assert ("suggests a race" in diagnosis) == is_race
+
+
 EMPTY_READS = "".join(f"\n{process}: read x -> nil [3 s, 4 s]" for process in range(20))
 
 

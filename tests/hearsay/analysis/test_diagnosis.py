@@ -11,7 +11,8 @@ from hearsay.analysis.diagnosis import Diagnosis, add_diagnoses, diagnose_by_fau
 from hearsay.base.units import Nanos
 from hearsay.campaign.simulator import simulator_for
 from hearsay.campaign.task import Task
-from hearsay.checker.anomalies import headline_of, rule_broken_by
+from hearsay.checker.anomalies import headline_of
+from hearsay.checker.failure import failure_of, rule_of
 from hearsay.checker.linearizability.check import check
 from hearsay.checker.models.register import CasRegister
 from hearsay.checker.models.sequences import AppendList
@@ -24,8 +25,6 @@ from hearsay.lab.cluster.client_log import Attempt
 from hearsay.lab.diagnosis.blame import RULE_REPORT_MISMATCH
 from hearsay.lab.diagnosis.stalls import RULE_SEND_ENTRIES
 from hearsay.lab.diagnosis.wrong_answers import RULE_DEFINITE_FAILURE, TraceDiagnoser
-from hearsay.lab.shrinking.regression import read_regression
-from hearsay.lab.simulated.audits import AUDITS
 from hearsay.lab.simulated.run import simulate
 from hearsay.lab.simulated.store import analyze_simulated
 from hearsay.report.data import span_of
@@ -99,15 +98,7 @@ def test_in_a_cycle_no_single_answer_is_wrong() -> None:
     step = Dependency(earlier=1, later=2, kind="rw", key="x", why="e")
     around = replace(STALE, cycle=(step,))
     traces: dict[str, list[NodeEvent]] = {"n0": LEADER, "n1": [applied(15, 1), applied(35, 2)]}
-    assert TraceDiagnoser(HISTORY, traces, WRITES, READ).diagnose(around) == Diagnosis(
-        "n0 answered process 0's write of 1, n0 answered process 0's write of 2 and n1 answered "
-        "process 1's read of 1"
-    )
-    by_n0 = replace(around, evidence=(0, 1))
-    assert TraceDiagnoser(HISTORY, traces, WRITES, READ).diagnose(by_n0) == Diagnosis(
-        "n0 answered all of these operations",
-        ("n0",),
-    )
+    assert TraceDiagnoser(HISTORY, traces, WRITES, READ).diagnose(around) == Diagnosis()
 
 
 def test_a_node_without_a_trace_is_not_blamed() -> None:
@@ -322,20 +313,19 @@ def test_each_bug_of_the_zoo_keeps_its_headline_and_diagnosis(
 ) -> None:
     lines = []
     for path in sorted(SHRUNK.glob("*.json")):
-        regression = read_regression(path)
         simulated = simulate(failing_plan(path.stem))
-        if regression.checker != AUDITS:  # An audit would come first, and hide the diagnosis.
-            simulated = without_audits(simulated)
         verdict = analyze_simulated(RunStore(tmp_path), simulated, "", check_seconds=600).overall
         assert isinstance(verdict, Invalid), path.stem
-        first = verdict.anomalies[0]
-        assert first.nodes, path.stem
+        failure = failure_of(verdict)
+        first, rule = failure.headline, rule_of(failure.broken)
+        nodes = next((it.nodes for it in failure.leading if it.nodes), ())
+        assert nodes or first.cycle, path.stem  # No single answer of a cycle is wrong.
         assert first.at is not None, path.stem
-        assert first.rule or rule_broken_by(first.kind), path.stem
-        lines += [f"{path.stem}, on {', '.join(first.nodes)} at {first.at / 1e9:.3f} s\n"]
-        lines += [f"  {headline_of(first).summary} ({first.kind})\n"]
-        lines += [f"  Rule: {first.rule}\n"] if first.rule else []
-        lines += [f"  Diagnosis: {first.diagnosis}\n"] if first.diagnosis else []
+        assert rule or first.kind == "unexpected death", path.stem
+        lines += [f"{path.stem}, on {', '.join(nodes) or 'no node'} at {first.at / 1e9:.3f} s\n"]
+        lines += [f"  {headline_of(first)} ({first.kind})\n"]
+        lines += [f"  Rule: {rule}\n"] if rule else []
+        lines += [f"  Diagnosis: {failure.diagnosis}\n"] if failure.diagnosis else []
     golden.check(Path(__file__).with_name("diagnoses.txt"), "".join(lines))
 
 

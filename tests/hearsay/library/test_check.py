@@ -146,7 +146,7 @@ def test_verdict_shows_its_evidence_as_text_json_and_html(tmp_path: Path) -> Non
     assert "<iframe" in shown
     assert "&lt;b&gt;" in shown
     assert "<b>" not in shown
-    assert "Stale read" in verdict.write_report(tmp_path / "b.html").read_text(encoding="utf-8")
+    assert "Missed write" in verdict.write_report(tmp_path / "b.html").read_text(encoding="utf-8")
     assert "report  none (" in str(check(stale(), report=tmp_path / "no" / "folder.html"))
 
 

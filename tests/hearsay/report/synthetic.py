@@ -10,6 +10,7 @@ from hearsay.analysis.messages import NO_MESSAGES, Arrow, Messages
 from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.checker.causes import Cause
 from hearsay.checker.raft.timeline import Boot, ClusterTimeline, Leadership, Point, ProcessExit
+from hearsay.checker.severity import Severity
 from hearsay.checker.verdict import Anomaly, Dependency, Inconclusive, Invalid, Verdict, combine
 from hearsay.histories.call import (
     Append,
@@ -290,6 +291,7 @@ def stale_read(history: History) -> tuple[History, Anomaly]:
 def two_leaders() -> Anomaly:
     return Anomaly(
         kind="election safety",
+        severity=Severity.RAFT_PROPERTY,
         source="Raft, Figure 3",
         evidence=(),
         explanation="n0 and n2 were both leader of term 5.",

@@ -207,7 +207,7 @@ def test_selection_hides_nothing_where_there_is_room(show: Show) -> None:
 
 def test_the_first_screen_shows_what_decides(show: Show) -> None:
     with show(invalid_report()) as tab:
-        for part in ("h1", ".facts", ".offending", "#moment canvas", "#meanwhile", ".more"):
+        for part in ("h1", ".offending", "#moment canvas", "#meanwhile", "text=The rule:"):
             box = tab.page.locator(part).locator("visible=true").first.bounding_box()
             assert box is not None, part
             assert box["y"] + box["height"] <= 1000, part

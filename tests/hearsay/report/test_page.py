@@ -17,10 +17,12 @@ from hearsay.base.errors import ReportError
 from hearsay.base.units import Nanos
 from hearsay.checker.causes import Cause
 from hearsay.checker.raft.timeline import Boot, ClusterTimeline, Leadership, Point, ProcessExit
+from hearsay.checker.severity import Severity
 from hearsay.checker.verdict import Anomaly, Inconclusive, Invalid, Valid
 from hearsay.histories.call import Ok, Read
 from hearsay.histories.cluster.event import Note
 from hearsay.histories.history import History
+from hearsay.histories.notation_parser import parse_history
 from hearsay.histories.op import FOREVER
 from hearsay.report.data import ReportData
 from hearsay.report.page import ANOMALIES_MAX, anomaly_views, headline, render
@@ -233,14 +235,22 @@ def test_earliest_violation_comes_first() -> None:
     )
     report = report_of(History(()), {"raft invariants": found})
     views = anomaly_views(report)
-    assert headline(report, views) == "Early."
+    assert headline(report) == "Early."
     assert [view.anomaly.kind for view in views] == ["early", "late", "when"]
 
 
 @pytest.mark.deep
 def test_the_harm_and_its_proof_come_before_the_rule() -> None:
-    page = render(invalid_report())
-    parts = ("<h1>", "These operations alone prove it", "<b>The rule:</b> A term")
+    history = parse_history("0: write x 1 [1 s, 2 s]\n1: read x -> nil [3 s, 4 s]")
+    rule = Anomaly("election safety", "two led", severity=Severity.RAFT_PROPERTY, at=1)
+    harm = Anomaly("nonlinearizable", "a read was old", evidence=(0, 1))
+    page = render(report_of(history, {"raft": Invalid((rule,)), "reads": Invalid((harm,))}))
+    parts = (
+        "A read was old",
+        "alone prove it",
+        "Election safety is violated",
+        "at most one leader",
+    )
     assert sorted(parts, key=page.index) == list(parts)
     assert page.count('data-anomaly="') == 2
 
@@ -269,7 +279,7 @@ def test_evidence_that_is_not_in_the_history_is_named_and_does_no_harm() -> None
     ],
 )
 def test_the_verdict_is_one_message(verdict: Valid | Inconclusive, message: str) -> None:
-    assert headline(report_of(History(()), {"a": verdict}), ()) == message
+    assert headline(report_of(History(()), {"a": verdict})) == message
 
 
 def test_a_page_that_cannot_be_made_raises_report_error_and_names_the_run() -> None:

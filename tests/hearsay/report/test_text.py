@@ -16,7 +16,6 @@ from hearsay.report.text import (
     explanation_lines,
     failure_lines,
     ineffective_fault_lines,
-    verdict_lines,
 )
 from tests.checker.verdicts import valid
 
@@ -52,7 +51,7 @@ def test_a_screen_has_the_first_violation_and_says_how_to_see_the_others() -> No
 def test_a_screen_has_few_lines_and_cuts_no_message() -> None:
     long = "and so on, " * 200 + "to the end"
     large = replace(
-        anomaly("nonlinearizable", *range(40), details=("d" * 999,) * 99),
+        anomaly("unknown", *range(40), details=("d" * 999,) * 99),
         why=long,
         diagnosis=long,
         hint=long,
@@ -96,7 +95,7 @@ def test_faults_without_effect_are_named_and_the_others_counted() -> None:
 def test_a_valid_verdict_shows_what_each_checker_has_checked() -> None:
     result = {"reads": valid("3 reads"), "raft": valid("9 events")}
     assert list(explanation_lines(result, HISTORY)) == ["  reads: 3 reads", "  raft: 9 events"]
-    assert not list(verdict_lines(result, HISTORY))
+    assert not failure_lines(result, HISTORY)
 
 
 def test_an_anomaly_is_named_explained_and_proven() -> None:
@@ -143,7 +142,7 @@ def test_no_number_is_cut_in_two() -> None:
 def test_unchecked_invariants_are_counted_below_a_valid_verdict_and_named_by_explain() -> None:
     scope = InvariantScope(checked=("a",), unchecked={"b": "logs", "c": "logs"})
     result = {"reads": valid(), "raft": replace(valid(), scope=scope)}
-    assert list(verdict_lines(result, HISTORY)) == [
+    assert failure_lines(result, HISTORY) == [
         "  1 invariant of the replicated log held; 2 could not be checked."
     ]
     assert "  Not checked: b, c (needs logs)." in explanation_lines(result, HISTORY)

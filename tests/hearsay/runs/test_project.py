@@ -19,7 +19,7 @@ from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.shrinking.search import TrialCounts
 from hearsay.web.app import create_app
 from tests.commands import hearsay, hearsay_here
-from tests.hearsay.web.test_app import Client
+from tests.hearsay.web_client import Client
 
 pytestmark = pytest.mark.live
 

@@ -165,11 +165,11 @@ def test_run_is_checked_again_by_the_file_that_it_names(
     file: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     code, message = run("--set", "answer=Ok(10)")
-    assert (code, "large-ticket" in message) == (1, True)
+    assert (code, "The ticket is too large" in message) == (1, True)
     latest = (file.parent / "runs" / "latest").resolve()
     assert "the ticket is too large" in (latest / "report.html").read_text()
     monkeypatch.chdir("/")
-    code, message = command("check", latest)
+    code, message = command("check", latest, "--verbose")
     assert (code, "large-ticket" in message) == (1, True)
     journal = latest / "journal.jsonl"
     assert command("check", journal, "--workload", f"{file}:Tickets")[0] == 1

@@ -2,16 +2,13 @@
 
 from __future__ import annotations
 
-import asyncio
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-import httpx
 import msgspec
 import pytest
-from starlette.applications import Starlette
 
 from hearsay.base.units import Nanos
 from hearsay.checker.verdict import Anomaly, Invalid
@@ -31,29 +28,10 @@ from tests.hearsay.campaign.findings import task_result
 from tests.hearsay.campaign.test_summary import summary
 from tests.hearsay.runs.test_index import run_check, stored
 from tests.hearsay.stored import store_run
+from tests.hearsay.web_client import Client
 
 HOSTILE = "<script>alert(1)</script><img src=x onerror=alert(2)>\x00\u202e'\""
 SECRET = "-----BEGIN PRIVATE KEY-----"  # noqa: S105  Not a real key.
-
-
-class Client:
-    """A synchronous HTTP client that calls the web app directly, without a server or a browser."""
-
-    def __init__(self, app: Starlette, host: str = "127.0.0.1:8080") -> None:
-        self._transport = httpx.ASGITransport(app)
-        self._url = f"http://{host}"
-
-    def request(
-        self, method: str, path: str, headers: Mapping[str, str] | None = None
-    ) -> httpx.Response:
-        async def request() -> httpx.Response:
-            async with httpx.AsyncClient(transport=self._transport, base_url=self._url) as client:
-                return await client.request(method, path, headers=headers)
-
-        return asyncio.run(request())
-
-    def get(self, path: str, headers: Mapping[str, str] | None = None) -> httpx.Response:
-        return self.request("GET", path, headers)
 
 
 @contextmanager
@@ -138,11 +116,11 @@ def test_a_long_list_comes_in_pages(tmp_path: Path) -> None:
         stored(tmp_path, RunOptions(seed=seed), None)
     client = Client(create_app(tmp_path))
     first, second = client.get("/?verdict=not+checked"), client.get("/?page=2")
-    assert first.text.count('name="run"') == 50
-    assert second.text.count('name="run"') == 10
+    assert first.text.count("/report.html") == 50
+    assert second.text.count("/report.html") == 10
     assert "51 to 60" in second.text
     (earlier,) = re.findall(r'rel="next" href="([^"]+)"', first.text)
-    assert client.get(earlier.replace("&amp;", "&")).text.count('name="run"') == 10
+    assert client.get(earlier.replace("&amp;", "&")).text.count("/report.html") == 10
 
 
 @pytest.mark.parametrize("number", ["0", "x", "1000000000", "0" * 9 + "1" + "9" * 30, "9" * 5_000])
@@ -167,21 +145,9 @@ def test_a_run_leads_to_its_report_which_is_built_anew(tmp_path: Path) -> None:
     assert "allow-same-origin" not in policy
 
 
-def test_two_runs_are_compared(client: Client, store: Path) -> None:
-    one, other = name_of(store, 1), name_of(store, 2)
-    page = client.get(f"/compare?run={one}&run={other}").text
-    differing = re.findall(r'<tr class="differs"><th>([^<]+)', page)
-    assert {"bug", "faults", "seed", "checker"} == set(differing)
-    for query in ("", f"run={one}", f"run={one}&run={other}&run={one}"):
-        assert client.get(f"/compare?{query}").status_code == 400
-    assert client.get(f"/compare?run={one}&run=../../etc").status_code == 404
-
-
-def test_nothing_that_came_from_a_history_is_markup(client: Client, store: Path) -> None:
-    one, other = name_of(store, 1), name_of(store, 2)
+def test_nothing_that_came_from_a_history_is_markup(client: Client) -> None:
     for path in (
         "/",
-        f"/compare?run={one}&run={other}",
         "/?text=%3Cscript%3Ealert(1)%3C/script%3E",
         "/store/%3Cscript%3Ealert(1)%3C/x",
     ):
@@ -235,7 +201,7 @@ def test_a_generated_test_is_shown_as_text(client: Client, store: Path) -> None:
 
 
 def test_every_answer_carries_the_headers_that_keep_it_safe(client: Client) -> None:
-    for path in ("/", "/nothing", "/static/hearsay.js", "/runs/a/b"):
+    for path in ("/", "/nothing", "/static/hearsay.css", "/runs/a/b"):
         headers = client.get(path).headers
         assert headers["x-content-type-options"] == "nosniff"
         assert headers["referrer-policy"] == "no-referrer"
@@ -272,8 +238,7 @@ def test_a_run_under_way_has_no_report_yet(client: Client, store: Path) -> None:
 def test_a_broken_run_says_what_is_wrong(client: Client, store: Path) -> None:
     name = name_of(store, 1)
     (store / name / "journal.jsonl").write_text("nonsense\n")
-    for path in (f"/store/{name}/report.html", f"/compare?run={name}&run={name_of(store, 2)}"):
-        assert "not JSON" in client.get(path).text
+    assert "not JSON" in client.get(f"/store/{name}/report.html").text
     (store / name / "run.json").write_text("[]")
     assert client.get(f"/store/{name}/report.html").status_code == 422
     assert "unreadable" in client.get("/").text

@@ -49,15 +49,9 @@ def page(request: pytest.FixtureRequest, address: str) -> Iterator[Page]:
     assert messages == [], "nothing is refused by the policy of the pages, and no script fails"
 
 
-def test_a_failing_run_is_found_compared_and_opened(page: Page, store: Path) -> None:
+def test_a_failing_run_is_found_and_opened(page: Page, store: Path) -> None:
     page.goto("/")
     expect(page.locator("table.runs tbody tr")).to_have_count(2)
-    expect(page.locator("#compare")).to_be_disabled()
-    for box in page.locator("input[name=run]").all():
-        box.check()
-    page.locator("#compare").click()
-    expect(page.locator("tr.differs th").first).to_have_text("faults")
-    page.goto("/")
     page.get_by_label("verdict").select_option("invalid")
     page.get_by_role("button", name="Find").click()
     expect(page.locator("table.runs tbody tr")).to_have_count(1)

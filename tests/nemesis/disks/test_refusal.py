@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from hearsay import Logs
-from hearsay.analysis.refusals import lead_with_refusals
+from hearsay.analysis.refusals import with_refusals
 from hearsay.base.units import Nanos
 from hearsay.checker.causes import Cause
 from hearsay.checker.verdict import Anomaly, Inconclusive, Invalid, Verdict
@@ -41,11 +41,16 @@ def test_a_silent_success_is_no_refusal() -> None:
 @pytest.mark.parametrize(
     ("verdict", "expected"),
     [
-        (Invalid((Anomaly("stuck", "n1 hangs", at=9),)), "n0 refused. After that: n1 hangs"),
-        (Invalid((Anomaly("stuck", "n1 hangs", at=1),)), "n1 hangs"),
-        (Inconclusive(Cause.NOT_SERVING, "no reads"), "not serving: n0 refused. After that: no"),
+        (Invalid((Anomaly("stuck", "n1 hangs", at=9),)), "n1 hangs | n0 refused"),
+        (Invalid((Anomaly("stuck", "n1 hangs", at=1),)), "n1 hangs | "),
+        (
+            Inconclusive(Cause.NOT_SERVING, "no reads"),
+            "not serving: n0 refused. After that: no reads",
+        ),
     ],
 )
-def test_a_refusal_leads_the_verdicts_that_follow(verdict: Verdict, expected: str) -> None:
+def test_a_refusal_explains_the_verdicts_that_follow(verdict: Verdict, expected: str) -> None:
     notes = Note(time=Nanos(5), text="n0 refused", topic="refusal"), Note(time=Nanos(6), text="x")
-    assert describe_verdict(lead_with_refusals({"it": verdict}, notes)["it"]).startswith(expected)
+    explained = with_refusals({"it": verdict}, notes)["it"]
+    causes = [it.diagnosis for it in explained.anomalies] if isinstance(explained, Invalid) else []
+    assert " | ".join((describe_verdict(explained), *causes)) == expected

@@ -57,7 +57,8 @@ class Audit(Enum):
     VOTES = (
         "a vote is deserved",
         "rule 2, D6, D8",
-        "only a voter with its disk may vote, once, for a candidate whose log is up to date",
+        "a voter may only vote for a candidate whose log is as up to date as its own, once a term,"
+        " and not after it has lost its disk",
         "a node that lacks acknowledged writes can become leader, and erase them",
     )
     CAMPAIGNS = (
@@ -90,7 +91,7 @@ class Audit(Enum):
     CHECK_QUORUM = (
         "a leader needs contact with a majority",
         "D6",
-        "a leader must step down if it has lost contact with a majority, and not otherwise",
+        "a leader must step down if, and only if, it has lost contact with a majority",
         "clients can wait in vain at a leader that commits nothing, or lose a healthy one",
     )
     PULLS = (
@@ -203,9 +204,9 @@ class Audit(Enum):
     ANSWERS = (
         "an answer tells the truth",
         "rule 10, Flow control",
-        "a node may only acknowledge a request that is committed, and only refuse one that it"
-        " has not appended",
-        "an acknowledged write can be lost, or a refused one take effect",
+        "a node may only acknowledge a write that is committed, refuse one that it has not"
+        " appended, and answer a read with the values that it holds at that moment",
+        "an acknowledged write can be lost, a refused one take effect, or a read be stale",
     )
     REFUSALS = (
         "a refusal has a reason",

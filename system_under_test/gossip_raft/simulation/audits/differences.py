@@ -46,4 +46,4 @@ _ABSENT: Final = object()
 
 def _shown(value: object) -> str:
     text = "absent" if value is _ABSENT else repr(value)
-    return text if len(text) <= SHOWN_CHARACTERS_MAX else f"{text[:SHOWN_CHARACTERS_MAX]}..."
+    return text if len(text) <= SHOWN_CHARACTERS_MAX else f"{text[:SHOWN_CHARACTERS_MAX]}[...]"

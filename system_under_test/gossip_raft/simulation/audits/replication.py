@@ -66,18 +66,15 @@ class ReplicationAudit(NodeAudit):
         del request
         log = self.state.log
         if type(body) is PulledEntries:
-            is_sound = (
-                log.find_position(body.previous.index) == body.previous
-                and log.entries_after(body.previous.index, len(body.entries)) == body.entries
-                and self.auditor.is_committed(body.commit)
-                and body.commit.index <= self.state.known_commit_index
-            )
-            if not is_sound:
-                raise Broken(
-                    Audit.PULLS,
-                    f"sent {target} the entries after {entry_at(body.previous)}, and"
-                    f" {entry_at(body.commit)} as its commit point, which contradicts its log",
-                )
+            sent = f"sent {target} the entries after {entry_at(body.previous)}"
+            if log.find_position(body.previous.index) != body.previous:
+                raise Broken(Audit.PULLS, f"{sent}, although its own log has no such entry")
+            if log.entries_after(body.previous.index, len(body.entries)) != body.entries:
+                raise Broken(Audit.PULLS, f"{sent}, but its own log has other entries there")
+            is_known = body.commit.index <= self.state.known_commit_index
+            if not (is_known and self.auditor.is_committed(body.commit)):
+                claim = f"told {target} that {entry_at(body.commit)} is committed"
+                raise Broken(Audit.PULLS, f"{claim}, which it cannot know")
         elif type(body) is SnapshotChunk:
             asked, snapshot = self.view.body, self.state.snapshot
             assert isinstance(asked, PullSnapshot), asked
@@ -255,7 +252,7 @@ class ReplicationAudit(NodeAudit):
             )
         if snapshot.membership != (expected := auditor.logs[position].membership):
             problem = difference(expected, snapshot.membership, "membership")
-            raise Broken(Audit.SNAPSHOTS, f"{has}, whose {problem}")
+            raise Broken(Audit.SNAPSHOTS, f"{has}, in which {problem}")
         if snapshot != (first := auditor.snapshots.setdefault(position, snapshot)):
             problem = difference(first, snapshot, "snapshot")
             raise Broken(Audit.SNAPSHOTS, f"{has} that differs from an earlier one: {problem}")

@@ -176,11 +176,12 @@ class RequestAudit(NodeAudit):
         auditor, request = self.auditor, waiting.message.body
         entry = auditor.logs[results.position].entry if results.position in auditor.logs else None
         session = request.session if type(request) is PutEntries else None
-        if entry is None or entry.session != session or not auditor.is_committed(results.position):
+        is_own = entry is not None and entry.session == session
+        if not (is_own and auditor.is_committed(results.position)):
             raise Broken(
                 Audit.ANSWERS,
-                f"acknowledged {_name(waiting)} as {entry_at(results.position)}, which is not that"
-                " request or not committed",
+                f"acknowledged {_name(waiting)} as {entry_at(results.position)}, which"
+                f" {'is not committed' if is_own else 'holds something else'}",
             )
 
     def _check_values(self, waiting: _Request, read: ReadKeys, values: Values) -> None:

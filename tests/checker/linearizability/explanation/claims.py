@@ -107,6 +107,12 @@ def _stale(facts: Facts, *groups: str) -> bool:
     )
 
 
+def _later(facts: Facts) -> list[Op]:
+    """Return the answers with a value that did not precede the culprit's."""
+    answers = (op for op in _on_key(facts) if _seen(op) is not None)
+    return [op for op in answers if not precedes(op, _culprit(facts))]
+
+
 def _lacks(facts: Facts, who: str, value: str, time: str | None) -> bool:
     culprit = _culprit(facts)
     return (
@@ -161,7 +167,10 @@ CLAIMS: Final = (
         ),
     ),
     claim("nobody (?:ever wrote|had tried to write that value)", lambda f: not _sources(f)),
-    claim("nobody ever saw <value>", lambda f, value: not f.was_seen(_key(f), value)),
+    claim(
+        "the newer value came back",
+        lambda f: any(_seen(it) != _seen(_culprit(f)) for it in _later(f)),
+    ),
     claim(
         "before anyone wrote",
         lambda f: all(op.invoked > _culprit(f).completed for op in _sources(f)),
@@ -233,7 +242,7 @@ CLAIMS: Final = (
     ),
     claim(
         r"<who>'s read (?:\S+ -> <seen> at <time> )?shows <value>(?: at <time>)?"
-        "(, but nobody ever tried to add it|)",
+        "(, but nobody ever tried to store it|)",
         lambda f, who, _, before, value, after, is_unknown: (
             not _lacks(f, who, value, None)
             and is_at(_culprit(f).completed, before or after or f"event {_culprit(f).completed}")
@@ -275,7 +284,7 @@ CLAIMS: Final = (
     ),
     claim("<who>'s <call>(?: began only at <time>| at <time>)?", _made_call),
     claim(
-        "shows <value>(, but nobody ever tried to add it)?",
+        "shows <value>(, but nobody ever tried to store it)?",
         lambda f, value, is_unknown: not (is_unknown and value in f.writes(f.history.ops, _key(f))),
     ),
     # The general explanation.  Its states are the search's, so only its evidence can be checked.

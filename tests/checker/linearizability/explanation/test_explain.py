@@ -68,8 +68,8 @@ def test_a_planted_lost_write_is_found_and_explained() -> None:
     assert anomaly.evidence == (0, 2, 3)
     assert anomaly.explanation == (
         "key x: process 1 read 1 at event 8, although process 2's write of 2 had finished at "
-        "event 6, before the read began, and nothing wrote 1 again; nobody ever saw 2, so "
-        "that write may have been lost"
+        "event 6, before the read began, and nothing wrote 1 again; the newer value is "
+        "missing from all later answers, too"
     )
 
 

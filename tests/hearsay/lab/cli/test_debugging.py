@@ -66,11 +66,11 @@ def test_the_debugger_and_the_log_point_at_the_wrong_commit(
     assert indexes == (["0", "1"] if has_audits else ["1", "2"])
 
     log = hearsay_here("log", "--store", tmp_path).stdout
-    commit, violation = re.findall(r"^\*.*", log, re.MULTILINE)
+    commit, step, *_, harm = re.findall(r"^\*.*", log, re.MULTILINE)
     assert "counted a majority" in commit
-    assert " violation " in violation
-    assert log.count(f"{commit.split()[1]} s  trace") > 1
-    assert log.index("receives from") < log.index(violation) < log.rindex("sends to")
+    assert re.search(" violation .* committed entry", step)
+    assert re.search(" violation .* died by itself", harm)
+    assert log.index("receives from") < log.index(harm) < log.rindex("receives from")
 
 
 @pytest.mark.full
@@ -117,8 +117,9 @@ def test_only_a_whole_simulated_run_can_be_debugged(
 
 @pytest.mark.deep
 def test_a_failed_audit_names_its_own_line(tmp_path: Path) -> None:
-    text = str(stored(tmp_path, failing_plan("minority-commit")))
-    ((file, line),) = re.findall(r"(\S+/audits/\w+\.py):(\d+)", text)
+    stored(tmp_path, failing_plan("minority-commit"))
+    text = hearsay_here("check", "latest", "--verbose", "--store", tmp_path).stdout
+    ((file, line),) = re.findall(r"([\w/.-]+/audits/\w+\.py):(\d+)", text)
     assert "raise Broken" in (ROOT / file).read_text().splitlines()[int(line) - 1]
 
 

@@ -43,7 +43,7 @@ def test_futures_that_fail_are_counted_and_can_be_repeated(tmp_path: Path) -> No
     (command,) = re.findall("repeat  hearsay (.*)", done.stdout)
     failed = RunStore(tmp_path).find("latest-failed")
 
-    again = hearsay_here(*shlex.split(command), *here)
+    again = hearsay_here(*shlex.split(command), "--store", tmp_path)
     repeated = RunStore(tmp_path).find("latest-failed")
     assert f"seed {BAD_SEED}: {again.stdout.splitlines()[0]}" == done.stdout.splitlines()[0]
     assert repeated.path != failed.path

@@ -63,10 +63,11 @@ TRACES: dict[str, list[NodeEvent]] = {
         ),
         (fault("partition:one-way", "n0", "n1 -x-> n0"), "n0 could not receive messages from n1"),
         (fault("partition:one-way", "n0", "n0 -x-> n1"), "n1 could not receive messages from n0"),
+        (fault("partition:slow", "n0", "n0 <-x-> n1"), "n0 had a poor connection to n1"),
         (fault("pause", "n0"), "n0 was paused"),
         (fault("pause", "n1"), ""),
     ],
-    ids=["cut off", "deaf", "mute", "paused", "another node"],
+    ids=["cut off", "deaf", "mute", "slow", "paused", "another node"],
 )
 def test_a_fault_is_named_if_it_held_the_node_at_that_moment(
     held: FaultWindow, expected: str
@@ -81,12 +82,11 @@ def test_a_fault_is_named_if_it_held_the_node_at_that_moment(
 @pytest.mark.parametrize(
     ("found", "expected"),
     [
-        (violation("one vote a term"), "as a result, n0 and n1 both became leader of that term"),
         (violation("a node falls behind"), "n0 pulled entries from n1"),
         (violation("no leader"), "no node started an election from 0.000 s to 3.000 s"),
         (violation("unexpected death", "out of memory"), ""),
     ],
-    ids=["two votes", "behind", "role", "other death"],
+    ids=["behind", "role", "other death"],
 )
 def test_traces_show_what_led_to_a_violation(found: Anomaly, expected: str) -> None:
     assert NodeDiagnoser([], TRACES).explain(found).description == expected

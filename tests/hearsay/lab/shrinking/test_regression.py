@@ -25,7 +25,13 @@ from hearsay.lab.shrinking.regression import (
     regression_of,
 )
 from hearsay.lab.shrinking.shrink import Shrinker
-from hearsay.lab.shrinking.simpler_plans import calls_of, faults_of, with_calls, with_faults
+from hearsay.lab.shrinking.simpler_plans import (
+    calls_of,
+    faults_of,
+    with_calls,
+    with_faults,
+    without_bug,
+)
 from hearsay.lab.shrinking.variations import first_election
 from hearsay.lab.simulated.plan import Plan
 from hearsay.lab.simulated.run import simulate
@@ -109,7 +115,10 @@ def test_a_larger_plan_is_saved_if_the_smallest_needs_its_own_seed(
     shrinker.trail.append(larger)
     assert lasting_regression(shrinker, lambda: False).plan == shrinker.best
     assert lasting_regression(shrinker, lambda: True).seeds == SEEDS_MAX
-    monkeypatch.setattr(Regression, "shows_in", lambda _, plan: len(calls_of(plan)) > 2)
+    monkeypatch.setattr(
+        "hearsay.lab.shrinking.regression.simulate",
+        lambda plan: simulate(plan if len(calls_of(plan)) > 2 else without_bug(plan)),
+    )
     assert lasting_regression(shrinker, lambda: False).plan == larger
 
 

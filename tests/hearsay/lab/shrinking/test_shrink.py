@@ -16,7 +16,7 @@ from hearsay.checker.failure import failure_of
 from hearsay.checker.severity import Severity
 from hearsay.checker.signature import by_signature, signatures
 from hearsay.checker.verdict import Invalid, Valid
-from hearsay.histories.call import CompareAndSet, Read, Write
+from hearsay.histories.call import Call, CompareAndSet, Read, Write
 from hearsay.histories.cluster.event import Completed, FaultBegan, Invoked
 from hearsay.lab.exploration.ordered import pairs
 from hearsay.lab.faults import SIMULATED_FAULTS
@@ -220,7 +220,8 @@ def test_final_reads_are_shrunk_and_reported_like_other_calls() -> None:
     best = search_from(simulate(plan)).best
     simulated = simulate(best)
     # The last read shows that the first one was only stale.
-    assert [op.call for op in simulated.history()] == [Write("k0", 1), Read("k0"), Read("k0")]
+    expected: list[Call] = [Write("k0", 1), Read("k0"), Read("k0")]
+    assert [op.call for op in simulated.history()] == expected
     assert len(describe_steps(best, simulated.history())) == 3
 
 

@@ -39,7 +39,8 @@ def cluster_up(data: Path, *arguments: str | Path) -> Iterator[tuple[subprocess.
 
     Afterwards stop it with Ctrl-C, and assert that all its child processes have ended.
     """
-    started = command("cluster", "up", "--gateway-port", "0", "--data", data, *arguments)
+    port = () if "--configuration" in arguments else ("--gateway-port", "0")
+    started = command("cluster", "up", *port, "--data", data, *arguments)
     with subprocess.Popen(started, stdout=subprocess.PIPE, text=True) as up:
         try:
             assert up.stdout is not None

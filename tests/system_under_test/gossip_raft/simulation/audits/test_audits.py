@@ -203,7 +203,7 @@ def test_a_stored_run_names_the_rule_and_the_node_and_no_node_dies_of_an_audit(
         Audit.FILES_HOLD_WRITES.title,
         Audit.FILES_HOLD_WRITES.rule,
     )
-    assert f"{anomaly.nodes[0]} took a write for durable" in anomaly.explanation
+    assert f"{anomaly.nodes[0]} treated a write as durable" in anomaly.explanation
     assert result.directory is not None
     (result.directory.path / "audits.json").unlink()
     again = analyze_run(store, result.directory, Budget()).overall

@@ -40,13 +40,15 @@ LOST_UPDATE: Final = "lost-update"
 DUPLICATE: Final = "duplicate-element"
 WRONG_ORDER: Final = "wrong-order"
 TWO_HOLDERS: Final = "two-holders"
+IMPOSSIBLE: Final = "impossible-"
+"""The beginning of each ``impossible_symptom``."""
 
 _LOSS_MISSES_MIN: Final = 2
 
 
 def impossible_symptom(culprit: Op) -> str:
     """Return the symptom of an answer of which nothing is known but that it is wrong."""
-    return f"impossible-{function_of(culprit.call)}"
+    return IMPOSSIBLE + function_of(culprit.call)
 
 
 class MissedWrite(NamedTuple):
