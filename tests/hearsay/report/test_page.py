@@ -108,7 +108,7 @@ def test_the_heading_says_the_verdict_in_text_and_colour() -> None:
 def test_an_invalid_report_draws_the_evidence_before_anything_else() -> None:
     report = invalid_report()
     assert isinstance(report.verdict, Invalid)
-    leaders, stale = report.verdict.anomalies
+    stale, leaders = report.verdict.anomalies
     page = render(report)
     assert page.index("</header>") < page.index("<svg") < page.index("Configuration")
     assert stale.explanation in page
