@@ -11,7 +11,7 @@ from msgspec import Struct
 
 from hearsay.base.units import SECOND
 from hearsay.histories.call import Ok
-from hearsay.histories.cluster.connectivity import connected_nodes, is_hard_failure
+from hearsay.histories.cluster.connectivity import connected_nodes, is_hard_failure, quorum_nodes
 from hearsay.histories.cluster.event import (
     Completed,
     Event,
@@ -60,7 +60,8 @@ class FaultPeriod(Struct, frozen=True):
     ``unavailable`` holds the nodes that are unavailable; ``must_serve`` is true if the other nodes
     are expected to keep serving; ``has_transfer`` is true if a fault may replace the leader.
     ``majority`` has healthy nodes that all hear each other, if a majority does and nothing else is
-    disturbed.
+    disturbed. If none does but some node reaches a majority, the period ``is_partial``, and
+    ``majority`` has such nodes with those that they reach.
     """
 
     since_ns: int
@@ -69,6 +70,7 @@ class FaultPeriod(Struct, frozen=True):
     must_serve: bool
     has_transfer: bool
     majority: frozenset[str] = frozenset()
+    is_partial: bool = False
 
 
 class FaultTimeline:
@@ -130,9 +132,13 @@ def fault_periods(events: Iterable[Event], nodes: frozenset[str]) -> Iterator[Fa
         )
         must_serve &= not (is_damaged or clock_went_back)
         healthy = connected_nodes(active.values(), nodes - unavailable)
+        if is_partial := 2 * len(healthy) <= len(nodes):
+            healthy = quorum_nodes(active.values(), nodes - unavailable, len(nodes))
         is_clear = not is_damaged and all(map(others_must_serve, active.values()))
-        majority = healthy if is_clear and 2 * len(healthy) > len(nodes) else frozenset()
-        return FaultPeriod(since, until, unavailable, must_serve, bool(transfer_kinds), majority)
+        majority = healthy if is_clear else frozenset()
+        return FaultPeriod(
+            since, until, unavailable, must_serve, bool(transfer_kinds), majority, is_partial
+        )
 
     for event in events:
         match event:
@@ -147,7 +153,7 @@ def fault_periods(events: Iterable[Event], nodes: frozenset[str]) -> Iterator[Fa
                 active[number], since = event, time
                 is_damaged |= bool(effects_of(kind) & PERMANENT_EFFECTS)
                 # That delays the timers of a simulated node, which has only one clock.
-                clock_went_back |= _is_clock_jump(kind)
+                clock_went_back |= is_clock_jump(kind)
             case FaultEnded(time=time, fault=number):
                 yield span(time)
                 active.pop(number, None)
@@ -224,10 +230,10 @@ def _answers_by_node(events: Sequence[Event]) -> dict[str, list[tuple[int, int]]
 
 def others_must_serve(fault: FaultBegan) -> bool:
     """Return whether the nodes that ``fault`` does not put out of action must still serve."""
-    return is_hard_failure(fault) or _affects_only_targets(fault.kind) or _is_clock_jump(fault.kind)
+    return is_hard_failure(fault) or _affects_only_targets(fault.kind) or is_clock_jump(fault.kind)
 
 
-def _is_clock_jump(kind: str) -> bool:
+def is_clock_jump(kind: str) -> bool:
     return Effect.TURNS_CLOCK_BACK in effects_of(kind)
 
 

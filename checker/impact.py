@@ -38,6 +38,7 @@ class Impact(Struct, frozen=True, kw_only=True):
         attempts: The faults that stopped the leader or cut it off, if another should take over.
         failed_over: The kinds of the faults under which the leader changed.
         stall_ns: The longest stall of all calls.
+        partial_stall_ns: The longest of those in a partial partition.
         read_stall_ns, change_stall_ns: The longest stall of reads, and of changes.
         exercised: The answer of ``Inspector.exercised``.
         assertions: Whether each Sometimes, Reachable and Always that the nodes have declared or
@@ -53,6 +54,7 @@ class Impact(Struct, frozen=True, kw_only=True):
     attempts: tuple[FailoverAttempt, ...] = ()
     failed_over: frozenset[str] = frozenset()
     stall_ns: int = 0
+    partial_stall_ns: int = 0
     read_stall_ns: int = 0
     change_stall_ns: int = 0
     exercised: dict[str, int] = {}
@@ -69,6 +71,7 @@ class Impact(Struct, frozen=True, kw_only=True):
             attempts=self.attempts + other.attempts,
             failed_over=self.failed_over | other.failed_over,
             stall_ns=max(self.stall_ns, other.stall_ns),
+            partial_stall_ns=max(self.partial_stall_ns, other.partial_stall_ns),
             read_stall_ns=max(self.read_stall_ns, other.read_stall_ns),
             change_stall_ns=max(self.change_stall_ns, other.change_stall_ns),
             exercised=_add_counts(self.exercised, other.exercised),
@@ -107,7 +110,8 @@ class Impact(Struct, frozen=True, kw_only=True):
 
         Reads or writes are named separately if they stood still much longer than all calls did.
         """
-        stalls = [f"{self.stall_ns / 1e9:.1f} s"] if self.stall_ns else []
+        where = " (in a partial partition)" if self.partial_stall_ns == self.stall_ns else ""
+        stalls = [f"{self.stall_ns / 1e9:.1f} s{where}"] if self.stall_ns else []
         for service, stall_ns in (("reads", self.read_stall_ns), ("writes", self.change_stall_ns)):
             if stall_ns > self.stall_ns + STALL_MIN_NS:
                 stalls.append(f"{stall_ns / 1e9:.1f} s for {service}")
@@ -119,7 +123,7 @@ def _add_counts(first: Mapping[str, int], second: Mapping[str, int]) -> dict[str
 
 
 def impact_of(
-    events: Sequence[Event], history: History, nodes: Sequence[str], stalls: Iterable[Stall]
+    events: Sequence[Event], history: History, nodes: Sequence[str], stalls: Sequence[Stall]
 ) -> Impact:
     """Return what the faults did in the run with this journal."""
     windows = history.effective_faults
@@ -149,6 +153,9 @@ def impact_of(
         attempts=tuple(failover_attempts(events, nodes)),
         failed_over=frozenset(failovers),
         stall_ns=longest.get(None, 0),
+        partial_stall_ns=max(
+            (it.duration_ns for it in stalls if it.is_partial and it.service is None), default=0
+        ),
         read_stall_ns=longest.get("reads", 0),
         change_stall_ns=longest.get("changes", 0),
     )

@@ -1,7 +1,8 @@
 """Find the stalls of a run, and check them against a limit.
 
-A *stall* is a period in which no call succeeded, or no read, or no change, although a majority of
-the nodes was healthy and connected, and got calls.
+A *stall* is a period in which no call succeeded, or no read, or no change, although some node
+could reach a majority of healthy nodes in both directions, and these got calls. If no majority was
+connected among itself, the stall is *partial*: Raft does not promise to serve then.
 """
 
 from __future__ import annotations
@@ -12,10 +13,13 @@ from dataclasses import dataclass, replace
 from itertools import pairwise
 from typing import Final, NamedTuple
 
+from msgspec import structs
+
 from hearsay.checker.fault_timeline import (
     AVAILABILITY_SOURCE,
     FAULT_ONSET_SLACK_NS,
     INJECTION_MAX_NS,
+    FaultPeriod,
     fault_periods,
 )
 from hearsay.checker.severity import Severity
@@ -44,6 +48,11 @@ STALL_MIN_NS: Final = 500_000_000
 
 _GAP_MAX_NS: Final = 1_000_000_000
 _CALLS: Final = {None: "call", "reads": "read", "changes": "write"}
+_CONDITIONS: Final = {
+    False: "a majority of the nodes was healthy and connected",
+    True: "a node could reach a majority in both directions",
+}
+_RULES: Final = {False: "a majority of its nodes is healthy", True: "a node can reach a majority"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,6 +66,7 @@ class Stall:
     ended_ns: int
     nodes: tuple[str, ...]
     calls: int
+    is_partial: bool
     service: OpClass | None = None
 
     @property
@@ -65,7 +75,7 @@ class Stall:
 
 
 def stalls_of(events: Sequence[Event], history: History, nodes: Sequence[str]) -> Iterator[Stall]:
-    """Yield the stalls of the live run with this journal, as far as its calls prove them."""
+    """Yield the stalls of the run with this journal, as far as its calls prove them."""
     if history.ops and is_call_of(RunFinalProgram, history.ops[-1].call):
         history = replace(history, ops=history.ops[:-1])  # It runs alone, and may take long.
     yield from _stalls(events, history, nodes, history.ops)
@@ -84,8 +94,11 @@ def _stalls(
     bounds = (ops[0].invoked if ops else 0, *ok_completion_times(ops), FOREVER)
     gaps = [(a, b) for a, b in pairwise(bounds) if b - a > STALL_MIN_NS]
     calls = _unserved_calls(events, history, ops)
-    for since, until, healthy in _healthy_periods(without_calls(events), frozenset(nodes)):
-        for first, last in ((max(a, since), min(b, until)) for a, b in gaps):
+    for period in _healthy_periods(without_calls(events), frozenset(nodes)):
+        healthy = period.majority
+        for first, last in (
+            (max(a, period.since_ns), int(min(b, period.until_ns))) for a, b in gaps
+        ):
             if last - first <= STALL_MIN_NS:
                 continue
             # A smart client that cannot connect names no node: it had all of them to choose from.
@@ -100,7 +113,7 @@ def _stalls(
                 in_use = healthy & {op.node for op in recent}
                 hits_most = 2 * len(stuck) > len(in_use) or any(not it.node for it in chain)
                 if ended - began > STALL_MIN_NS and hits_most:
-                    yield Stall(began, ended, tuple(stuck), len(chain))
+                    yield Stall(began, ended, tuple(stuck), len(chain), period.is_partial)
 
 
 def check_stalls(stalls: Sequence[Stall], history: History, stall_max_s: float) -> Verdict:
@@ -112,13 +125,13 @@ def check_stalls(stalls: Sequence[Stall], history: History, stall_max_s: float) 
             "stall",
             f"no {_CALLS[stall.service]} succeeded for {stall.duration_ns / 1e9:.1f} s"
             f" from {format_seconds(stall.began_ns)} on,"
-            f" although a majority of the nodes was healthy and connected;"
+            f" although {_CONDITIONS[stall.is_partial]};"
             f" {join_names(stall.nodes or ['the system'])} received"
             f" {format_count(stall.calls, 'call')}",
             symptom=stall.service or "",
             severity=Severity.DELAY,
             source=AVAILABILITY_SOURCE,
-            rule="while a majority of its nodes is healthy, the system must not stall for more than"
+            rule=f"while {_RULES[stall.is_partial]}, the system must not stall for more than"
             f" {stall_max_s:g} s (stall_max_s)",
             details=tuple(
                 f"{it.kind} of {join_names(it.nodes)},"
@@ -191,10 +204,8 @@ def _ops_between(history: History, since: int, until: int) -> Sequence[Op]:
     return history.ops[first:last]
 
 
-def _healthy_periods(
-    events: Sequence[Event], nodes: frozenset[str]
-) -> Iterator[tuple[int, int, frozenset[str]]]:
-    """Yield (since, until, majority); each new fault gives the system its time again."""
+def _healthy_periods(events: Sequence[Event], nodes: frozenset[str]) -> Iterator[FaultPeriod]:
+    """Yield the longest periods with a majority; each new fault gives the system its time again."""
     # A node that is asked to end may refuse calls long before the journal says that it has.
     onset_slack_ns: dict[int, int] = {
         it.time: INJECTION_MAX_NS
@@ -203,16 +214,13 @@ def _healthy_periods(
         for it in events
         if isinstance(it, FaultBegan)
     }
-    since = 0
-    healthy = frozenset[str]()
-    for span in fault_periods(events, nodes):
-        if span.since_ns in onset_slack_ns or not (healthy and healthy <= span.majority):
-            if healthy:
-                yield (
-                    since,
-                    span.since_ns - onset_slack_ns.get(span.since_ns, FAULT_ONSET_SLACK_NS),
-                    healthy,
-                )
-            since, healthy = span.since_ns, span.majority
-    if healthy:
-        yield since, FOREVER, healthy
+    first, *later = fault_periods(events, nodes)
+    for span in later:
+        goes_on = first.majority <= span.majority and first.is_partial == span.is_partial
+        if span.since_ns in onset_slack_ns or not (first.majority and goes_on):
+            if first.majority:
+                slack_ns = onset_slack_ns.get(span.since_ns, FAULT_ONSET_SLACK_NS)
+                yield structs.replace(first, until_ns=span.since_ns - slack_ns)
+            first = span
+    if first.majority:
+        yield structs.replace(first, until_ns=FOREVER)

@@ -13,7 +13,7 @@ from hearsay.nemesis.controls import Controls
 from hearsay.nemesis.evidence import Evidence, merge_evidence
 from hearsay.nemesis.fault import Fault, HealAll, kind_of
 from hearsay.nemesis.faults.base import ClusterView, Hit, LinkFault, NodeFault
-from hearsay.nemesis.faults.network import Shun
+from hearsay.nemesis.faults.network import Hub, Shun
 from hearsay.nemesis.outage import Outage
 from hearsay.nemesis.target import (
     NO_SOURCES,
@@ -162,7 +162,7 @@ def _victims(
 
 def _needs_leader(fault: Fault) -> bool:
     is_explicit = isinstance(getattr(fault, "target", None), TriggerNode | Named | All)
-    return not is_explicit or isinstance(fault, Shun)
+    return not is_explicit or isinstance(fault, Shun | Hub)
 
 
 async def _inject_node_fault(

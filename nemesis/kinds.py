@@ -12,6 +12,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cache
+from itertools import cycle, islice
 from typing import Final, TypeAlias, get_args
 
 from hearsay.base.names import NodeId
@@ -45,6 +46,7 @@ from hearsay.nemesis.faults.network import (
     FlappingPartition,
     HalfOpenConnections,
     Halves,
+    Hub,
     Isolate,
     LeaderSide,
     LimitConnections,
@@ -71,6 +73,7 @@ from hearsay.nemesis.target import (
     All,
     AnyNode,
     Follower,
+    Held,
     Leader,
     Minority,
     Named,
@@ -90,15 +93,19 @@ class FaultSeries:
     """Faults that are injected one after another at a fixed rate, such as a rolling restart.
 
     Every ``period_ns`` the next fault begins, and it is undone ``active_ns`` later. After the last
-    of ``faults``, the series starts over.
+    of ``faults``, the series starts over. If ``repeats`` is false, the last fault stays instead, so
+    the others only prepare the cluster for it.
     """
 
     faults: tuple[Fault, ...]
     period_ns: int
     active_ns: int
+    repeats: bool = True
 
     def describe(self) -> str:
         """Return the series in words, such as "every 1.2 s, for 500 ms: kill the leader"."""
+        if not self.repeats:
+            return "; then ".join(fault.describe() for fault in self.faults)
         duration = f", for {self.active_ns / 1e6:g} ms" if self.active_ns else ", undone at once"
         if isinstance(self.faults[0], Custom):  # It is in a series if there is nothing to undo.
             duration = ""
@@ -110,14 +117,15 @@ class FaultSeries:
 
         Every fault occurs at least once, even if that takes longer.
         """
-        count = max(len(self.faults), duration_ns // self.period_ns)
+        count = max(len(self.faults), duration_ns // self.period_ns if self.repeats else 0)
+        staying_ns = self.active_ns + duration_ns
         return tuple(
             TimedFault(
                 at_ns=Nanos(at_ns + number * self.period_ns),
-                duration_ns=Nanos(self.active_ns),
-                fault=self.faults[number % len(self.faults)],
+                duration_ns=Nanos(staying_ns if stays_active(self, fault) else self.active_ns),
+                fault=fault,
             )
-            for number in range(count)
+            for number, fault in enumerate(islice(cycle(self.faults), count))
         )
 
 
@@ -211,6 +219,13 @@ def steps_of(template: FaultTemplate, at_ns: int, duration_ns: int) -> Sequence[
         TimedFault(at_ns=Nanos(at_ns), duration_ns=Nanos(duration_ns), fault=fault)
         for fault in faults_of([template])
     ]
+
+
+def stays_active(template: FaultTemplate, fault: Fault) -> bool:
+    """Return whether the plan decides how long ``fault`` lasts; a series ends its own faults."""
+    return not isinstance(template, FaultSeries) or (
+        not template.repeats and fault == template.faults[-1]
+    )
 
 
 def faults_of(templates: Iterable[FaultTemplate]) -> tuple[Fault, ...]:
@@ -311,6 +326,14 @@ _CALL_FAULTS: Final = tuple(
     for target, probability in ((Leader(), 0.5), (All(), 0.1))
     for fault in get_args(AnyCallFault)
 )
+_CONSTRAINED_ELECTION: Final = FaultSeries(
+    # The first two faults make a follower miss entries, whether it pulls them or the leader pushes
+    # them. It still hears the others, so it has no news left to get when it becomes the hub.
+    faults=(OneWay(Follower(), All()), Shun(Held()), Hub(Held(), isolates_leader=True)),
+    period_ns=400 * MS,
+    active_ns=3_000 * MS,  # With usual time-outs, it is a candidate by the time that it is heard.
+    repeats=False,
+)
 _RESTARTS: Final = (Terminate(Leader()), Kill(Leader()), Kill(Follower()))
 _CRASHES: Final = tuple(
     # Half of them come before a write: only there does a crash lose data without a power loss.
@@ -353,6 +376,10 @@ FAULT_KINDS: Final[Mapping[str, FaultKind]] = {
     "partition:non-transitive": FaultKind(
         "two nodes cannot reach each other, but all others can reach both",
         fixed_templates(NonTransitive(), NonTransitive(how=_VERY_SLOW)),
+    ),
+    "partition:hub": FaultKind(
+        "only one node can reach a majority, and at times that node is behind",
+        fixed_templates(Hub(Follower()), _CONSTRAINED_ELECTION),
     ),
     "partition:flapping": FaultKind(
         "nodes are isolated in turn, so that the majority keeps changing",

@@ -8,6 +8,7 @@ become "make the links into the leader 730 ms slower".
 
 from __future__ import annotations
 
+import dataclasses
 import random
 from typing import Final
 
@@ -58,7 +59,7 @@ def sample_parameters(rng: random.Random, template: FaultTemplate) -> FaultTempl
             if not active_ns and isinstance(faults[0], Kill | Terminate | TransferLeadership):
                 period_ns = _scaled(rng, period_ns, _NARROW_SPREAD)
             sampled = tuple(_sample_fault(rng, fault) for fault in faults)
-            return FaultSeries(faults=sampled, period_ns=period_ns, active_ns=active_ns)
+            return dataclasses.replace(template, faults=sampled, period_ns=period_ns)
         case _:
             return _sample_fault(rng, template)
 

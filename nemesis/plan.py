@@ -19,7 +19,7 @@ from hearsay.nemesis.faults.clock import ClockFault
 from hearsay.nemesis.faults.network import Partition
 from hearsay.nemesis.faults.process import StopFault
 from hearsay.nemesis.follow_ups import add_follow_up
-from hearsay.nemesis.kinds import FaultSeries, FaultTemplate, steps_of
+from hearsay.nemesis.kinds import FaultTemplate, stays_active, steps_of
 from hearsay.nemesis.parameters import sample_parameters
 from hearsay.nemesis.schedule import Schedule, TimedFault, heal_at
 from hearsay.nemesis.sequences import KINDS_MAX, SequenceSampler
@@ -321,12 +321,11 @@ def _plan_paced(
         if is_alone and isinstance(template, StopFault):
             # Nobody takes over from a single node, so it had better gather something to lose.
             limits, gap_ms = gap_ms, limits
-        first, *rest = steps_of(template, at_ns, min(sample_ns(limits), last_ns - at_ns))
-        holds = not is_brief and not isinstance(template, FaultSeries)
-        next_steps = [
-            replace(first, waits=waits, holds=holds),
-            *(replace(step, holds=holds) for step in rest),
-        ]
+        first, *rest = (
+            replace(step, holds=not is_brief and stays_active(template, step.fault))
+            for step in steps_of(template, at_ns, min(sample_ns(limits), last_ns - at_ns))
+        )
+        next_steps = [replace(first, waits=waits), *rest]
         if follow_up is not None:
             next_steps = [*chain(*follow_up(next_steps, next(templates), sample_ns(_EVENT_MS)))]
         steps += (step for step in next_steps if step.end_ns <= last_ns)

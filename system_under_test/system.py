@@ -162,6 +162,8 @@ class System:
         stall_max_s: The seconds for which no read, or no change, may succeed while a majority of
             the nodes is healthy and connected.  A longer stall is a violation; by default it is
             only reported.
+        tolerates_partial_partitions: True if ``stall_max_s`` also holds while just one node can
+            reach a majority in both directions.  Raft does not promise that.
         recovery_timeout_s: The seconds after healing within which the system must serve what it
             served before, and its members must catch up.  It gets at least ``start_timeout_s`` and
             ``stall_max_s``.
@@ -188,6 +190,7 @@ class System:
     start_timeout_s: float = 30.0
     stop_timeout_s: float = 5.0
     stall_max_s: float | None = None
+    tolerates_partial_partitions: bool = False
     recovery_timeout_s: float = 60.0
     serving_nodes_min: int | None = None
     files: Files = Files()

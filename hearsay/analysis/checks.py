@@ -171,10 +171,12 @@ def _failover(evidence: Evidence, history: History) -> Verdict | None:
 
 
 def _stalls(evidence: Evidence, history: History) -> Verdict | None:
-    if not (evidence.live_nodes and evidence.header.stall_max_s):
+    header, nodes = evidence.header, evidence.live_nodes or list(evidence.traces)
+    if not (nodes and header.stall_max_s):
         return None
-    stalls = list(stalls_of(evidence.events, history, evidence.live_nodes))
-    return check_stalls(stalls, history, evidence.header.stall_max_s)
+    stalls = stalls_of(evidence.events, history, nodes)
+    forbidden = [it for it in stalls if header.tolerates_partial_partitions or not it.is_partial]
+    return check_stalls(forbidden, history, header.stall_max_s)
 
 
 CHECKS: Final[Mapping[str, _Check]] = {

@@ -146,7 +146,7 @@ def analyze(
     impact = None
     if not record.is_simulated:
         nodes = [f"n{number}" for number in range(record.options.nodes)]
-        stalls = stalls_of(journal.events, history, nodes)
+        stalls = list(stalls_of(journal.events, history, nodes))
         impact = structs.replace(
             impact_of(cluster_events, history, nodes, stalls),
             exercised=dict(call_inspector(inspector.exercised, returns=Mapping, value_type=int)),

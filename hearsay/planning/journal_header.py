@@ -32,6 +32,7 @@ def journal_header(
         consistency_model=options.consistency_model or UNSET,
         live_nodes=options.nodes if is_live else UNSET,
         stall_max_s=options.stall_max_s or UNSET,
+        tolerates_partial_partitions=options.tolerates_partial_partitions or UNSET,
         automatic_failover=options.automatic_failover and UNSET,
         must_upgrade=(names_upgrade and bool(options.versions)) or UNSET,
         file_checks=file_checks or UNSET,

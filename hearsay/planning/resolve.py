@@ -180,6 +180,7 @@ def _with_declarations(options: RunOptions, system: System, workload: Workload) 
         network="hosts" if system.network == "hosts" else options.network,
         inspector=inspector_of(system),
         stall_max_s=system.stall_max_s,
+        tolerates_partial_partitions=system.tolerates_partial_partitions,
         automatic_failover=system.automatic_failover,
         versions=tuple(system.versions),
     )

@@ -354,6 +354,8 @@ class RunOptions(Struct, frozen=True, kw_only=True):
     """The ``System.inspector`` of the system, so that the run can be checked again without it."""
     stall_max_s: float | None = None
     """The ``System.stall_max_s`` of the system, for the same reason."""
+    tolerates_partial_partitions: bool = False
+    """The ``System.tolerates_partial_partitions`` of the system, for the same reason."""
     automatic_failover: bool = True
     """The ``System.automatic_failover`` of the system, for the same reason."""
     versions: tuple[str, ...] = ()

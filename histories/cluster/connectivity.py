@@ -20,15 +20,36 @@ def connected_nodes(
     Nodes with the most cut links are dropped greedily, so the set need not be the largest. In a
     tie, the node ``prefer`` is kept.
     """
-    rest = set(nodes)
-    cuts = set[frozenset[str]]()
-    for fault in faults:
-        effects = effects_of(fault.kind)
-        rest.difference_update(fault.nodes if effects & _STOPS_NODE else ())
-        cuts.update(map(frozenset, fault.cuts if effects & Effect.CUTS_LINKS else ()))
+    rest, cuts = _running_and_cut(faults, nodes)
     while cut_off := Counter(node for cut in cuts if cut <= rest for node in cut):
         rest.remove(max(cut_off, key=lambda node: (cut_off[node], node != prefer, node)))
     return frozenset(rest)
+
+
+def quorum_nodes(
+    faults: Iterable[FaultBegan], nodes: Iterable[str], cluster_size: int
+) -> frozenset[str]:
+    """Return the running ``nodes`` that reach a majority of the cluster, and those that they reach.
+
+    A node reaches itself, and each running node with which its link works in both directions. The
+    nodes of that majority need not reach each other.
+    """
+    running, cuts = _running_and_cut(faults, nodes)
+    reached = ({it for it in running if frozenset((node, it)) not in cuts} for node in running)
+    return frozenset().union(*(it for it in reached if 2 * len(it) > cluster_size))
+
+
+def _running_and_cut(
+    faults: Iterable[FaultBegan], nodes: Iterable[str]
+) -> tuple[set[str], set[frozenset[str]]]:
+    """Return the ``nodes`` that no fault stops, and the pairs with a cut in either direction."""
+    running = set(nodes)
+    cuts = set[frozenset[str]]()
+    for fault in faults:
+        effects = effects_of(fault.kind)
+        running.difference_update(fault.nodes if effects & _STOPS_NODE else ())
+        cuts.update(map(frozenset, fault.cuts if effects & Effect.CUTS_LINKS else ()))
+    return running, cuts
 
 
 def is_hard_failure(fault: FaultBegan) -> bool:
@@ -38,7 +59,8 @@ def is_hard_failure(fault: FaultBegan) -> bool:
 
 
 def leaves_no_majority(faults: Iterable[FaultBegan], nodes: Collection[str]) -> bool:
-    return 2 * len(connected_nodes(faults, nodes)) <= len(nodes)
+    """Return whether no node can reach a majority, so that no system can serve."""
+    return not quorum_nodes(faults, nodes, len(nodes))
 
 
 def forces_failover(fault: FaultBegan, nodes: Collection[str]) -> bool:

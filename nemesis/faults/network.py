@@ -257,6 +257,33 @@ class NonTransitive(Partition, frozen=True, tag="partition:non-transitive"):
         return ResolvedTarget(tuple(sorted(order[:2]))), partition.non_transitive(order)
 
 
+class Hub(Partition, frozen=True, omit_defaults=True, tag="partition:hub"):
+    """A partition in which only the links of one node work, so that no other reaches a majority.
+
+    With ``isolates_leader``, the link between that node and the leader is cut too. These are the
+    scenarios "quorum loss" and "constrained election" of Ng, Haridi and Carbone (EuroSys 2023).
+    """
+
+    target: Target
+    isolates_leader: bool = False
+
+    nodes_min = 4  # Of three nodes, the hub and any other are a majority.
+
+    def describe(self) -> str:
+        also = ", and isolate the leader" if self.isolates_leader else ""
+        return self.describe_shape(
+            f"cut all links but those of {describe_target(self.target)}{also}"
+        )
+
+    def choose_links(self, view: ClusterView) -> tuple[ResolvedTarget, frozenset[Link]]:
+        center = view.rng.choice(view.resolve(self.target).nodes)
+        links = partition.hub(view.nodes, center)
+        if self.isolates_leader:
+            others = [node for node in view.nodes if node != center]
+            links |= partition.between([center], view.resolve(Leader(), others).nodes)
+        return ResolvedTarget((center,), "hub"), links
+
+
 class FlappingPartition(LinkFault, frozen=True, tag="partition:flapping"):
     """A fault that isolates each node in turn, so that the majority keeps changing."""
 
@@ -513,7 +540,7 @@ class LossyLinks(NodeLinksFault, frozen=True, tag="lossy"):
 
 
 PartitionFault: TypeAlias = (
-    Isolate | Halves | MajoritiesRing | Bridge | OneWay | Shun | Sieve | NonTransitive
+    Isolate | Halves | MajoritiesRing | Bridge | OneWay | Shun | Sieve | NonTransitive | Hub
 )
 AnyCallFault: TypeAlias = (
     DropRequests | DropReplies | DuplicateCalls | DelayCalls | ReorderCalls | FailCalls

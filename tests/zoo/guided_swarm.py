@@ -51,6 +51,7 @@ FAULTS_FOR: Final[dict[Need, tuple[str, ...]]] = {
     Need.ONE_WAY_PARTITION: ("partition:one-way",),
     Need.FLAPPING: ("partition:isolate",),
     Need.PARTIAL_PARTITION: ("partition:shun",),
+    Need.HUB: ("partition:hub",),
     Need.LOSS: ("lossy",),
     Need.DUPLICATION: ("lossy",),
     Need.PAUSE: ("pause",),
@@ -166,7 +167,19 @@ def bias_toward_triggers(
         draft = replace(draft, concurrent_faults=OVERLAPPING_FAULTS_MAX)
     if Need.LOW_LOAD in needs:
         draft = replace(draft, options=structs.replace(draft.options, rate_hz=LOW_RATE_HZ))
-    return _with_reliable_io(rng, draft) if Need.FAULT_FREE_PERIOD in needs else draft
+    if Need.FAULT_FREE_PERIOD in needs:
+        draft = _with_reliable_io(rng, draft)
+    if Need.HUB in needs:  # The fault must outlast the longest stall that is allowed.
+        longest_ns = draft.pace.duration_max_ns * 3 // 2
+        pace = FaultTiming(
+            first_ns=SECOND,
+            duration_min_ns=longest_ns,
+            duration_max_ns=longest_ns,
+            recovery_ns=0,
+            interval_ns=2 * longest_ns,
+        )
+        draft = replace(draft, pace=pace)
+    return draft
 
 
 def _with_short_timeouts(rng: random.Random, draft: PlanDraft) -> PlanDraft:

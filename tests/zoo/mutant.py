@@ -42,6 +42,7 @@ class Need(Enum):
     GATEWAY = "requests that followers forward"
     OVERLOAD = "overload"
     PARTIAL_PARTITION = "nodes that hear others but not the leader"
+    HUB = "only one node that reaches a majority"
     FLAPPING = "nodes that are cut off one right after the other"
     DELAY_PAST_ELECTION = "messages delayed past an election"
     CHAINS = "nodes that pull from each other"

@@ -119,6 +119,7 @@ class GossipRaft(Tuning, Replicated, Reconfigurable):
             "echo": {"payloads": "texts"},
         }
     )
+    tolerates_partial_partitions = True
     recovery_timeout_s = 30.0
     gossip_cut = GOSSIP_CUT
     pull_cut = PULL_CUT

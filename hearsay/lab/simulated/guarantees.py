@@ -9,7 +9,11 @@ import math
 from dataclasses import dataclass
 from typing import Final
 
+from hearsay.base.units import SECOND
 from hearsay.checker.availability import AvailabilityLimits
+from hearsay.checker.fault_timeline import is_clock_jump
+from hearsay.lab.simulated.plan import Plan
+from hearsay.nemesis.fault import kind_of
 from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
 from hearsay.system_under_test.gossip_raft.simulation.cluster import ClusterOptions
 
@@ -59,6 +63,18 @@ def guarantees_of(simulation: ClusterOptions | None) -> Guarantees:
         # accepted, and one that changes the membership.
         backlog_max = node.uncommitted_bytes_max // ENTRY_BYTES_MIN + 3
     return Guarantees(time_limits=_time_limits(simulation, node), backlog_max=backlog_max)
+
+
+def stall_max_s(plan: Plan) -> float | None:
+    """Return the longest stall that a correct cluster may have in this run; ``None`` if unbounded.
+
+    In the worst case a leader steps down, the others elect a new one, and that commits an entry.
+    """
+    limits = guarantees_of(plan.simulation).time_limits
+    # A simulated node has only one clock, so its timers stand still when that is set back.
+    if limits is None or any(is_clock_jump(kind_of(it.fault)) for it in plan.schedule.steps):
+        return None
+    return round((limits.step_down_ns + limits.election_ns + limits.commit_ns) / SECOND, 1)
 
 
 def _time_limits(simulation: ClusterOptions, node: NodeConfig) -> AvailabilityLimits | None:

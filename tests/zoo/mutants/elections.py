@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import random
+from collections.abc import Iterable
 
 from hearsay.base.names import NodeId
 from hearsay.base.units import Nanos
@@ -158,6 +159,21 @@ class NeverElectsAgain(Patched):
             "self._reset_election_timer() if state.term else self._begin_pre_vote()",
         ),
     )
+
+
+class CampaignsWithoutPulling(Rules):
+    """A node that has lost a pre-vote campaigns again, even if a neighbor has a longer log.
+
+    Mechanism: candidates do not pull, so the node stays behind and is refused every time. That does
+        no harm while another node can win.
+    Seen: plain Raft behaves like this (Ng, Haridi and Carbone, EuroSys 2023).
+    Needs: a partition in which only a node that is behind reaches a majority.
+    Revealed by: a stall that lasts as long as the partition.
+    """
+
+    def campaigns_again(self, own_last: Position, others: Iterable[Position]) -> bool:
+        del own_last, others
+        return True
 
 
 class WaitsForAll(Rules):
@@ -423,6 +439,15 @@ MUTANTS = (
         needs=(Need.CRASH, Need.FAULT_FREE_PERIOD),
         revealed_by=("claim",),
         rules=NeverElectsAgain,
+    ),
+    Mutant(
+        name="campaigns-without-pulling",
+        summary="A node that is behind campaigns again and again, instead of pulling first.",
+        breaks=("liveness",),
+        needs=(Need.HUB, Need.FAULT_FREE_PERIOD),
+        nodes_min=5,
+        revealed_by=("claim",),
+        rules=CampaignsWithoutPulling,
     ),
     Mutant(
         name="waits-for-all",
