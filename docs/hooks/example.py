@@ -1,6 +1,6 @@
 """An mkdocs hook that publishes an example report, and makes the screenshot a link to the report.
 
-``python docs/hooks/example.py`` renews the screenshots of that report. That needs Chromium.
+``python docs/hooks/example.py`` renews the screenshot of that report. That needs Chromium.
 """
 
 from __future__ import annotations
@@ -26,9 +26,9 @@ from hearsay.runs.store import RunStore
 
 PICTURE = Path(__file__).parents[1] / "report.png"
 PAGE = "example-report.html"
-WIDTH = 1400
-HEIGHTS = {PICTURE: 1600, PICTURE.with_name("failure.png"): 630}
-"""The README shows only the proof and its timeline."""
+WIDTH, HEIGHT = 1400, 1600
+HEADLINE = Path(__file__).with_name("example.txt")
+"""The headline in the screenshot, by which a test notices that the screenshot is out of date."""
 RUN = Task(
     number=0,
     live=False,
@@ -69,8 +69,8 @@ def on_page_markdown(markdown: str, **_: Any) -> str:
     return markdown.replace(picture, f"[{picture}]({PAGE})")
 
 
-def take_pictures() -> None:
-    """Write the screenshots of the top of the example report."""
+def take_picture() -> None:
+    """Write the screenshot of the top of the example report."""
     from playwright.sync_api import sync_playwright  # noqa: PLC0415  The site needs no browser.
 
     with TemporaryDirectory() as folder, sync_playwright() as playwright:
@@ -81,16 +81,15 @@ def take_pictures() -> None:
             # Chromium refuses to run as root unless its sandbox is off.
             args=["--no-sandbox"] if os.geteuid() == 0 else [],
         )
-        for picture, height in HEIGHTS.items():
-            page = browser.new_page(
-                viewport={"width": WIDTH, "height": height}, color_scheme="light"
-            )
-            page.goto(page_file.as_uri())
-            page.wait_for_function("() => typeof hearsay === 'object'")
-            page.wait_for_timeout(500)  # Let the report finish painting its plots.
-            page.screenshot(path=picture)
+        page = browser.new_page(viewport={"width": WIDTH, "height": HEIGHT}, color_scheme="light")
+        page.goto(page_file.as_uri())
+        page.wait_for_function("() => typeof hearsay === 'object'")
+        page.wait_for_timeout(500)  # Let the report finish painting its plots.
+        page.screenshot(path=PICTURE)
+        headline = page.inner_text("h1").removeprefix("INVALID").strip()
+        HEADLINE.write_text(f"{headline}\n", encoding="utf-8")
         browser.close()
 
 
 if __name__ == "__main__":
-    take_pictures()
+    take_picture()

@@ -1,11 +1,19 @@
-"""Find the shell commands of a page, and decide which of them a test runs.
+"""Find the shell commands of a page, and decide which of them a test runs and compares.
 
-A command is a line of a ``sh`` block, or a line of any block that begins with ``$``. A comment on
-the line before a block may say one of three things::
+A command is a line of a ``sh`` block, or a line of any block that begins with ``$``. The lines
+after a ``$`` command show its output, which must be all that the command prints. ``...`` stands for
+omitted words or lines, and it does not matter where lines break. A test runs these commands in full
+and without the other commands of the page, so they may depend only on files and on each other.
+
+A comment on the line before a block may say::
 
     <!-- exit 1 0 -->           the exit code of each command, or one for all; the default is 0
+    <!-- varies: REASON -->     the output is only an example, so it is not compared
+    <!-- exit 1; varies: REASON -->
     <!-- not run: REASON -->    the commands cannot run in a test
     <!-- file: NAME -->         the block is a file that later commands need
+
+A block that shows a verdict without its command needs ``varies`` too, since nothing can compare it.
 """
 
 from __future__ import annotations
@@ -50,6 +58,10 @@ _BLOCK: Final = re.compile(
     r"^(<!-- (?P<note>[^\n]*) -->\n)?```(?P<language>\w*)\n(?P<text>.*?)^```$",
     re.MULTILINE | re.DOTALL,
 )
+_NOTE: Final = re.compile(
+    r"(exit (?P<codes>\d( \d)*)(; |$))?(varies: (?P<varies>.+)|not run: (?P<not_run>.+))?"
+)
+_VERDICT: Final = re.compile(r"^(Valid|Invalid|Inconclusive): ", re.MULTILINE)
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,6 +71,8 @@ class ShellCommand:
     argv: tuple[str, ...]
     code: int = 0
     exemption: str = ""
+    output: str = ""
+    """The output that the page shows, or "" if there is none to compare."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,20 +86,31 @@ class ShownFile:
 def steps_of(page: str) -> Iterator[ShellCommand | ShownFile]:
     """Yield the commands and files of a page in their order."""
     for block in _BLOCK.finditer(page):
-        note, codes, reason = block["note"] or "exit 0", [0], ""
-        if name := re.fullmatch(r"file: (\S+)", note):
+        if name := re.fullmatch(r"file: (\S+)", block["note"] or ""):
             yield ShownFile(name[1], block["text"])
             continue
-        if not (commands := list(_commands_in(block["text"], block["language"]))):
+        commands = list(_commands_in(block["text"], block["language"]))
+        if not commands and not _VERDICT.search(block["text"]):
             continue
-        if re.fullmatch(r"exit( \d)+", note):
-            codes = [int(code) for code in note.split()[1:]]
-        else:
-            reason = note.partition("not run: ")[2]
-            assert reason, f"{note!r} is neither 'exit N' nor 'not run: REASON'"
+        note = _NOTE.fullmatch(block["note"] or "")
+        assert note, f"{block['note']!r} is not 'exit N', 'varies: REASON' or 'not run: REASON'"
+        assert commands or note["varies"], f"Show the command, or 'varies: REASON':\n{block[0]}"
+        codes = [int(code) for code in (note["codes"] or "0").split()]
         codes *= len(commands) if len(codes) == 1 else 1
-        for args, code in zip(commands, codes, strict=True):
-            yield ShellCommand(args, code, reason or _look_up(args, EXEMPT))
+        for (args, output), code in zip(commands, codes, strict=True):
+            exemption = note["not_run"] or _look_up(args, EXEMPT)
+            yield ShellCommand(args, code, exemption, "" if exemption or note["varies"] else output)
+
+
+def shows(shown: str, printed: str) -> bool:
+    """Return whether a page's output is the printed one, apart from omissions and line breaks."""
+
+    def spaced(text: str) -> str:
+        # Each word has spaces of its own, so that "..." can also stand for nothing.
+        return "".join(f" {word} " for word in text.split())
+
+    pieces = re.split(r" \.\.\. |\.\.\.", spaced(shown))
+    return re.fullmatch(".*".join(map(re.escape, pieces)), spaced(printed)) is not None
 
 
 def shortened(args: tuple[str, ...]) -> tuple[str, ...]:
@@ -95,12 +120,15 @@ def shortened(args: tuple[str, ...]) -> tuple[str, ...]:
     return (*args, *divider, *limits)
 
 
-def _commands_in(text: str, language: str) -> Iterator[tuple[str, ...]]:
-    for line in text.replace("\\\n", "").splitlines():
-        if language == "sh" or line.startswith("$ "):
-            for part in line.removeprefix("$ ").split(" && "):
-                if args := shlex.split(part.removeprefix(".venv/bin/"), comments=True):
-                    yield tuple(args)
+def _commands_in(text: str, language: str) -> Iterator[tuple[tuple[str, ...], str]]:
+    """Yield each command with its output. Of commands that ``&&`` joins, the last one gets it."""
+    prompt = r"^(?:\$ )?" if language == "sh" else r"^\$ "
+    for entry in re.split(prompt, text.replace("\\\n", ""), flags=re.MULTILINE)[1:]:
+        line, _, output = entry.partition("\n")
+        parts = line.split(" && ")
+        for position, part in enumerate(parts, 1):
+            if args := shlex.split(part.removeprefix(".venv/bin/"), comments=True):
+                yield tuple(args), output.strip() if position == len(parts) else ""
 
 
 def _look_up(args: tuple[str, ...], table: dict[str, str]) -> str:

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import os
 import re
+import shlex
 import shutil
 import subprocess
 import sys
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from functools import cache
 from pathlib import Path
@@ -19,7 +20,7 @@ import typer.main
 from hearsay.base.wall_clock import deadline_after
 from hearsay.cli.main import create_app
 from tests.commands import hearsay, hearsay_here
-from tests.docs.shell import PAGES, ShellCommand, ShownFile, shortened, steps_of
+from tests.docs.shell import PAGES, ShellCommand, ShownFile, shortened, shows, steps_of
 from tests.processes import ROOT, TIMEOUT_S
 
 STARTING = frozenset({"bisect", "campaign", "replay", "run", "shrink", "simulate"})
@@ -59,12 +60,35 @@ def execute(args: tuple[str, ...], folder: Path) -> subprocess.CompletedProcess[
 
 def attempt(command: ShellCommand, folder: Path) -> subprocess.CompletedProcess[str]:
     """Run a command; repeat one that must find a bug ``BY_CHANCE`` until it does."""
-    args, over = shortened(command.argv), deadline_after(TIMEOUT_S)
+    args = command.argv if command.output else shortened(command.argv)
+    over = deadline_after(TIMEOUT_S)
     while True:
         done = execute(args, folder)
         is_missed = args[:2] in BY_CHANCE and (command.code, done.returncode) == (1, 0)
         if not is_missed or over():
             return done
+
+
+def follow(steps: Iterable[ShellCommand | ShownFile], folder: Path) -> None:
+    """Do what a page tells its reader to do, and check the exit codes and the output."""
+    for name in LINKED:
+        (folder / name).symlink_to(ROOT / name)
+    for step in steps:
+        if isinstance(step, ShownFile):
+            (folder / step.name).write_text(step.text, encoding="utf-8")
+        elif not step.exemption:
+            done = attempt(step, folder)
+            printed = done.stdout + done.stderr
+            message = f"{shlex.join(step.argv)} printed:\n{printed}"
+            assert done.returncode == step.code, message
+            assert not step.output or shows(step.output, printed), message
+
+
+def compared_steps(page: Path) -> list[ShellCommand | ShownFile]:
+    """Return the commands whose output is compared, and the files; nothing if there are none."""
+    steps = steps_of(page.read_text(encoding="utf-8"))
+    kept = [step for step in steps if isinstance(step, ShownFile) or step.output]
+    return kept if any(isinstance(step, ShellCommand) for step in kept) else []
 
 
 @cache
@@ -93,14 +117,41 @@ def marked(page: Path) -> Any:
 @pytest.mark.live
 @pytest.mark.parametrize("page", [marked(page) for page in PAGES], ids=name_of)
 def test_the_commands_of_a_page_run_in_their_order(page: Path, tmp_path: Path) -> None:
-    for name in LINKED:
-        (tmp_path / name).symlink_to(ROOT / name)
-    for step in steps_of(page.read_text(encoding="utf-8")):
-        if isinstance(step, ShownFile):
-            (tmp_path / step.name).write_text(step.text, encoding="utf-8")
-        elif not step.exemption:
-            done = attempt(step, tmp_path)
-            assert done.returncode == step.code, (step.argv, done.stdout, done.stderr)
+    follow(steps_of(page.read_text(encoding="utf-8")), tmp_path)
+
+
+@pytest.mark.deep
+@pytest.mark.parametrize("page", list(filter(compared_steps, PAGES)), ids=name_of)
+def test_a_page_shows_what_its_commands_print(page: Path, tmp_path: Path) -> None:
+    follow(compared_steps(page), tmp_path)
+
+
+@pytest.mark.parametrize(
+    ("shown", "is_true"),
+    [
+        ("op 44: read k3 -> 13\nThe rule: be quick.", True),
+        ("op 44:\n    read k3 -> 13 The rule: be\nquick.", True),
+        ("...\nop 4...: read ... 13\n...", True),
+        ("op 44: read k3 -> 14\n...", False),
+        ("op 44: read k3 -> 1 ...", False),
+        ("op 44: read k3 -> 13", False),
+        ("... The rule ... op 44 ...", False),
+    ],
+)
+def test_shown_output_may_only_omit_and_wrap(shown: str, is_true: bool) -> None:
+    assert shows(shown, "op 44: read k3 -> 13\n  The rule: be quick.\n") == is_true
+
+
+def test_wrong_output_is_noticed_unless_it_is_said_to_vary(tmp_path_factory: Any) -> None:
+    block = "```\n$ echo one\none\n$ echo two\nthree\n```\n"
+    follow(steps_of(f"<!-- exit 0; varies: by chance -->\n{block}"), tmp_path_factory.mktemp("a"))
+    with pytest.raises(AssertionError, match="echo two printed"):
+        follow(steps_of(block), tmp_path_factory.mktemp("b"))
+
+
+def test_a_verdict_without_its_command_is_refused() -> None:
+    with pytest.raises(AssertionError, match="Show the command"):
+        list(steps_of("```sh\nhearsay check\n```\n\n```\nValid: all is well\n```\n"))
 
 
 @pytest.mark.parametrize("page", PAGES, ids=name_of)

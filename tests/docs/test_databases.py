@@ -27,15 +27,6 @@ def test_the_overview_leads_to_a_page_with_the_source_of_each_system(system: str
 
 
 @pytest.mark.deep
-def test_the_page_of_etcd_quotes_its_recorded_run() -> None:
-    page = " ".join((PAGES / "etcd.md").read_text(encoding="utf-8").split())
-    done = hearsay_here("check", PAGES / "histories" / "etcd.jsonl.gz")
-    headline, *lines = map(str.strip, done.stdout.splitlines())
-    assert headline in page
-    assert next(line for line in lines if line.startswith("Diagnosis:")) in page
-
-
-@pytest.mark.deep
 @pytest.mark.parametrize("finding", RECORDED, ids=lambda finding: finding.history)
 def test_a_recorded_run_shows_its_finding(finding: record.Finding) -> None:
     own = ("--workload", finding.workload) if finding.workload else ()

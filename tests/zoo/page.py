@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from types import MappingProxyType
 from typing import Final
 
+from hearsay.system_under_test.gossip_raft.runtime.planted_bugs import BUGS
 from tests.zoo.catalogue import CATALOGUE, ZOO
 from tests.zoo.mutants.runtime import RUNTIME_CATALOGUE
 
@@ -62,11 +63,18 @@ an earlier implementation of the protocol; their docstrings in
 of [the protocol](protocol.md)'s rules, replaces the storage or another part of
 [the runtime](#bugs-of-the-runtime) by a subclass, or patches the source of a method while it runs.
 
-A dozen of the bugs come with Hearsay, for `--bug` and for the self-test of a campaign. The others
-need a checkout.
+## The bugs of `--bug`
+
+These bugs come with Hearsay, for `--bug` and for the self-test of a campaign. The others need a
+checkout.
+
+| bug | what goes wrong |
+|---|---|
+{planted}
+
+## How the bugs are caught
 
 ```sh
-hearsay run --bug list                   # the bugs that come with Hearsay
 nox -s zoo -- stale-read --hunts 1       # how many random runs it takes to catch this one
 ```
 
@@ -109,6 +117,7 @@ def zoo_page() -> str:
     )
     return _PAGE.format(
         all=len(ZOO),
+        planted="\n".join(f"| `{name}` | {bug.summary} |" for name, bug in BUGS.items()),
         simulated=len(CATALOGUE),
         random=random,
         runtime="\n".join(runtime),
