@@ -121,7 +121,7 @@ def test_the_commands_of_a_page_run_in_their_order(page: Path, tmp_path: Path) -
 
 
 @pytest.mark.deep
-@pytest.mark.parametrize("page", list(filter(compared_steps, PAGES)), ids=name_of)
+@pytest.mark.parametrize("page", [it for it in PAGES if compared_steps(it)], ids=name_of)
 def test_a_page_shows_what_its_commands_print(page: Path, tmp_path: Path) -> None:
     follow(compared_steps(page), tmp_path)
 

@@ -8,7 +8,9 @@ from typing import Final
 
 from hearsay.system_under_test.gossip_raft.runtime.planted_bugs import BUGS
 from tests.zoo.catalogue import CATALOGUE, ZOO
-from tests.zoo.mutants.runtime import RUNTIME_CATALOGUE
+
+OFFERED: Final = dict(BUGS)
+"""The bugs of ``--bug``, before a fixture adds the others."""
 
 ELSEWHERE: Final[Mapping[str, str]] = MappingProxyType(
     {
@@ -61,7 +63,7 @@ bug. They show that Hearsay would notice such bugs. Many were seen in real syste
 an earlier implementation of the protocol; their docstrings in
 `tests/zoo/mutants/` say where. The correct node contains no code for them: a mutant overrides one
 of [the protocol](protocol.md)'s rules, replaces the storage or another part of
-[the runtime](#bugs-of-the-runtime) by a subclass, or patches the source of a method while it runs.
+the runtime by a subclass, or patches the source of a method while it runs.
 
 ## The bugs of `--bug`
 
@@ -90,14 +92,8 @@ adapts three out of four runs to these needs. If a minute of those misses the bu
 same run passes with correct nodes. `--live` makes live runs instead, for the bugs that they can
 show.
 
-## Bugs of the runtime
-
-These bugs are in the codec, the log file, the snapshot files, the client and the gateway. Random
-simulated runs find them all; they have no hand-written schedules, which run no such code.
-
-| bug | what goes wrong | options of its run with `--live` |
-|---|---|---|
-{runtime}
+The other bugs are in the codec, the files, the client and the gateway. Random simulated runs find
+them all.
 
 ## Missed by random runs
 
@@ -111,15 +107,10 @@ def zoo_page() -> str:
     """Return docs/zoo.md as Markdown."""
     random = sum(mutant.found_by_random_runs for mutant in CATALOGUE.values())
     rows = (f"| `{name}` | {reason} |" for name, reason in MISSED.items())
-    runtime = (
-        f"| `{name}` | {mutant.summary} | `{mutant.arguments}` |"
-        for name, mutant in RUNTIME_CATALOGUE.items()
-    )
     return _PAGE.format(
         all=len(ZOO),
-        planted="\n".join(f"| `{name}` | {bug.summary} |" for name, bug in BUGS.items()),
+        planted="\n".join(f"| `{name}` | {bug.summary} |" for name, bug in OFFERED.items()),
         simulated=len(CATALOGUE),
         random=random,
-        runtime="\n".join(runtime),
         missed="\n".join(rows),
     )

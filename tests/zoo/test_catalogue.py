@@ -9,15 +9,12 @@ import pytest
 
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
 from hearsay.system_under_test.gossip_raft.runtime.disk.storage import FileStorage
-from hearsay.system_under_test.gossip_raft.runtime.planted_bugs import BUGS
 from tests.golden_files import GoldenFiles
 from tests.zoo.catalogue import CATALOGUE
-from tests.zoo.page import ELSEWHERE, MISSED, zoo_page
+from tests.zoo.page import ELSEWHERE, MISSED, OFFERED, zoo_page
 
 PAGE = Path(__file__).parents[2] / "docs" / "zoo.md"
 HUNTS = PAGE.with_suffix(".json")
-OFFERED = dict(BUGS)
-"""The bugs of ``--bug``, before a fixture adds the others."""
 NEVER_GIVEN = {"S22", "S29", "S30"}
 KNOWN = {
     *(f"S{number:02}" for number in range(1, 34)),
