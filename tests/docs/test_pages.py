@@ -34,6 +34,17 @@ def test_no_link_is_dead(page: Path) -> None:
             assert anchor in anchors, f"{page.name} points to {found['to']}"
 
 
+def test_the_index_leads_to_every_page() -> None:
+    docs = ROOT / "docs"
+    overviews = (docs / "index.md", docs / "databases" / "index.md", docs / "track-record.md")
+    linked = {
+        (page.parent / to.partition("#")[0]).resolve()
+        for page in overviews
+        for to in _LINK.findall(page.read_text(encoding="utf-8"))
+    }
+    assert {page.resolve() for page in {*docs.rglob("*.md")} - {overviews[0]}} <= linked
+
+
 def test_every_command_is_in_the_page_of_commands() -> None:
     page = (ROOT / "docs" / "commands.md").read_text(encoding="utf-8")
     commands = re.findall(r"^  (\w+)  ", hearsay_here("--help").stdout, re.MULTILINE)

@@ -241,8 +241,7 @@ def test_every_rule_of_the_protocol_has_an_audit_and_the_page_lists_them(
         titles = [audit.title for audit in Audit if part in audit.source.split(", ")]
         assert titles, part
         rows.append(f"| {part} | {'; '.join(titles)} |")
-    rows += ["", "| audit | rule |", "|---|---|"]
-    rows += [f"| {it.title} | {it.rule[0].upper()}{it.rule[1:]}. |" for it in Audit]
+    assert [audit for audit in Audit if audit.title not in "".join(rows)] == []
     page = ROOT / "docs" / "audits.md"
     text, marker, _ = page.read_text(encoding="utf-8").partition("<!-- tables -->\n")
     golden.check(page, "\n".join((text + marker, *rows, "")))
