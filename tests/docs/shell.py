@@ -12,6 +12,7 @@ A comment on the line before a block may say::
     <!-- exit 1; varies: REASON -->
     <!-- not run: REASON -->    the commands cannot run in a test
     <!-- file: NAME -->         the block is a file that later commands need
+    <!-- edit: PATH -->         the block is a diff of a file of Hearsay; ``@@`` separates its hunks
 
 A block that shows a verdict without its command needs ``varies`` too, since nothing can compare it.
 """
@@ -22,7 +23,7 @@ import re
 import shlex
 from collections.abc import Iterator
 from dataclasses import dataclass
-from typing import Final
+from typing import Final, TypeAlias
 
 from tests.processes import ROOT
 
@@ -83,11 +84,31 @@ class ShownFile:
     text: str
 
 
-def steps_of(page: str) -> Iterator[ShellCommand | ShownFile]:
-    """Yield the commands and files of a page in their order."""
+@dataclass(frozen=True, slots=True)
+class ShownEdit:
+    """A change that the page tells its reader to make in a file of Hearsay."""
+
+    name: str
+    diff: str
+
+    def applied_to(self, text: str) -> str:
+        """Return ``text`` with the change. Each hunk must fit in exactly one place."""
+        for hunk in self.diff.split("@@\n"):
+            lines = hunk.splitlines(keepends=True)
+            old, new = ("".join(it[1:] for it in lines if it[0] != sign) for sign in "+-")
+            assert text.count(f"\n{old}") == 1, f"{self.name} does not have this once:\n{old}"
+            text = text.replace(f"\n{old}", f"\n{new}")
+        return text
+
+
+Step: TypeAlias = ShellCommand | ShownFile | ShownEdit
+
+
+def steps_of(page: str) -> Iterator[Step]:
+    """Yield the commands, files and edits of a page in their order."""
     for block in _BLOCK.finditer(page):
-        if name := re.fullmatch(r"file: (\S+)", block["note"] or ""):
-            yield ShownFile(name[1], block["text"])
+        if name := re.fullmatch(r"(file|edit): (\S+)", block["note"] or ""):
+            yield (ShownFile if name[1] == "file" else ShownEdit)(name[2], block["text"])
             continue
         commands = list(_commands_in(block["text"], block["language"]))
         if not commands and not _VERDICT.search(block["text"]):

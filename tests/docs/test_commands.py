@@ -8,7 +8,7 @@ import shlex
 import shutil
 import subprocess
 import sys
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
 from functools import cache
 from pathlib import Path
@@ -20,7 +20,16 @@ import typer.main
 from hearsay.base.wall_clock import deadline_after
 from hearsay.cli.main import create_app
 from tests.commands import hearsay, hearsay_here
-from tests.docs.shell import PAGES, ShellCommand, ShownFile, shortened, shows, steps_of
+from tests.docs.shell import (
+    PAGES,
+    ShellCommand,
+    ShownEdit,
+    ShownFile,
+    Step,
+    shortened,
+    shows,
+    steps_of,
+)
 from tests.processes import ROOT, TIMEOUT_S
 
 STARTING = frozenset({"bisect", "campaign", "replay", "run", "shrink", "simulate"})
@@ -29,6 +38,8 @@ BY_CHANCE = frozenset({("hearsay", "run"), ("nox", "-s")})
 """The commands that may miss a bug, since timing can hide it."""
 LINKED = ("campaigns", "docs", "examples", "tests")
 """The folders of a clone that commands may name."""
+PACKAGES = ("hearsay", *(it.name for it in (ROOT / "hearsay").iterdir() if it.is_symlink()))
+"""The folders that are copied for a page that changes Hearsay."""
 _IN_PROSE = re.compile(r"`(hearsay [a-z][^`]*)`")
 
 
@@ -42,6 +53,8 @@ def execute(args: tuple[str, ...], folder: Path) -> subprocess.CompletedProcess[
             done = execute(tuple(command), folder)
             (folder / file).write_text(done.stdout, encoding="utf-8")
             return done
+        case ("hearsay", *arguments) if (folder / "hearsay").exists():  # The page has edited it.
+            args = ("python", "-m", "hearsay", *arguments)
         case ("hearsay", *arguments):
             return (hearsay if arguments[0] in STARTING else hearsay_here)(*arguments, cwd=folder)
         case ("nox", *_) if not (folder / "noxfile.py").exists():
@@ -69,13 +82,19 @@ def attempt(command: ShellCommand, folder: Path) -> subprocess.CompletedProcess[
             return done
 
 
-def follow(steps: Iterable[ShellCommand | ShownFile], folder: Path) -> None:
+def follow(steps: Sequence[Step], folder: Path) -> None:
     """Do what a page tells its reader to do, and check the exit codes and the output."""
     for name in LINKED:
         (folder / name).symlink_to(ROOT / name)
+    if any(isinstance(step, ShownEdit) for step in steps):
+        for name in PACKAGES:
+            shutil.copytree(ROOT / name, folder / name, symlinks=True)
     for step in steps:
         if isinstance(step, ShownFile):
             (folder / step.name).write_text(step.text, encoding="utf-8")
+        elif isinstance(step, ShownEdit):
+            file = folder / step.name
+            file.write_text(step.applied_to(file.read_text(encoding="utf-8")), encoding="utf-8")
         elif not step.exemption:
             done = attempt(step, folder)
             printed = done.stdout + done.stderr
@@ -84,10 +103,10 @@ def follow(steps: Iterable[ShellCommand | ShownFile], folder: Path) -> None:
             assert not step.output or shows(step.output, printed), message
 
 
-def compared_steps(page: Path) -> list[ShellCommand | ShownFile]:
+def compared_steps(page: Path) -> list[Step]:
     """Return the commands whose output is compared, and the files; nothing if there are none."""
     steps = steps_of(page.read_text(encoding="utf-8"))
-    kept = [step for step in steps if isinstance(step, ShownFile) or step.output]
+    kept = [step for step in steps if not isinstance(step, ShellCommand) or step.output]
     return kept if any(isinstance(step, ShellCommand) for step in kept) else []
 
 
@@ -110,14 +129,14 @@ def parse(arguments: Sequence[str], *, values: bool) -> None:
 
 
 def marked(page: Path) -> Any:
-    needs_kernel = page.stem == "deterministic"
-    return pytest.param(page, marks=pytest.mark.deterministic if needs_kernel else pytest.mark.full)
+    marks = {"deterministic": pytest.mark.deterministic, "changing": pytest.mark.deep}
+    return pytest.param(page, marks=marks.get(page.stem, pytest.mark.full))
 
 
 @pytest.mark.live
 @pytest.mark.parametrize("page", [marked(page) for page in PAGES], ids=name_of)
 def test_the_commands_of_a_page_run_in_their_order(page: Path, tmp_path: Path) -> None:
-    follow(steps_of(page.read_text(encoding="utf-8")), tmp_path)
+    follow([*steps_of(page.read_text(encoding="utf-8"))], tmp_path)
 
 
 @pytest.mark.deep
@@ -144,9 +163,10 @@ def test_shown_output_may_only_omit_and_wrap(shown: str, is_true: bool) -> None:
 
 def test_wrong_output_is_noticed_unless_it_is_said_to_vary(tmp_path_factory: Any) -> None:
     block = "```\n$ echo one\none\n$ echo two\nthree\n```\n"
-    follow(steps_of(f"<!-- exit 0; varies: by chance -->\n{block}"), tmp_path_factory.mktemp("a"))
+    varying = f"<!-- exit 0; varies: by chance -->\n{block}"
+    follow([*steps_of(varying)], tmp_path_factory.mktemp("a"))
     with pytest.raises(AssertionError, match="echo two printed"):
-        follow(steps_of(block), tmp_path_factory.mktemp("b"))
+        follow([*steps_of(block)], tmp_path_factory.mktemp("b"))
 
 
 def test_a_verdict_without_its_command_is_refused() -> None:

@@ -42,11 +42,7 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
 )
 from hearsay.system_under_test.gossip_raft.core.types import (
     AddToSet,
-    Append,
     Cas,
-    Delete,
-    Dequeue,
-    Enqueue,
     Entry,
     Executed,
     Get,
@@ -55,7 +51,6 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     Membership,
     Position,
     Put,
-    Raw,
     Refused,
     Result,
     SetMembership,
@@ -80,32 +75,21 @@ def value(v: Value) -> str:
 
 def command(c: LogCommand | Get) -> str:
     match c:
-        case Get(key=key):
-            return f"get {key}"
         case Put(key=key, value=written):
             return f"put {key}={value(written)}"
         case Cas(key=key, expected=expected, replacement=replacement):
             return f"cas {key} {value(expected)}->{value(replacement)}"
-        case Delete(key=key):
-            return f"delete {key}"
-        case Append(key=key, element=element):
-            return f"append {key} {value(element)}"
-        case Enqueue(key=key, element=element):
-            return f"enqueue {key} {value(element)}"
-        case Dequeue(key=key):
-            return f"dequeue {key}"
         case AddToSet(key=key, element=element):
             return f"add {key} {value(element)}"
         case Increment(key=key, by=by):
             return f"increment {key} by {by}"
         case Txn(micro=micro):
             return f"txn ({', '.join(map(command, micro))})"
-        case Raw(json=json):
-            return f"raw {json}"
         case SetMembership(membership=m):
             return f"members {membership(m)}"
-        case _:
-            assert_never(c)
+        case _:  # For example, "append x 1".
+            arguments = (value(getattr(c, name)) for name in c.__match_args__)
+            return " ".join((type(c).__name__.lower(), *arguments))
 
 
 def membership(m: Membership) -> str:

@@ -3,27 +3,16 @@
 from __future__ import annotations
 
 from bisect import bisect_right
-from typing import assert_never
 
 from hearsay.system_under_test.gossip_raft.core.config import OPERATIONS_MAX
 from hearsay.system_under_test.gossip_raft.core.types import (
     ORIGIN,
-    AddToSet,
-    Append,
-    Cas,
-    Delete,
-    Dequeue,
-    Enqueue,
     Entry,
     Get,
-    Increment,
     InvariantViolation,
     LogCommand,
     LogIndex,
     Position,
-    Put,
-    Raw,
-    Scalar,
     SetMembership,
     Term,
     Txn,
@@ -216,35 +205,18 @@ def bytes_of_commands(commands: tuple[LogCommand, ...]) -> int:
 
 
 def _bytes_of_command(command: LogCommand | Get) -> int:
-    match command:  # The most frequent cases come first, for speed.
-        case (
-            Put(key=key, value=value)
-            | Append(key=key, element=value)
-            | Enqueue(key=key, element=value)
-            | AddToSet(key=key, element=value)
-        ):
-            size = _bytes_of_text(value) if isinstance(value, str) else 8
-            return 16 + _bytes_of_text(key) + size
-        case Cas(key=key, expected=expected, replacement=replacement):
-            scalars = _bytes_of_scalar(expected) + _bytes_of_scalar(replacement)
-            return 24 + _bytes_of_text(key) + scalars
+    match command:
         case SetMembership(membership=membership):
             names = membership.members + tuple(address for _, address in membership.addresses)
             return 8 + 2 * sum(map(len, names))
-        case Raw(json=json):
-            return 8 + _bytes_of_text(json)
         case Txn(micro=micro):
             return 8 + sum(map(_bytes_of_command, micro))
-        case Get(key=key) | Delete(key=key) | Dequeue(key=key):
-            return 8 + _bytes_of_text(key)
-        case Increment(key=key):
-            return 16 + _bytes_of_text(key)
         case _:
-            assert_never(command)
-
-
-def _bytes_of_scalar(scalar: Scalar) -> int:
-    return _bytes_of_text(scalar) if isinstance(scalar, str) else 8
+            size = 0
+            for name in command.__match_args__:
+                scalar = getattr(command, name)
+                size += 8 + (_bytes_of_text(scalar) if isinstance(scalar, str) else 8)
+            return size
 
 
 def _bytes_of_text(text: str) -> int:

@@ -7,7 +7,7 @@ Decoding is strict: an unset oneof or a missing part is the sender's error and r
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import TypeAlias, assert_never
+from typing import Any, Final, NamedTuple, assert_never, cast, get_args
 
 from google.protobuf.message import Message as Wire
 
@@ -19,25 +19,16 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
     SnapshotChunk,
 )
 from hearsay.system_under_test.gossip_raft.core.types import (
-    AddToSet,
-    Append,
-    Cas,
     ClientId,
     Command,
-    Delete,
-    Dequeue,
-    Enqueue,
     Entry,
     Executed,
     Get,
     Incarnation,
-    Increment,
     LogCommand,
     LogIndex,
     Membership,
     Position,
-    Put,
-    Raw,
     Refused,
     Result,
     Scalar,
@@ -49,7 +40,36 @@ from hearsay.system_under_test.gossip_raft.core.types import (
 )
 from hearsay.system_under_test.gossip_raft.runtime.errors import CodecError
 
-MicroOperation: TypeAlias = Get | Put | Append
+
+class _Layout(NamedTuple):
+    """Where a command of the core is in a message.
+
+    A command has the name and the fields of its message, so ``Put(key, value)`` has the layout
+    ``_Layout(Put, "put", (("key", False), ("value", True)))``. A field is marked true if it holds a
+    message, which is a ``Scalar`` or, in a transaction, its steps.
+    """
+
+    kind: type[Command | Get]
+    variant: str
+    fields: tuple[tuple[str, bool], ...]
+
+
+def _layout_of(kind: type[Command | Get]) -> _Layout:
+    variants = (*wire.Command.DESCRIPTOR.fields, *wire.MicroOperation.DESCRIPTOR.fields)
+    for variant in variants:
+        if (message := variant.message_type) is not None and message.name == kind.__name__:
+            nested = {it.name: it.message_type is not None for it in message.fields}
+            if nested.keys() == set(kind.__match_args__):
+                fields = tuple((name, nested[name]) for name in kind.__match_args__)
+                return _Layout(kind, variant.name, fields)
+    raise TypeError(
+        f"no command in gossip_raft.proto has the name and the fields of {kind.__name__};"
+        " add one, and run 'python -m hearsay.protos.generate'"
+    )
+
+
+_LAYOUTS: Final = {kind: _layout_of(kind) for kind in (*get_args(Command), Get)}
+_LAYOUTS_BY_VARIANT: Final = {layout.variant: layout for layout in _LAYOUTS.values()}
 
 
 def require(message: Wire, *fields: str) -> None:
@@ -114,55 +134,19 @@ def fill_value(into: wire.Value, value: Value) -> None:
         fill_scalar(into.scalar, value)
 
 
-def fill_micro(into: wire.MicroOperation, operation: MicroOperation) -> None:
-    match operation:
-        case Get(key=key):
-            into.get.key = key
-        case Put(key=key, value=value):
-            into.put.key = key
-            fill_scalar(into.put.value, value)
-        case Append(key=key, element=element):
-            into.append.key = key
-            fill_scalar(into.append.element, element)
-        case _:
-            assert_never(operation)
-
-
-def fill_command(into: wire.Command, command: Command) -> None:
-    match command:
-        case Put(key=key, value=value):
-            put = into.put
-            put.key = key
-            fill_scalar(put.value, value)
-        case Cas(key=key, expected=expected, replacement=replacement):
-            cas = into.cas
-            cas.key = key
-            fill_scalar(cas.expected, expected)
-            fill_scalar(cas.replacement, replacement)
-        case Delete(key=key):
-            into.delete.key = key
-        case Append(key=key, element=element):
-            into.append.key = key
-            fill_scalar(into.append.element, element)
-        case Txn(micro=micro):
-            into.txn.SetInParent()
-            for operation in micro:
-                fill_micro(into.txn.micro.add(), operation)
-        case Raw(json=json):
-            into.raw.json = json
-        case Enqueue(key=key, element=element):
-            into.enqueue.key = key
-            fill_scalar(into.enqueue.element, element)
-        case Dequeue(key=key):
-            into.dequeue.key = key
-        case AddToSet(key=key, element=element):
-            into.add_to_set.key = key
-            fill_scalar(into.add_to_set.element, element)
-        case Increment(key=key, by=by):
-            into.increment.key = key
-            into.increment.by = by
-        case _:
-            assert_never(command)
+def fill_command(into: wire.Command | wire.MicroOperation, command: Command | Get) -> None:
+    _, variant, fields = _LAYOUTS[type(command)]
+    body = getattr(into, variant)
+    body.SetInParent()
+    if isinstance(command, Txn):
+        for operation in command.micro:
+            fill_command(body.micro.add(), operation)
+        return
+    for name, is_scalar in fields:
+        if is_scalar:
+            fill_scalar(getattr(body, name), getattr(command, name))
+        else:
+            setattr(body, name, getattr(command, name))
 
 
 def fill_result(into: wire.Result, result: Result) -> None:
@@ -278,46 +262,25 @@ def decode_value(value: wire.Value) -> Value:
             raise unset_oneof_error(value)
 
 
-def decode_micro(operation: wire.MicroOperation) -> MicroOperation:
-    match operation.WhichOneof("kind"):
-        case "get":
-            return Get(operation.get.key)
-        case "put":
-            return _decode_put(operation.put)
-        case "append":
-            return _decode_append(operation.append)
-        case None:
-            raise unset_oneof_error(operation)
-
-
 def decode_command(command: wire.Command) -> Command:
-    match command.WhichOneof("kind"):
-        case "put":
-            return _decode_put(command.put)
-        case "cas":
-            cas = command.cas
-            require(cas, "expected", "replacement")
-            return Cas(cas.key, decode_scalar(cas.expected), decode_scalar(cas.replacement))
-        case "delete":
-            return Delete(command.delete.key)
-        case "append":
-            return _decode_append(command.append)
-        case "txn":
-            return Txn(tuple(map(decode_micro, command.txn.micro)))
-        case "raw":
-            return Raw(command.raw.json)
-        case "enqueue":
-            require(command.enqueue, "element")
-            return Enqueue(command.enqueue.key, decode_scalar(command.enqueue.element))
-        case "dequeue":
-            return Dequeue(command.dequeue.key)
-        case "add_to_set":
-            require(command.add_to_set, "element")
-            return AddToSet(command.add_to_set.key, decode_scalar(command.add_to_set.element))
-        case "increment":
-            return Increment(command.increment.key, command.increment.by)
-        case None:
-            raise unset_oneof_error(command)
+    return cast("Command", _decode_operation(command))  # Only a step can be a ``Get``.
+
+
+def _decode_operation(operation: wire.Command | wire.MicroOperation) -> Command | Get:
+    if (variant := operation.WhichOneof("kind")) is None:
+        raise unset_oneof_error(operation)
+    kind, _, fields = _LAYOUTS_BY_VARIANT[variant]
+    body = getattr(operation, variant)
+    arguments: list[Any] = []
+    for name, is_message in fields:
+        value = getattr(body, name)
+        if kind is Txn:
+            value = tuple(map(_decode_operation, value))
+        elif is_message:
+            require(body, name)
+            value = decode_scalar(value)
+        arguments.append(value)
+    return kind(*arguments)
 
 
 def decode_result(result: wire.Result) -> Result:
@@ -391,13 +354,3 @@ def decode_record(record: wire.GossipRecord) -> GossipRecord:
         unreachable=tuple(map(NodeId, record.unreachable)),
         recovering=record.recovering,
     )
-
-
-def _decode_put(put: wire.Put) -> Put:
-    require(put, "value")
-    return Put(put.key, decode_scalar(put.value))
-
-
-def _decode_append(append: wire.Append) -> Append:
-    require(append, "element")
-    return Append(append.key, decode_scalar(append.element))
