@@ -10,6 +10,9 @@
 
 ``__init__.pyi`` lists the names.  Each is imported on first use, so that Hearsay's pytest plugin
 does not slow down unrelated test sessions.
+
+The folders of this package are the harness, which joins the other top-level packages. To see how,
+read ``driver/driver.py`` first.
 """
 
 from __future__ import annotations

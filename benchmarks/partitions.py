@@ -1,0 +1,168 @@
+"""Compare how clusters serve in partial partitions: ``nox -s bench -- partitions --help``.
+
+Each run has five nodes with election time-outs of 1 to 2 s, and goes through the three scenarios
+of Ng, Haridi and Carbone (EuroSys 2023). The systems take turns, seed by seed. The etcd on ``PATH``
+runs with pre-vote; like the built-in cluster, it also has check quorum.
+"""
+
+from __future__ import annotations
+
+import argparse
+import statistics
+import tempfile
+from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
+from itertools import pairwise
+from pathlib import Path
+from typing import Any, Final, TypeAlias
+
+from rich.console import Console
+from rich.table import Table
+
+import hearsay
+from hearsay.analysis.stored_run import analyze
+from hearsay.base.units import MS, SECOND, Nanos
+from hearsay.checker.base import Budget
+from hearsay.histories.call import Ok, Write
+from hearsay.histories.cluster.poll import StatusPoll
+from hearsay.histories.cluster.trace import Committed
+from hearsay.histories.history import FaultWindow, History
+from hearsay.histories.journal import read_polls
+from hearsay.lab.cluster.system import GossipRaft
+from hearsay.nemesis.fault import Fault
+from hearsay.nemesis.faults.network import Hub, Isolate, Shun
+from hearsay.nemesis.schedule import Schedule, TimedFault, heal_at
+from hearsay.nemesis.target import Follower, Held
+from hearsay.runs.store import RunDirectory
+from hearsay.system_under_test.databases.etcd import Etcd
+
+Outages: TypeAlias = Mapping[tuple[str, str], Sequence[float]]
+"""The longest time without a write in each run, in seconds, by scenario and system."""
+
+PARTITION_S: Final = 8
+RUN_S: Final = 31
+SCENARIOS: Final = {
+    0: "The leader and one follower cannot reach each other",
+    1: "Only the links of one follower work",
+    3: "The same, but that follower is behind and the leader is lost",
+}
+"""The scenarios, by the number of their fault in ``SCHEDULE``."""
+
+
+def _step(at_ms: int, duration_ms: int, fault: Fault) -> TimedFault:
+    return TimedFault(at_ns=Nanos(at_ms * MS), duration_ns=Nanos(duration_ms * MS), fault=fault)
+
+
+SCHEDULE: Final = Schedule(
+    steps=(
+        _step(1_000, 4_000, Shun(Follower())),
+        _step(7_000, 1_000 * PARTITION_S, Hub(Follower())),
+        _step(19_000, 2_600, Isolate(Follower())),
+        _step(21_500, 1_000 * PARTITION_S, Hub(Held(), isolates_leader=True)),
+        heal_at(30 * SECOND),
+    )
+)
+
+
+class WithoutGossip(GossipRaft):
+    """The built-in cluster, in which followers get entries and heartbeats only from the leader."""
+
+    def topology(self) -> dict[str, int | str]:
+        return {"shape": "star", "heartbeats": "plain"}
+
+
+def outage_s(history: History, fault: FaultWindow) -> float:
+    """Return the longest time in which no write was acknowledged while ``fault`` was active."""
+    writes = (op for op in history.ops if isinstance(op.call, Write) and isinstance(op.outcome, Ok))
+    during = sorted(op.completed for op in writes if fault.began < op.completed < fault.ended)
+    return max(b - a for a, b in pairwise((fault.began, *during, fault.ended))) / SECOND
+
+
+def lag_entries(run: RunDirectory, fault: FaultWindow) -> int:
+    """Return the most committed entries that one node had and another lacked during ``fault``."""
+    if run.polls.exists():
+        polls = (it for it in read_polls(run.polls) if isinstance(it, StatusPoll))
+        commits = [(it.answered, it.node, it.status.commit_index or 0) for it in polls]
+    else:
+        traces = analyze(run, Budget(), with_workload=False).traces
+        events = ((node, it) for node in traces for it in traces[node])
+        commits = [(it.at, node, it.index) for node, it in events if isinstance(it, Committed)]
+    latest, lag = dict[str, int](), 0
+    for at_ns, node, index in sorted(commits):
+        latest[node] = index
+        if fault.began < at_ns < fault.ended:
+            lag = max(lag, max(latest.values()) - min(latest.values()))
+    return lag
+
+
+def picture(outages: Outages, systems: Sequence[str]) -> Iterator[str]:
+    """Yield the lines of an SVG file with a bar for each median, and a dot for each run.
+
+    Its colors can be read on a light page and on a dark one.
+    """
+    left, per_s, y = 210, 56, 0
+    height = len(SCENARIOS) * (36 + 22 * len(systems)) + 8
+    yield f'<svg xmlns="http://www.w3.org/2000/svg" width="780" height="{height}"'
+    yield '  font-family="system-ui, sans-serif" font-size="14" fill="#768390">'
+    for scenario in SCENARIOS.values():
+        y += 36
+        yield f'<text y="{y - 12}" font-weight="bold">{scenario}</text>'
+        for system, color in zip(systems, ("#2f81f7", "#a371f7", "#db6d28"), strict=True):
+            seconds = outages[scenario, system]
+            median_s = statistics.median(seconds)
+            label = "no write at all" if min(seconds) > PARTITION_S - 0.5 else f"{median_s:.1f} s"
+            yield f'<text x="{left - 10}" y="{y + 12}" text-anchor="end">{system}</text>'
+            yield f'<g fill="{color}" fill-opacity="0.5" transform="translate({left} {y})">'
+            yield f'<rect width="{median_s * per_s:.0f}" height="15"/>'
+            yield "".join(f'<circle cx="{it * per_s:.0f}" cy="7.5" r="3"/>' for it in seconds)
+            yield "</g>"
+            yield f'<text x="{left + max(seconds) * per_s + 10:.0f}" y="{y + 12}">{label}</text>'
+            y += 22
+    yield "</svg>"
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--seeds", type=int, default=10, help="number of runs of each system")
+    parser.add_argument("--picture", type=Path, help="write the results to this SVG file")
+    arguments = parser.parse_args()
+    etcd_version = Etcd().describe_version().split()[2]
+    systems: dict[str, dict[str, Any]] = {
+        "gossip-Raft": {},
+        "the same without gossip": {"system": WithoutGossip()},
+        f"etcd {etcd_version}": {"system": "etcd", "set": {"pre_vote": True}},
+    }
+    outages, lags = defaultdict(list), defaultdict(list)
+    console = Console()
+    for seed in range(arguments.seeds):
+        for name, options in systems.items():
+            with tempfile.TemporaryDirectory(prefix="hearsay-benchmark-") as store:
+                # Many clients with a short time-out keep trying every node.
+                load = {"rate": 100, "concurrency": 25, "timeout": "500ms", "time": RUN_S}
+                run = hearsay.run(
+                    **options, **load, nodes=5, seed=seed, schedule=SCHEDULE, store=store
+                )
+                faults = {fault.number: fault for fault in run.history.faults}
+                assert run.directory is not None, run
+                assert not run.anomalies, run
+                for number, scenario in SCENARIOS.items():
+                    outages[scenario, name].append(outage_s(run.history, faults[number]))
+                lags[name].append(lag_entries(run.directory, faults[0]))
+            console.print(f"seed {seed}, {name}: done")
+    table = Table("median (least to most)", *systems, title="Most seconds without a write")
+    for scenario in SCENARIOS.values():
+        table.add_row(scenario, *(_spread(outages[scenario, it], 1) for it in systems))
+    lag = "Most entries that a node lacks in the first scenario"
+    table.add_row(lag, *(_spread(lags[it], 0) for it in systems))
+    console.print(table)
+    if arguments.picture:
+        arguments.picture.write_text("\n".join((*picture(outages, [*systems]), "")))
+
+
+def _spread(values: Sequence[float], digits: int) -> str:
+    least, median, most = (f"{it(values):.{digits}f}" for it in (min, statistics.median, max))
+    return f"{median} ({least} to {most})"
+
+
+if __name__ == "__main__":
+    main()
