@@ -71,7 +71,7 @@ SOAK: dict[str, list[tuple[str, ...]]] = {
 SEARCHES = {"examples": "deep", "properties": "nightly", "definition": "quick"}
 """The parts of ``SOAK`` that get a new seed each time, and their profiles of Hypothesis."""
 TEST_PACKAGES = ("gcc", "git", "libc6-dev")
-"""Debian packages that the tests need, for the small programs that they inject faults into."""
+"""Debian packages that the tests need, to build small programs and to make repositories."""
 DEEP_PACKAGES = ("bubblewrap", "busybox-static", "nodejs", "skopeo", "umoci")
 """Further packages for the slow tests: of images, and of the client in JavaScript."""
 FULL_PACKAGES = ("default-jdk-headless", "etcd-server", "graphviz", "postgresql", "redis-server")
@@ -248,16 +248,22 @@ def _pip_install(session: nox.Session, group: str, *others: str) -> None:
 
 
 def _apt_install(session: nox.Session, *packages: str) -> None:
-    """Install missing Debian packages; without ``dpkg``, or root or ``sudo``, only name them."""
-    sudo = () if os.geteuid() == 0 else ("sudo",)
-    if not all(map(shutil.which, ("dpkg", *sudo))):
-        session.warn(f"cannot install packages here; some tests need {', '.join(packages)}")
+    """Install missing Debian packages if we are root or in CI; otherwise only name them."""
+    if not shutil.which("dpkg-query"):
+        return  # This is not Debian. Each test that skips says what it needs.
+    query = ("dpkg-query", "--show", "--showformat=${Package} ${db:Status-Status}\\n", *packages)
+    known = subprocess.run(query, capture_output=True, text=True, check=False).stdout  # noqa: S603  Our own arguments.
+    missing = [it for it in packages if f"{it} installed" not in known.splitlines()]
+    if not missing:
         return
-    if subprocess.run(["dpkg", "-s", *packages], capture_output=True, check=False).returncode == 0:  # noqa: S603, S607  A fixed command.
+    sudo = () if os.geteuid() == 0 else ("sudo",)
+    if sudo and not os.environ.get("CI"):
+        command = " ".join(("sudo apt-get install", *missing))
+        session.warn(f"Some tests need packages that are missing. To install them: {command}")
         return
     session.run(*sudo, "apt-get", "update", "-q", external=True)
     install = ("apt-get", "install", "-q", "-y", "--no-install-recommends")
-    session.run(*sudo, *install, *packages, external=True)
+    session.run(*sudo, *install, *missing, external=True)
 
 
 @nox.session

@@ -61,6 +61,18 @@ if libc.syscall(pidfd_getfd, libc.syscall(pidfd_open, os.getpid(), 0), 1, 0) < 0
     raise SystemExit(os.strerror(ctypes.get_errno()))
 """
 _UNSHARE = ("unshare", "--net", "--uts", "--ipc", "--pid", "--fork", "--mount-proc")
+_C_PROBE = "echo 'int main() {}' | cc -static -include errno.h -x c - -o /dev/null"
+_PACKAGES = {
+    "as": "binutils",
+    "dot": "graphviz",
+    "etcd": "etcd-server",
+    "java": "default-jdk-headless",
+    "node": "nodejs",
+    "psql": "postgresql",
+    "setpriv": "util-linux",
+    "unshare": "util-linux",
+}
+"""The Debian package of each program whose package has another name."""
 
 
 def require_supervisor() -> None:
@@ -96,9 +108,15 @@ def require_mounts() -> None:
 
 
 def require_program(name: str) -> None:
-    """Skip the test unless the program is installed; the sessions of nox install it."""
+    """Skip the test unless the program is installed."""
     if not shutil.which(name):
-        pytest.skip(f"{name} is not installed")
+        pytest.skip(f"{name} is missing: install the package {_PACKAGES.get(name, name)}")
+
+
+def require_c_compiler() -> None:
+    """Skip the test unless ``cc`` can build a static program, which also needs the C library."""
+    if _refusal(("/bin/sh", "-c", _C_PROBE)) is not None:
+        pytest.skip("cc cannot build a static program: install the packages gcc and libc6-dev")
 
 
 def _require(feature: str, *probe: str) -> None:

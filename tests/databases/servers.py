@@ -53,6 +53,8 @@ def _install_debian(*packages: str) -> None:
         return  # Hearsay names the package if the server is missing.
     if subprocess.run(["dpkg", "-s", *packages], capture_output=True, check=False).returncode:
         sudo = () if os.geteuid() == 0 else ("sudo",)
+        if sudo and not os.environ.get("CI"):
+            raise Unavailable(f"a package is missing: sudo apt-get install {' '.join(packages)}")
         _run(*sudo, "apt-get", "update", "-q")
         _run(*sudo, "apt-get", "install", "-q", "-y", *packages)
 

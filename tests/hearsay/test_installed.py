@@ -15,6 +15,7 @@ from zipfile import ZipFile
 import pytest
 
 from hearsay.cli.manual import find_page, pages
+from tests.skips import require_program
 
 ROOT = Path(__file__).parents[2]
 GENERATED = shutil.ignore_patterns(".*", "__pycache__", "build", "node_modules", "*.egg-info")
@@ -96,6 +97,7 @@ def run(site: Path, tmp_path: Path) -> Run:
 
     Hearsay is imported from ``site``, the folder into which its wheel was unpacked.
     """
+    require_program("git")
     subprocess.run(["git", "init", "--quiet", tmp_path], check=True)
 
     def run_here(*arguments: str | Path) -> subprocess.CompletedProcess[str]:

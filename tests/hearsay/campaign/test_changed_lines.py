@@ -26,6 +26,7 @@ from tests.hearsay.campaign.findings import task, task_result
 from tests.hearsay.campaign.test_coordinator import TEXT, Nobody, PretendingWorkers
 from tests.hearsay.campaign.test_summary import summary
 from tests.processes import ROOT, TIMEOUT_S
+from tests.skips import require_program
 
 SOURCE = '''\
 """A module."""
@@ -50,6 +51,7 @@ CHANGES = ChangedLines(
 
 
 def git(folder: Path, *commands: str) -> None:
+    require_program("git")
     for command in commands:
         argv = ["git", "-c", "user.name=a", "-c", "user.email=a@b", *command.split()]
         subprocess.run(argv, cwd=folder, check=True, capture_output=True)

@@ -19,6 +19,7 @@ from hearsay.runs.store import RunStore
 from tests.hearsay.campaign.findings import findings, task_result
 from tests.hearsay.campaign.test_coordinator import opened
 from tests.hearsay.library.test_shrink import steps_of
+from tests.skips import require_program
 
 FILE = Path("night.toml")
 SYSTEM = """\
@@ -39,6 +40,7 @@ system = Toy()
 
 
 def git(*arguments: str) -> str:
+    require_program("git")
     command = ["git", "-c", "user.name=a", "-c", "user.email=a@b", *arguments]
     return subprocess.run(command, check=True, capture_output=True, text=True).stdout.strip()
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import runpy
 import subprocess
 from functools import cache
 from pathlib import Path
@@ -23,6 +22,7 @@ from hearsay.workloads.catalogue import WORKLOADS
 from hearsay.workloads.generators.base import Completion, Context, Invoke
 from tests.commands import hearsay
 from tests.processes import ROOT
+from tests.test_setup_and_nox import load_noxfile
 
 FAULT = '[[fault]]\nat = 3\nlasts = 0.5\nkind = "crash"\ntarget = "leader"\ncount = {}\n'
 CAMPAIGN = """
@@ -44,11 +44,8 @@ def test_a_session_adds_its_arguments_to_a_live_and_simulated_campaign(
 ) -> None:
     session, popen = Mock(posargs=["--nodes", "5"]), MagicMock()
     session.name, popen.return_value.__enter__.return_value.returncode = name, 3
+    function = load_noxfile()[name]
     with monkeypatch.context() as patch:
-        # Loading the noxfile must change neither the environment nor the sessions that nox knows.
-        patch.setattr("os.environ", {})
-        patch.setattr("nox.session", lambda function: function)
-        function = runpy.run_path(str(ROOT / "noxfile.py"))[name]
         patch.setattr(subprocess, "Popen", popen)
         with pytest.raises(SystemExit, match="3"):
             function(session)

@@ -24,7 +24,7 @@ from hearsay.nemesis.evidence import Evidence
 from hearsay.nemesis.supervisor.supervisor import Supervisor
 from hearsay.nemesis.supervisor.system_call import SystemCall
 from tests.processes import TIMEOUT_S, eventually
-from tests.skips import require_clock_faults, require_pidfd_getfd, require_program
+from tests.skips import require_c_compiler, require_clock_faults, require_pidfd_getfd
 from tests.supervised import supervised
 
 HOUR = 3_600 * SECOND
@@ -63,7 +63,7 @@ def clock() -> NodeClock:
 
 @pytest.fixture(scope="module")
 def static(tmp_path_factory: pytest.TempPathFactory) -> str:
-    require_program("cc")
+    require_c_compiler()
     source, program = (
         Path(__file__).with_name("showing.c"),
         tmp_path_factory.mktemp("c") / "showing",

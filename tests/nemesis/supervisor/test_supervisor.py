@@ -20,7 +20,13 @@ from hearsay.nemesis.supervisor.handler import Decision, Hold, SyscallResult
 from hearsay.nemesis.supervisor.system_call import RENAMES, SYNCS, SystemCall
 from hearsay.system_under_test.processes import tree
 from tests.processes import TIMEOUT_S, eventually
-from tests.skips import Expected, needs_x86_64, require_mounts, require_program, require_supervisor
+from tests.skips import (
+    Expected,
+    needs_x86_64,
+    require_c_compiler,
+    require_mounts,
+    require_supervisor,
+)
 from tests.supervised import supervised
 
 pytestmark = pytest.mark.live
@@ -180,7 +186,7 @@ def test_no_thread_or_descriptor_is_left(tmp_path: Path) -> None:
 def compiled(directory: Path, source: str, *flags: str) -> Path:
     program = directory / "program"
     command = ("cc", "-x", "c", "-", "-static", *flags, "-o", str(program))
-    require_program("cc")
+    require_c_compiler()
     subprocess.run(command, input=source.encode(), check=True)
     return program
 

@@ -25,6 +25,7 @@ from hearsay.cli.init_ci import scaffold
 from hearsay.cli.init_ci.dependencies import dependencies_of
 from hearsay.cli.init_ci.scaffold import write_nightly
 from tests.processes import ROOT
+from tests.skips import require_program
 
 SYSTEM = "from hearsay import System\nsystem = other = System()\n"
 WORKFLOW = ".github/workflows/hearsay.yml"
@@ -206,6 +207,7 @@ def test_the_job_installs_what_a_pyproject_needs_from_pypi() -> None:
 def test_ignored_files_are_named_until_they_are_added(
     pattern: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
+    require_program("git")
     subprocess.run(["git", "init", "-q"], check=True)
     put(".gitignore", pattern)
     write_nightly(None)

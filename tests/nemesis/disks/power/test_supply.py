@@ -18,7 +18,7 @@ from hearsay.nemesis.supervisor.system_call import SystemCall
 from hearsay.system_under_test.processes.errors import ProcessControlError
 from tests.nemesis.disks.power.machine import Answering, Machine, machine_in, python
 from tests.processes import eventually
-from tests.skips import needs_x86_64, require_program
+from tests.skips import needs_x86_64, require_c_compiler
 
 _MAPPED = "import mmap; f = synced('a', b'....'); m = mmap.mmap(f, 4); m[:2] = b'AA'; "
 
@@ -201,7 +201,7 @@ def test_a_static_program_and_its_children_are_followed(machine: Machine, tmp_pa
         }
     """
     build = ("cc", "-static", "-xc", "-", "-o", str(tmp_path / "static"))
-    require_program("cc")
+    require_c_compiler()
     subprocess.run(build, input=source.encode(), check=True)
     machine.execute(build[-1])
     machine.cut()

@@ -1,0 +1,77 @@
+"""``./setup`` and nox install Debian packages only as root or in CI."""
+
+from __future__ import annotations
+
+import os
+import runpy
+import shutil
+import subprocess
+from pathlib import Path
+from typing import Any
+from unittest.mock import Mock, patch
+
+import pytest
+
+from tests.processes import ROOT
+
+WHO_INSTALLS = pytest.mark.parametrize(
+    ("user", "ci", "installer"),
+    [(0, "", "apt-get"), (0, "true", "apt-get"), (1000, "true", "sudo apt-get"), (1000, "", None)],
+)
+
+
+def load_noxfile() -> dict[str, Any]:
+    """Return the noxfile's globals; change neither the environment nor the sessions of nox."""
+    with patch("os.environ", {}), patch("nox.session", lambda function: function):
+        return runpy.run_path(str(ROOT / "noxfile.py"))
+
+
+@pytest.fixture
+def programs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """Return a folder that comes first on the PATH."""
+    monkeypatch.setenv("PATH", f"{tmp_path}{os.pathsep}{os.defpath}")
+    return tmp_path
+
+
+def fake(program: Path, script: str) -> None:
+    program.write_text(f"#!/bin/sh\n{script}\n")
+    program.chmod(0o755)
+
+
+@WHO_INSTALLS
+def test_nox_installs_or_names_the_missing_packages(
+    user: int, ci: str, installer: str | None, programs: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    fake(programs / "dpkg-query", "echo gcc installed; echo git not-installed")
+    monkeypatch.setattr(os, "geteuid", lambda: user)
+    monkeypatch.setenv("CI", ci)
+    apt_install, session = load_noxfile()["_apt_install"], Mock()
+    apt_install(session, "gcc")
+    assert not session.mock_calls
+
+    apt_install(session, "gcc", "git", "libc6-dev")
+    if installer:
+        command = f"{installer} install -q -y --no-install-recommends git libc6-dev"
+        assert " ".join(session.run.call_args.args) == command
+    else:
+        session.run.assert_not_called()
+        assert session.warn.call_args.args[0].endswith("sudo apt-get install git libc6-dev")
+
+
+@WHO_INSTALLS
+def test_setup_installs_or_names_the_missing_module_venv(
+    user: int, ci: str, installer: str | None, programs: Path
+) -> None:
+    fake(programs / "id", f"echo {user}")
+    fake(programs / "python3", 'case "$*" in *version_info*) exit 0;; esac; exit 1')
+    for name in ("sudo", "apt-get"):
+        fake(programs / name, f'echo {name} "$@"')
+    setup = shutil.copy(ROOT / "setup", programs)
+    done = subprocess.run(
+        [setup], env={**os.environ, "CI": ci}, capture_output=True, text=True, check=False
+    )
+    if installer:
+        assert done.stdout.endswith(f"\n{installer} install -q -y python3-venv\n"), done
+    else:
+        assert (done.returncode, done.stdout) == (4, ""), done
+        assert "apt-get install python3-venv" in done.stderr
