@@ -46,13 +46,12 @@ PROPERTIES = (
     "tests/workloads",
     EVERY_WORKLOAD,
 )
-"""The tests, most of them property-based, that the session ``soak`` runs with new examples."""
+"""The tests, most of them property-based, that the session ``stress`` runs with new examples."""
 QUICK_OR_DEEP = "(deep or not deep)"
 """Part of a selection with ``-m``: pytest leaves the deep tests out unless that names them."""
 RANDOMIZED = ("-m", f"hypothesis and not live and {QUICK_OR_DEEP}")
 """Selects the randomized tests, which get more thorough with more examples or seeds."""
-SOAK: dict[str, list[tuple[str, ...]]] = {
-    "cases": [(*PYTEST, "-m", "soak")],
+STRESS: dict[str, list[tuple[str, ...]]] = {
     "examples": [(*PYTEST, *RANDOMIZED, "--histories", "150")],
     "thresholds": [
         (*PYTEST, *RANDOMIZED, "--thresholds", side, "tests/checker", "tests/histories")
@@ -69,7 +68,7 @@ SOAK: dict[str, list[tuple[str, ...]]] = {
     "witness": [(PYTHON, "-m", "tests.witness"), (PYTHON, "-m", "tests.witness", "--image")],
 }
 SEARCHES = {"examples": "deep", "properties": "nightly", "definition": "quick"}
-"""The parts of ``SOAK`` that get a new seed each time, and their profiles of Hypothesis."""
+"""The parts of ``STRESS`` that get a new seed each time, and their profiles of Hypothesis."""
 TEST_PACKAGES = ("gcc", "git", "libc6-dev")
 """Debian packages that the tests need, to build small programs and to make repositories."""
 DEEP_PACKAGES = ("bubblewrap", "busybox-static", "nodejs", "skopeo", "umoci")
@@ -167,20 +166,18 @@ def deep(session: nox.Session) -> None:
 
 @nox.session
 def full(session: nox.Session) -> None:
-    """Run lint, every tier of tests, and the other sessions that test Hearsay itself."""
-    strict = ("--strict-skips", *session.posargs)
-    session.notify("lint")
-    for name in ("tests", "deep", "thorough", "deterministic", "browser", "portable"):
-        session.notify(name, strict)
-    session.notify("docs", ())
-
-
-@nox.session
-def thorough(session: nox.Session) -> None:
-    """Run the tests with the marker ``full``; arguments go to pytest."""
+    """Run the tests that are too slow for each push; arguments go to pytest."""
     _pip_install(session, "test")
     _apt_install(session, *TEST_PACKAGES, *DEEP_PACKAGES, *FULL_PACKAGES)
     session.run(*PYTEST, *WAITING, "-m", "full", *session.posargs)
+
+
+@nox.session
+def soak(session: nox.Session) -> None:
+    """Run the longest tests, and all cases that ``full`` only samples; arguments go to pytest."""
+    _pip_install(session, "test")
+    _apt_install(session, *TEST_PACKAGES, *DEEP_PACKAGES)
+    session.run(*PYTEST, "-m", "soak", *session.posargs)
 
 
 @nox.session
@@ -314,15 +311,15 @@ def docs(session: nox.Session) -> None:
 
 
 @nox.session
-def soak(session: nox.Session) -> None:
-    """Run very long tests; by default all of them.
+def stress(session: nox.Session) -> None:
+    """Run the very long searches and experiments that belong to no tier; by default all of them.
 
-    The first argument names one: cases, examples, thresholds, properties, definition,
-    differential, endurance or witness.  Further arguments go to that test.
+    The first argument names one: examples, thresholds, properties, definition, differential,
+    endurance or witness.  Further arguments go to that test.
     """
-    names = session.posargs[:1] or list(SOAK)
-    if not set(names) <= SOAK.keys():
-        session.error(f"name one of {', '.join(SOAK)}")
+    names = session.posargs[:1] or list(STRESS)
+    if not set(names) <= STRESS.keys():
+        session.error(f"name one of {', '.join(STRESS)}")
     _pip_install(session, "test")
     _apt_install(session, *TEST_PACKAGES, *DEEP_PACKAGES)
     for name in names:
@@ -330,5 +327,5 @@ def soak(session: nox.Session) -> None:
         arguments: Sequence[str] = session.posargs[1:]
         if name in SEARCHES:
             arguments = _seeded(session, arguments)
-        for command in SOAK[name]:
+        for command in STRESS[name]:
             session.run(*command, *arguments, env=profile)

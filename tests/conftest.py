@@ -1,7 +1,7 @@
 """Set how thorough tests are: ``HYPOTHESIS_PROFILE`` or ``--hypothesis-profile``.
 
 ``quick``, the default, always tries the same examples. ``deep`` and ``nightly``, which
-``nox -s soak`` uses, try more, and new ones each time; ``--hypothesis-seed`` repeats their search.
+``nox -s stress`` uses, try more, and new ones each time; ``--hypothesis-seed`` repeats a search.
 
 Tests whose thoroughness can be raised have the marker ``hypothesis``. Hypothesis adds it to its own
 tests, and this file adds it to tests that use the fixture ``histories`` or ``depth``.

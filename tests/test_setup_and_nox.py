@@ -1,4 +1,4 @@
-"""``./setup`` and nox install Debian packages only as root or in CI."""
+"""``./setup`` and nox install Debian packages only as root or in CI; each tier has a session."""
 
 from __future__ import annotations
 
@@ -13,6 +13,7 @@ from unittest.mock import Mock, patch
 import pytest
 
 from tests.processes import ROOT
+from tests.tiers import SLOW_TIERS
 
 WHO_INSTALLS = pytest.mark.parametrize(
     ("user", "ci", "installer"),
@@ -75,3 +76,12 @@ def test_setup_installs_or_names_the_missing_module_venv(
     else:
         assert (done.returncode, done.stdout) == (4, ""), done
         assert "apt-get install python3-venv" in done.stderr
+
+
+@pytest.mark.parametrize("tier", SLOW_TIERS)
+def test_the_session_of_a_tier_selects_its_marker(tier: str) -> None:
+    function, session = load_noxfile()[tier], Mock(posargs=["-x"])
+    with patch.dict(function.__globals__, _pip_install=Mock(), _apt_install=Mock()):
+        function(session)
+    (call,) = session.mock_calls
+    assert (call.args[2], call.args[-3:]) == ("pytest", ("-m", tier, "-x"))

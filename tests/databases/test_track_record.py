@@ -1,4 +1,4 @@
-"""The track record's file, its pages and the nightly workflow agree, and its runner is strict."""
+"""The track record's file, its pages and our workflow agree, and its runner is strict."""
 
 from __future__ import annotations
 
@@ -46,8 +46,8 @@ def test_what_each_finding_names_exists() -> None:
         assert not re.search(finding.found, ""), "it would match every verdict"
 
 
-def test_the_nightly_workflow_runs_every_system() -> None:
-    workflow = (ROOT / ".github" / "workflows" / "nightly.yml").read_text(encoding="utf-8")
+def test_the_workflow_of_slow_tests_runs_every_system() -> None:
+    workflow = (ROOT / ".github" / "workflows" / "slow-tests.yml").read_text(encoding="utf-8")
     listed = re.findall(r"\w+", workflow.partition("systems:")[2].partition("steps:")[0])
     assert {trial.system for trial in run.trials([])} <= set(listed)
 

@@ -10,7 +10,6 @@ import runpy
 import shlex
 import signal
 import subprocess
-import sys
 import tomllib
 from collections.abc import Callable
 from pathlib import Path
@@ -82,17 +81,15 @@ def test_the_session_passes_on_sigterm_and_the_exit_code(monkeypatch: pytest.Mon
     campaign.terminate.assert_called_once()
 
 
-def test_our_own_workflow_begins_with_the_one_that_users_get() -> None:
+def test_our_own_workflow_is_the_one_that_users_get_except_for_its_installation() -> None:
     write_nightly(None)
-    theirs = Path(WORKFLOW).read_text()
-    for written, ours in (
-        ('name: "hearsay"', "name: nightly"),
-        (f'"{sys.version_info.major}.{sys.version_info.minor}"', '"3.11"'),
-        (argv_of(WORKFLOW, "python -m pip")[-1], "-c requirements.lock -e ."),
-        ("30m", "1h"),
-    ):
-        theirs = theirs.replace(written, ours)
-    assert (ROOT / ".github/workflows/nightly.yml").read_text()[: len(theirs)] == theirs
+    text = Path(WORKFLOW).read_text().replace("30m", "1h").replace("python -m nox", ".venv/bin/nox")
+    expected = yaml.safe_load(text) | {"name": "nightly"}
+    steps = expected["jobs"]["nightly"]["steps"]
+    steps[1]["with"]["python-version"] = "3.11"
+    restore = next(index for index, it in enumerate(steps) if "cache/restore" in it.get("uses", ""))
+    steps[2:restore] = [{"run": "./setup"}]
+    assert yaml.safe_load((ROOT / ".github/workflows/nightly.yml").read_text()) == expected
 
 
 def test_a_deterministic_job_builds_and_caches_the_kernel_before_its_campaign() -> None:

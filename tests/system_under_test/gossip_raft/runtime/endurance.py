@@ -1,6 +1,6 @@
 """A live cluster whose nodes are killed again and again; one disk is damaged and one is lost.
 
-``nox -s soak -- endurance`` runs it for two minutes. 16 clients write all the time. Every second a
+``nox -s stress -- endurance`` runs it for 2 minutes. 16 clients write all the time. Every second a
 random node is killed (SIGKILL), even if it is just starting, and started again at once. Once, a
 stopped follower's log is damaged, and once another's is lost. In the end no acknowledged write may
 be missing, every invariant must hold, and all nodes must have the same log.
