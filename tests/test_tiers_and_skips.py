@@ -36,6 +36,7 @@ def test_slowest(): pass
 @pytest.mark.parametrize("one, other", covering_sample(itertools.product("abc", "xy")))
 def test_pair(one, other): pass
 """
+QUICK = {"cheap", "costly", "allowed", "other"}
 
 
 def run_pytest(folder: Path, source: str, *options: str) -> subprocess.CompletedProcess[str]:
@@ -49,8 +50,9 @@ def run_pytest(folder: Path, source: str, *options: str) -> subprocess.Completed
 @pytest.mark.parametrize(
     ("options", "selected", "named"),
     [
-        (("-p", "xdist", "-n", "1"), {"cheap", "costly", "allowed", "other"}, ["costly"]),
-        (("-m", "deep"), {"slow"}, []),
+        ((), QUICK, []),
+        (("--slow-cases", "-p", "xdist", "-n", "1"), QUICK, ["costly"]),
+        (("--slow-cases", "-m", "deep"), {"slow"}, []),
         (("-m", "full"), {"slowest", "pair[a-x]", "pair[b-y]", "pair[c-x]"}, []),
         (("-m", "soak"), {"pair[a-y]", "pair[b-x]", "pair[c-y]"}, []),
     ],

@@ -69,6 +69,14 @@ def _marked_after(count: int, cases: Iterable[object], mark: pytest.MarkDecorato
     ]
 
 
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption(
+        "--slow-cases",
+        action="store_true",
+        help="list the quick cases that take more CPU time than tests/tiers.py allows",
+    )
+
+
 @pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     """Deselect the tests that have an opt-in marker which ``-m`` does not name."""
@@ -105,7 +113,7 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
         for name, value in getattr(report, "user_properties", ())
         if name == _OVER_ALLOWANCE
     ]
-    if lines:
+    if lines and terminalreporter.config.getoption("--slow-cases"):
         terminalreporter.section("over their allowance of CPU time", yellow=True)
         for line in sorted(lines, reverse=True):
             terminalreporter.line(line)
