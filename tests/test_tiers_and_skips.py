@@ -35,8 +35,11 @@ def test_slowest(): pass
 @pytest.mark.full
 @pytest.mark.parametrize("one, other", covering_sample(itertools.product("abc", "xy")))
 def test_pair(one, other): pass
+
+@pytest.mark.parametrize("one, other", covering_sample(itertools.product("ab", "xy"), quick=True))
+def test_few(one, other): pass
 """
-QUICK = {"cheap", "costly", "allowed", "other"}
+QUICK = {"cheap", "costly", "allowed", "other", "few[a-x]", "few[b-y]"}
 
 
 def run_pytest(folder: Path, source: str, *options: str) -> subprocess.CompletedProcess[str]:
@@ -53,7 +56,11 @@ def run_pytest(folder: Path, source: str, *options: str) -> subprocess.Completed
         ((), QUICK, []),
         (("--slow-cases", "-p", "xdist", "-n", "1"), QUICK, ["costly"]),
         (("--slow-cases", "-m", "deep"), {"slow"}, []),
-        (("-m", "full"), {"slowest", "pair[a-x]", "pair[b-y]", "pair[c-x]"}, []),
+        (
+            ("-m", "full"),
+            {"slowest", "pair[a-x]", "pair[b-y]", "pair[c-x]", "few[a-y]", "few[b-x]"},
+            [],
+        ),
         (("-m", "soak"), {"pair[a-y]", "pair[b-x]", "pair[c-y]"}, []),
     ],
 )

@@ -45,11 +45,12 @@ def soak_after(count: int, cases: Iterable[object]) -> list[object]:
     return _marked_after(count, cases, pytest.mark.soak)
 
 
-def covering_sample(cases: Iterable[tuple[object, ...]]) -> list[object]:
+def covering_sample(cases: Iterable[tuple[object, ...]], *, quick: bool = False) -> list[object]:
     """Return ``cases`` as test parameters: a sample in the tier ``full``, and the rest in ``soak``.
 
     The sample has each value of each parameter, and spreads them evenly: of the product of "abc"
-    and "xy", it has ax, by and cx.
+    and "xy", it has ax, by and cx. With ``quick``, the sample is in the quick tier, and the rest in
+    ``full``.
     """
     rows = [(case, list(enumerate(map(repr, case)))) for case in cases]
     uses = Counter[tuple[int, str]]()
@@ -58,7 +59,10 @@ def covering_sample(cases: Iterable[tuple[object, ...]]) -> list[object]:
         case, values = min(useful, key=lambda row: sum(uses[value] for value in row[1]))
         sample.append(case)
         uses.update(values)
-    return [*full_after(0, sample), *soak_after(0, (it for it, _ in rows if it not in sample))]
+    rest = [case for case, _ in rows if case not in sample]
+    if quick:
+        return full_after(len(sample), [*sample, *rest])
+    return [*full_after(0, sample), *soak_after(0, rest)]
 
 
 def _marked_after(count: int, cases: Iterable[object], mark: pytest.MarkDecorator) -> list[object]:

@@ -7,6 +7,7 @@ automatically.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from itertools import product
 
 import pytest
 
@@ -52,6 +53,7 @@ from hearsay.histories.history import History
 from hearsay.workloads.aliases import WORKLOAD_ALIASES
 from hearsay.workloads.catalogue import WORKLOADS, all_checkers
 from tests.ops import op_of
+from tests.tiers import covering_sample
 
 SAMPLE_CALLS: tuple[Call, ...] = (
     Read(""),
@@ -120,8 +122,7 @@ def answers(call: Call, outcome: Outcome) -> bool:
     return not isinstance(outcome, Ok) or is_valid_answer_count(call, len(outcome.values))
 
 
-@pytest.mark.parametrize("kind", BLIND)
-@pytest.mark.parametrize("name", CHECKERS)
+@pytest.mark.parametrize(("name", "kind"), covering_sample(product(CHECKERS, BLIND), quick=True))
 def test_without_an_observation_nothing_is_valid(name: str, kind: str) -> None:
     exchanges = [
         (call, outcome)

@@ -220,7 +220,7 @@ def test_histories_are_checked_and_wrong_options_are_named(suite: pytest.Pyteste
         def test_position(hearsay_live):
             hearsay_live()
     """)
-    done = suite.runpytest_subprocess()
+    done = suite.runpytest_subprocess("--assert=plain")  # Or pytest compiles all of Hearsay again.
     done.assert_outcomes(passed=1, failed=6, errors=1)
     done.stdout.fnmatch_lines(["*NotValid: Invalid: *", "*NotValid: Inconclusive: *"])
     message = done.stdout.str()

@@ -9,6 +9,7 @@ import pytest
 from tests.directed.checking import CheckedEnv, check_schedule
 from tests.directed.transcript import replay
 from tests.golden_files import GoldenFiles
+from tests.tiers import deep_after
 from tests.zoo.catalogue import CATALOGUE
 from tests.zoo.command import TRANSCRIPTS
 
@@ -22,7 +23,7 @@ def test_the_schedule_of_a_bug_comes_out_as_written(name: str, golden: GoldenFil
     golden.check(script(name), replay(script(name).read_text(), CheckedEnv(bugs=CATALOGUE).handle))
 
 
-@pytest.mark.parametrize("name", CATALOGUE)
+@pytest.mark.parametrize("name", deep_after(10, CATALOGUE))
 def test_the_schedule_reveals_the_bug_and_is_quiet_without_it(name: str) -> None:
     assert check_schedule(script(name).read_text(), CATALOGUE) == (CATALOGUE[name].revealed_by, ())
 

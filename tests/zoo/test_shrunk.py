@@ -26,21 +26,21 @@ def in_tiers(quick: int, deep: int) -> list[object]:
     return [*deep_after(quick, FILES[: quick + deep]), *full_after(0, FILES[quick + deep :])]
 
 
-@pytest.mark.parametrize("path", in_tiers(10, 50), ids=[path.stem for path in FILES])
+@pytest.mark.parametrize("path", in_tiers(4, 56), ids=[path.stem for path in FILES])
 def test_a_shrunk_run_fails_with_its_bug(path: Path) -> None:
     regression = read_regression(path)
     assert regression.options.bug == path.stem
     failing_plan(path.stem)
 
 
-@pytest.mark.parametrize("path", in_tiers(5, 25), ids=[path.stem for path in FILES])
+@pytest.mark.parametrize("path", in_tiers(2, 28), ids=[path.stem for path in FILES])
 def test_a_shrunk_run_passes_without_its_bug(path: Path, tmp_path: Path) -> None:
     # One seed is enough here, since campaigns test correct nodes with many. It cannot promise
     # every fault a leader, but the test above shows that the faults still reach the bug.
     replace(read_regression(path), seeds=1, leader_hits=()).assert_fixed(tmp_path)
 
 
-@pytest.mark.parametrize("path", in_tiers(5, 25), ids=[path.stem for path in FILES])
+@pytest.mark.parametrize("path", in_tiers(2, 28), ids=[path.stem for path in FILES])
 def test_a_shrunk_run_is_reported_as_it_goes(
     path: Path, tmp_path: Path, golden: GoldenFiles
 ) -> None:

@@ -9,6 +9,7 @@ from hearsay.checker.causes import Cause
 from hearsay.checker.transactions.check import check
 from hearsay.checker.verdict import Inconclusive, Invalid, Valid
 from hearsay.histories.notation_parser import parse_history
+from tests.tiers import deep_after
 
 FRACTURED = """
     0: txn { write x 1; write y 1 }          [0, 30]
@@ -209,6 +210,8 @@ def test_the_note_does_not_blame_what_only_a_guessed_writer_breaks() -> None:
 
 
 @pytest.mark.usefixtures("both_ways")
+# Low thresholds make numba compile the checker, which takes 20 s in a new clone.
+@pytest.mark.parametrize("both_ways", deep_after(1, ["high", "low"]), indirect=True)
 @pytest.mark.parametrize("stale", [STALE, FORGOTTEN, DISAGREEING])
 def test_a_stale_read_neither_hides_nor_feigns_broken_isolation(stale: str) -> None:
     alone, both = (

@@ -8,7 +8,7 @@ from __future__ import annotations
 import random
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
-from itertools import count, islice
+from itertools import count, islice, product
 from typing import Any
 
 import pytest
@@ -51,7 +51,7 @@ from tests.hearsay.driver.fake_store import (
     Request,
 )
 from tests.interferences import interference
-from tests.tiers import full_after
+from tests.tiers import covering_sample, full_after
 
 NEVER = "liveness: never recovers: "
 Hits = Callable[[Request], bool]
@@ -82,7 +82,9 @@ WHAT: dict[str, tuple[Hits, str]] = {
     "changes of one key": (lambda it: changes(it) and it.call.key == "k3", "some keys"),
 }
 HOW = {"hangs": HANGS, "refuses": REFUSES, "hangs up": HANGS_UP}
-every_breakage = pytest.mark.parametrize(("what", "how"), [(a, b) for a in WHAT for b in HOW])
+every_breakage = pytest.mark.parametrize(
+    ("what", "how"), covering_sample(product(WHAT, HOW), quick=True)
+)
 
 
 def broken(what: str, how: str, since: int = FAULT_AT, until: int = FOREVER) -> Behaviour:
@@ -122,8 +124,10 @@ def test_the_verdict_depends_neither_on_the_seed_nor_on_when_it_breaks(what: str
         assert store.result() == NEVER + WHAT[what][1]
 
 
-@pytest.mark.parametrize("how", HOW)
-@pytest.mark.parametrize("workload", ["append", "wr", "mini", "cas-register"])
+@pytest.mark.parametrize(
+    ("workload", "how"),
+    covering_sample(product(["append", "wr", "mini", "cas-register"], HOW), quick=True),
+)
 def test_keys_stay_in_use_until_they_are_changed_again(workload: str, how: str) -> None:
     store = FakeStore(broken("changes of some keys", how), workload)
     # Calls that hang are few, and most transactions on several keys have an odd one.
@@ -322,8 +326,9 @@ ODD: dict[str, Callable[[], Behaviour]] = {
 }
 
 
-@pytest.mark.parametrize("concurrency", [1, 2, 5])
-@pytest.mark.parametrize("oddity", ODD)
+@pytest.mark.parametrize(
+    ("oddity", "concurrency"), covering_sample(product(ODD, [1, 2, 5]), quick=True)
+)
 def test_a_correct_system_may_be_odd(oddity: str, concurrency: int) -> None:
     assert FakeStore(ODD[oddity](), seed=concurrency, concurrency=concurrency).result() == "valid"
 
