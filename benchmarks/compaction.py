@@ -36,13 +36,17 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
     Status,
 )
 from hearsay.system_under_test.gossip_raft.core.types import ClientId, Put, Raw, RequestId, Term
+from hearsay.system_under_test.gossip_raft.runtime.clock import sleep_for
 from hearsay.system_under_test.gossip_raft.runtime.cluster import (
     ClusterProcesses,
     NodeProcess,
     NodeSpec,
     StartedNode,
 )
-from hearsay.system_under_test.gossip_raft.runtime.wire.admin_client import AdminClient
+from hearsay.system_under_test.gossip_raft.runtime.wire.admin_client import (
+    POLL_INTERVAL,
+    AdminClient,
+)
 from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections, GrpcClient
 from hearsay.system_under_test.processes.ports import ReservedPort
 
@@ -180,7 +184,8 @@ async def join(cluster: Cluster, node: NodeId) -> None:
         answer = await admin.request(AddServer(node, address), JOIN_MAX_S)
         if not isinstance(answer, Results):
             sys.exit(f"{node} was not added: {answer}")
-        await admin.wait_for_voter(node)
+        while node not in (await admin.wait_for_leader())[1].membership.voters:
+            await sleep_for(POLL_INTERVAL)
         votes = time.perf_counter() - begun
         sys.stdout.write(f"{node} joins: ready in {ready:.2f} s, a voter in {votes:.2f} s\n")
         sys.stdout.flush()

@@ -40,7 +40,14 @@ Outages: TypeAlias = Mapping[tuple[str, str], Sequence[float]]
 """The longest time without a write in each run, in seconds, by scenario and system."""
 
 PARTITION_S: Final = 8
-RUN_S: Final = 31
+LOAD: Final[Mapping[str, Any]] = {
+    "nodes": 5,
+    "time": 31,
+    "concurrency": 25,
+    "timeout": "500ms",
+    "rate": 100,
+}
+"""Many clients with a short time-out keep trying every node."""
 SCENARIOS: Final = {
     0: "The leader and one follower cannot reach each other",
     1: "Only the links of one follower work",
@@ -80,6 +87,7 @@ def outage_s(history: History, fault: FaultWindow) -> float:
 
 def lag_entries(run: RunDirectory, fault: FaultWindow) -> int:
     """Return the most committed entries that one node had and another lacked during ``fault``."""
+    commits: list[tuple[int, str, int]]
     if run.polls.exists():
         polls = (it for it in read_polls(run.polls) if isinstance(it, StatusPoll))
         commits = [(it.answered, it.node, it.status.commit_index or 0) for it in polls]
@@ -137,11 +145,7 @@ def main() -> None:
     for seed in range(arguments.seeds):
         for name, options in systems.items():
             with tempfile.TemporaryDirectory(prefix="hearsay-benchmark-") as store:
-                # Many clients with a short time-out keep trying every node.
-                load = {"rate": 100, "concurrency": 25, "timeout": "500ms", "time": RUN_S}
-                run = hearsay.run(
-                    **options, **load, nodes=5, seed=seed, schedule=SCHEDULE, store=store
-                )
+                run = hearsay.run(**options, **LOAD, seed=seed, schedule=SCHEDULE, store=store)
                 faults = {fault.number: fault for fault in run.history.faults}
                 assert run.directory is not None, run
                 assert not run.anomalies, run

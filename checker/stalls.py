@@ -52,7 +52,6 @@ _CONDITIONS: Final = {
     False: "a majority of the nodes was healthy and connected",
     True: "a node could reach a majority in both directions",
 }
-_RULES: Final = {False: "a majority of its nodes is healthy", True: "a node can reach a majority"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -131,7 +130,7 @@ def check_stalls(stalls: Sequence[Stall], history: History, stall_max_s: float) 
             symptom=stall.service or "",
             severity=Severity.DELAY,
             source=AVAILABILITY_SOURCE,
-            rule=f"while {_RULES[stall.is_partial]}, the system must not stall for more than"
+            rule="while it has a healthy majority, the system must not stall for more than"
             f" {stall_max_s:g} s (stall_max_s)",
             details=tuple(
                 f"{it.kind} of {join_names(it.nodes)},"

@@ -52,12 +52,6 @@ def bridge(order: Sequence[NodeId]) -> frozenset[Link]:
     return between(*halves(order[1:]))
 
 
-def hub(nodes: Collection[NodeId], center: NodeId) -> frozenset[Link]:
-    """Return all links among ``nodes`` except those of ``center``."""
-    others = [node for node in nodes if node != center]
-    return between(others, others)
-
-
 def non_transitive(order: Sequence[NodeId]) -> frozenset[Link]:
     """Return the links between the first two nodes: cutting them leaves all other links intact.
 

@@ -89,10 +89,6 @@ class LinearizabilityMonitor(Generic[State]):
         )
         return self._check_until(self._horizon(at))
 
-    def pending_count(self) -> int:
-        """Return the number of operations that are in flight or wait to be checked."""
-        return len(self._in_flight) + sum(len(key.ops) for key in self._keys.values())
-
     def _enqueue(self, op: Op) -> None:
         if isinstance(op.outcome, Failed):
             return

@@ -58,11 +58,6 @@ def is_hard_failure(fault: FaultBegan) -> bool:
     return bool(effects & _STOPS_NODE or (fault.cuts and effects & Effect.CUTS_LINKS))
 
 
-def leaves_no_majority(faults: Iterable[FaultBegan], nodes: Collection[str]) -> bool:
-    """Return whether no node can reach a majority, so that no system can serve."""
-    return not quorum_nodes(faults, nodes, len(nodes))
-
-
 def forces_failover(fault: FaultBegan, nodes: Collection[str]) -> bool:
     """Return whether ``fault`` stops the leader or cuts it off, and leaves others to take over.
 

@@ -277,9 +277,9 @@ class Hub(Partition, frozen=True, omit_defaults=True, tag="partition:hub"):
 
     def choose_links(self, view: ClusterView) -> tuple[ResolvedTarget, frozenset[Link]]:
         center = view.rng.choice(view.resolve(self.target).nodes)
-        links = partition.hub(view.nodes, center)
+        others = [node for node in view.nodes if node != center]
+        links = partition.between(others, others)
         if self.isolates_leader:
-            others = [node for node in view.nodes if node != center]
             links |= partition.between([center], view.resolve(Leader(), others).nodes)
         return ResolvedTarget((center,), "hub"), links
 

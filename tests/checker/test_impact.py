@@ -161,6 +161,55 @@ def test_a_stall_proves_nothing_if_hearsay_slowed_a_node_down_meanwhile(
     assert isinstance(run_checks(evidence, Budget(), "stalls")["stalls"], verdict)
 
 
+FIVE = (*NODES, "n3", "n4")
+HUB = "02 20 03 30 04 40 23 32 24 42 34 43"
+"""The cuts that leave only the links of n1."""
+
+
+@pytest.mark.parametrize(
+    ("others", "is_partial"),
+    [
+        (fault("partition:hub", "n1", cuts=HUB), True),
+        (fault("partition:hub", "n1", cuts=f"{HUB} 01 10 14 41"), True),
+        (fault("partition:sieve", cuts="02 03 04 23 24 34"), True),
+        (fault("partition:sieve", cuts=f"{HUB} 01 21 13"), None),  # n1 reaches only n4 both ways.
+        ([*fault("partition:hub", "n1", cuts=HUB), *fault("kill", "n1", number=1)], None),
+        ([*fault("partition:hub", "n1", cuts=HUB), *fault("kill", "n0", "n2", number=1)], True),
+        ([*fault("partition:hub", "n1", cuts=HUB), *fault("slow", "n0", number=1)], None),
+        (fault("partition:bridge", "n1", cuts="03 30 04 40 23 32 24 42"), False),
+    ],
+)
+def test_a_stall_counts_while_one_node_reaches_a_majority(
+    others: list[FaultBegan | FaultEnded], is_partial: bool | None
+) -> None:
+    events, history = journal(others)
+    stalls = list(stalls_of(events, history, FIVE))
+    assert {it.is_partial for it in stalls} == ({is_partial} - {None})
+    assert (
+        impact_of(events, history, FIVE, stalls).describe_stalls()
+        == {
+            True: "the longest stall was 5.9 s (in a partial partition)",
+            False: "the longest stall was 5.9 s",
+            None: "",
+        }[is_partial]
+    )
+
+
+@pytest.mark.parametrize(
+    ("tolerates", "ends_s", "verdict"),
+    [(True, 12, Invalid), (False, 12, Valid), (False, 4, Invalid)],
+)
+def test_a_partial_partition_excuses_a_stall_unless_the_system_tolerates_it(
+    tolerates: bool, ends_s: int, verdict: type
+) -> None:
+    events, history = journal(fault("partition:hub", "n1", cuts=HUB, span=(2, ends_s)))
+    header = JournalHeader(
+        workload="register", live_nodes=5, stall_max_s=4, tolerates_partial_partitions=tolerates
+    )
+    evidence = Evidence(history=history, events=[header, *events])
+    assert isinstance(run_checks(evidence, Budget(), "stalls")["stalls"], verdict)
+
+
 @pytest.mark.parametrize(("reader", "found"), [("n1", ("it: stall: changes",)), ("n0", ())])
 def test_reads_hide_no_stall_of_changes_at_their_node(reader: str, found: tuple[str, ...]) -> None:
     events, history = journal([])
@@ -183,7 +232,7 @@ def test_the_impact_counts_overlapping_faults_but_each_call_once() -> None:
             *fault("kill", *NODES, span=(13, 14), number=2),
         ]
     )
-    impact = impact_of(events, history, NODES, stalls_of(events, history, NODES))
+    impact = impact_of(events, history, NODES, [*stalls_of(events, history, NODES)])
     assert str(impact) == "3 faults, 1 failover and 4 restarts"
     assert (impact.served_during, impact.served_between) == (50, 40)
     assert impact.describe_stalls() == "the longest stall was 5.4 s"

@@ -33,6 +33,7 @@ from hearsay.nemesis.faults.network import (
     FlappingPartition,
     HalfOpenConnections,
     Halves,
+    Hub,
     Isolate,
     LeaderSide,
     LimitConnections,
@@ -137,6 +138,7 @@ def partitions(nodes: Sequence[NodeId]) -> st.SearchStrategy[PartitionFault]:
     ]
     if len(nodes) >= RING_NODES_MIN:
         shapes.append(st.builds(MajoritiesRing, how=how))
+        shapes.append(st.builds(Hub, target, st.booleans(), how=how))
     return st.one_of(shapes)
 
 

@@ -20,6 +20,7 @@ from hearsay.nemesis.faults.network import (
     FlappingPartition,
     HalfOpenConnections,
     Halves,
+    Hub,
     Isolate,
     LeaderSide,
     LossyLinks,
@@ -49,6 +50,7 @@ REVERSIBLE: tuple[Fault, ...] = (
     Halves(),
     MajoritiesRing(),
     Bridge(),
+    Hub(Follower(), isolates_leader=True),
     OneWay(Leader(), All()),
     Kill(Minority()),
     Pause(Minority()),
@@ -185,6 +187,17 @@ async def test_a_bridge_is_named_and_loses_no_link() -> None:
     (bridge,) = injected.nodes
     assert len(system.cuts) == 8
     assert not any(bridge in (link.source, link.target) for link in system.cuts)
+
+
+@pytest.mark.parametrize("isolates_leader", [False, True])
+async def test_only_the_links_of_a_hub_work(isolates_leader: bool) -> None:
+    system = FakeSystem(count=5)
+    injected = await inject(Hub(Follower(), isolates_leader), Controls.of(system), rng())
+    (hub,) = injected.nodes
+    lost = {hub, injected.leader} if isolates_leader else {hub}
+    working = {Link(a, b) for a in node_names(5) for b in node_names(5) if a != b} - {*system.cuts}
+    assert hub != injected.leader
+    assert working == partition.between([hub], [it for it in node_names(5) if it not in lost])
 
 
 async def test_a_ring_of_three_is_refused_and_nothing_is_cut() -> None:

@@ -112,7 +112,7 @@ def test_no_kinds_means_no_faults() -> None:
 
 @pytest.mark.parametrize("kind", FAULT_KINDS)
 def test_every_kind_has_a_line_of_its_own_and_different_forms(kind: str) -> None:
-    for count in (4 if kind == "partition:ring" else 3, 5):
+    for count in (4 if kind in ("partition:ring", "partition:hub") else 3, 5):
         templates = templates_of(kind, node_names(count), FAULT_KINDS)
         assert len(set(map(repr, templates))) == len(templates) > 0
     assert FAULT_KINDS[kind].summary
@@ -144,6 +144,17 @@ def test_faults_overlap_when_requested(seed: int, at_once: int) -> None:
     begun = [step.at_ns for step in steps]
     holding = [sum(s.at_ns <= at < s.at_ns + s.duration_ns for s in steps) for at in begun]
     assert 1 < max(holding) <= at_once
+
+
+@pytest.mark.parametrize("is_paced", [False, True])
+def test_a_follower_falls_behind_and_is_not_heard_until_it_is_the_hub(is_paced: bool) -> None:
+    schedule = plan(
+        random.Random(1), ["partition:hub"], node_names(5), HALF_MINUTE, is_paced=is_paced
+    )
+    _, mute, shun, hub, *_ = schedule.steps
+    assert (kind_of(mute.fault), kind_of(shun.fault)) == ("partition:one-way", "partition:shun")
+    assert mute.at_ns < shun.at_ns < hub.at_ns < mute.end_ns < shun.end_ns < hub.end_ns
+    assert (mute.holds, shun.holds, hub.holds) == (False, False, is_paced)
 
 
 def test_an_unknown_kind_is_refused_with_those_known() -> None:

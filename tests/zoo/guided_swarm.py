@@ -169,17 +169,7 @@ def bias_toward_triggers(
         draft = replace(draft, options=structs.replace(draft.options, rate_hz=LOW_RATE_HZ))
     if Need.FAULT_FREE_PERIOD in needs:
         draft = _with_reliable_io(rng, draft)
-    if Need.HUB in needs:  # The fault must outlast the longest stall that is allowed.
-        longest_ns = draft.pace.duration_max_ns * 3 // 2
-        pace = FaultTiming(
-            first_ns=SECOND,
-            duration_min_ns=longest_ns,
-            duration_max_ns=longest_ns,
-            recovery_ns=0,
-            interval_ns=2 * longest_ns,
-        )
-        draft = replace(draft, pace=pace)
-    return draft
+    return _with_one_long_fault(draft) if Need.HUB in needs else draft
 
 
 def _with_short_timeouts(rng: random.Random, draft: PlanDraft) -> PlanDraft:
@@ -314,4 +304,23 @@ def _with_reliable_io(rng: random.Random, draft: PlanDraft) -> PlanDraft:
         ),
         rare_event_probability=0.0,
         concurrent_faults=1,
+    )
+
+
+def _with_one_long_fault(draft: PlanDraft) -> PlanDraft:
+    """Let one fault outlast the longest stall that is allowed; few heartbeats keep that cheap."""
+    election_ns = 600 * MS
+    fault_ns = 25 * election_ns
+    return replace(
+        draft,
+        options=structs.replace(draft.options, time_s=24.0, rate_hz=8.0, concurrency=5),
+        node=draft.node
+        | {
+            "election_timeout_min_ns": election_ns,
+            "election_timeout_max_ns": 3 * election_ns // 2,
+            "heartbeat_interval_ns": election_ns // 3,
+        },
+        pace=FaultTiming(
+            duration_min_ns=fault_ns, duration_max_ns=fault_ns, interval_ns=2 * fault_ns
+        ),
     )

@@ -111,6 +111,6 @@ class Tuning:
             "heartbeat_interval_ms": min(_HEARTBEAT_INTERVAL_MS, election_ms // 3),
         }
 
-    def topology(self) -> Mapping[str, int | str]:
+    def topology(self) -> dict[str, int | str]:
         """Return the section "topology" of a node's configuration file."""
         return {"children_max": self.children_max} if self.children_max else {}

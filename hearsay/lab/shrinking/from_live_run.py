@@ -66,7 +66,7 @@ def plan_from_live_run(run: RunDirectory, record: RunRecord) -> Plan:
     )
 
 
-def _node_settings(options: RunOptions) -> dict[str, int]:
+def _node_settings(options: RunOptions) -> dict[str, int | str]:
     """Return the fields of ``NodeConfig`` that the live nodes had."""
     tuning = with_settings(Tuning(), options.settings)
     return in_nanoseconds(tuning.timing(options.workload)) | tuning.topology()

@@ -50,7 +50,8 @@ def feed(monitor: LinearizabilityMonitor[Any], history: History) -> tuple[bool, 
             found.append(monitor.record_completion(op.process, op.outcome, at))
         else:
             found.append(monitor.record_invocation(op.process, op.call, at))
-        most = max(most, monitor.pending_count())
+        waiting = sum(len(key.ops) for key in monitor._keys.values())
+        most = max(most, len(monitor._in_flight) + waiting)
     # One more call, after all others, lets the monitor check the last answers.
     found.append(monitor.record_invocation(ProcessId(0), history.ops[0].call, FOREVER))
     return any(found), most

@@ -218,6 +218,14 @@ def test_a_fault_that_needs_more_nodes_than_usual_gets_them(tmp_path: Path) -> N
     assert values((it for it in tasks if "partition" in it.given_options["faults"]), "nodes") == {2}
 
 
+@pytest.mark.parametrize(("nodes", "is_tried"), [(5, True), (3, False)])
+def test_a_system_with_five_nodes_soon_meets_a_hub(
+    tmp_path: Path, nodes: int, is_tried: bool
+) -> None:
+    tasks = random_tasks(system_in(tmp_path, PLAIN), 20, nodes=nodes)
+    assert ("partition:hub" in kinds(tasks)) == is_tried
+
+
 @pytest.mark.deep
 def test_calls_never_get_less_time_than_the_system_asks_for(tmp_path: Path) -> None:
     tasks = random_tasks(system_in(tmp_path, "defaults = Defaults(timeout_ms=3000)"))

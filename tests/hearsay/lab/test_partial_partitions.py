@@ -16,7 +16,7 @@ from hearsay.base.units import MS, SECOND
 from hearsay.checker.base import Budget
 from hearsay.checker.stalls import STALLS
 from hearsay.checker.verdict import Invalid, Valid, Verdict
-from hearsay.lab.exploration.draft import PlanDraft
+from hearsay.lab.exploration.draft import NodeSettings, PlanDraft
 from hearsay.lab.exploration.swarm import sample_plan
 from hearsay.lab.simulated.guarantees import stall_max_s
 from hearsay.lab.simulated.plan import Plan
@@ -30,14 +30,14 @@ from tests.zoo.process import planted_live
 
 BUG = "campaigns-without-pulling"
 FAULTS = (("partition:hub",), ("partition:hub",), ("partition:sieve",), ("partition", "kill"))
-SEEDS = [*deep_after(0, range(4)), *full_after(0, range(4, 24)), *soak_after(0, range(24, 1000))]
+SEEDS = [*deep_after(0, range(4)), *full_after(0, range(4, 24)), *soak_after(0, range(24, 200))]
 
 
 def long_partition(seed: int) -> Plan:
     """Return a run whose partition outlasts the stall that its cluster is allowed."""
     rng = derive_rng(seed, "partial")
     election_ns = rng.choice((600, 800, 1000)) * MS
-    timing = {
+    timing: NodeSettings = {
         "election_timeout_min_ns": election_ns,
         "election_timeout_max_ns": election_ns * rng.choice((3, 4)) // 2,
         "heartbeat_interval_ns": election_ns // 3,

@@ -93,14 +93,6 @@ class AdminClient:
                 return node, statuses[node]
             await sleep_for(POLL_INTERVAL)
 
-    async def wait_for_voter(self, node: NodeId) -> None:
-        """Wait until the leader lists ``node`` as a voter."""
-        while True:
-            _, status = await self.wait_for_leader()
-            if node in status.membership.voters:
-                return
-            await sleep_for(POLL_INTERVAL)
-
     async def _request(self, node: NodeId, body: Body, timeout_s: float) -> Body | None:
         """Ask ``node``; return its answer, or ``None`` if none came."""
         message = Message(ADMIN_CLIENT_ID, node, RequestId(next(self._requests)), Term(0), (), body)

@@ -271,16 +271,11 @@ def _decode_operation(operation: wire.Command | wire.MicroOperation) -> Command 
         raise unset_oneof_error(operation)
     kind, _, fields = _LAYOUTS_BY_VARIANT[variant]
     body = getattr(operation, variant)
-    arguments: list[Any] = []
-    for name, is_message in fields:
-        value = getattr(body, name)
-        if kind is Txn:
-            value = tuple(map(_decode_operation, value))
-        elif is_message:
-            require(body, name)
-            value = decode_scalar(value)
-        arguments.append(value)
-    return kind(*arguments)
+    if kind is Txn:
+        return Txn(cast("Any", tuple(map(_decode_operation, body.micro))))
+    require(body, *(name for name, is_scalar in fields if is_scalar))
+    values = ((getattr(body, name), is_scalar) for name, is_scalar in fields)
+    return kind(*(decode_scalar(it) if is_scalar else it for it, is_scalar in values))
 
 
 def decode_result(result: wire.Result) -> Result:

@@ -109,7 +109,8 @@ async def test_nodes_join_leave_and_hand_over_under_load(tmp_path: Path) -> None
             await progress(writers)
             assert isinstance(await admin.request(AddServer(N3, address), TIME_S), Results)
             async with asyncio.timeout(TIME_S):
-                await admin.wait_for_voter(N3)
+                while N3 not in (await admin.wait_for_leader())[1].membership.voters:
+                    await progress(writers)
             again = await admin.request(AddServer(N3, address), TIME_S)
             assert again == Unavailable("n3 is already a member")
             await progress(writers)
