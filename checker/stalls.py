@@ -8,9 +8,10 @@ connected among itself, the stall is *partial*: Raft does not promise to serve t
 from __future__ import annotations
 
 from bisect import bisect_left
+from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
-from itertools import pairwise
+from itertools import accumulate, pairwise
 from typing import Final, NamedTuple
 
 from msgspec import structs
@@ -24,7 +25,7 @@ from hearsay.checker.fault_timeline import (
 )
 from hearsay.checker.severity import Severity
 from hearsay.checker.verdict import Anomaly, Observations, Verdict, conclude
-from hearsay.histories.call import Ok, lacks_answer
+from hearsay.histories.call import Acquire, Failed, Indeterminate, Ok, Release, lacks_answer
 from hearsay.histories.cluster.event import (
     Completed,
     Event,
@@ -58,19 +59,17 @@ _CONDITIONS: Final = {
 class Stall:
     """From ``began_ns`` to ``ended_ns`` no call succeeded; ``calls`` went to the healthy ``nodes``.
 
-    If there is a ``service``, this is true only of its calls.
+    If there is a ``service``, this is true only of its calls. ``duration_ns`` leaves out the time
+    of which nothing is known, because nobody had called for over a second.
     """
 
     began_ns: int
     ended_ns: int
+    duration_ns: int
     nodes: tuple[str, ...]
     calls: int
     is_partial: bool
     service: OpClass | None = None
-
-    @property
-    def duration_ns(self) -> int:
-        return self.ended_ns - self.began_ns
 
 
 def stalls_of(events: Sequence[Event], history: History, nodes: Sequence[str]) -> Iterator[Stall]:
@@ -103,16 +102,18 @@ def _stalls(
             # A smart client that cannot connect names no node: it had all of them to choose from.
             targets = healthy | {""}
             to_healthy = (it for it in calls if it.node in targets and it.began_ns < last)
-            for chain in _split_at_gaps(it for it in to_healthy if it.stalled_until_ns > first):
-                began = max(first, chain[0].began_ns)
-                ended = min(last, max(it.stalled_until_ns for it in chain))
-                stuck = sorted({it.node for it in chain if it.node}, key=natural_key)
-                # Clients that change nodes all end up at one that hangs, though the others serve.
-                recent = _ops_between(history, began - _GAP_MAX_NS, ended)
-                in_use = healthy & {op.node for op in recent}
-                hits_most = 2 * len(stuck) > len(in_use) or any(not it.node for it in chain)
-                if ended - began > STALL_MIN_NS and hits_most:
-                    yield Stall(began, ended, tuple(stuck), len(chain), period.is_partial)
+            if not (chain := [it for it in to_healthy if it.stalled_until_ns > first]):
+                continue
+            began = max(first, chain[0].began_ns)
+            ended = min(last, max(it.stalled_until_ns for it in chain))
+            duration_ns = ended - began - _unobserved_ns(chain)
+            stuck = tuple(sorted({it.node for it in chain if it.node}, key=natural_key))
+            # Clients that change nodes all end up at one that hangs, though the others serve.
+            recent = _ops_between(history, began - _GAP_MAX_NS, ended)
+            in_use = healthy & {op.node for op in recent}
+            hits_most = 2 * len(stuck) > len(in_use) or any(not it.node for it in chain)
+            if duration_ns > STALL_MIN_NS and hits_most:
+                yield Stall(began, ended, duration_ns, stuck, len(chain), period.is_partial)
 
 
 def check_stalls(stalls: Sequence[Stall], history: History, stall_max_s: float) -> Verdict:
@@ -177,7 +178,7 @@ def _unserved_calls(
         (it.began - INJECTION_MAX_NS for it in history.faults), default=FOREVER
     )
     calls = []
-    for op in (it for it in ops if it.node or it.index in ends):
+    for op in (it for it in _without_refused_locks(ops) if it.node or it.index in ends):
         ended = ends.get(op.index, op.invoked)
         if not isinstance(op.outcome, Ok) or ended - op.invoked > STALL_MIN_NS:
             may_be_lost = lacks_answer(op.outcome) and ended > fault_free_until_ns
@@ -186,16 +187,25 @@ def _unserved_calls(
     return calls
 
 
-def _split_at_gaps(calls: Iterable[_UnservedCall]) -> list[list[_UnservedCall]]:
-    """Split ``calls`` wherever none was in flight for a while: nothing is known of that time."""
-    chains: list[list[_UnservedCall]] = []
-    latest_end_ns = -FOREVER
-    for call in calls:
-        if call.began_ns > latest_end_ns + _GAP_MAX_NS:
-            chains.append([])
-        chains[-1].append(call)
-        latest_end_ns = max(latest_end_ns, call.ended_ns)
-    return chains
+def _without_refused_locks(ops: Iterable[Op]) -> Iterator[Op]:
+    """Leave out the attempts that failed while their lock may have been held, as they should."""
+    held = Counter[str]()
+    for op in ops:
+        match op.call, op.outcome:
+            case Acquire(key=key), Failed() if held[key] > 0 and not lacks_answer(op.outcome):
+                continue
+            case Acquire(key=key, permits=permits), Ok() | Indeterminate():
+                held[key] += permits
+            case Release(key=key, permits=permits), Ok():
+                held[key] -= permits
+        yield op
+
+
+def _unobserved_ns(calls: Sequence[_UnservedCall]) -> int:
+    """Return the time among ``calls`` in which none had been in flight for ``_GAP_MAX_NS``."""
+    ends_ns = accumulate((it.ended_ns for it in calls), max)
+    gaps_ns = (it.began_ns - end_ns for end_ns, it in zip(ends_ns, calls[1:], strict=False))
+    return sum(max(0, gap_ns - _GAP_MAX_NS) for gap_ns in gaps_ns)
 
 
 def _ops_between(history: History, since: int, until: int) -> Sequence[Op]:

@@ -14,7 +14,7 @@ from hearsay.checker.impact import impact_of
 from hearsay.checker.signature import signatures
 from hearsay.checker.stalls import check_stalls, stalls_of
 from hearsay.checker.verdict import Inconclusive, Invalid, Valid
-from hearsay.histories.call import Failed, Indeterminate, Ok, Outcome, Read, Write
+from hearsay.histories.call import Acquire, Failed, Indeterminate, Ok, Outcome, Read, Write
 from hearsay.histories.cluster.event import (
     Completed,
     Event,
@@ -114,7 +114,8 @@ def test_only_a_healthy_majority_can_stall(
     [
         (lambda _: None, 0),
         (lambda _: ("", 0, Failed("a smart client cannot connect")), 6),
-        (lambda second: None if 3.05 < second < 8.85 else ("n1", 0, Failed("no")), 0),
+        (lambda second: None if 3.05 < second < 8.85 else ("n1", 0, Failed("no")), 1),
+        (lambda second: ("n1", 0, Failed("no")) if second in (3, 4.2, 5.4, 6.6, 7.8) else None, 4),
         (lambda second: ("n1", 9, Ok()) if second < 3.2 else None, 6),
         (lambda second: ("n1", 9, Indeterminate("late")) if second < 3.2 else None, 0),
         (lambda second: ("n1", second + 1, Indeterminate("late")), 6),
@@ -125,6 +126,23 @@ def test_a_stall_is_only_as_long_as_calls_prove(
     during: Callable[[float], tuple[str, float, Outcome] | None], seconds: int
 ) -> None:
     assert longest_s(*journal(fault("kill", "n0"), during)) == seconds
+
+
+@pytest.mark.parametrize(
+    ("before", "outcome", "seconds"),
+    [
+        (Acquire("k", 1), Failed("held"), 0),
+        (Acquire("k", 1), Indeterminate("late"), 6),
+        (Acquire("other", 1), Failed("no leader"), 6),
+    ],
+)
+def test_a_lock_that_is_held_is_no_stall(before: Acquire, outcome: Outcome, seconds: int) -> None:
+    events, history = journal([], lambda _: ("n1", 0, outcome))
+    ops = [
+        replace_fields(op, call=before if isinstance(op.outcome, Ok) else Acquire("k", 2))
+        for op in history.ops
+    ]
+    assert longest_s(events, History(tuple(ops))) == seconds
 
 
 def test_without_faults_no_call_is_lost() -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from contextlib import nullcontext
 from dataclasses import replace
 from functools import partial
+from math import inf
 from pathlib import Path
 
 import pytest
@@ -88,8 +89,11 @@ def assert_partial_stall(verdict: Verdict) -> None:
 
 @pytest.mark.deep
 def test_a_simulated_node_that_campaigns_without_pulling_stalls_the_cluster() -> None:
-    plan = next(filter(is_constrained_election, map(long_partition, range(100))))
-    assert_partial_stall(simulate(plan, CATALOGUE[BUG]).verdict_of(STALLS, Budget()))
+    """The plans are those of ``hearsay simulate``, whose faults are usually too short for that."""
+    plans = (sample_plan(seed, {"faults": ("partition:hub",), "nodes": 5}) for seed in range(100))
+    quick = (it for it in plans if is_constrained_election(it) and (stall_max_s(it) or inf) < 15)
+    verdicts = (simulate(it, CATALOGUE[BUG]).verdict_of(STALLS, Budget()) for it in quick)
+    assert_partial_stall(next(it for it in verdicts if not isinstance(it, Valid)))
 
 
 def live_verdict(seed: int, store: Path, bug: str | None = None) -> Verdict:

@@ -6,11 +6,12 @@ Decoding is strict: an unset oneof or a missing part is the sender's error and r
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from typing import Any, Final, NamedTuple, assert_never, cast, get_args
 
 from google.protobuf.message import Message as Wire
 
+from hearsay.base.errors import BadInput
 from hearsay.base.names import NodeId
 from hearsay.protos.generated import gossip_raft_pb2 as wire
 from hearsay.system_under_test.gossip_raft.core.config import OPERATIONS_MAX
@@ -54,21 +55,27 @@ class _Layout(NamedTuple):
     fields: tuple[tuple[str, bool], ...]
 
 
-def _layout_of(kind: type[Command | Get]) -> _Layout:
+def _layouts() -> Iterator[_Layout]:
+    """Yield the layout of each command. Raise ``BadInput`` if the core and the proto disagree."""
     variants = (*wire.Command.DESCRIPTOR.fields, *wire.MicroOperation.DESCRIPTOR.fields)
-    for variant in variants:
-        if (message := variant.message_type) is not None and message.name == kind.__name__:
-            nested = {it.name: it.message_type is not None for it in message.fields}
-            if nested.keys() == set(kind.__match_args__):
-                fields = tuple((name, nested[name]) for name in kind.__match_args__)
-                return _Layout(kind, variant.name, fields)
-    raise TypeError(
-        f"no command in gossip_raft.proto has the name and the fields of {kind.__name__};"
-        " add one, and run 'python -m hearsay.protos.generate'"
-    )
+    messages = {it.name: it.message_type for it in variants if it.message_type}
+    kinds = {kind.__name__: kind for kind in (*get_args(Command), Get)}
+    in_proto = {f"{it.name}({', '.join(sorted(it.fields_by_name))})" for it in messages.values()}
+    in_core = {f"{name}({', '.join(sorted(it.__match_args__))})" for name, it in kinds.items()}
+    if in_proto != in_core:
+        raise BadInput(
+            f"the commands differ: only the union Command in core/types.py has"
+            f" {', '.join(sorted(in_core - in_proto)) or 'none'}, and only gossip_raft.proto has"
+            f" {', '.join(sorted(in_proto - in_core)) or 'none'}; make them agree, and run"
+            " 'python -m hearsay.protos.generate'"
+        )
+    for variant, message in messages.items():
+        kind, fields = kinds[message.name], message.fields_by_name
+        marked = tuple((name, bool(fields[name].message_type)) for name in kind.__match_args__)
+        yield _Layout(kind, variant, marked)
 
 
-_LAYOUTS: Final = {kind: _layout_of(kind) for kind in (*get_args(Command), Get)}
+_LAYOUTS: Final = {layout.kind: layout for layout in _layouts()}
 _LAYOUTS_BY_VARIANT: Final = {layout.variant: layout for layout in _LAYOUTS.values()}
 
 

@@ -61,7 +61,7 @@ def state_of(machine: StateMachine) -> tuple[Value, ...]:
 
 
 def test_there_is_a_strategy_for_every_command() -> None:
-    assert set(KINDS) == set(get_args(Command))
+    assert set(KINDS) == set(get_args(Command)), "Add your command to KINDS in commands.py."
 
 
 def test_a_key_that_was_deleted_has_no_value() -> None:
