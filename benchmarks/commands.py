@@ -28,10 +28,10 @@ from benchmarks.switch import NODES, DirectEtcd
 from benchmarks.transactions import SKEWED_TXNS, skewed
 from hearsay import Call, History, Node
 from hearsay.base.exit_codes import ExitCode
-from hearsay.histories.formats.jepsen_writer import jepsen_edn
 from hearsay.histories.journal import read_journal
 from hearsay.histories.pairing import history_of
 from hearsay.live.system import LiveSystem
+from tests.ops import jepsen_edn
 
 ROOT: Final = Path(__file__).resolve().parents[1]
 HEARSAY: Final = (sys.executable, "-m", "hearsay")

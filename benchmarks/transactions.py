@@ -38,11 +38,11 @@ from hearsay.checker.transactions.options import DEFAULT_MODELS
 from hearsay.histories.call import Append, Ok, Read, Txn, Write
 from hearsay.histories.cluster.event import Completed, Event, Invoked, JournalHeader
 from hearsay.histories.formats.codecs.transactions import LIST_TXNS, REGISTER_TXNS
-from hearsay.histories.formats.jepsen_writer import jepsen_edn
 from hearsay.histories.formats.read import read_history
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER, Op, ProcessId
 from hearsay.histories.txn_columns import READ, WRITE, TxnColumns
+from tests.ops import jepsen_edn
 
 KEYS_ACTIVE: Final = 5
 WRITES_PER_KEY: Final = 40

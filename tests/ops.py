@@ -6,6 +6,7 @@ from collections.abc import Sequence
 
 from hearsay.base.units import Nanos
 from hearsay.histories.call import Call, Indeterminate, Ok, Outcome, Read
+from hearsay.histories.formats.jepsen_writer import lines_of
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_op
 from hearsay.histories.op import FOREVER, Op, ProcessId
@@ -44,3 +45,8 @@ def late_reads(values: list[int | None], since: int) -> list[Op]:
 def print_history(history: History) -> str:
     """Return the history in our notation with exact times, for ``parse_history`` to read back."""
     return "".join(describe_op(op, lambda time: f"{time} ns") + "\n" for op in history.ops)
+
+
+def jepsen_edn(history: History) -> list[str]:
+    """Return the lines that Jepsen would write for ``history``."""
+    return [line.edn(index) for index, line in enumerate(lines_of(history))]

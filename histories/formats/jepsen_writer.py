@@ -80,12 +80,6 @@ class Line:
         )
 
 
-def jepsen_edn(history: History) -> Iterator[str]:
-    """Yield the text of each line of ``lines_of``."""
-    for index, line in enumerate(lines_of(history)):
-        yield line.edn(index)
-
-
 def lines_of(history: History) -> list[Line]:
     """Return the lines of a history in the order of time.
 

@@ -7,8 +7,8 @@ from typing import Any
 import hearsay
 from hearsay.checker.verdict import Verdict
 from hearsay.histories.formats.edn import parse_values
-from hearsay.histories.formats.jepsen_writer import jepsen_edn
 from hearsay.histories.history import History
+from tests.ops import jepsen_edn
 
 
 def check_exported(history: History, **options: Any) -> Verdict:

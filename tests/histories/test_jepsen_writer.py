@@ -12,12 +12,11 @@ from hearsay.histories.call import Call, CompareAndSet, Failed, Indeterminate, O
 from hearsay.histories.formats.codec import Codec
 from hearsay.histories.formats.codecs.counters import LockCodec
 from hearsay.histories.formats.codecs.registers import RegisterCodec
-from hearsay.histories.formats.jepsen_writer import jepsen_edn
 from hearsay.histories.formats.read import ParsedHistory, read_history
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.notation_parser import parse_history
 from hearsay.workloads.catalogue import all_checkers, workload
-from tests.ops import op_of
+from tests.ops import jepsen_edn, op_of
 
 
 def read_back(history: History, file: Path, codec: Codec) -> ParsedHistory:
@@ -47,7 +46,7 @@ def history_of(*answers: Ok | Failed | Indeterminate) -> History:
 
 def test_lines_are_those_of_jepsens_store() -> None:
     history = history_of(Ok(), Ok(1), Ok(7), Indeterminate("time-out"))
-    lines = list(jepsen_edn(history))
+    lines = jepsen_edn(history)
     assert lines[0] == '{:f :write, :index 0, :process 0, :time 0, :type :invoke, :value ["x" 1]}'
     assert '{:f :read, :index 4, :process 1, :time 15, :type :ok, :value ["x" 1]}' in lines
     assert any(":type :fail" in line and '["x" [1 2]]' in line for line in lines)

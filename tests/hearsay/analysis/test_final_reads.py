@@ -13,7 +13,6 @@ from hearsay.base.units import Nanos
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Invalid, Valid, Verdict
 from hearsay.histories.call import Ok
-from hearsay.histories.formats.jepsen_writer import jepsen_edn
 from hearsay.histories.formats.read import read_history
 from hearsay.histories.history import History
 from hearsay.histories.initial_state import with_initial_state
@@ -25,6 +24,7 @@ from hearsay.runs.options import RunOptions
 from hearsay.runs.verdict_file import read_verdicts, verdict_message, write_verdicts
 from hearsay.runs.workload_file import workload_of
 from tests.hearsay.memory_cluster import Behaviour, run_in_memory
+from tests.ops import jepsen_edn
 from tests.tiers import deep_after
 
 

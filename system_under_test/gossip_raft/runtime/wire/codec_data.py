@@ -126,12 +126,6 @@ def fill_scalar(into: wire.Scalar, scalar: Scalar) -> None:
             assert_never(scalar)
 
 
-def encode_value(value: Value) -> wire.Value:
-    encoded = wire.Value()
-    fill_value(encoded, value)
-    return encoded
-
-
 def fill_value(into: wire.Value, value: Value) -> None:
     if isinstance(value, tuple):
         into.list.SetInParent()
@@ -180,12 +174,6 @@ def fill_position(into: wire.Position, position: Position) -> None:
 def fill_session(into: wire.Session, session: Session) -> None:
     into.client = session.client
     into.sequence = session.sequence
-
-
-def encode_entry(entry: Entry) -> wire.Entry:
-    encoded = wire.Entry()
-    fill_entry(encoded, entry)
-    return encoded
 
 
 def fill_entry(into: wire.Entry, entry: Entry) -> None:
