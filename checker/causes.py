@@ -68,8 +68,8 @@ RULES: Final[Mapping[Cause, Rule]] = {
         "A node died, logged an error, hung or was slow, but Hearsay may have caused that."
     ),
     Cause.NOT_SERVING: Rule(
-        "Calls failed at the end of the run, but this does not prove a hang. Either they had not"
-        " worked before the faults, or Hearsay could not keep trying for the whole recovery time."
+        "Calls failed, but this does not prove a hang. They had not worked before the faults, or"
+        " failing may be their proper answer, or Hearsay could not keep trying for long enough."
     ),
     Cause.INTERRUPTED: Rule(
         "A signal or a time limit ended the run before its recovery was checked."

@@ -8,7 +8,6 @@ connected among itself, the stall is *partial*: Raft does not promise to serve t
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from itertools import accumulate, pairwise
@@ -16,6 +15,7 @@ from typing import Final, NamedTuple
 
 from msgspec import structs
 
+from hearsay.checker.causes import Cause
 from hearsay.checker.fault_timeline import (
     AVAILABILITY_SOURCE,
     FAULT_ONSET_SLACK_NS,
@@ -24,8 +24,16 @@ from hearsay.checker.fault_timeline import (
     fault_periods,
 )
 from hearsay.checker.severity import Severity
-from hearsay.checker.verdict import Anomaly, Observations, Verdict, conclude
-from hearsay.histories.call import Acquire, Failed, Indeterminate, Ok, Release, lacks_answer
+from hearsay.checker.verdict import Anomaly, Inconclusive, Observations, Verdict, conclude
+from hearsay.histories.call import (
+    Acquire,
+    CompareAndSet,
+    Failed,
+    Ok,
+    Release,
+    Transfer,
+    lacks_answer,
+)
 from hearsay.histories.cluster.event import (
     Completed,
     Event,
@@ -48,10 +56,12 @@ STALL_MIN_NS: Final = 500_000_000
 """Shorter stalls are not looked for."""
 
 _GAP_MAX_NS: Final = 1_000_000_000
+_CONDITIONAL: Final = (Acquire, Release, CompareAndSet, Transfer)
+"""A healthy system may fail these calls, for example because the lock is held."""
 _CALLS: Final = {None: "call", "reads": "read", "changes": "write"}
 _CONDITIONS: Final = {
     False: "a majority of the nodes was healthy and connected",
-    True: "a node could reach a majority in both directions",
+    True: "a node could reach a majority in both directions (tolerates_partial_partitions)",
 }
 
 
@@ -60,12 +70,14 @@ class Stall:
     """From ``began_ns`` to ``ended_ns`` no call succeeded; ``calls`` went to the healthy ``nodes``.
 
     If there is a ``service``, this is true only of its calls. ``duration_ns`` leaves out the time
-    of which nothing is known, because nobody had called for over a second.
+    of which nothing is known, because nobody had called for over a second. ``certain_ns`` also
+    leaves out what only the failures of ``_CONDITIONAL`` calls prove.
     """
 
     began_ns: int
     ended_ns: int
     duration_ns: int
+    certain_ns: int
     nodes: tuple[str, ...]
     calls: int
     is_partial: bool
@@ -106,19 +118,28 @@ def _stalls(
                 continue
             began = max(first, chain[0].began_ns)
             ended = min(last, max(it.stalled_until_ns for it in chain))
-            duration_ns = ended - began - _unobserved_ns(chain)
             stuck = tuple(sorted({it.node for it in chain if it.node}, key=natural_key))
             # Clients that change nodes all end up at one that hangs, though the others serve.
             recent = _ops_between(history, began - _GAP_MAX_NS, ended)
             in_use = healthy & {op.node for op in recent}
             hits_most = 2 * len(stuck) > len(in_use) or any(not it.node for it in chain)
-            if duration_ns > STALL_MIN_NS and hits_most:
-                yield Stall(began, ended, duration_ns, stuck, len(chain), period.is_partial)
+            if (duration_ns := _proven_ns(chain, first, last)) > STALL_MIN_NS and hits_most:
+                certain_ns = _proven_ns([it for it in chain if it.is_certain], first, last)
+                yield Stall(
+                    began, ended, duration_ns, certain_ns, stuck, len(chain), period.is_partial
+                )
 
 
 def check_stalls(stalls: Sequence[Stall], history: History, stall_max_s: float) -> Verdict:
-    """Return ``Invalid`` if one of the ``stalls`` of ``history`` is longer than allowed."""
-    too_long = [stall for stall in stalls if stall.duration_ns > stall_max_s * 1e9]
+    """Return ``Invalid`` if one of the ``stalls`` of ``history`` is certainly too long."""
+    too_long = [stall for stall in stalls if stall.certain_ns > stall_max_s * 1e9]
+    if not too_long and (doubtful := [it for it in stalls if it.duration_ns > stall_max_s * 1e9]):
+        return Inconclusive(
+            Cause.NOT_SERVING,
+            f"no {_CALLS[doubtful[0].service]} succeeded for over {stall_max_s:g} s (stall_max_s)"
+            f" from {format_seconds(doubtful[0].began_ns)} on, but the calls that failed may have"
+            " found a lock held or a value changed; use a higher --rate or another workload",
+        )
     total = [stall for stall in too_long if stall.service is None]
     found = [
         Anomaly(
@@ -163,6 +184,7 @@ class _UnservedCall(NamedTuple):
     began_ns: int
     ended_ns: int
     stalled_until_ns: int
+    is_certain: bool
 
 
 def _unserved_calls(
@@ -178,34 +200,27 @@ def _unserved_calls(
         (it.began - INJECTION_MAX_NS for it in history.faults), default=FOREVER
     )
     calls = []
-    for op in (it for it in _without_refused_locks(ops) if it.node or it.index in ends):
+    for op in (it for it in ops if it.node or it.index in ends):
         ended = ends.get(op.index, op.invoked)
         if not isinstance(op.outcome, Ok) or ended - op.invoked > STALL_MIN_NS:
             may_be_lost = lacks_answer(op.outcome) and ended > fault_free_until_ns
             until = op.invoked if may_be_lost else ended
-            calls.append(_UnservedCall(op.node, op.invoked, ended, until))
+            may_be_no = isinstance(op.call, _CONDITIONAL) and isinstance(op.outcome, Failed)
+            is_certain = lacks_answer(op.outcome) or not may_be_no
+            calls.append(_UnservedCall(op.node, op.invoked, ended, until, is_certain))
     return calls
 
 
-def _without_refused_locks(ops: Iterable[Op]) -> Iterator[Op]:
-    """Leave out the attempts that failed while their lock may have been held, as they should."""
-    held = Counter[str]()
-    for op in ops:
-        match op.call, op.outcome:
-            case Acquire(key=key), Failed() if held[key] > 0 and not lacks_answer(op.outcome):
-                continue
-            case Acquire(key=key, permits=permits), Ok() | Indeterminate():
-                held[key] += permits
-            case Release(key=key, permits=permits), Ok():
-                held[key] -= permits
-        yield op
+def _proven_ns(calls: Sequence[_UnservedCall], first_ns: int, last_ns: int) -> int:
+    """Return for how much of the time from ``first_ns`` to ``last_ns`` the calls prove a stall.
 
-
-def _unobserved_ns(calls: Sequence[_UnservedCall]) -> int:
-    """Return the time among ``calls`` in which none had been in flight for ``_GAP_MAX_NS``."""
+    Nothing is known of the time in which none had been in flight for ``_GAP_MAX_NS``.
+    """
+    began_ns = max(first_ns, min((it.began_ns for it in calls), default=last_ns))
+    ended_ns = min(last_ns, max((it.stalled_until_ns for it in calls), default=last_ns))
     ends_ns = accumulate((it.ended_ns for it in calls), max)
     gaps_ns = (it.began_ns - end_ns for end_ns, it in zip(ends_ns, calls[1:], strict=False))
-    return sum(max(0, gap_ns - _GAP_MAX_NS) for gap_ns in gaps_ns)
+    return ended_ns - began_ns - sum(max(0, gap_ns - _GAP_MAX_NS) for gap_ns in gaps_ns)
 
 
 def _ops_between(history: History, since: int, until: int) -> Sequence[Op]:

@@ -166,7 +166,7 @@ def _check_attributes(system: System) -> None:
     for limit in ("start_timeout_s", "stop_timeout_s", "recovery_timeout_s"):
         require_positive(f"{name}.{limit}", getattr(system, limit))
     for flag in ("automatic_failover", "allows_downgrade", "tolerates_partial_partitions"):
-        if (value := getattr(system, flag)) not in (True, False):
+        if type(value := getattr(system, flag)) is not bool:
             raise ValueError(f"{name}.{flag} is {value!r}, not a bool")
     if system.stall_max_s is not None:
         require_positive(f"{name}.stall_max_s", system.stall_max_s)

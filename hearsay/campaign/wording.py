@@ -273,7 +273,7 @@ def describe_end_reason(summary: Summary) -> str:
                 return "The campaign stopped early, because it had found enough failures."
             return f"Enough runs had failed, so {left} of {summary.tasks:,} runs were not made."
         case EndReason.INTERRUPTED:
-            rest = f" with {format_count(left, 'run')} left" if summary.seed is None else ""
+            rest = f" with {left} runs left" if summary.seed is None else ""
             return (
                 f"The campaign was interrupted{rest}. To go on, repeat the command with --resume."
             )

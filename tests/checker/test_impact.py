@@ -14,7 +14,17 @@ from hearsay.checker.impact import impact_of
 from hearsay.checker.signature import signatures
 from hearsay.checker.stalls import check_stalls, stalls_of
 from hearsay.checker.verdict import Inconclusive, Invalid, Valid
-from hearsay.histories.call import Acquire, Failed, Indeterminate, Ok, Outcome, Read, Write
+from hearsay.histories.call import (
+    Acquire,
+    Call,
+    CompareAndSet,
+    Failed,
+    Indeterminate,
+    Ok,
+    Outcome,
+    Read,
+    Write,
+)
 from hearsay.histories.cluster.event import (
     Completed,
     Event,
@@ -129,20 +139,22 @@ def test_a_stall_is_only_as_long_as_calls_prove(
 
 
 @pytest.mark.parametrize(
-    ("before", "outcome", "seconds"),
+    ("call", "outcome", "verdict"),
     [
-        (Acquire("k", 1), Failed("held"), 0),
-        (Acquire("k", 1), Indeterminate("late"), 6),
-        (Acquire("other", 1), Failed("no leader"), 6),
+        (Acquire("k", 1), Failed("held"), Inconclusive),
+        (CompareAndSet("k", 1, 2), Failed("another value"), Inconclusive),
+        (Acquire("k", 1), Indeterminate("late"), Invalid),
+        (Write("k", 1), Failed("no leader"), Invalid),
     ],
 )
-def test_a_lock_that_is_held_is_no_stall(before: Acquire, outcome: Outcome, seconds: int) -> None:
+def test_a_failure_that_may_be_a_proper_answer_proves_no_stall(
+    call: Call, outcome: Outcome, verdict: type
+) -> None:
     events, history = journal([], lambda _: ("n1", 0, outcome))
-    ops = [
-        replace_fields(op, call=before if isinstance(op.outcome, Ok) else Acquire("k", 2))
-        for op in history.ops
-    ]
-    assert longest_s(events, History(tuple(ops))) == seconds
+    history = History(tuple(replace_fields(op, call=call) for op in history.ops))
+    stalls = [it for it in stalls_of(events, history, NODES) if it.service is None]
+    assert isinstance(check_stalls(stalls, history, 5), verdict)
+    assert isinstance(check_stalls(stalls, history, 7), Valid)
 
 
 def test_without_faults_no_call_is_lost() -> None:

@@ -64,10 +64,9 @@ def _layouts() -> Iterator[_Layout]:
     in_core = {f"{name}({', '.join(sorted(it.__match_args__))})" for name, it in kinds.items()}
     if in_proto != in_core:
         raise BadInput(
-            f"the commands differ: only the union Command in core/types.py has"
-            f" {', '.join(sorted(in_core - in_proto)) or 'none'}, and only gossip_raft.proto has"
-            f" {', '.join(sorted(in_proto - in_core)) or 'none'}; make them agree, and run"
-            " 'python -m hearsay.protos.generate'"
+            f"{' and '.join(sorted(in_core ^ in_proto))} must be both in the union Command of"
+            " core/types.py and in the code that is generated from gossip_raft.proto; make the two"
+            " agree, and run 'python -m hearsay.protos.generate'"
         )
     for variant, message in messages.items():
         kind, fields = kinds[message.name], message.fields_by_name
