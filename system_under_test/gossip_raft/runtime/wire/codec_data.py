@@ -269,7 +269,8 @@ def _decode_operation(operation: wire.Command | wire.MicroOperation) -> Command 
         return Txn(cast("Any", tuple(map(_decode_operation, body.micro))))
     require(body, *(name for name, is_scalar in fields if is_scalar))
     values = ((getattr(body, name), is_scalar) for name, is_scalar in fields)
-    return kind(*(decode_scalar(it) if is_scalar else it for it, is_scalar in values))
+    arguments: list[Any] = [decode_scalar(it) if is_scalar else it for it, is_scalar in values]
+    return kind(*arguments)
 
 
 def decode_result(result: wire.Result) -> Result:
