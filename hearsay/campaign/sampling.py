@@ -187,7 +187,7 @@ _FAULT_MIXES: Final = (
     _FaultMix(6, first_turn=_EARLY, length=0.5, keys=2, always=_SERIAL, preferred=_CONTENDED),
     _FaultMix(5.1, ("clock:skew", "clock"), first_turn=_SOON, always=_SERIAL, preferred=_FOLLOWING),
     _FaultMix(5.8, ("kill:all",), first_turn=_NEXT, always=_SERIAL),
-    _FaultMix(5, ("partition:hub",), first_turn=_NEXT, always=_SERIAL),
+    _FaultMix(5, ("partition:hub",), first_turn=(10, 11), always=_SERIAL),
     _FaultMix(5.6, ("partition", "kill", "pause"), always=_OVERLAPPING),
     _FaultMix(5.5, ("membership",), first_turn=_NEXT, custom_count=3, always=_SERIAL),
     _FaultMix(5.2, ("crash",), first_turn=_NEXT, always=_SERIAL, preferred=_SINGLE_NODE),

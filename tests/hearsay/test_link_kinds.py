@@ -9,7 +9,7 @@ import pytest
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Valid
 from hearsay.histories.cluster.event import FaultBegan, FaultEnded
-from hearsay.lab.faults import SIMULATED_FAULTS
+from hearsay.lab.faults import NODES_MIN, SIMULATED_FAULTS
 from hearsay.lab.simulated.plan import Plan
 from hearsay.lab.simulated.run import simulate
 from hearsay.nemesis.faults.network import FlappingPartition, LinkConditionFault
@@ -30,7 +30,8 @@ ON_LINKS = [
 @pytest.mark.deep
 @pytest.mark.parametrize("kind", full_after(4, ON_LINKS))
 def test_link_fault_takes_effect_and_the_correct_cluster_is_valid(kind: str) -> None:
-    options = RunOptions(seed=3, faults=(kind,), time_s=16.0, rate_hz=10.0)
+    nodes = max(3, NODES_MIN[kind])
+    options = RunOptions(seed=3, faults=(kind,), nodes=nodes, time_s=16.0, rate_hz=10.0)
     cluster_options = ClusterOptions(nodes=options.nodes)
     simulated = simulate(
         Plan(

@@ -19,7 +19,7 @@ from hearsay.checker.base import Budget
 from hearsay.checker.causes import Cause
 from hearsay.checker.verdict import Inconclusive, Invalid, Valid, Verdict, combine
 from hearsay.histories.cluster.event import FaultBegan
-from hearsay.lab.faults import SIMULATED_FAULTS
+from hearsay.lab.faults import NODES_MIN, SIMULATED_FAULTS
 from hearsay.lab.simulated.plan import Plan
 from hearsay.lab.simulated.run import SimulationResult, simulate
 from hearsay.nemesis.kinds import variants_of
@@ -107,6 +107,7 @@ def plan_of(
         seed=seed,
         workload=workload,
         faults=faults,
+        nodes=max([3, *(NODES_MIN[kind] for kind in faults)]),
         time_s=time_s,
         rate_hz=50.0,
         concurrency=10,

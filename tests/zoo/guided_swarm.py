@@ -313,7 +313,7 @@ def _with_one_long_fault(draft: PlanDraft) -> PlanDraft:
     fault_ns = 25 * election_ns
     return replace(
         draft,
-        options=structs.replace(draft.options, time_s=24.0, rate_hz=8.0, concurrency=5),
+        options=structs.replace(draft.options, nodes=5, time_s=24.0, rate_hz=8.0, concurrency=5),
         node=draft.node
         | {
             "election_timeout_min_ns": election_ns,
