@@ -56,6 +56,7 @@ nav:
       - clients.md
       - elsewhere.md
       - workloads.md
+      - libraries.md
       - faults.md
       - report.md
       - deterministic.md

@@ -42,7 +42,8 @@ def check_answers(history: History, events: Sequence[Event] = ()) -> Verdict:
     """Return ``Inconclusive``, with the reason, if some kind of call was made but never answered.
 
     Such a run shows nothing about those calls, however many others succeeded.  The verdict is also
-    inconclusive if final reads were made but none was answered: it is unknown which data survived.
+    inconclusive if final reads were made but none was answered, or if they did not come to rest.
+    It is then unknown which data survived.
     So it is if most calls have an unknown outcome although no fault disturbed them; the journal
     ``events`` says when such calls were given up.
     It is ``Invalid`` if a client has raised ``MalformedAnswer``.
@@ -79,7 +80,9 @@ def check_answers(history: History, events: Sequence[Event] = ()) -> Verdict:
                 f" was active; most frequent reason: {reasons_of(final_reads)[0].text}"
             )
     undecided = None
-    if problems:
+    if restless := [it for it in events if type(it) is Note and it.topic == "restless"]:
+        undecided = Inconclusive(Cause.INCOMPLETE_EVIDENCE, restless[0].text)
+    elif problems:
         undecided = Inconclusive(cause, "; ".join(sorted(problems)))
     elif reason := _explain_mostly_indeterminate(history, events):
         undecided = Inconclusive(Cause.FEW_ANSWERS, reason)

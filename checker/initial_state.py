@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import re
 from collections import defaultdict
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
+from functools import partial
 
 from hearsay.base.units import Nanos
 from hearsay.checker.base import Budget, Checker
@@ -46,12 +47,18 @@ def check_with_initial_calls(history: History, check: Callable[[History], Verdic
     if not history.initial.calls:
         return check(history)
     extended = with_initial_calls(history)
-    verdict = check(extended)
-    if not isinstance(verdict, Invalid):
+    count = len(history.initial.calls)
+    if not isinstance(verdict := renumbered(check(extended), lambda it: it - count), Invalid):
         return verdict
-    synthetic = extended.ops[: len(history.initial.calls)]
+    reword = partial(re.sub, rf"\bprocess {extended.ops[0].process}\b", "the initial state")
     anomalies = (
-        _strip_initial_ops(len(synthetic), synthetic[0].process, each) for each in verdict.anomalies
+        replace(
+            it,
+            explanation=reword(it.explanation),
+            headline=reword(it.headline),
+            details=tuple(map(reword, it.details)),
+        )
+        for it in verdict.anomalies
     )
     return replace(verdict, anomalies=tuple(anomalies))
 
@@ -83,26 +90,29 @@ def with_initial_calls(history: History) -> History:
     return replace(history, ops=(*first, *rest), initial=InitialState(history.initial.contents))
 
 
-def _strip_initial_ops(count: int, process: ProcessId, anomaly: Anomaly) -> Anomaly:
-    """Remove the first ``count`` operations, those of ``process``, from an anomaly."""
+def renumbered(verdict: Verdict, original: Callable[[int], int]) -> Verdict:
+    """Return the verdict on an extended history with the ``original`` indices of its operations.
 
-    def reindex(indices: tuple[int, ...]) -> tuple[int, ...]:
-        return tuple(index - count for index in indices if index >= count)
+    An operation that was only added has a negative one, and is left out.
+    """
 
-    def reword(text: str) -> str:
-        return re.sub(rf"\bprocess {process}\b", "the initial state", text)
+    def reindex(indices: Iterable[int]) -> tuple[int, ...]:
+        return tuple(index for index in map(original, indices) if index >= 0)
 
-    culprit = -1 if anomaly.culprit is None else anomaly.culprit - count
-    cycle = anomaly.cycle if all(edge.earlier >= count for edge in anomaly.cycle) else ()
-    return replace(
-        anomaly,
-        evidence=reindex(anomaly.evidence),
-        order=reindex(anomaly.order),
-        culprit=culprit if culprit >= 0 else None,
-        cycle=tuple(
-            replace(edge, earlier=edge.earlier - count, later=edge.later - count) for edge in cycle
-        ),
-        explanation=reword(anomaly.explanation),
-        headline=reword(anomaly.headline),
-        details=tuple(map(reword, anomaly.details)),
-    )
+    def restore(anomaly: Anomaly) -> Anomaly:
+        cycle = tuple(
+            replace(edge, earlier=original(edge.earlier), later=original(edge.later))
+            for edge in anomaly.cycle
+        )
+        culprit = -1 if anomaly.culprit is None else original(anomaly.culprit)
+        return replace(
+            anomaly,
+            evidence=reindex(anomaly.evidence),
+            order=reindex(anomaly.order),
+            culprit=culprit if culprit >= 0 else None,
+            cycle=cycle if all(edge.earlier >= 0 for edge in cycle) else (),
+        )
+
+    if not isinstance(verdict, Invalid):
+        return verdict
+    return replace(verdict, anomalies=tuple(map(restore, verdict.anomalies)))

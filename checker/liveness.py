@@ -195,8 +195,9 @@ def _unrecovered_anomaly(stuck: Stuck, events: Sequence[Event]) -> Anomaly:
     explanation = f"{who} served no {stuck.calls} {when}"
     if stuck.out_of:
         explanation = (
-            f"{who} still failed {len(failed)} of its last {stuck.out_of} {stuck.service} when the"
-            f" time for recovery was up, but none before the faults: {next(iter(reasons), '')}"
+            f"{stuck.calls} at {who} still failed when the time for recovery was up:"
+            f" {len(failed)} of {stuck.out_of}, against {stuck.share_before:.0%} before the faults."
+            f" By Fisher's exact test that is no chance. One reason: {next(iter(reasons), '')}"
         )
     details = [
         f"the last calls{f' at {join_names(where)}' if where else ''} ended with: {reason}"
@@ -205,14 +206,14 @@ def _unrecovered_anomaly(stuck: Stuck, events: Sequence[Event]) -> Anomaly:
     if stuck.serving:
         details.append(
             f"{stuck.required} nodes must serve such calls again, but only {stuck.serving} did; if"
-            " fewer nodes of your system serve after a fault by design, set serving_nodes_min"
+            " some nodes of your system stand by after a fault by design, set serving_nodes_min"
         )
     if any(isinstance(it.outcome, Ok) or it.outcome.code is Code.TIMED_OUT for it in failed):
         details.append("if such calls are only slow, give each more time with --timeout")
     return Anomaly(
         kind="never recovers",
         severity=Severity.OUTAGE,
-        symptom="some nodes" if stuck.serving else stuck.service if stuck.kind else "some keys",
+        symptom="some nodes" if stuck.serving else (stuck.kind and stuck.service) or "some keys",
         source=SOURCE,
         explanation=explanation,
         details=tuple(details),

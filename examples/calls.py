@@ -12,11 +12,13 @@ from hearsay import Call, Model, check
 class Label(Call):
     key: str
     labels: dict
+    read_only = False
 
 
 @dataclass(frozen=True)
 class ListLabels(Call):
     key: str
+    read_only = True
 
 
 class Labels(Model):

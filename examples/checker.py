@@ -14,6 +14,8 @@ from hearsay import Anomaly, Call, Ok, Workload
 class Draw(Call):
     """Asks for the next ticket."""
 
+    read_only = False
+
 
 def tickets_differ(history):
     holders = {}

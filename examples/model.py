@@ -13,11 +13,12 @@ from hearsay import Call, Model
 class Book(Call):
     seat: str
     guest: str
+    read_only = False
 
 
 @dataclass(frozen=True)
 class Guests(Call):
-    pass
+    read_only = True
 
 
 class Seats(Model):

@@ -17,11 +17,13 @@ from hearsay import Call, Defaults, Model, Ok, System, Workload, option
 class Put(Call):
     key: str
     item: int
+    read_only = False
 
 
 @dataclass(frozen=True)
 class Delete(Call):
     key: str
+    read_only = False
 
 
 class Shelf(Model):

@@ -30,13 +30,16 @@ Both calls otherwise answer with scalars, so no real answer equals it.
 """
 
 
-class _NoKey:
-    """The ``key`` of a call without such a field: the empty text."""
+class _Default:
+    """The value of an attribute that a class of calls neither declares nor has as a field."""
 
-    def __get__(self, call: object, kind: type) -> str:
-        if call is None:  # Else ``dataclass`` would take "" for the default of a field ``key``.
-            raise AttributeError("key")
-        return ""
+    def __init__(self, value: object) -> None:
+        self._value = value
+
+    def __get__(self, call: object, kind: type) -> object:
+        if call is None:  # Else ``dataclass`` would take the value for the default of a field.
+            raise AttributeError(kind.__name__)
+        return self._value
 
 
 class Call:
@@ -48,6 +51,10 @@ class Call:
         class Rename(Call):
             old: str
             new: str
+            read_only = False
+
+    A call that a run makes must declare ``read_only``: true if it never changes anything.  Hearsay
+    needs that to see that a system serves reads but no changes, and to know which calls it may add.
 
     Hearsay shows it as ``rename a b``; ``ListNames()`` is ``list-names``.  A field holds ``None``,
     a bool, a number, a text, bytes, or a list, set or dict of these, and so does an answer.  Your
@@ -69,8 +76,11 @@ class Call:
         @property
         def key(self) -> Any: ...
 
+        @property
+        def read_only(self) -> bool: ...
+
     else:
-        key = _NoKey()
+        key, read_only = _Default(""), _Default(False)
 
 
 class StoredCall(Struct, Call, frozen=True):
@@ -81,6 +91,7 @@ class StoredCall(Struct, Call, frozen=True):
 
     f: str
     fields: Mapping[str, Value]
+    read_only: bool = False
 
     @property
     def key(self) -> Value:
@@ -92,6 +103,7 @@ class Read(Struct, Call, frozen=True, gc=False, tag_field="f", tag="read"):
     """A call that returns the value of ``key``; ``None`` means that the key is absent."""
 
     key: str
+    read_only = True
 
 
 class Write(Struct, Call, frozen=True, gc=False, tag_field="f", tag="write"):
@@ -165,6 +177,7 @@ class Contains(Struct, Call, frozen=True, gc=False, tag_field="f", tag="contains
 
     key: str
     element: Scalar
+    read_only = True
 
 
 class Enqueue(Struct, Call, frozen=True, gc=False, tag_field="f", tag="enqueue"):
@@ -243,6 +256,7 @@ class Poll(Struct, Call, frozen=True, gc=False, tag_field="f", tag="poll"):
 
     key: str
     start: int | None = None
+    read_only = True
 
 
 class Commit(Struct, Call, frozen=True, gc=False, tag_field="f", tag="commit"):
@@ -259,6 +273,7 @@ class ListCommitted(Struct, Call, frozen=True, gc=False, tag_field="f", tag="lis
     """A step that returns the committed offset of the log ``key``, or ``None`` if it has none."""
 
     key: str
+    read_only = True
 
 
 class Scan(Struct, Call, frozen=True, gc=False, omit_defaults=True, tag_field="f", tag="scan"):
@@ -274,6 +289,7 @@ class Scan(Struct, Call, frozen=True, gc=False, omit_defaults=True, tag_field="f
     key: str
     end: str | None
     where: tuple[Scalar, ...] = ()
+    read_only = True
 
     def covers(self, key: str) -> bool:
         """Return whether ``key`` lies in the range."""
@@ -318,6 +334,10 @@ class Txn(Struct, Call, frozen=True, gc=False, tag_field="f", tag="txn"):
 
     key: str
     micro: tuple[MicroOp, ...]
+
+    @property
+    def read_only(self) -> bool:
+        return all(step.read_only for step in self.micro)
 
 
 StockCall: TypeAlias = (

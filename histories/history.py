@@ -114,6 +114,7 @@ class History:
     ``last_reads_until`` came after the final reads, and tested that the system had recovered.
 
     ``initial`` is what the objects held before the first operation; see ``with_initial_state``.
+    ``locks_end_with_holder`` is what the ``System`` of a run declares.
     """
 
     ops: tuple[Op, ...]
@@ -121,6 +122,7 @@ class History:
     last_reads_from: Nanos = Nanos(0)  # noqa: RUF009  The default is an immutable int.
     initial: InitialState = InitialState()
     last_reads_until: Nanos = FOREVER
+    locks_end_with_holder: bool = False
     # Checkers, the report and the summary all ask for these, and each takes a pass over ``ops``.
     _columns: Columns | None = field(default=None, init=False, compare=False, repr=False)
     _observations: int | None = field(default=None, init=False, compare=False, repr=False)

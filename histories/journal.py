@@ -249,7 +249,9 @@ def encode_event(event: Event | NodeEvent) -> bytes:
     """
     if type(event) is Invoked:
         if (call := to_json(event.call)) is not event.call:
-            event = replace(event, call=call)
+            # The checks of a run need this, and may not have the class of a user's call.
+            is_own_read = type(call) is dict and event.call.read_only
+            event = replace(event, call=call | {"read_only": True} if is_own_read else call)
     elif type(event) is Completed and (outcome := to_json(event.outcome)) is not event.outcome:
         event = replace(event, outcome=outcome)
     return _ENCODER.encode(event)

@@ -144,9 +144,8 @@ def _with_placeholders(data: Any) -> Any:
 def _restore_values(checked: Any, data: Any) -> Any:
     match checked:
         case Call() if "key" not in data:
-            return StoredCall(
-                data["f"], freeze({k: _decode_tagged(v) for k, v in data["fields"].items()})
-            )
+            fields = freeze({k: _decode_tagged(v) for k, v in data["fields"].items()})
+            return StoredCall(data["f"], fields, data.get("read_only") is True)
         case Ok():
             return Ok(*map(from_json, data.get("values", ())), version=checked.version)
         case Txn(key=key, micro=micro):

@@ -110,6 +110,7 @@ class _HistoryBuilder(Struct):
     latest: Nanos = _START
     last_reads_from: Nanos = _START
     last_reads_until: Nanos = FOREVER
+    locks_end_with_holder: bool = False
 
     def add(self, event: Event) -> None:
         match event:
@@ -119,6 +120,7 @@ class _HistoryBuilder(Struct):
                 self.on_complete(event)
             case JournalHeader():
                 self.last_reads_from = FOREVER
+                self.locks_end_with_holder = event.locks_end_with_holder is True
                 return
             case Settled(last_reads_from=began, last_reads_until=ended):
                 self.last_reads_until = FOREVER if ended is None else ended
@@ -141,7 +143,11 @@ class _HistoryBuilder(Struct):
         # The invariants of ``Op`` were already checked, event by event.
         windows = tuple(self._window(began) for began in self.faults_began.values())
         return History(
-            tuple(self.ops), windows, self.last_reads_from, last_reads_until=self.last_reads_until
+            tuple(self.ops),
+            windows,
+            self.last_reads_from,
+            last_reads_until=self.last_reads_until,
+            locks_end_with_holder=self.locks_end_with_holder,
         )
 
     def on_invoke(self, event: Invoked) -> None:

@@ -16,6 +16,7 @@ class RunProgram(Call):
 
     key: str
     seed: int
+    read_only = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -23,6 +24,7 @@ class RunFinalProgram(Call):
     """A call that runs the final test program, and gives it ``seed``."""
 
     seed: int
+    read_only = False
 
 
 def is_call_of(kind: type[RunProgram | RunFinalProgram], call: Call) -> bool:

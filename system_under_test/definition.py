@@ -165,9 +165,19 @@ def _check_attributes(system: System) -> None:
         )
     for limit in ("start_timeout_s", "stop_timeout_s", "recovery_timeout_s"):
         require_positive(f"{name}.{limit}", getattr(system, limit))
-    for flag in ("automatic_failover", "allows_downgrade", "tolerates_partial_partitions"):
+    for flag in (
+        "automatic_failover",
+        "allows_downgrade",
+        "tolerates_partial_partitions",
+        "locks_end_with_holder",
+    ):
         if type(value := getattr(system, flag)) is not bool:
             raise ValueError(f"{name}.{flag} is {value!r}, not a bool")
+    if system.locks_end_with_holder and system.clients.smart:
+        raise ValueError(
+            f"{name} has locks_end_with_holder, so each client must stay at the node that holds its"
+            " lock; leave out Clients(smart=True)"
+        )
     if system.stall_max_s is not None:
         require_positive(f"{name}.stall_max_s", system.stall_max_s)
     serving: object = system.serving_nodes_min

@@ -164,8 +164,11 @@ class System:
             only reported.
         tolerates_partial_partitions: True if ``stall_max_s`` also holds while just one node can
             reach a majority in both directions.  Raft does not promise that.
+        locks_end_with_holder: True if a lock may become free once the node through which it was
+            taken is killed, as with ``flock`` or a lease.  Each client then stays at its node.
         recovery_timeout_s: The seconds after healing within which the system must serve what it
-            served before, and its members must catch up.  It gets at least ``start_timeout_s`` and
+            served before, and its members must catch up.  If reads may lag, a change is lost once
+            they have shown nothing new for this long.  It gets at least ``start_timeout_s`` and
             ``stall_max_s``.
         serving_nodes_min: The number of nodes that must serve calls again after healing, if
             that is fewer than before the first fault by design.  For example, a failed primary may
@@ -191,6 +194,7 @@ class System:
     stop_timeout_s: float = 5.0
     stall_max_s: float | None = None
     tolerates_partial_partitions: bool = False
+    locks_end_with_holder: bool = False
     recovery_timeout_s: float = 60.0
     serving_nodes_min: int | None = None
     files: Files = Files()

@@ -42,7 +42,7 @@ from hearsay.workloads.generators.base import (
     Step,
     once,
 )
-from hearsay.workloads.generators.combinators import UntilOk
+from hearsay.workloads.generators.combinators import Cautious, UntilOk
 from hearsay.workloads.generators.final_reads import read_all
 from hearsay.workloads.generators.rng import RngState, next_random, rng_state_from
 from hearsay.workloads.options import option
@@ -86,7 +86,7 @@ class Bank(Workload):
         return (BankChecker(total=0, allow_negative=True) if is_borrowed else BankChecker(),)
 
     def generator(self, rng: random.Random) -> Generator:
-        return Phases((*self._create_accounts(), Transfers(self, rng_state_from(rng))))
+        return Phases((*self._create_accounts(), Cautious(Transfers(self, rng_state_from(rng)))))
 
     def final_generator(self, calls: Sequence[Call]) -> Generator:
         # Snapshots begin once all accounts exist.  Creating them again would hide their loss.

@@ -25,7 +25,7 @@ from hearsay.workloads.generators.base import (
     Repeat,
     once,
 )
-from hearsay.workloads.generators.combinators import UntilOk
+from hearsay.workloads.generators.combinators import Cautious, UntilOk
 from hearsay.workloads.generators.final_reads import TRIES_MAX, read_all, reads_of
 from hearsay.workloads.shapes import Answers
 
@@ -136,7 +136,8 @@ class Workload:
         """Yield the calls of the run; draw every random choice from ``rng``.
 
         Each call goes to the client that has been idle longest, at the pace of ``--rate``.  The run
-        ends after ``--time``, or earlier if the calls end.
+        ends after ``--time``, or earlier if the calls end.  After an unknown outcome, a client
+        repeats the latest call that is ``read_only`` until it is answered again.
         """
         raise NotImplementedError
 
@@ -146,7 +147,7 @@ class Workload:
         Write this if you need phases or pauses, clients with different jobs, or calls that depend
         on earlier answers.
         """
-        return Calls(self.calls(rng))
+        return Cautious(Calls(self.calls(rng)))
 
     def final_calls(self) -> Iterable[Call]:
         """Return the calls that show what has survived, once all faults are healed.

@@ -25,6 +25,7 @@ class CasRegisterWorkload(Register):
     """Mostly compare-and-sets, on a few values."""
 
     name = "cas-register"
+    changes_recur = True
 
     reads_percent, writes_percent, ops_per_key = 25, 30, 60
     values: int = option(5, "number of different values that are written", least=1, most=1000)

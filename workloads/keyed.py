@@ -24,6 +24,7 @@ from hearsay.histories.call import (
 from hearsay.histories.op import ProcessId
 from hearsay.workloads.base import Workload
 from hearsay.workloads.generators.base import PENDING, Completion, Context, Generator, Invoke, Step
+from hearsay.workloads.generators.combinators import Cautious
 from hearsay.workloads.generators.final_reads import read_all, read_once, reads_of
 from hearsay.workloads.generators.key_pool import KeyPool, KeyState
 from hearsay.workloads.generators.rng import RngState, next_random, rng_state_from
@@ -64,6 +65,8 @@ class KeyedWorkload(Workload):
     acknowledged_min = 50
     can_keep_keys = True
     """False if a key is of no use after ``ops_per_key`` calls, even if they have failed."""
+    changes_recur = False
+    """True if equal changes recur, so that one of unknown outcome can stand in for a lost one."""
 
     keys_active: int = option(5, "number of keys in use at one time", least=1, most=1000)
     ops_per_key: int = option(200, "number of calls on a key before a new key is used", least=1)
@@ -97,7 +100,8 @@ class KeyedWorkload(Workload):
     def generator(self, rng: random.Random) -> Generator:
         usual = KeyedWorkload.ops_per_key if self.can_keep_keys else 0
         pool = KeyPool.of(self.keys_active, self.ops_per_key, usual)
-        return KeyedCalls(self, pool, rng_state_from(rng))
+        calls = KeyedCalls(self, pool, rng_state_from(rng))
+        return Cautious(calls) if self.changes_recur else calls
 
     def final_generator(self, calls: Sequence[Call]) -> Generator:
         return read_all(reads_of(calls))

@@ -4,8 +4,8 @@ A process acquires a lock, and releases it with its next call, after hold-ms.  I
 from one holder to the next (Kleppmann 2016).  If either call has an unknown outcome, the client's
 next process sends a release.  The lock may then be held or free, so each is used only briefly.
 
-Some clients keep their locks until a fault is over, and others then try to take these.  If your
-locks may expire, or end with their connection, that is no bug: set --option keepers-percent=0.
+Some clients keep their locks until a fault is over, and others then try to take these.  If a lock
+may end when its holder's node is killed, say so in your system: locks_end_with_holder = True.
 
 Finds: a lock held by two processes at once, a release by a process that does not hold the lock, and
 a token that does not grow.  These happen if a lock is forgotten, or a swap wrongly succeeds.

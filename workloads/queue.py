@@ -37,7 +37,7 @@ from hearsay.workloads.generators.base import (
     Pending,
     Step,
 )
-from hearsay.workloads.generators.final_reads import sample_order
+from hearsay.workloads.generators.final_reads import may_be_chance, sample_order
 from hearsay.workloads.generators.key_pool import KeyState
 from hearsay.workloads.keyed import KeyedWorkload, keys_of
 from hearsay.workloads.options import option
@@ -62,11 +62,16 @@ class Drain:
     After a dequeue without an answer, it pauses until ``due``, and goes on with another queue.
     If the outcome is ``unknown``, its worker rests, and longer each time: the system may be
     overloaded, and each such dequeue excuses a loss.
+
+    ``empty`` has the times of the empty answers since the last element.  The first one ends a
+    queue, unless the drain is repeated by that many ``workers``, because elements are missing.
     """
 
     keys: tuple[str, ...]
     due: Nanos = Nanos(0)  # noqa: RUF009  The default is an immutable int.
     unknown: tuple[Completion, ...] = ()
+    empty: tuple[Nanos, ...] = ()
+    workers: int = 0
 
     def next(self, context: Context) -> tuple[Step, Generator]:
         if not self.keys:
@@ -78,7 +83,8 @@ class Drain:
             ]
             due = max(self.due, Nanos(max(times, default=0) + len(times) * REST_NS))
             if due <= context.now:
-                return Invoke(process, Dequeue(self.keys[0])), self
+                workers = context.concurrency if context.repeats_reads else 0
+                return Invoke(process, Dequeue(self.keys[0])), replace(self, workers=workers)
             until = min(until, due)
         return Pending(until), self
 
@@ -86,10 +92,12 @@ class Drain:
         key, outcome = completion.call.key, completion.outcome
         others = tuple(other for other in self.keys if other != key)
         if isinstance(outcome, Ok):
-            return self if outcome.values else replace(self, keys=others)
+            empty = () if outcome.values else (*self.empty, completion.time)
+            goes_on = not empty or may_be_chance(empty, self.workers)
+            return replace(self, empty=empty) if goes_on else replace(self, keys=others, empty=())
         unknown = (*self.unknown, completion) if type(outcome) is Indeterminate else self.unknown
         keys = (*others, key) if key in self.keys else others
-        return Drain(keys, Nanos(completion.time + PAUSE_NS), unknown)
+        return replace(self, keys=keys, due=Nanos(completion.time + PAUSE_NS), unknown=unknown)
 
 
 @dataclass(frozen=True, slots=True)

@@ -6,9 +6,9 @@ although they have more.  Such a poll is *refuted* if its node delivers more to 
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict
+from collections import defaultdict
 from collections.abc import Hashable, Iterator
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
 from hearsay.checker.by_workload.common import anomaly
 from hearsay.checker.verdict import Anomaly
@@ -16,9 +16,6 @@ from hearsay.histories.call import Ok, Poll, answered_steps
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key
 from hearsay.histories.op import Op, precedes
-
-CHANCE_FACTOR: Final = 3
-"""The end of a log needs over this many times as many empty polls as any refuted place had."""
 
 
 class _Place(NamedTuple):
@@ -31,7 +28,6 @@ class FinalPolls:
     """The final polls of a run; a history from a file has none."""
 
     def __init__(self, history: History) -> None:
-        self._empty = defaultdict[_Place, list[Op]](list)
         self._delivered = defaultdict[tuple[Hashable, str], int](lambda: -1)
         self._furthest: dict[str, tuple[int, Op]] = {}
         self._behind: dict[_Place, tuple[int, Op, Op]] = {}
@@ -43,25 +39,13 @@ class FinalPolls:
     def stuck_nodes(self, source: str) -> Iterator[Anomaly]:
         """Report the nodes at which a log ends, although more of it had been polled."""
         for place, (offset, other, poll) in self._behind.items():
-            if not self._is_refuted(place):
+            if place.start > self._delivered[place.node, place.log]:
                 text = (
                     f"process {other.process} had polled offset {offset} of"
                     f" {describe_key(place.log)}, but the final poll at {poll.node or 'some node'}"
                     " did not get that far"
                 )
                 yield anomaly("lasting-loss", source, (other, poll), text)
-
-    def empty_by_chance(self) -> set[int]:
-        """Return the indices of the empty polls that are refuted, or that more polls might be."""
-        by_chance = Counter[Hashable]()
-        for place in filter(self._is_refuted, self._empty):
-            by_chance[place.node] = max(by_chance[place.node], len(self._empty[place]))
-        return {
-            poll.index
-            for place, polls in self._empty.items()
-            if len(polls) <= CHANCE_FACTOR * by_chance[place.node]
-            for poll in polls
-        }
 
     def _record(self, op: Op, poll: Poll, answer: object, *, is_final: bool) -> None:
         node, log = op.node or op.process, poll.key
@@ -72,12 +56,8 @@ class FinalPolls:
                     self._furthest[log] = last, op
                 if is_final:
                     self._delivered[node, log] = max(self._delivered[node, log], last)
-            case _ if is_final and poll.start is not None:
-                self._empty[place := _Place(node, log, poll.start)].append(op)
-                if poll.start <= offset and precedes(other, op):
-                    self._behind[place] = offset, other, op
+            case _ if is_final and poll.start is not None and poll.start <= offset:
+                if precedes(other, op):
+                    self._behind[_Place(node, log, poll.start)] = offset, other, op
             case _:
                 pass
-
-    def _is_refuted(self, place: _Place) -> bool:
-        return place.start <= self._delivered[place.node, place.log]

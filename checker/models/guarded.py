@@ -13,7 +13,7 @@ from hearsay.checker.errors import CheckerError, UnknownCall
 from hearsay.checker.model import Choice, Inconsistent, Model, compare_answer
 from hearsay.checker.models.proxy import ModelProxy
 from hearsay.checker.models.snapshot import Snapshot
-from hearsay.histories.call import Call, Ok, StoredCall, Value
+from hearsay.histories.call import STOCK_FUNCTIONS, Call, Ok, StoredCall, Value
 from hearsay.histories.errors import UnsupportedValue
 from hearsay.histories.history import History, InitialState
 from hearsay.histories.notation import describe_call
@@ -107,6 +107,13 @@ class GuardedModel(ModelProxy):
         after = self._run_step(state.copy(), call, outcome)
         if isinstance(after, Inconsistent) and outcome is not None:
             self._reject_wrapped_answer(state, call, outcome)
+        is_own_read = call.read_only and type(call) not in STOCK_FUNCTIONS
+        if is_own_read and isinstance(after, Snapshot) and after != state:
+            raise user_error_in(
+                self._method,
+                f"{describe_call(call)} changes the state of {self._label}, but its class says"
+                " read_only = True; correct one of the two",
+            )
         if len(self._recorded_steps) < _PURITY_STEPS_MAX:
             self._recorded_steps.append((state, call, outcome, after))
         if state.ignores_dict_order and not _same_result(

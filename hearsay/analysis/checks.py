@@ -11,7 +11,7 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
 from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias, TypeVar
 
-from hearsay.analysis.final_reads import with_doubtful_polls, with_final_order, with_final_reads
+from hearsay.analysis.final_reads import with_final_order, with_final_reads
 from hearsay.analysis.guarantees import with_guarantee
 from hearsay.analysis.metrics import metrics_of
 from hearsay.analysis.refusals import with_refusals
@@ -40,6 +40,7 @@ from hearsay.checker.initial_state import check_from_initial_state
 from hearsay.checker.linearizability.check import LinearizabilityChecker
 from hearsay.checker.linearizability.weaker.conditions import WeakerChecker
 from hearsay.checker.liveness import check_liveness
+from hearsay.checker.lock_holders import check_with_killed_holders
 from hearsay.checker.metrics import Metric, MetricLimit, check_limits
 from hearsay.checker.stalls import STALLS, check_stalls, stalls_of
 from hearsay.checker.store_versions import check_store_versions
@@ -252,12 +253,12 @@ def run_checker(checker: Checker, history: History, budget: Budget) -> Verdict:
     def check() -> Verdict:
         until_end = history.through_final_reads()
         checked = history if isinstance(checker, _MODEL_CHECKERS) else until_end
-        verdict = check_from_initial_state(checker, checked, budget)
-        verdict = with_doubtful_polls(verdict, checker, until_end, budget)
+        check_one = partial(check_from_initial_state, checker, budget=budget)
+        verdict = check_with_killed_holders(checked, check_one)
         if checked is not history and not isinstance(verdict, Invalid):
             # The later answers are checked as those of a run that has no final reads.
             endless = replace(history, last_reads_from=FOREVER, last_reads_until=FOREVER)
-            if isinstance(late := check_from_initial_state(checker, endless, budget), Invalid):
+            if isinstance(late := check_with_killed_holders(endless, check_one), Invalid):
                 verdict = late
         verdict = with_final_reads(verdict, checker, until_end)
         verdict = with_final_order(verdict, checker, until_end, budget)

@@ -6,14 +6,10 @@ from dataclasses import replace
 from typing import Final
 
 from hearsay.checker.base import Budget, Checker
-from hearsay.checker.by_workload.final_polls import FinalPolls
 from hearsay.checker.by_workload.losses import WriteOrder, with_losses, with_unread_keys
 from hearsay.checker.by_workload.missed_writes import with_proof
 from hearsay.checker.by_workload.total_queue import TotalQueueChecker
-from hearsay.checker.causes import Cause
 from hearsay.checker.consistency_models import canonical_model_name, implied_by
-from hearsay.checker.function_checker import FunctionChecker
-from hearsay.checker.initial_state import check_from_initial_state
 from hearsay.checker.linearizability.check import LinearizabilityChecker
 from hearsay.checker.linearizability.weaker.conditions import Condition, WeakerChecker
 from hearsay.checker.models.preparation import is_stock
@@ -21,7 +17,7 @@ from hearsay.checker.transactions.checker import TransactionChecker
 from hearsay.checker.transactions.options import KeyAssumptions
 from hearsay.checker.transactions.scans import with_final_scans_as_reads
 from hearsay.checker.vacuity import VacuityChecker
-from hearsay.checker.verdict import Inconclusive, Invalid, Valid, Verdict, by_importance
+from hearsay.checker.verdict import Invalid, Valid, Verdict, by_importance
 from hearsay.histories.call import Enqueue
 from hearsay.histories.history import History
 
@@ -64,24 +60,6 @@ def with_final_reads(verdict: Verdict, checker: Checker, history: History) -> Ve
         case _:
             pass
     return with_unread_keys(verdict, history)
-
-
-def with_doubtful_polls(
-    verdict: Verdict, checker: Checker, history: History, budget: Budget
-) -> Verdict:
-    """Withdraw a violation that rests on final polls which may have been empty by chance."""
-    if not isinstance(verdict, Invalid) or isinstance(checker, FunctionChecker):
-        return verdict
-    if not (doubtful := FinalPolls(history).empty_by_chance()):
-        return verdict
-    trusted = history.only(op.index for op in history.ops if op.index not in doubtful)
-    if isinstance(verdict := check_from_initial_state(checker, trusted, budget), Invalid):
-        return verdict
-    return Inconclusive(
-        Cause.INCOMPLETE_EVIDENCE,
-        "the final polls lack some messages, but many polls were empty although the log had more;"
-        " let your client's poll wait longer for a message",
-    )
 
 
 def with_final_order(

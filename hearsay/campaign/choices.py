@@ -259,6 +259,8 @@ class _ChoicesBuilder:
         if _TIMEOUT_SENSITIVE_OPTIONS & self._options.workload_options.keys():
             timeouts_ms = [default_ms]
         routings = ["pinned", "roaming", *(["leader"] if knows_leader(self._system) else [])]
+        if self._system.locks_end_with_holder:
+            routings = []
         guarantee = self._options.consistency_model or self._system.promises
         if any(word in guarantee for word in _STICKY_GUARANTEES):
             self._excluded[f"{guarantee} only holds for a client that stays with one node"].append(

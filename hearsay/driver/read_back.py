@@ -26,16 +26,13 @@ from hearsay.histories.call import (
     Indeterminate,
     Ok,
     Outcome,
-    Read,
-    Scan,
     Send,
-    StockCall,
     functions_of,
     key_of,
 )
 from hearsay.histories.final_reads import steps_of
 from hearsay.histories.op import ProcessId
-from hearsay.histories.op_classes import OpClassifier
+from hearsay.histories.op_classes import class_of
 from hearsay.workloads.generators.base import Invoke
 from hearsay.workloads.generators.final_reads import reads_of
 
@@ -62,7 +59,6 @@ class ReadBack:
         self.in_flight: dict[ProcessId, tuple[int, Call]] = {}
         self._final_calls = final_calls
         self._has_own_checkers = has_own_checkers
-        self._classifier = OpClassifier()
         self._answered: set[tuple[str, ...]] = set()
         """The functions of the workload's own reads."""
         self._changes: dict[type[Outcome], list[Call]] = {Failed: [], Indeterminate: [], Ok: []}
@@ -75,11 +71,10 @@ class ReadBack:
 
     def record_call(self, op: int, call: Call, outcome: Outcome) -> None:
         """Record the end of one of the workload's calls."""
-        service = self._classifier.classify(call, outcome)
+        service = class_of(call, outcome)
         if service == "reads" and type(outcome) is Ok:
             self._answered.add(functions_of(call))
-        # A user's call may change something although its answer looks like that of a read.
-        if service == "changes" or not isinstance(call, StockCall):
+        if service == "changes":
             recent = self._changes[type(outcome)]
             recent.append(call)
             if len(recent) > RECENT_CHANGES:  # A fault has interrupted the first that went wrong.
@@ -164,7 +159,7 @@ class ReadBack:
         declared = [
             call
             for call in (self._final_calls() if changes else ())
-            if _shows_any(call, keys) and self._classifier.classify(call, Ok(None)) == "reads"
+            if _shows_any(call, keys) and call.read_only
             # A user's checker may take it for granted that such a call comes only at the end.
             if functions_of(call) in self._answered or not self._has_own_checkers
         ]
@@ -176,8 +171,7 @@ class ReadBack:
 
 def _overwritten_keys(call: Call) -> list[str]:
     """Return the keys in which ``call`` could hide a loss; a group of keys goes by its own name."""
-    harmless = Read | Scan | Add | Append | Send
-    steps = (step for step in steps_of(call) if not isinstance(step, harmless))
+    steps = (it for it in steps_of(call) if not (it.read_only or type(it) in (Add, Append, Send)))
     return [key_of(call) or key_of(step) for step in steps]
 
 

@@ -116,6 +116,11 @@ class LiveSystem:
             raise BadInput(
                 f"--option clients=leader: {type(system).__name__} has no method leader(); add one"
             )
+        if self._routing is not Contact.PINNED and system.locks_end_with_holder:
+            raise BadInput(
+                f"--option clients={routing.value}: {type(system).__name__} has"
+                " locks_end_with_holder, so each client must stay at its node; leave this out"
+            )
         self.names_nodes_of_calls: Final = (
             not system.clients.smart and routing is not Contact.LEADER
         )

@@ -181,6 +181,7 @@ def _with_declarations(options: RunOptions, system: System, workload: Workload) 
         inspector=inspector_of(system),
         stall_max_s=system.stall_max_s,
         tolerates_partial_partitions=system.tolerates_partial_partitions,
+        locks_end_with_holder=system.locks_end_with_holder,
         automatic_failover=system.automatic_failover,
         versions=tuple(system.versions),
     )

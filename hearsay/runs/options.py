@@ -356,6 +356,8 @@ class RunOptions(Struct, frozen=True, kw_only=True):
     """The ``System.stall_max_s`` of the system, for the same reason."""
     tolerates_partial_partitions: bool = False
     """The ``System.tolerates_partial_partitions`` of the system, for the same reason."""
+    locks_end_with_holder: bool = False
+    """The ``System.locks_end_with_holder`` of the system, for the same reason."""
     automatic_failover: bool = True
     """The ``System.automatic_failover`` of the system, for the same reason."""
     versions: tuple[str, ...] = ()

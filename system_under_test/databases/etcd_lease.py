@@ -22,11 +22,14 @@ LEASE_MAX_NS = (TTL_S + 1) * SECOND_NS  # A new leader adds its election time-ou
 @dataclass(frozen=True)
 class Grant(Call):
     lease: int
+    read_only = False
 
 
 @dataclass(frozen=True)
 class ListLeases(Call):
     """Answered with the term of the leader, followed by the leases that are alive."""
+
+    read_only = True
 
 
 def listings(history: History) -> Iterator[tuple[Op, int, list[int], dict[int, Op]]]:

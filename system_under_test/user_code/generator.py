@@ -7,8 +7,10 @@ from dataclasses import dataclass
 from itertools import islice
 from typing import Any, Final, TypeVar
 
+from msgspec import Struct
+
 from hearsay.base.user_errors import WatchdogThread, user_error_in, wrap_user_errors
-from hearsay.histories.call import Call
+from hearsay.histories.call import Call, fields_of
 from hearsay.histories.errors import UnsupportedValue
 from hearsay.histories.values import freeze_call
 from hearsay.workloads.base import FINAL_CALLS_MAX, Workload
@@ -23,6 +25,7 @@ from hearsay.workloads.generators.base import (
     Pending,
     Step,
 )
+from hearsay.workloads.generators.combinators import Cautious
 
 T = TypeVar("T")
 
@@ -54,8 +57,21 @@ def final_calls_of(workload: Workload) -> Sequence[Call]:
         return ()
     guard = _GuardedGenerator(f"the workload {workload.name}", method, WatchdogThread(), Calls(()))
     return guard.call_user_code(
-        lambda count: [freeze_call(call) for call in islice(method(), count)], FINAL_CALLS_MAX
+        lambda count: [_checked(call) for call in islice(method(), count)], FINAL_CALLS_MAX
     )
+
+
+def _checked(call: Call) -> Call:
+    """Return ``call`` frozen.  Raises UnsupportedValue, also if it lacks ``read_only``."""
+    kind = type(call := freeze_call(call))
+    is_declared = hasattr(kind, "read_only") or "read_only" in fields_of(call)
+    if not (isinstance(call, Struct) or (is_declared and type(call.read_only) is bool)):
+        raise UnsupportedValue(
+            f"the class {kind.__name__} must say whether such a call only reads: add the line"
+            " 'read_only = True' to it if the call never changes anything, and else"
+            " 'read_only = False'"
+        )
+    return call
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,7 +88,7 @@ class _GuardedGenerator:
         match answer:
             case Invoke(process, call), next_generator if process in context.free:
                 try:
-                    return Invoke(process, freeze_call(call)), self.wrap(next_generator)
+                    return Invoke(process, _checked(call)), self.wrap(next_generator)
                 except UnsupportedValue as error:
                     raise user_error_in(self.method, f"{self.label}: {error}") from error
             case Pending() | Exhausted() as step, next_generator:
@@ -85,8 +101,9 @@ class _GuardedGenerator:
                 )
 
     def update(self, completion: Completion) -> Generator:
-        if isinstance(self.inner, Calls):  # It runs no code of the user; that spares two switches.
-            return self
+        # That generator runs no code of the user, which spares two switches of threads.
+        if isinstance(self.inner, Cautious) and isinstance(self.inner.inner, Calls):
+            return self.wrap(self.inner.update(completion))
         return self.wrap(self.call_user_code(self.inner.update, completion))
 
     def wrap(self, inner: Any) -> _GuardedGenerator:

@@ -20,7 +20,6 @@ from hearsay.histories.call import Failed, Increment, Ok, Read
 from hearsay.histories.history import History
 from hearsay.histories.notation_parser import parse_history
 from hearsay.histories.op import Op
-from hearsay.histories.op_classes import OpClassifier
 from tests.checker import random_objects
 from tests.checker.oracle import is_linearizable
 from tests.checker.random_histories import Shape
@@ -49,7 +48,7 @@ def proof_of(history: History, model: str) -> Anomaly:
 
 
 def is_unanswered_read(op: Op) -> bool:
-    return not isinstance(op.outcome, Ok) and OpClassifier().classify(op.call, Ok()) == "reads"
+    return not isinstance(op.outcome, Ok) and op.call.read_only
 
 
 BOTH_FROM_60 = ("0: increment x 2 -> 62 [100, 102]", "1: increment x 3 -> 63 [101, 103]")

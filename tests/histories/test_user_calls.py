@@ -50,7 +50,7 @@ class Rename(Call):
 
 @dataclass(frozen=True, slots=True)
 class ListNames(Call):
-    pass
+    read_only = True
 
 
 @dataclass(frozen=True, slots=True)
@@ -198,6 +198,7 @@ def test_stored_calls_are_shown_as_the_users_and_become_them_again(tmp_path: Pat
     shown = [describe_call(op.call) for op in read.ops]
     assert shown == [describe_call(op.call) for op in MIXED.ops]
     assert (shown[0], shown[1], shown[-1]) == ("rename a b", "list-names", 'rename b "12"')
+    assert [op.call.read_only for op in read.ops] == [op.call.read_only for op in MIXED.ops]
     assert restore_calls(read, run_check).ops == MIXED.ops
     assert stats(read).by_function.keys() == {"rename", "list-names", "tag", "read", "write"}
     assert len(read.first_of_each_function()) == 5

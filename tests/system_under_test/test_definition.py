@@ -77,6 +77,11 @@ def prepared(made: System, *faults: str, **options: Any) -> RunOptions:
             {"command": method, "__init__": lambda self: setattr(self, "restarts_after", ("x",))},
             "write logs = Logs(restarts_after=...)",
         ),
+        ({"command": method, "locks_end_with_holder": "yes"}, "is 'yes', not a bool"),
+        (
+            {"command": method, "locks_end_with_holder": True, "clients": Clients(smart=True)},
+            "leave out Clients(smart=True)",
+        ),
         ({"command": method, "promises": "much"}, "promises 'much', which is not a known"),
     ],
 )

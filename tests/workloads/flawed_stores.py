@@ -2,16 +2,17 @@
 
 All nodes crash a moment before the driver learns of it, and are back a moment before it learns of
 that.  In between, each client's first call finds its connection reset, and the others are refused.
+A *smart* client chooses a node for each call, and never learns what became of those in between.
 """
 
 from __future__ import annotations
 
 import random
+from dataclasses import replace
 from typing import Any, Final, NamedTuple
 
 from hearsay.base.units import MS, SECOND
-from hearsay.histories.call import Call, Dequeue, Ok, Outcome
-from hearsay.histories.op_classes import OpClassifier
+from hearsay.histories.call import Call, Dequeue, Outcome
 from hearsay.workloads.base import Workload
 from tests.hearsay.driver.fake_store import (
     FAULT_AT,
@@ -40,7 +41,10 @@ class Change(NamedTuple):
 class Store:
     """A correct store.  ``is_harmed`` says whether the flaw of a subclass has had any effect."""
 
-    def __init__(self, workload: str | Workload, seed: int, **options: Any) -> None:
+    def __init__(
+        self, workload: str | Workload, seed: int, *, is_smart: bool = False, **options: Any
+    ) -> None:
+        self._is_smart = is_smart
         self.data: Data = {}
         self.log: list[Change] = []
         self.refused: list[Call] = []
@@ -59,6 +63,9 @@ class Store:
         if self.data != before:
             self.log.append(Change(request.now, request.call, before))
         return outcome
+
+    def is_down(self, request: Request) -> bool:
+        return CRASH_AT <= request.now < RESTART_AT
 
     def recovered_data(self) -> Data:
         return self.data
@@ -80,18 +87,20 @@ class Store:
         self.data = dict(recovered)
 
     def _reply(self, request: Request) -> Reply:
-        if not CRASH_AT <= request.now < RESTART_AT:
+        if self._is_smart:
+            request = replace(request, node=self._rng.randrange(3))
+        if not self.is_down(request):
             self._connected.add(request.process)
             outcome = self.serve(request)
             return HANGS if outcome is None else Reply(self._rng.randrange(MS, 8 * MS), outcome)
-        if request.process in self._connected:
+        if self._is_smart or request.process in self._connected:
             return HANGS_UP
         self.refused.append(request.call)
         return REFUSES
 
 
 def only_reads(request: Request) -> bool:
-    return OpClassifier().classify(request.call, Ok()) == "reads"
+    return request.call.read_only
 
 
 def changed_keys(before: Data, after: Data) -> list[str]:

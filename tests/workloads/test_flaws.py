@@ -15,10 +15,9 @@ from typing import Any, Final
 import pytest
 
 from hearsay.base.units import MS, SECOND
-from hearsay.checker.by_workload.common import elements_of
 from hearsay.checker.severity import Severity
 from hearsay.checker.verdict import Anomaly, Invalid, combine
-from hearsay.histories.call import Call, Ok, Outcome, Read, Write
+from hearsay.histories.call import Call, Indeterminate, Outcome, Read, Write
 from hearsay.histories.final_reads import steps_of
 from hearsay.histories.history import History
 from hearsay.histories.pairing import pair_events
@@ -36,7 +35,6 @@ from tests.workloads.flawed_stores import (
     Garbles,
     Lags,
     LosesLastWrite,
-    StaleReplica,
     Store,
     only_reads,
 )
@@ -195,33 +193,6 @@ def test_reads_may_lag_where_the_guarantee_allows_it(
     assert store.fake.result(None) == "valid"
 
 
-@pytest.mark.deep
-@pytest.mark.parametrize("workload", full_after(1, ["watch", "kafka"]))
-@pytest.mark.parametrize(
-    ("flaw", "share", "result"),
-    full_after(
-        1,
-        [
-            (Store, 0.9, "incomplete evidence"),
-            (Store, 0.3, "valid"),
-            (StaleReplica, 0.3, "lasting-loss"),
-        ],
-    ),
-)
-def test_a_poll_may_be_empty_by_chance(
-    workload: str, flaw: type[Store], share: float, result: str
-) -> None:
-    class Trickles(flaw):  # type: ignore[valid-type, misc]
-        def serve(self, request: Request) -> Outcome | None:
-            outcome: Outcome | None = super().serve(request)
-            if not (only_reads(request) and isinstance(outcome, Ok)):
-                return outcome
-            return Ok(() if self._rng.random() < share else elements_of(outcome.values[0])[:2])
-
-    options = {"events-max": 1} if workload == "watch" else {}
-    assert result in Trickles(workload, seed=1, workload_options=options).fake.result(None)
-
-
 class GarblesLate(Garbles):
     """It garbles each value that is written after the main phase, and no other."""
 
@@ -264,6 +235,21 @@ class ReadsOnlyAtTheEnd(Overwrites):
 def test_a_users_workload_is_read_back_too(workload: Workload) -> None:
     assert sum(catches(LosesLastWrite, workload, 3)) == 3
     assert Store(workload, seed=1).fake.result(None) == "valid"
+
+
+@pytest.mark.deep
+@pytest.mark.parametrize("workload", full_after(1, ["bank", "counter", "monotonic", "total-queue"]))
+def test_a_smart_clients_unknown_outcomes_do_not_hide_a_loss(workload: str) -> None:
+    assert sum(catches(FLAWS["last second"], workload, 10, is_smart=True)) >= 9
+
+
+@pytest.mark.parametrize("workload", ["bank", "counter", "cas-register", Overwrites()])
+def test_a_worker_makes_one_change_at_most_until_it_is_answered(workload: str | Workload) -> None:
+    history = pair_events(Store(workload, 1, is_smart=True).fake.journal())
+    unknown = [op for op in history if type(op.outcome) is Indeterminate]
+    assert len(unknown) > 50
+    assert sum(not op.call.read_only for op in unknown) <= 10
+    assert any(not op.call.read_only for op in history if RESTART_AT < op.invoked < HEALED_AT)
 
 
 def test_a_users_checker_gets_no_read_that_it_does_not_expect() -> None:

@@ -5,12 +5,12 @@ The basic ones, and the rules that every generator obeys, are in ``generators.ba
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import pairwise
 from typing import assert_never
 
 from hearsay.base.units import Nanos
-from hearsay.histories.call import Ok
+from hearsay.histories.call import Call, Indeterminate, Ok
 from hearsay.histories.op import FOREVER, ProcessId
 from hearsay.workloads.generators.base import (
     EXHAUSTED,
@@ -82,6 +82,49 @@ class UntilOk:
         ours = completion.process in self.open
         answered = self.answered or (ours and isinstance(completion.outcome, Ok))
         return UntilOk(self.inner.update(completion), answered, self.open - {completion.process})
+
+
+@dataclass(frozen=True, slots=True)
+class Cautious:
+    """Lets a worker only read after an unknown outcome, until it is answered again.
+
+    A change of unknown outcome can explain away a loss, unless its value is unique.  A client that
+    keeps calling a dead node would make hundreds of those.  So in place of a change of ``inner``,
+    which waits for another worker, such a worker repeats the ``read`` that was answered last.
+
+    ``unanswered`` has those workers, and ``repeating`` the processes that are making such a read.
+    """
+
+    inner: Generator
+    read: Call | None = None
+    unanswered: frozenset[int] = frozenset()
+    repeating: frozenset[ProcessId] = frozenset()
+    workers: int = 1
+
+    def next(self, context: Context) -> tuple[Step, Generator]:
+        step, inner = self.inner.next(context)
+        # The calls that test recovery must include changes, even if all reads hang.
+        wary = () if context.keeps_keys else self.unanswered
+        if (
+            isinstance(step, Invoke)
+            and step.process % self.workers in wary
+            and not step.call.read_only
+            and self.read is not None
+        ):
+            after = replace(self, repeating=self.repeating | {step.process})
+            return Invoke(step.process, self.read), after
+        return step, replace(self, inner=inner, workers=context.concurrency)
+
+    def update(self, completion: Completion) -> Generator:
+        process, call, kind = completion.process, completion.call, type(completion.outcome)
+        worker = {process % self.workers}
+        return Cautious(
+            self.inner if process in self.repeating else self.inner.update(completion),
+            call if call.read_only and kind is Ok else self.read,
+            self.unanswered | worker if kind is Indeterminate else self.unanswered - worker,
+            self.repeating - {process},
+            self.workers,
+        )
 
 
 @dataclass(frozen=True, slots=True)

@@ -45,8 +45,8 @@ ROUNDS_MAX: Final = 20
 
 EMPTY_POLLS_MAX: Final = 10
 EMPTY_POLLS_NS: Final = 200_000_000
-"""A poll may be empty by chance.  So once a log is in doubt, it ends only after this many empty
-polls in a row, or after this long without a message."""
+"""A poll or a dequeue may be empty by chance.  So once the final reads are repeated, they go on
+until each worker has had this many empty answers in a row, or nothing has come for this long."""
 
 TRIES_MAX: Final = 3
 """The most times that a single final call is made until it is answered."""
@@ -94,6 +94,12 @@ def read_once(reads: Iterable[Call]) -> Generator:
     """
     tries = (UntilOk(Limit(TRIES_MAX, Delay(RETRY_DELAY, Repeat(once(read))))) for read in reads)
     return _AtEachNode(Phases(tuple(tries)))
+
+
+def may_be_chance(empty_answers: Sequence[Nanos], workers: int = 1) -> bool:
+    """Return whether empty answers in a row, given by their times, are too few to stop reading."""
+    is_brief = empty_answers[-1] - empty_answers[0] < EMPTY_POLLS_NS
+    return is_brief and len(empty_answers) < workers * EMPTY_POLLS_MAX
 
 
 def sample_order(latest_first: Iterable[Item]) -> tuple[Item, ...]:
@@ -166,8 +172,7 @@ class _Reader:
                 return _Reader(self.todo, self.due, next_poll, answers=self.answers)
             case Txn(micro=(Poll(start=end),)), _:
                 observed, empty = end, (*self.empty_polls, completion.time)
-                is_brief = len(empty) < EMPTY_POLLS_MAX and empty[-1] - empty[0] < EMPTY_POLLS_NS
-                if is_repeated and is_brief:
+                if is_repeated and may_be_chance(empty):
                     return replace(self, is_waiting=False, empty_polls=empty)
             case _:
                 pass

@@ -402,6 +402,16 @@ def test_a_mistake_names_the_users_line(problem: str, monkeypatch: pytest.Monkey
         check(serial((Count(), 1)), model)
 
 
+def test_a_call_that_is_declared_to_only_read_must_not_change_the_state() -> None:
+    @dataclass(frozen=True)
+    class Peek(Take):
+        read_only = True
+
+    assert check(serial((Peek(), None), (Submit("a"), True)), Jobs())
+    with pytest.raises(UserCodeFailed, match=r"peek changes the state.*read_only = True"):
+        check(serial((Submit("a"), True), (Peek(), "a")), Jobs())
+
+
 class Backlog(Model[dict[str, list[str]]]):
     """A queue in a nested state, which counts its steps."""
 

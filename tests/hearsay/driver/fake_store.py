@@ -105,7 +105,11 @@ class FakeStore:
             replace(it, node=f"n{self._nodes[it.process]}") if type(it) is Completed else it
             for it in self.run.events
         )
-        return [JournalHeader(workload=self._options.workload), *named]
+        header = JournalHeader(
+            workload=self._options.workload,
+            locks_end_with_holder=self._options.locks_end_with_holder,
+        )
+        return [header, *named]
 
     def verdicts(self, only: str | None = None, more: Sequence[Event] = ()) -> dict[str, Verdict]:
         events = [*self.journal(), *more]

@@ -160,48 +160,86 @@ def test_nodes_count_even_if_some_of_their_calls_failed_before_the_fault() -> No
 
 
 @pytest.mark.parametrize(
-    ("at_first", "later", "breaks_at"),
-    [(REFUSES, HANGS, FAULT_AT), (REFUSES, REFUSES, HEALED_AT), (HANGS, HANGS, HEALED_AT)],
+    ("at_first", "later", "breaks_at", "late"),
+    [
+        (REFUSES, HANGS, FAULT_AT, (2,)),
+        (HANGS, HANGS, FAULT_AT, (2,)),
+        (HANGS, HANGS, FAULT_AT, (0, 2)),
+        (REFUSES, REFUSES, HEALED_AT, (2,)),
+        (HANGS, HANGS, HEALED_AT, (2,)),
+    ],
 )
 def test_a_node_that_was_slow_to_start_does_not_stand_in_for_a_broken_one(
-    at_first: Reply, later: Reply, breaks_at: int
+    at_first: Reply, later: Reply, breaks_at: int, late: tuple[int, ...]
 ) -> None:
     def starts_late(request: Request) -> Reply:
-        return at_first if request.node == 2 and request.now < FAULT_AT + 100 * MS else SERVES
+        return at_first if request.node in late and request.now < FAULT_AT + 100 * MS else SERVES
 
     store = FakeStore(lambda it: later if it.node == 1 and it.now > breaks_at else starts_late(it))
     assert store.result() == NEVER + "some nodes"
     assert FakeStore(starts_late).result() == "valid"
 
 
-@pytest.mark.parametrize("how", full_after(1, HOW))
+def test_a_standby_that_ignores_calls_may_change_if_the_system_says_how_many_nodes_serve() -> None:
+    def behave(request: Request) -> Reply:
+        return HANGS if request.node == (request.now > FAULT_AT) else SERVES
+
+    assert FakeStore(behave, driver_options={"serving_nodes_min": 2}).result() == "valid"
+
+
+def failing_by_chance(
+    what: str, how: str, shares: tuple[float, float], seed: int, until: int = FOREVER
+) -> FakeStore:
+    """Return a store that fails one share of some calls before the fault, and another after it."""
+    rng, fails = random.Random(seed), broken(what, how, 0, until)
+    return FakeStore(
+        lambda it: fails(it) if rng.random() < shares[it.now > FAULT_AT] else SERVES,
+        seed=seed,
+        concurrency=10,
+        options={"rate_hz": 150},
+    )
+
+
+@pytest.mark.deep
+@pytest.mark.parametrize("how", full_after(1, ["refuses", "hangs up", "hangs"]))
 @pytest.mark.parametrize(
-    ("what", "share", "since", "until", "is_valid"),
+    ("what", "shares", "until", "is_valid"),
     [
-        ("all nodes", 0.5, FAULT_AT, FOREVER, False),
-        ("one node", 0.5, FAULT_AT, FOREVER, False),
-        ("changes", 0.8, HEALED_AT, FOREVER, False),
-        ("all nodes", 0.5, 0, FOREVER, True),
-        ("all nodes", 0.5, FAULT_AT, RECOVERY_MAX, True),
-        ("all nodes", 0.02, FAULT_AT, FOREVER, True),
+        ("all nodes", (0, 0.5), FOREVER, False),
+        ("all nodes", (0.05, 0.5), FOREVER, False),
+        ("one node", (0.05, 0.5), FOREVER, False),
+        ("one kind", (0.05, 0.6), FOREVER, False),
+        ("changes", (0.2, 0.8), FOREVER, False),
+        ("all nodes", (0.5, 0.5), FOREVER, True),
+        ("one node", (0.5, 0.5), FOREVER, True),
+        ("all nodes", (0.5, 0.1), FOREVER, True),
+        ("all nodes", (0, 0.5), HEALED_AT + RECOVERY_MAX - SECOND, True),
+        ("all nodes", (0, 0.01), FOREVER, True),
     ],
 )
-def test_a_system_that_was_steady_must_not_keep_failing_many_calls(
-    *, what: str, how: str, share: float, since: int, until: int, is_valid: bool
+def test_a_healed_system_must_not_fail_more_calls_than_before(
+    *, what: str, how: str, shares: tuple[float, float], until: int, is_valid: bool
 ) -> None:
-    rng, fails = random.Random(1), broken(what, how, since, until)
-    store = FakeStore(lambda it: fails(it) if rng.random() < share else SERVES)
-    assert (store.result() == "valid") == is_valid
+    results = [failing_by_chance(what, how, shares, seed, until).result() for seed in range(3)]
+    # A lucky start can end the test early, in one to two runs of ten.
+    assert results.count("valid") in ((3,) if is_valid else (0, 1))
 
 
-def test_calls_that_an_unconfirmed_fault_breaks_do_not_make_a_system_unsteady() -> None:
+@pytest.mark.full
+@pytest.mark.parametrize("share", [0.02, 0.1, 0.3, 0.5])
+def test_chance_does_not_make_a_constant_rate_seem_to_rise(share: float) -> None:
+    stores = (failing_by_chance("all nodes", "refuses", (share, share), it) for it in range(100))
+    assert {store.result() for store in stores} == {"valid"}
+
+
+def test_calls_that_an_unconfirmed_fault_breaks_are_not_taken_for_its_usual_failures() -> None:
     rng = random.Random(1)
     store = FakeStore(lambda it: REFUSES if it.now > FAULT_AT and rng.random() < 0.5 else SERVES)
     store.run.confirm_after = 300 * MS
     assert store.result() == "not serving"
 
 
-def test_a_workload_without_reads_does_not_wait_for_them_to_become_steady() -> None:
+def test_a_workload_without_reads_does_not_wait_for_their_rate() -> None:
     rng = random.Random(1)
     store = FakeStore(lambda it: SERVES if changes(it) or rng.random() < 0.8 else REFUSES, "insert")
     assert store.result() == "valid"
@@ -312,7 +350,7 @@ def reading_only_after_a_change() -> Behaviour:
 
 ODD: dict[str, Callable[[], Behaviour]] = {
     "a standby that ignores calls": lambda: lambda it: HANGS if it.node == 2 else SERVES,
-    "another standby": lambda: lambda it: HANGS if it.node == (it.now > FAULT_AT) else SERVES,
+    "a leader among nodes that hang": lambda: led_by(lambda now: now > FAULT_AT, HANGS),
     "a leader that moves": lambda: led_by(lambda now: 2 * (now > FAULT_AT), REFUSES),
     "a leader that keeps moving": lambda: led_by(lambda now: now // (SECOND // 2) % 3, REFUSES),
     "replicas for reads": lambda: led_by(lambda now: now > FAULT_AT, REFUSES, serve_reads=True),

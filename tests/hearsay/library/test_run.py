@@ -37,6 +37,7 @@ from run import Client, Store
 @dataclass(frozen=True)
 class Swap(hearsay.Call):
     value: int
+    read_only = False
 
 class Cell(hearsay.Model):
     initial = None

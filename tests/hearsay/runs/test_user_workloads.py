@@ -9,6 +9,7 @@ import socket
 import sys
 import threading
 from collections.abc import Iterable, Iterator
+from dataclasses import make_dataclass
 from pathlib import Path
 from typing import Any
 
@@ -43,7 +44,7 @@ from hearsay import *
 
 @dataclass(frozen=True)
 class Draw(Call):
-    pass
+    read_only = False
 
 def tickets_are_small(history):
     for op in history:
@@ -228,6 +229,10 @@ def own(**members: Any) -> Workload:
     return made
 
 
+def peek(**members: object) -> object:
+    return make_dataclass("Peek", (), bases=(Call,), namespace=members, frozen=True)()
+
+
 def hang(*_: object) -> Iterable[Any]:
     while True:
         pass
@@ -240,6 +245,8 @@ def hang(*_: object) -> Iterable[Any]:
         ({"calls": lambda *_: None}, "not iterable"),
         ({"calls": lambda *_: ["read"]}, "'read' is not a call"),
         ({"calls": lambda *_: [Write("x", object())]}, "cannot be recorded"),  # type: ignore[arg-type]
+        ({"calls": lambda *_: [peek()]}, "Peek must say whether such a call only reads"),
+        ({"calls": lambda *_: [peek(read_only="yes")]}, "'read_only = True'"),
         ({"calls": hang}, "did not return within"),
         ({"generator": lambda *_: [Read("x")]}, "is not a generator"),
     ],

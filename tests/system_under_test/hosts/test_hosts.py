@@ -242,7 +242,8 @@ import hearsay
 from tests.system_under_test.hosts.test_hosts import Servers
 
 @dataclass(frozen=True)
-class Greet(hearsay.Call): ...
+class Greet(hearsay.Call):
+    read_only = True
 
 def all_came_from_clients(history):
     for op in history:

@@ -1,0 +1,69 @@
+"""Measure whether the final reads of a run have come to rest, so that what they lack is lost."""
+
+from __future__ import annotations
+
+from collections.abc import Hashable
+from dataclasses import dataclass, field
+from typing import Final
+
+from hearsay.base.units import Nanos
+from hearsay.checker.by_workload.common import elements_of, identities_of
+from hearsay.histories.call import Call, Dequeue, Ok, Poll, item_steps
+
+STILL_ARRIVING: Final = (
+    "the final reads lacked some changes, which may only be late: others were still arriving when"
+    " the reads ended after {seconds:.0f} s. Lower --rate or --time, or raise recovery_timeout_s"
+)
+CONTRADICTED: Final = (
+    "the final reads lacked some elements, but a node that had answered with nothing delivered"
+    " more, so its empty answers prove no loss. Let your client ask all shards, and wait for an"
+    " element, before it answers with nothing"
+)
+
+
+@dataclass(slots=True)
+class FinalAnswers:
+    """What the final reads have shown at each node.
+
+    A dequeue or a poll delivers only a part of what there is, so an empty answer marks the end.
+    That is *contradicted* if the same node delivers something from beyond it.  Positions are
+    offsets in a log, and in a queue the numbers of operations.
+
+    Attributes:
+        latest_news: When an answer last had an element or a value that was new at its node.
+    """
+
+    latest_news: Nanos = Nanos(0)  # noqa: RUF009  The default is an immutable int.
+    _seen: dict[tuple[str, Hashable], set[Hashable]] = field(default_factory=dict)
+    _ends: dict[tuple[str, Hashable], int] = field(default_factory=dict)
+    _delivered: dict[tuple[str, Hashable], int] = field(default_factory=dict)
+
+    @property
+    def is_contradicted(self) -> bool:
+        return any(end <= self._delivered.get(source, -1) for source, end in self._ends.items())
+
+    def record(self, node: str, call: Call, outcome: Ok, ops: range, now: Nanos) -> None:
+        """Record an answer; ``ops`` are the operations that began meanwhile, its own the first."""
+        for step, answer in item_steps(call, outcome):
+            source, elements = (node, step.key), elements_of(answer)
+            seen = self._seen.setdefault(source, set())
+            if not seen.issuperset(shown := identities_of(elements)):
+                seen.update(shown)
+                self.latest_news = now
+            match step, answer:
+                case Dequeue(), None:
+                    self._record_end(source, ops.stop)
+                case Dequeue(), _:
+                    self._record_delivery(source, ops.start)
+                case Poll(), (*_, int() as last, _):
+                    self._record_delivery(source, last)
+                case Poll(start=int() as start), _:
+                    self._record_end(source, start)
+                case _:
+                    pass
+
+    def _record_end(self, source: tuple[str, Hashable], position: int) -> None:
+        self._ends[source] = min(position, self._ends.get(source, position))
+
+    def _record_delivery(self, source: tuple[str, Hashable], position: int) -> None:
+        self._delivered[source] = max(position, self._delivered.get(source, position))
