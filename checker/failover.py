@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from itertools import pairwise
 from typing import Final
 
@@ -17,6 +17,7 @@ from hearsay.histories.call import Ok
 from hearsay.histories.cluster.connectivity import deposed_side, forces_failover
 from hearsay.histories.cluster.event import Event, FaultBegan, FaultEnded, Note, Settled
 from hearsay.histories.cluster.fault_effects import Effect, effects_of
+from hearsay.histories.cluster.roles import Roles
 from hearsay.histories.formatting import format_count
 from hearsay.histories.history import History
 from hearsay.histories.op_classes import ops_by_class
@@ -50,12 +51,12 @@ class FailoverAttempt(Struct, frozen=True, kw_only=True):
     is_replaced: bool = False
 
 
-def failover_attempts(events: Sequence[Event], nodes: Collection[str]) -> Iterator[FailoverAttempt]:
+def failover_attempts(events: Sequence[Event], roles: Roles) -> Iterator[FailoverAttempt]:
     """Yield the attempts in the live run with this journal."""
     ends = {it.fault: it for it in events if isinstance(it, FaultEnded) and it.effect is not False}
     with_leader = [it for it in events if isinstance(it, FaultBegan | Settled) and it.leader]
     for began, following in pairwise((*with_leader, None)):
-        if isinstance(began, FaultBegan) and began.fault in ends and forces_failover(began, nodes):
+        if isinstance(began, FaultBegan) and began.fault in ends and forces_failover(began, roles):
             ended = ends[began.fault]
             yield FailoverAttempt(
                 kind=began.kind,
@@ -93,32 +94,30 @@ def check_leader_named(events: Sequence[Event]) -> Inconclusive | None:
     return Inconclusive(Cause.NO_FAILOVER, f"{evidence}, so no failover could be seen; {advice}")
 
 
-def blind_attempts(
-    events: Sequence[Event], nodes: Collection[str]
-) -> list[tuple[FaultBegan, FaultEnded]]:
+def blind_attempts(events: Sequence[Event], roles: Roles) -> list[tuple[FaultBegan, FaultEnded]]:
     """Return the faults that may have deposed the leader, if the system cannot name that."""
     is_named = any(isinstance(it, FaultBegan | Settled) and it.leader for it in events)
     if is_named or _no_leader_evidence(events):
         return []
     began = {
-        it.fault: it for it in events if isinstance(it, FaultBegan) and deposed_side(it, nodes)
+        it.fault: it for it in events if isinstance(it, FaultBegan) and deposed_side(it, roles)
     }
     ends = (it for it in events if isinstance(it, FaultEnded) and it.effect is not False)
     return [(began[it.fault], it) for it in ends if it.fault in began]
 
 
 def check_blind_attempts(
-    events: Sequence[Event], history: History, nodes: Collection[str]
+    events: Sequence[Event], history: History, roles: Roles
 ) -> Inconclusive | None:
     """Return a verdict if the answers suggest that an unnamed leader was never replaced."""
-    attempts = blind_attempts(events, nodes)
+    attempts = blind_attempts(events, roles)
     changes = ops_by_class(history)["changes"] if attempts else []
     if not (made := [op for op in changes if isinstance(op.outcome, Ok)]):
         return None
     has_one_writer = len({op.node for op in made}) == 1 < len({op.node for op in changes} - {""})
     evidence = f"only {made[0].node} ever accepted a write" if has_one_writer else ""
     for began, ended in attempts:
-        side, length_ns = deposed_side(began, nodes), ended.time - began.time
+        side, length_ns = deposed_side(began, roles), ended.time - began.time
         times = (op.completed for op in made if op.invoked > began.time and op.node not in side)
         stall_ns = min((ended.time, *times)) - began.time
         if stall_ns >= max(LONG_ATTEMPT_NS, length_ns - _UNDO_NS):

@@ -25,6 +25,7 @@ from hearsay.histories.cluster.event import (
     without_calls,
 )
 from hearsay.histories.cluster.fault_effects import Effect, effects_of
+from hearsay.histories.cluster.roles import Roles
 from hearsay.histories.op import FOREVER
 
 ISOLATE: Final = "partition:isolate"
@@ -79,7 +80,8 @@ class FaultTimeline:
     def __init__(self, events: tuple[Event, ...], nodes: tuple[str, ...]) -> None:
         self.nodes = nodes
         self.end_ns = max((event.time for event in events if hasattr(event, "time")), default=0)
-        self.periods = list(fault_periods(events, frozenset(nodes)))
+        self._roles = Roles.of(nodes)
+        self.periods = list(fault_periods(events, self._roles))
         self._starts = [span.since_ns for span in self.periods]
         self.isolations = tuple(_intervals_of(ISOLATE, events))
         self.pauses = tuple(_intervals_of(PAUSE, events))
@@ -108,10 +110,10 @@ class FaultTimeline:
         if spans is None:
             return frozenset()
         healthy = frozenset(self.nodes).difference(*(span.unavailable for span in spans))
-        return healthy if 2 * len(healthy) > len(self.nodes) else frozenset()
+        return healthy if self._roles.has_majority(healthy) else frozenset()
 
 
-def fault_periods(events: Iterable[Event], nodes: frozenset[str]) -> Iterator[FaultPeriod]:
+def fault_periods(events: Iterable[Event], roles: Roles) -> Iterator[FaultPeriod]:
     """Yield the periods of the run with this journal, in order."""
     active: dict[int, FaultBegan] = {}
     dead: set[str] = set()
@@ -124,16 +126,16 @@ def fault_periods(events: Iterable[Event], nodes: frozenset[str]) -> Iterator[Fa
         targets = (fault.nodes for fault in active.values() if _affects_only_targets(fault.kind))
         unavailable = frozenset(dead).union(starting, *targets)
         shunned = [fault.nodes for fault in active.values() if fault.kind == SHUN]
-        reachable = nodes.difference(unavailable, *shunned)
+        reachable = roles.nodes.difference(unavailable, *shunned)
         # Several "shun" faults may have cut the links of several leaders, so expect no leader then.
-        expects_leader = not shunned or (len(shunned) == 1 and 2 * len(reachable) > len(nodes))
+        expects_leader = not shunned or (len(shunned) == 1 and roles.has_majority(reachable))
         must_serve = expects_leader and all(
             map(_affects_only_targets, kinds - transfer_kinds - {SHUN})
         )
         must_serve &= not (is_damaged or clock_went_back)
-        healthy = connected_nodes(active.values(), nodes - unavailable)
-        if is_partial := 2 * len(healthy) <= len(nodes):
-            healthy = quorum_nodes(active.values(), nodes - unavailable, len(nodes))
+        healthy = connected_nodes(active.values(), roles.nodes - unavailable)
+        if is_partial := not roles.has_majority(healthy):
+            healthy = quorum_nodes(active.values(), roles.nodes - unavailable, roles)
         is_clear = not is_damaged and all(map(others_must_serve, active.values()))
         majority = healthy if is_clear else frozenset()
         return FaultPeriod(

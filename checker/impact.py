@@ -18,6 +18,7 @@ from hearsay.histories.cluster.event import (
     Note,
 )
 from hearsay.histories.cluster.fault_effects import Effect, effects_of
+from hearsay.histories.cluster.roles import Roles
 from hearsay.histories.formatting import format_count, join_names
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER
@@ -123,7 +124,7 @@ def _add_counts(first: Mapping[str, int], second: Mapping[str, int]) -> dict[str
 
 
 def impact_of(
-    events: Sequence[Event], history: History, nodes: Sequence[str], stalls: Sequence[Stall]
+    events: Sequence[Event], history: History, roles: Roles, stalls: Sequence[Stall]
 ) -> Impact:
     """Return what the faults did in the run with this journal."""
     windows = history.effective_faults
@@ -150,7 +151,7 @@ def impact_of(
         restarts=sum(len(it.nodes) for it in windows if effects_of(it.kind) & _RESTARTS),
         served_during=during,
         served_between=served - during,
-        attempts=tuple(failover_attempts(events, nodes)),
+        attempts=tuple(failover_attempts(events, roles)),
         failed_over=frozenset(failovers),
         stall_ns=longest.get(None, 0),
         partial_stall_ns=max(

@@ -41,6 +41,7 @@ from hearsay.histories.cluster.event import (
     without_calls,
 )
 from hearsay.histories.cluster.fault_effects import Effect, effects_of
+from hearsay.histories.cluster.roles import Roles
 from hearsay.histories.formatting import format_count, format_seconds, join_names, natural_key
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER, Op
@@ -84,13 +85,13 @@ class Stall:
     service: OpClass | None = None
 
 
-def stalls_of(events: Sequence[Event], history: History, nodes: Sequence[str]) -> Iterator[Stall]:
+def stalls_of(events: Sequence[Event], history: History, roles: Roles) -> Iterator[Stall]:
     """Yield the stalls of the run with this journal, as far as its calls prove them."""
     if history.ops and is_call_of(RunFinalProgram, history.ops[-1].call):
         history = replace(history, ops=history.ops[:-1])  # It runs alone, and may take long.
-    yield from _stalls(events, history, nodes, history.ops)
+    yield from _stalls(events, history, roles, history.ops)
     for service, ops in ops_by_class(history).items():
-        for stall in _stalls(events, history, nodes, ops):
+        for stall in _stalls(events, history, roles, ops):
             during = _ops_between(history, stall.began_ns, stall.ended_ns)
             # If only the leader serves, it may by chance have got no call of this service.
             serving = {op.node for op in during if isinstance(op.outcome, Ok)}
@@ -99,12 +100,12 @@ def stalls_of(events: Sequence[Event], history: History, nodes: Sequence[str]) -
 
 
 def _stalls(
-    events: Sequence[Event], history: History, nodes: Sequence[str], ops: Sequence[Op]
+    events: Sequence[Event], history: History, roles: Roles, ops: Sequence[Op]
 ) -> Iterator[Stall]:
     bounds = (ops[0].invoked if ops else 0, *ok_completion_times(ops), FOREVER)
     gaps = [(a, b) for a, b in pairwise(bounds) if b - a > STALL_MIN_NS]
     calls = _unserved_calls(events, history, ops)
-    for period in _healthy_periods(without_calls(events), frozenset(nodes)):
+    for period in _healthy_periods(without_calls(events), roles):
         healthy = period.majority
         for first, last in (
             (max(a, period.since_ns), int(min(b, period.until_ns))) for a, b in gaps
@@ -228,7 +229,7 @@ def _ops_between(history: History, since: int, until: int) -> Sequence[Op]:
     return history.ops[first:last]
 
 
-def _healthy_periods(events: Sequence[Event], nodes: frozenset[str]) -> Iterator[FaultPeriod]:
+def _healthy_periods(events: Sequence[Event], roles: Roles) -> Iterator[FaultPeriod]:
     """Yield the longest periods with a majority; each new fault gives the system its time again."""
     # A node that is asked to end may refuse calls long before the journal says that it has.
     onset_slack_ns: dict[int, int] = {
@@ -238,7 +239,7 @@ def _healthy_periods(events: Sequence[Event], nodes: frozenset[str]) -> Iterator
         for it in events
         if isinstance(it, FaultBegan)
     }
-    first, *later = fault_periods(events, nodes)
+    first, *later = fault_periods(events, roles)
     for span in later:
         goes_on = first.majority <= span.majority and first.is_partial == span.is_partial
         if span.since_ns in onset_slack_ns or not (first.majority and goes_on):

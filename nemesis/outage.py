@@ -52,9 +52,9 @@ class Outage:
     ) -> ResolvedTarget:
         """Return the nodes that ``fault`` hits.  Most faults hit only nodes whose processes run.
 
-        1. If the target is a role, such as the leader, overlapping faults must leave a majority in
-           action. So the fault may hit fewer nodes than planned, or none. In a cluster of one or
-           two nodes, one node may be put out of action.
+        1. If the target is a role, such as the leader, overlapping faults must leave a majority of
+           each of the system's roles in action. So the fault may hit fewer nodes than planned, or
+           none. In a role of one or two nodes, one node may be put out of action.
         2. If the target is ``Named`` or ``All``, that limit does not apply. If overlapping faults
            leave no majority, the result's ``note`` reports it.
         3. Whatever the target, damage stays on the same minority throughout a run.
@@ -80,7 +80,7 @@ class Outage:
                 fault.target if isinstance(fault.target, Role) else AnyNode(), others
             )
         if fault.damages and view.damaged is not None:
-            hit = _limit_damage(hit, () if is_explicit else candidates, view.damaged, view)
+            hit = _limit_damage(fault, hit, () if is_explicit else candidates, view.damaged, view)
         nodes = tuple(node for node in hit.nodes if node in candidates)
         left_out = [node for node in hit.nodes if node not in candidates]
         note = "; ".join(filter(None, (hit.note, _describe_nodes(left_out, "already unavailable"))))
@@ -99,18 +99,20 @@ class Outage:
         The note names the members that earlier faults have already put out of action. Return "" if
         a majority remains, or if the new fault is the only one that puts members out of action.
         """
-        before = self.unavailable - self.removed
-        after = before.union(nodes) - self.removed
-        if not before or len(after) <= self._tolerated_failures(view):
-            return ""
-        return (
-            f"no majority is left, because {_describe_nodes(sorted(before), 'already unavailable')}"
-        )
+        hit = frozenset(nodes)
+        for members in (group - self.removed for group in view.by_role.groups if group & hit):
+            before = self.unavailable & members
+            if before and len(before | (hit & members)) > _tolerated_failures(members):
+                out = _describe_nodes(sorted(before), "already unavailable")
+                return f"no majority is left, because {out}"
+        return ""
 
     def _limit_to_minority(self, hit: ResolvedTarget, view: ClusterView) -> ResolvedTarget:
-        members = [node for node in hit.nodes if node not in self.removed]
-        others = sorted(self.unavailable.difference(hit.nodes, self.removed))
-        budget = self._tolerated_failures(view) - len(others)
+        # A target that is not explicit stands for nodes of one role.
+        group = view.by_role.group_of(hit.nodes[0]) - self.removed
+        members = [node for node in hit.nodes if node in group]
+        others = sorted((self.unavailable & group).difference(hit.nodes))
+        budget = _tolerated_failures(group) - len(others)
         if len(members) <= budget or not others:
             return hit
         if budget <= 0:
@@ -124,29 +126,38 @@ class Outage:
         )
         return ResolvedTarget(nodes, "; ".join(filter(None, (hit.note, note))))
 
-    def _tolerated_failures(self, view: ClusterView) -> int:
-        members = [node for node in view.nodes if node not in self.removed]
-        return max(1, minority_size(len(members)))
+
+def _tolerated_failures(group: Collection[str]) -> int:
+    return max(1, minority_size(len(group)))
 
 
 def _limit_damage(
-    hit: ResolvedTarget, others: Sequence[NodeId], damaged: Collection[NodeId], view: ClusterView
+    fault: NodeFault,
+    hit: ResolvedTarget,
+    others: Sequence[NodeId],
+    damaged: Collection[NodeId],
+    view: ClusterView,
 ) -> ResolvedTarget:
-    """Return ``hit`` without the nodes that must keep their data, so that a majority does.
+    """Return ``hit`` without the nodes that must keep their data, so that most of each role do.
 
     Those of ``others`` that are ``damaged`` already take their places.  In a cluster of one or two
-    nodes, one may be damaged all the same: it must notice that, even if it cannot repair it.
+    nodes, one may be damaged all the same: it must notice that, even if it cannot repair it.  In
+    a larger system, such a small role is damaged only if the fault names it or its node.
     """
-    budget = max(1, minority_size(len(view.nodes))) - len(damaged)
-    undamaged = [node for node in hit.nodes if node not in damaged]
-    if len(undamaged) <= budget:
+    groups = view.by_role.groups
+    budget_min = 1 if len(groups) == 1 or isinstance(fault.target, Named | Role) else 0
+    spared: list[NodeId] = []
+    for group in groups:
+        budget = max(budget_min, minority_size(len(group))) - len(group.intersection(damaged))
+        undamaged = [node for node in hit.nodes if node in group and node not in damaged]
+        spared += undamaged[max(0, budget) :]
+    if not spared:
         return hit
     substitutes = [node for node in others if node in damaged and node not in hit.nodes]
-    spared = undamaged[budget:]
     chosen = {*hit.nodes, *view.rng.sample(substitutes, min(len(spared), len(substitutes)))} - {
         *spared
     }
-    note = f"damage stays on {' and '.join(sorted({*damaged, *chosen}))}"
+    note = f"damage stays on {' and '.join(sorted({*damaged, *chosen})) or 'other roles'}"
     if not chosen:
         raise NoTarget(f"{note}, because a majority of nodes must keep their data")
     return ResolvedTarget(tuple(node for node in view.nodes if node in chosen), note)

@@ -38,7 +38,7 @@ class AnyNode(Struct, frozen=True, tag_field="role", tag="any"):
 
 
 class Minority(Struct, frozen=True, tag_field="role", tag="minority"):
-    """A target: as many random nodes as the cluster can lose, (n - 1) // 2, but at least one."""
+    """A target: as many nodes as one random role can lose, (n - 1) // 2, but at least one."""
 
 
 class All(Struct, frozen=True, tag_field="role", tag="all"):

@@ -151,7 +151,7 @@ class System:
             names.  If it is empty, every stock workload is allowed.
         roles: The number of nodes of each role: ``{"router": 1, "shard": 3}`` makes n0 a router and
             n1 to n3 shards, and fixes ``--nodes``.  Your methods find it in ``node.role`` and
-            ``node.roles``, and faults can target a role.
+            ``node.roles``, and faults can target a role.  Majorities are counted within each role.
         versions: Names for the versions of your system, oldest first: ``("3.4", "3.5")``.  All
             nodes begin with the first, ``--faults upgrade`` moves them on, and ``command`` must
             start ``node.version``.
@@ -160,8 +160,8 @@ class System:
             then take to get ready for the run.
         stop_timeout_s: The seconds that a node may take to end after SIGTERM; then it is killed.
         stall_max_s: The seconds for which no read, or no change, may succeed while a majority of
-            the nodes is healthy and connected.  A longer stall is a violation; by default it is
-            only reported.
+            the nodes of each role is healthy and connected.  A longer stall is a violation; by
+            default it is only reported.
         tolerates_partial_partitions: True if ``stall_max_s`` also holds while just one node can
             reach a majority in both directions.  Raft does not promise that.
         locks_end_with_holder: True if a lock may become free once the node through which it was

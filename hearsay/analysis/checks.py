@@ -54,6 +54,7 @@ from hearsay.histories.cluster.event import (
     without_calls,
 )
 from hearsay.histories.cluster.messages import MessageCounts
+from hearsay.histories.cluster.roles import Roles
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER
@@ -103,8 +104,10 @@ class Evidence:
         return metrics_of(self.history, self.workload, self.limits, self.counts)
 
     @property
-    def live_nodes(self) -> list[str]:
-        return [f"n{number}" for number in range(self.header.live_nodes or 0)]
+    def roles(self) -> Roles:
+        """Return the nodes of a live run, or else those that have traces."""
+        nodes = [f"n{number}" for number in range(self.header.live_nodes or 0)]
+        return Roles.of(nodes or list(self.traces), self.header.role_sizes or ())
 
 
 class _Check(NamedTuple):
@@ -161,21 +164,22 @@ def _limits(evidence: Evidence, history: History) -> Verdict | None:
 
 
 def _failover(evidence: Evidence, history: History) -> Verdict | None:
-    header, events, nodes = evidence.header, evidence.cluster_events, evidence.live_nodes
-    if not (nodes and header.is_paced) or header.automatic_failover is False:
+    header, events, roles = evidence.header, evidence.cluster_events, evidence.roles
+    if not (header.live_nodes and header.is_paced) or header.automatic_failover is False:
         return None
-    verdict = check_failover(list(failover_attempts(events, nodes)))
-    needs_leader = nodes[1:] and history.effective_faults and not _election(evidence, history)
+    verdict = check_failover(list(failover_attempts(events, roles)))
+    has_successors = any(len(group) > 1 for group in roles.groups)
+    needs_leader = has_successors and history.effective_faults and not _election(evidence, history)
     if verdict or not needs_leader:
         return verdict
-    return check_leader_named(events) or check_blind_attempts(events, history, nodes)
+    return check_leader_named(events) or check_blind_attempts(events, history, roles)
 
 
 def _stalls(evidence: Evidence, history: History) -> Verdict | None:
-    header, nodes = evidence.header, evidence.live_nodes or list(evidence.traces)
-    if not (nodes and header.stall_max_s):
+    header, roles = evidence.header, evidence.roles
+    if not (roles.nodes and header.stall_max_s):
         return None
-    stalls = stalls_of(evidence.events, history, nodes)
+    stalls = stalls_of(evidence.events, history, roles)
     forbidden = [it for it in stalls if header.tolerates_partial_partitions or not it.is_partial]
     return check_stalls(forbidden, history, header.stall_max_s)
 

@@ -25,6 +25,7 @@ from hearsay.histories.cluster.event import (
     Note,
     without_calls,
 )
+from hearsay.histories.cluster.roles import Roles
 from hearsay.histories.formatting import format_count, list_names
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.notation import describe_call
@@ -88,8 +89,13 @@ def coverage_warnings(
         it.kind: it.description for it in events if type(it) is Interference and it.kind in _WARNED
     }
     seconds = sum(ended - began for began, ended in fault_free) / SECOND
-    # A single node is expected to answer nothing while it is killed or paused.
-    survivable = history.effective_faults if options.nodes > 1 else ()
+    # No answer is expected while the only node of a role, or of the system, is killed or paused.
+    roles = Roles.of([f"n{number}" for number in range(options.nodes)], options.role_sizes)
+    survivable = [
+        fault
+        for fault in history.effective_faults
+        if all(len(roles.group_of(node)) > 1 for node in fault.nodes)
+    ]
     pace_warnings = [
         *WarningKind.UNKNOWN_OUTCOMES.of(_unknown_outcomes(fault_free_calls)),
         *WarningKind.MISSED_RATE.of(_missed_rate(options, len(fault_free_calls), seconds)),

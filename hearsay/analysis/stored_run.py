@@ -27,6 +27,7 @@ from hearsay.checker.stalls import stalls_of
 from hearsay.checker.verdict import Verdict, combine
 from hearsay.histories.cluster.event import Event, without_calls
 from hearsay.histories.cluster.messages import read_counts
+from hearsay.histories.cluster.roles import Roles
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.history import History
 from hearsay.histories.journal import read_journal
@@ -146,16 +147,19 @@ def analyze(
     impact = None
     if not record.is_simulated:
         nodes = [f"n{number}" for number in range(record.options.nodes)]
-        stalls = list(stalls_of(journal.events, history, nodes))
+        roles = Roles.of(nodes, record.options.role_sizes)
+        stalls = list(stalls_of(journal.events, history, roles))
         impact = structs.replace(
-            impact_of(cluster_events, history, nodes, stalls),
+            impact_of(cluster_events, history, roles, stalls),
             exercised=dict(call_inspector(inspector.exercised, returns=Mapping, value_type=int)),
             assertions=assertions,
         )
         is_users_system = record.options.system not in SYSTEMS  # Else nobody can add a method.
+        # Nodes around a single one, such as workers around their broker, need no leader.
+        may_have_leader = is_users_system and 1 not in record.options.role_sizes
         if not record.options.automatic_failover:
             impact = structs.replace(impact, attempts=())
-        elif evidence.header.is_paced and is_users_system and blind_attempts(cluster_events, nodes):
+        elif evidence.header.is_paced and may_have_leader and blind_attempts(cluster_events, roles):
             warnings.insert(0, RunWarning(WarningKind.UNSEEN_FAILOVER, UNSEEN_FAILOVER))
         if "failover" not in verdicts and impact.attempt_kinds and not impact.failovers:
             warnings.append(

@@ -403,8 +403,8 @@ def _why_not_tolerated(kind: str, system: System, options: RunOptions, catalogue
         tears = isinstance(fault, CrashTorn) and not system.files.tolerated
         if tears or (is_damage(fault) and not catalogue.tolerates(fault)):
             return "the system must declare Files(tolerates_damage=...)"
-        if is_damage(fault) and len(nodes) < 3:
-            return "with fewer than three nodes, no majority would keep its data"
+        if is_damage(fault) and max(system.roles.values(), default=len(nodes)) < 3:
+            return "with fewer than three nodes of a role, no majority would keep its data"
         if isinstance(fault, Partition | FlappingPartition) and not catalogue.is_default(fault):
             return f"the nodes of {name} may bypass the proxies when they talk to each other"
     return ""

@@ -16,6 +16,7 @@ from hearsay.driver.options import DriverOptions
 from hearsay.driver.outbox import Outbox
 from hearsay.driver.pacing import FailoverTracker, Pacer
 from hearsay.histories.cluster.event import FaultBegan, FaultEnded, Note
+from hearsay.histories.cluster.roles import Roles
 from hearsay.histories.op import FOREVER
 
 LATENESS_MAX: Final = Nanos(2_000_000_000)
@@ -41,8 +42,8 @@ class FaultScheduler:
         self.start = Nanos(0)
         self.begins_faults = True
         self.injection_steps = self.undo_count = 0
-        nodes = [f"n{number}" for number in range(options.node_count)]
-        self.failover = FailoverTracker(nodes, awaits_failover=options.awaits_failover)
+        roles = Roles.of([f"n{number}" for number in range(options.node_count)], options.role_sizes)
+        self.failover = FailoverTracker(roles, awaits_failover=options.awaits_failover)
         self._pacer: Pacer | None = None
         if options.late_faults_keep_duration or any(
             fault.waits_for_recovery or fault.holds_until_reaction for fault in faults

@@ -21,6 +21,7 @@ class DriverOptions:
     Attributes:
         concurrency: The number of workers, and so the largest number of calls in flight.
         node_count: The number of nodes. Worker w first contacts node ``w % node_count``.
+        role_sizes: The number of nodes of each role, if the system has roles.
         time_limit: Length of the main phase.
         operation_timeout: Limit for one call; a little more than the client's own time-out, which
             gives a more specific reason.
@@ -44,6 +45,7 @@ class DriverOptions:
 
     concurrency: int
     node_count: int
+    role_sizes: tuple[int, ...] = ()
     time_limit: Nanos
     operation_timeout: Nanos
     recovery_max: Nanos = RECOVERY_MAX

@@ -21,6 +21,7 @@ from hearsay.base.wall_clock import RunClock, loop_deadline, pause
 from hearsay.checker.failover import NEVER_ELECTED
 from hearsay.histories.cluster.assertions import Assertion
 from hearsay.histories.cluster.event import Interference, InterferenceKind, Wait
+from hearsay.histories.cluster.roles import Roles
 from hearsay.histories.op import FOREVER, ProcessId
 from hearsay.live.full_disk import describe_full_disk
 from hearsay.live.trigger_events import TriggerEventWatcher
@@ -409,11 +410,9 @@ class LiveSystem:
         return {*self.disks.absent, *dead} if dead else self.disks.absent
 
     def lacks_quorum(self) -> bool:
-        """Return whether the nodes that are down for good leave no majority, or none to ask."""
-        survivors = set(self.names).difference(self.permanently_down())
-        return 2 * len(survivors) <= len(self.names) or survivors.isdisjoint(
-            self._client_nodes or self.names
-        )
+        """Return whether the nodes that are down for good leave some role without a majority."""
+        roles = Roles.of(self.names, self.guarded.system.roles.values())
+        return not roles.has_majority(roles.nodes.difference(self.permanently_down()))
 
     def is_down_or_paused(self) -> bool:
         """Return whether all nodes that clients may ask are down or paused."""

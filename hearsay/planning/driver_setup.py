@@ -77,6 +77,7 @@ def make_driver(
         DriverOptions(
             concurrency=options.concurrency,
             node_count=options.nodes,
+            role_sizes=options.role_sizes,
             time_limit=time_limit,
             operation_timeout=Nanos((options.operation_timeout_ms + grace_ms) * MS),
             final_pause=Nanos(round(workload.quiet_s * 1e9) if has_final_reads else 0),

@@ -31,6 +31,7 @@ def journal_header(
         is_paced=schedule.is_paced or UNSET,
         consistency_model=options.consistency_model or UNSET,
         live_nodes=options.nodes if is_live else UNSET,
+        role_sizes=options.role_sizes or UNSET,
         stall_max_s=options.stall_max_s or UNSET,
         tolerates_partial_partitions=options.tolerates_partial_partitions or UNSET,
         locks_end_with_holder=options.locks_end_with_holder or UNSET,

@@ -183,6 +183,7 @@ def _with_declarations(options: RunOptions, system: System, workload: Workload) 
         tolerates_partial_partitions=system.tolerates_partial_partitions,
         locks_end_with_holder=system.locks_end_with_holder,
         automatic_failover=system.automatic_failover,
+        role_sizes=tuple(system.roles.values()),
         versions=tuple(system.versions),
     )
     if isinstance(workload, Programs):

@@ -360,6 +360,8 @@ class RunOptions(Struct, frozen=True, kw_only=True):
     """The ``System.locks_end_with_holder`` of the system, for the same reason."""
     automatic_failover: bool = True
     """The ``System.automatic_failover`` of the system, for the same reason."""
+    role_sizes: tuple[int, ...] = ()
+    """The numbers in ``System.roles``, for the same reason."""
     versions: tuple[str, ...] = ()
     """The ``System.versions`` of the system, for the same reason."""
     images: dict[str, str] = {}

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Collection, Iterable
+from collections.abc import Iterable
 from typing import Final
 
 from hearsay.histories.cluster.event import FaultBegan
 from hearsay.histories.cluster.fault_effects import Effect, effects_of
+from hearsay.histories.cluster.roles import Roles
 
 _STOPS_NODE: Final = Effect.ENDS_PROCESS | Effect.PAUSES_PROCESS
 
@@ -27,16 +28,16 @@ def connected_nodes(
 
 
 def quorum_nodes(
-    faults: Iterable[FaultBegan], nodes: Iterable[str], cluster_size: int
+    faults: Iterable[FaultBegan], nodes: Iterable[str], roles: Roles
 ) -> frozenset[str]:
-    """Return the running ``nodes`` that reach a majority of the cluster, and those that they reach.
+    """Return the running ``nodes`` that reach a majority of each role, and those that they reach.
 
     A node reaches itself, and each running node with which its link works in both directions. The
     nodes of that majority need not reach each other.
     """
     running, cuts = _running_and_cut(faults, nodes)
     reached = ({it for it in running if frozenset((node, it)) not in cuts} for node in running)
-    return frozenset().union(*(it for it in reached if 2 * len(it) > cluster_size))
+    return frozenset().union(*filter(roles.has_majority, reached))
 
 
 def _running_and_cut(
@@ -58,28 +59,30 @@ def is_hard_failure(fault: FaultBegan) -> bool:
     return bool(effects & _STOPS_NODE or (fault.cuts and effects & Effect.CUTS_LINKS))
 
 
-def forces_failover(fault: FaultBegan, nodes: Collection[str]) -> bool:
+def forces_failover(fault: FaultBegan, roles: Roles) -> bool:
     """Return whether ``fault`` stops the leader or cuts it off, and leaves others to take over.
 
-    That needs a majority, except in a pair of a primary and its standby.
+    That needs a majority, except in a pair of a primary and its standby.  Only a node of the
+    leader's role can take over, so a role with one node has no failover.
     """
-    return fault.leader is not None and _would_depose(fault.leader, fault, nodes)
+    return fault.leader is not None and _would_depose(fault.leader, fault, roles)
 
 
-def deposed_side(fault: FaultBegan, nodes: Collection[str]) -> frozenset[str]:
+def deposed_side(fault: FaultBegan, roles: Roles) -> frozenset[str]:
     """Return the nodes that ``fault`` stops or cuts off, if the leader is or may be among them.
 
     A cut in one direction counts.  A bridge cuts nobody off, since each node reaches a majority.
     """
-    side = frozenset(node for node in nodes if _would_depose(node, fault, nodes))
-    if len(side) == len(nodes):  # In a pair, either node could take over from the other.
+    side = frozenset(node for node in roles.nodes if _would_depose(node, fault, roles))
+    if side in roles.groups:  # In a pair, either node could take over from the other.
         return side & {fault.leader}
     return side if fault.leader in (None, *side) else frozenset()
 
 
-def _would_depose(leader: str, fault: FaultBegan, nodes: Collection[str]) -> bool:
-    if len(nodes) == 2:
-        standby = next(node for node in nodes if node != leader)
-        return connected_nodes([fault], nodes, prefer=standby) == {standby}
-    rest = connected_nodes([fault], nodes, prefer=leader)
-    return leader not in rest and 2 * len(rest) > len(nodes)
+def _would_depose(leader: str, fault: FaultBegan, roles: Roles) -> bool:
+    group = roles.group_of(leader)
+    is_pair = len(group) == 2
+    rest = connected_nodes(
+        [fault], roles.nodes, prefer=min(group - {leader}) if is_pair else leader
+    )
+    return leader not in rest and roles.has_majority(rest | {leader} if is_pair else rest)

@@ -10,6 +10,7 @@ from typing import ClassVar, TypeAlias
 from msgspec import Struct
 
 from hearsay.base.names import NodeId
+from hearsay.histories.cluster.roles import Roles
 from hearsay.nemesis.conditions import Link
 from hearsay.nemesis.controls import Capability, Controls
 from hearsay.nemesis.errors import FaultFailed, NoTarget
@@ -19,6 +20,7 @@ from hearsay.nemesis.target import (
     ChainRole,
     Follower,
     Leader,
+    Minority,
     ResolvedTarget,
     Role,
     Target,
@@ -52,6 +54,10 @@ class ClusterView:
     reports_leader: bool = True
     victims: Mapping[Victim, Collection[NodeId]] = field(default_factory=dict)
 
+    @property
+    def by_role(self) -> Roles:
+        return Roles.of(self.nodes, map(len, self.roles.values()))
+
     def resolve(self, target: Target, candidates: Sequence[NodeId] = ()) -> ResolvedTarget:
         """Return the nodes that ``target`` stands for now, among ``candidates`` (default: all)."""
         nodes = candidates or self.nodes
@@ -63,6 +69,9 @@ class ClusterView:
             nodes = [node for node in nodes if node in self.roles.get(target.name, ())]
             if not nodes:
                 raise NoTarget(f"no {target.name} is left to hit")
+        if isinstance(target, Minority) and self.roles:
+            group = self.by_role.group_of(self.rng.choice(nodes))
+            nodes = [node for node in nodes if node in group]
         if isinstance(target, Victim):
             nodes = [node for node in nodes if node in self.victims.get(target, ())]
             if not nodes:

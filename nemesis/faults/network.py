@@ -216,9 +216,10 @@ class Shun(Partition, frozen=True, tag="partition:shun"):
     def choose_links(self, view: ClusterView) -> tuple[ResolvedTarget, frozenset[Link]]:
         leader = view.resolve(Leader())
         others = [node for node in view.nodes if node not in leader.nodes]
-        if isinstance(self.target, Minority):  # A minority of all nodes, not only of the others.
-            count = max(1, minority_size(len(view.nodes)))
-            hit = tuple(sorted(view.rng.sample(others, count)))
+        if isinstance(self.target, Minority):  # A minority of the leader's role, itself included.
+            group = view.by_role.group_of(leader.nodes[0])
+            peers = [node for node in others if node in group] or others
+            hit = tuple(sorted(view.rng.sample(peers, max(1, minority_size(len(group))))))
         else:
             is_random = isinstance(self.target, Follower | AnyNode)
             hit = view.resolve(self.target, others if is_random else ()).nodes

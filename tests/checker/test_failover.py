@@ -14,6 +14,7 @@ from hearsay.checker.failover import (
 )
 from hearsay.histories.call import Failed, Ok
 from hearsay.histories.cluster.event import Note, Settled
+from hearsay.histories.cluster.roles import Roles
 from hearsay.histories.history import History
 from hearsay.histories.op import replace_fields
 from tests.checker.test_impact import NODES, at, fault, journal
@@ -25,7 +26,9 @@ from tests.checker.test_impact import NODES, at, fault, journal
 def test_a_single_run_must_have_tried_for_long_or_often(
     seconds: int, times: int, is_doubted: bool
 ) -> None:
-    attempts = list(failover_attempts(fault("kill", "n0", span=(0, seconds)), NODES)) * times
+    attempts = (
+        list(failover_attempts(fault("kill", "n0", span=(0, seconds)), Roles.of(NODES))) * times
+    )
     assert (check_failover(attempts) is not None) == is_doubted
     assert explain_missing_failover(attempts)
 
@@ -34,13 +37,15 @@ def test_a_single_run_must_have_tried_for_long_or_often(
 def test_one_failover_is_enough_but_not_a_handover(kind: str, counts: bool) -> None:
     began, ended = fault(kind, "n0", span=(20, 21), number=1)
     events = [*fault("kill", "n0"), began, replace(ended, successor="n1")]
-    assert (check_failover(list(failover_attempts(events, NODES))) is None) == counts
+    assert (check_failover(list(failover_attempts(events, Roles.of(NODES)))) is None) == counts
 
 
 @pytest.mark.parametrize("leader", ["n0", "n1"])
 def test_an_election_may_outlast_a_brief_fault(leader: str) -> None:
     settled = Settled(time=at(9), settled=True, detail="", leader=leader)
-    attempts = list(failover_attempts([*fault("kill", "n0", span=(1, 2)), settled], NODES))
+    attempts = list(
+        failover_attempts([*fault("kill", "n0", span=(1, 2)), settled], Roles.of(NODES))
+    )
     assert bool(explain_missing_failover(attempts)) == (leader == "n0")
 
 
@@ -49,7 +54,10 @@ def test_an_election_may_outlast_a_brief_fault(leader: str) -> None:
     [("n0", 3, 1), ("n0", 2, 1), ("n0", 1, 0), ("n1", 2, 0), ("n0 n1", 3, 0), ("n0 n1", 2, 0)],
 )
 def test_an_attempt_leaves_a_majority_or_a_standby(victims: str, size: int, count: int) -> None:
-    assert len(list(failover_attempts(fault("kill", *victims.split()), NODES[:size]))) == count
+    assert (
+        len(list(failover_attempts(fault("kill", *victims.split()), Roles.of(NODES[:size]))))
+        == count
+    )
 
 
 def test_no_leader_was_elected_only_if_none_was_named_and_no_change_succeeded() -> None:
@@ -85,5 +93,5 @@ def test_answers_show_that_an_unnamed_leader_was_never_replaced(
         else replace_fields(op, node=f"n{writer}", outcome=Ok())
         for op, writer in zip(history.ops[1::10], writers, strict=True)
     )
-    verdict = check_blind_attempts(events, History(ops), NODES)
+    verdict = check_blind_attempts(events, History(ops), Roles.of(NODES))
     assert (verdict is None) if evidence is None else (evidence in str(verdict))

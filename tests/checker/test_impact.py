@@ -37,6 +37,7 @@ from hearsay.histories.cluster.event import (
     NodeDied,
     Note,
 )
+from hearsay.histories.cluster.roles import Roles
 from hearsay.histories.history import History
 from hearsay.histories.journal import Journal
 from hearsay.histories.op import ProcessId, replace_fields
@@ -85,7 +86,9 @@ def journal(
 
 
 def longest_s(events: list[Event], history: History) -> int:
-    return round(max((it.duration_ns for it in stalls_of(events, history, NODES)), default=0) / 1e9)
+    return round(
+        max((it.duration_ns for it in stalls_of(events, history, Roles.of(NODES))), default=0) / 1e9
+    )
 
 
 @pytest.mark.parametrize(
@@ -152,7 +155,7 @@ def test_a_failure_that_may_be_a_proper_answer_proves_no_stall(
 ) -> None:
     events, history = journal([], lambda _: ("n1", 0, outcome))
     history = History(tuple(replace_fields(op, call=call) for op in history.ops))
-    stalls = [it for it in stalls_of(events, history, NODES) if it.service is None]
+    stalls = [it for it in stalls_of(events, history, Roles.of(NODES)) if it.service is None]
     assert isinstance(check_stalls(stalls, history, 5), verdict)
     assert isinstance(check_stalls(stalls, history, 7), Valid)
 
@@ -172,7 +175,7 @@ def test_clients_that_all_end_up_at_one_node_say_nothing_of_the_others() -> None
 
 def test_a_stall_beyond_the_declared_time_is_a_violation_that_names_its_faults() -> None:
     events, history = journal(fault("kill", "n0"))
-    stalls = list(stalls_of(events, history, NODES))
+    stalls = list(stalls_of(events, history, Roles.of(NODES)))
     assert isinstance(check_stalls(stalls, history, 6.5), Valid)
     assert isinstance(verdict := check_stalls(stalls, history, 5), Invalid)
     assert "for 5.9 s from 3.000 s on" in verdict.anomalies[0].explanation
@@ -213,10 +216,10 @@ def test_a_stall_counts_while_one_node_reaches_a_majority(
     others: list[FaultBegan | FaultEnded], is_partial: bool | None
 ) -> None:
     events, history = journal(others)
-    stalls = list(stalls_of(events, history, FIVE))
+    stalls = list(stalls_of(events, history, Roles.of(FIVE)))
     assert {it.is_partial for it in stalls} == ({is_partial} - {None})
     assert (
-        impact_of(events, history, FIVE, stalls).describe_stalls()
+        impact_of(events, history, Roles.of(FIVE), stalls).describe_stalls()
         == {
             True: "the longest stall was 5.9 s (in a partial partition)",
             False: "the longest stall was 5.9 s",
@@ -249,7 +252,8 @@ def test_reads_hide_no_stall_of_changes_at_their_node(reader: str, found: tuple[
     )
     history = History(tuple(ops))
     assert (
-        signatures({"it": check_stalls([*stalls_of(events, history, NODES)], history, 5)}) == found
+        signatures({"it": check_stalls([*stalls_of(events, history, Roles.of(NODES))], history, 5)})
+        == found
     )
 
 
@@ -262,7 +266,9 @@ def test_the_impact_counts_overlapping_faults_but_each_call_once() -> None:
             *fault("kill", *NODES, span=(13, 14), number=2),
         ]
     )
-    impact = impact_of(events, history, NODES, [*stalls_of(events, history, NODES)])
+    impact = impact_of(
+        events, history, Roles.of(NODES), [*stalls_of(events, history, Roles.of(NODES))]
+    )
     assert str(impact) == "3 faults, 1 failover and 4 restarts"
     assert (impact.served_during, impact.served_between) == (50, 40)
     assert impact.describe_stalls() == "the longest stall was 5.4 s"

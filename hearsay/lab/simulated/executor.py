@@ -34,6 +34,7 @@ from hearsay.driver.effects import (
 from hearsay.driver.nemesis_runner import NemesisRunner
 from hearsay.histories.call import Call, Indeterminate
 from hearsay.histories.cluster.event import Event, JournalHeader
+from hearsay.histories.cluster.roles import Roles
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.op import ProcessId
 from hearsay.lab.cluster.session_client import SessionClient
@@ -295,7 +296,9 @@ class SimulatedExecutor:
         """Tell the driver which nodes are down although healing has started all."""
         nodes = self._cluster.nodes
         dead = set(nodes) - self._cluster.statuses().keys()
-        self._driver.record_absent(dead, lacks_quorum=2 * len(dead) >= len(nodes))
+        self._driver.record_absent(
+            dead, lacks_quorum=not Roles.of(nodes).has_majority(set(nodes) - dead)
+        )
 
 
 def _run_sync(coroutine: Coroutine[Any, Any, _Result]) -> _Result:

@@ -14,6 +14,7 @@ from hearsay.checker.base import Budget
 from hearsay.checker.impact import impact_of
 from hearsay.checker.verdict import Valid, combine
 from hearsay.histories.cluster.event import JournalHeader, without_calls
+from hearsay.histories.cluster.roles import Roles
 from hearsay.histories.journal import JournalWriter, write_trace
 from hearsay.lab.simulated.audits import write_audits
 from hearsay.lab.simulated.exercised import count_exercised, count_failovers
@@ -67,7 +68,9 @@ def analyze_simulated(
     verdicts = simulated.verdicts(Budget(deadline=deadline_after(check_seconds)))
     history = simulated.history()
     impact = structs.replace(
-        impact_of(without_calls(simulated.events), history, list(simulated.traces), stalls=()),
+        impact_of(
+            without_calls(simulated.events), history, Roles.of(list(simulated.traces)), stalls=()
+        ),
         # Only the driver of a live run watches the leader, so the journal has no failovers.
         attempts=(),
         failovers=count_failovers(simulated.traces),

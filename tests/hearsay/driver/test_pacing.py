@@ -21,6 +21,7 @@ from hearsay.driver.in_flight import CallInFlight
 from hearsay.driver.pacing import WAIT_MAX_NS, FailoverTracker, Pacer
 from hearsay.histories.call import Call, Failed, Ok, Outcome, Read, Write
 from hearsay.histories.cluster.event import FaultBegan, FaultEnded, Invoked, Note
+from hearsay.histories.cluster.roles import Roles
 from hearsay.histories.op import FOREVER, ProcessId
 from hearsay.nemesis.plan import plan
 from hearsay.planning.driver_setup import actual_schedule, fault_times
@@ -174,7 +175,7 @@ def test_a_failover_is_awaited_although_an_overlapping_fault_has_not_begun() -> 
 def test_a_leader_that_hands_over_before_its_fault_is_confirmed_has_a_successor(
     kind: str, victim: str, leader: str, successors: dict[int, str]
 ) -> None:
-    reactions = FailoverTracker(NODES, awaits_failover=True)
+    reactions = FailoverTracker(Roles.of(NODES), awaits_failover=True)
     reactions.record_leader("n0", 0, 0)
     reactions.record_leader(leader, 0, 1)
     reactions.record_fault(
@@ -193,7 +194,7 @@ def partition_s(cuts: str, leader: str | None, before: str, after: str, **limits
     and after the election: "r0 w1" is a read at n0 and a write at n1.
     """
     options = replace(some_options(time_limit=30 * SECOND), **limits)
-    tracker = FailoverTracker(NODES, awaits_failover=options.awaits_failover)
+    tracker = FailoverTracker(Roles.of(NODES), awaits_failover=options.awaits_failover)
     pacer = Pacer([FaultTime(Nanos(0), Nanos(SECOND), holds_until_reaction=True)], tracker, options)
 
     def serve(answers: str, now: int) -> None:
@@ -364,7 +365,7 @@ def test_only_a_single_node_is_up_most_of_the_time(count: int) -> None:
 def test_a_node_is_taken_for_the_leader_if_only_it_accepts_writes(
     writes: str, writer: str | None
 ) -> None:
-    tracker = FailoverTracker(NODES, awaits_failover=True)
+    tracker = FailoverTracker(Roles.of(NODES), awaits_failover=True)
     call = CallInFlight(0, Write("k", 1), 0, FOREVER, FOREVER)
     for write in writes.split():
         tracker.record_call(call, Ok() if write[0] == "+" else Failed("no"), f"n{write[1]}", 0)

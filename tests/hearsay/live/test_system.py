@@ -23,7 +23,7 @@ from tests.hearsay.live.virtual_cluster import Store, VirtualCluster, events_of
 
 
 class Routed(Store):
-    roles = {"shard": 2, "router": 1}
+    roles = {"shard": 3, "router": 1}
     clients = Clients(never_blocks=True, roles=("router",))
 
 
@@ -33,11 +33,12 @@ class Routed(Store):
         (Store, 3, {"n0"}, False),
         (Store, 3, {"n0", "n1"}, True),
         (Store, 4, {"n0", "n1"}, True),
-        (Routed, 3, {"n0"}, False),
-        (Routed, 3, {"n2"}, True),
+        (Routed, 4, {"n0"}, False),
+        (Routed, 4, {"n0", "n1"}, True),
+        (Routed, 4, {"n3"}, True),
     ],
 )
-async def test_a_quorum_is_a_majority_with_a_node_for_clients(
+async def test_a_quorum_is_a_majority_of_each_role(
     tmp_path: Path, kind: type[Store], nodes: int, absent: set[str], *, lacks_quorum: bool
 ) -> None:
     system = LiveSystem(kind(MagicMock()), nodes, tmp_path, random.Random(1))
@@ -47,7 +48,7 @@ async def test_a_quorum_is_a_majority_with_a_node_for_clients(
 
 
 def test_clients_ask_only_nodes_of_their_roles(virtual: VirtualCluster) -> None:
-    assert {it.node for it in events_of(virtual.run(Routed), Completed)} == {"n2"}
+    assert {it.node for it in events_of(virtual.run(Routed), Completed)} == {"n3"}
 
 
 @pytest.mark.parametrize("clients", ["pinned", "roaming"])
