@@ -26,6 +26,9 @@ LOG_FILE: Final = "server.log"
 HARNESS_FILES: Final = (LOG_FILE, "trace.jsonl")
 """The files in a node's directory that Hearsay reads after the run; no fault touches them."""
 
+SHARED_DIRECTORY: Final = "shared"
+"""The name of ``Node.shared_directory``."""
+
 _LINES_MAX: Final = 5
 
 
@@ -46,6 +49,9 @@ class Node:
         directory: The node's own directory, for its data.  It already exists, belongs to
             ``System.user``, and outlives the node's process.  Its path leaves 50 bytes for the name
             of a Unix socket; for that, it may lead through a link that ends with the run.
+        shared_directory: A directory for the files that several nodes open, such as one SQLite
+            database.  It already exists, and disk faults reach it.  Clients must not write there,
+            because a power loss can neither stop them nor see their syncs.
         trace: A file to which the node may append its events, as JSON lines, so that the invariants
             of its log are checked.  Its process finds the same path in ``$HEARSAY_TRACE``.  The
             file is outside ``directory``, and no fault touches it.
@@ -91,6 +97,10 @@ class Node:
     assertions: AssertionFiles = field(default_factory=AssertionFiles, compare=False, repr=False)
     system_directory: Path = field(default_factory=Path.cwd, compare=False, repr=False)
     programs: ProgramPool | None = field(default=None, compare=False, repr=False)
+
+    @property
+    def shared_directory(self) -> Path:
+        return self.directory.with_name(SHARED_DIRECTORY)
 
     @property
     def trace(self) -> Path:

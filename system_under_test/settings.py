@@ -25,7 +25,9 @@ _ERROR_CODE_ATTRIBUTES: Final = ("sqlstate", "pgcode", "errno", "code", "err_cod
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Files:
-    """The files of a node, and what they survive.  Globs are relative to the node's directory.
+    """The files of a node, and what they survive.
+
+    Globs are relative to the node's directory, and also to ``Node.shared_directory``.
 
     Attributes:
         durable: Globs for the files that hold its durable data: ``("data/wal/*.log",)``.  Power

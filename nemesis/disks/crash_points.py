@@ -17,7 +17,7 @@ from hearsay.base.tasks import spawn
 from hearsay.base.wall_clock import loop_deadline, pause
 from hearsay.histories.formatting import format_count
 from hearsay.nemesis.conditions import CrashMoment
-from hearsay.nemesis.disks.damage import relative_name
+from hearsay.nemesis.disks.damage import reachable_name, relative_name
 from hearsay.nemesis.disks.power.torn_writes import SECTOR_BYTES
 from hearsay.nemesis.evidence import Evidence
 from hearsay.nemesis.supervisor.bpf import traps_of
@@ -125,7 +125,9 @@ class CrashPoints:
     def handle(self, call: SystemCall) -> Decision:
         if (point := self._point) is None:
             return None
-        names = [name for path in call.paths if (name := relative_name(self._directory, path))]
+        # No shared file is torn: the other nodes would write on behind the partial record.
+        name_of = reachable_name if point.tear_rng is None else relative_name
+        names = [name for path in call.paths if (name := name_of(self._directory, path))]
         with self._lock:
             if point is not self._point or not names:
                 return None

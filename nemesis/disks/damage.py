@@ -19,7 +19,7 @@ from typing import Final
 from hearsay.base.globs import matches, recursive_glob
 from hearsay.nemesis.disks.backup import Backup, Overwrite, unshared_files
 from hearsay.nemesis.evidence import Evidence
-from hearsay.system_under_test.node import HARNESS_FILES
+from hearsay.system_under_test.node import HARNESS_FILES, SHARED_DIRECTORY
 
 BLOCK_BYTES: Final = 1 << 12
 """The bytes in a block of a disk."""
@@ -193,7 +193,8 @@ class DataFiles:
         return Evidence(
             f"found no data to damage: {self._directory.name} has not written to any file that"
             f" matches {patterns} in {self._directory}. If it keeps its data elsewhere, or behind"
-            " a link or a mount, let it use node.directory instead",
+            " a link or a mount, let it use node.directory instead; shared files are never"
+            " damaged, because they have no other copy",
             effect=False,
         )
 
@@ -208,6 +209,13 @@ def relative_name(directory: Path, path: str) -> str | None:
         return None
     name = path[len(prefix) :] or "."
     return None if name in HARNESS_FILES else name
+
+
+def reachable_name(directory: Path, path: str) -> str | None:
+    """Return the ``relative_name`` of ``path`` in a node's ``directory`` or in the shared one."""
+    return relative_name(directory, path) or relative_name(
+        directory.with_name(SHARED_DIRECTORY), path
+    )
 
 
 def _size(path: Path) -> int:

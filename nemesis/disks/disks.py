@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import asyncio
+import os
 import random
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Container, Sequence
 from contextlib import asynccontextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -26,6 +27,7 @@ from hearsay.nemesis.conditions import (
 from hearsay.nemesis.disks.crash_points import CrashPoints
 from hearsay.nemesis.disks.damage import DataFiles
 from hearsay.nemesis.disks.faulty_disk import FaultyDisk
+from hearsay.nemesis.disks.power.shared import SharedSupply
 from hearsay.nemesis.disks.power.supply import PowerSupply, stall_all_syncs
 from hearsay.nemesis.disks.refusal import is_cpu_fault, is_refusal, reports_bug, reports_cpu_fault
 from hearsay.nemesis.evidence import Evidence, merge_evidence
@@ -34,12 +36,14 @@ from hearsay.nemesis.faults.damage import DamageFault
 from hearsay.nemesis.faults.disk import CrashTorn, DiskConditionFault, PowerLoss
 from hearsay.nemesis.faults.process import CrashAt
 from hearsay.nemesis.supervisor.handler import Handler
+from hearsay.nemesis.supervisor.system_call import SystemCall
 from hearsay.system_under_test.node import Node
 from hearsay.system_under_test.nodes.hooks import LaunchOptions, NodeHooks
 from hearsay.system_under_test.nodes.logs import AlarmScanner, LogFollower, LoggedLine
 from hearsay.system_under_test.nodes.nodes import POLL_INTERVAL_S, Nodes
 from hearsay.system_under_test.processes.child import ChildProcess, UnexpectedExit
 from hearsay.system_under_test.processes.errors import ProcessFailed
+from hearsay.system_under_test.processes.tree import has_writer_in
 from hearsay.system_under_test.system import overrides
 
 DAMAGED_START_TIMEOUT_S: Final = 10.0
@@ -52,6 +56,14 @@ It may open its port first, and notice the damage and exit only afterwards.
 RESTORE_AGE_S: Final = 1.0
 """The age, in seconds, of the copies that ``damage:restore`` puts back."""
 _LINE_MAX_CHARS: Final = 200
+_CLIENT_WRITES: Final = (
+    "the shared directory lost nothing, because a client has a file open there; let only nodes"
+    " open such files"
+)
+_OTHERS_WRITE: Final = (
+    "lost nothing, because other nodes write in its directory; keep such files in"
+    " node.shared_directory"
+)
 
 
 @dataclass(slots=True)
@@ -102,6 +114,7 @@ class Disks(NodeHooks):
         self._crash_points: dict[str, CrashPoints] = {}
         self._disks: dict[str, FaultyDisk] = {}
         self._supplies: dict[str, PowerSupply] = {}
+        self._shared: SharedSupply | None = None
         self._ever_damaged: set[NodeId] = set()
         self._start_attempts: dict[str, _StartAttempt] = {}
         self._start_messages: dict[NodeId, str] = {}
@@ -121,20 +134,30 @@ class Disks(NodeHooks):
         if self._loses_power:
             syncs_fail = FailingSync() in self._conditions
             self._supplies[name] = PowerSupply(directory, settings, syncs_fail=syncs_fail)
+            if self._shared is None:
+                self._shared = SharedSupply(node.shared_directory, settings, syncs_fail=syncs_fail)
         if self._conditions:
-            on_failed_sync = self._supplies[name].fail_sync if self._loses_power else None
+            on_failed_sync = partial(self._fail_sync, name) if self._loses_power else None
             self._disks[name] = FaultyDisk(directory, self._conditions, on_failed_sync)
             self._logs.listeners.append(self._disks[name].on_log_line)
 
     def handlers(self, node: Node) -> Sequence[Handler]:
         # A call that crashes or fails must not reach the power supply, which would note it.
-        parts = (self._crash_points, self._disks, self._supplies)
-        return [part[node.name] for part in parts if node.name in part]
+        own = [part[node.name] for part in (self._crash_points, self._disks) if node.name in part]
+        return [*own, *self._supplies_of(node.name)]
+
+    def _supplies_of(self, *nodes: str) -> list[PowerSupply]:
+        """Return the supplies of ``nodes``, and then the shared one; none if power never fails."""
+        return [*(self._supplies[node] for node in nodes), self._shared] if self._shared else []
+
+    def _fail_sync(self, node: str, call: SystemCall) -> None:
+        for supply in self._supplies_of(node):
+            supply.fail_sync(call)
 
     async def record_baseline(self) -> None:
         """Note what the files hold before the first call."""
         if self._settings.durable_at_start:
-            for supply in self._supplies.values():
+            for supply in self._supplies_of(*self._supplies):
                 await asyncio.to_thread(supply.write_back)
         if self._damages_files:  # It reads preallocated logs, which may take seconds.
             for files in self._files.values():
@@ -142,7 +165,7 @@ class Disks(NodeHooks):
 
     async def catch_up(self) -> None:
         """Make the copies of synced data that were put off; call this often."""
-        for supply in self._supplies.values():
+        for supply in self._supplies_of(*self._supplies):
             await asyncio.to_thread(supply.catch_up)
 
     async def disarm(self) -> None:
@@ -150,13 +173,18 @@ class Disks(NodeHooks):
             await points.disarm()
 
     def close(self) -> None:
-        for supply in self._supplies.values():
+        for supply in self._supplies_of(*self._supplies):
             supply.close()
 
     async def on_stop(self, node: NodeId) -> None:
         self._reset_errors(node)
-        if node in self._supplies:
-            await asyncio.to_thread(self._supplies[node].on_stop)
+        if self._shared:
+            await asyncio.to_thread(self._stop_supplies, node)
+
+    def _stop_supplies(self, node: NodeId) -> None:
+        if self._shared:
+            self._supplies[node].on_stop()
+            self._shared.on_node_stop(node)
 
     async def start(self, node: NodeId, start: Callable[[], Awaitable[None]]) -> None:
         if self._is_damaged(node) and not self._nodes.is_running(node):
@@ -179,16 +207,16 @@ class Disks(NodeHooks):
     @asynccontextmanager
     async def launching(self, node: NodeId, process: ChildProcess) -> AsyncIterator[LaunchOptions]:
         del process
-        if (supply := self._supplies.get(node)) is not None:
-            await asyncio.to_thread(supply.on_start)
+        if self._shared:
+            await asyncio.to_thread(self._supplies[node].on_start)
+            await asyncio.to_thread(self._shared.on_node_start, node)
         yield LaunchOptions()
-        if supply is not None:
+        for supply in self._supplies_of(node):
             supply.on_serving()
 
     def handle_exit(self, death: UnexpectedExit) -> bool:
         node = NodeId(death.name)
-        if node in self._supplies:
-            self._supplies[node].on_stop()  # Its damaged files may be repaired at once.
+        self._stop_supplies(node)  # Its damaged files may be repaired at once.
         if node in self._start_attempts:
             self._start_attempts[node].exit = ProcessFailed(
                 death.cause, death.last_log_lines, death.exit_status
@@ -293,10 +321,35 @@ class Disks(NodeHooks):
     # --- power and crashes -----------------------------------------------------
 
     async def lose_power(self, *nodes: NodeId, torn: Tearing) -> Evidence:
+        shared = self._shared
+        assert shared is not None, "no power loss was planned"
         supplies = [self._supplies[node] for node in nodes]
-        await stall_all_syncs(supplies)
+        hits_shared = shared.running <= {*nodes} and any(shared.directory.iterdir())
+        await stall_all_syncs([*supplies, shared] if hits_shared else supplies)
         await self._nodes.kill(*nodes)
-        return merge_evidence([await asyncio.to_thread(it.cut, torn, self._rng) for it in supplies])
+        parts = []
+        if hits_shared := hits_shared and not shared.running:
+            lost = await asyncio.to_thread(self._cut_shared, shared, torn)
+            files = tuple((node, file) for node in nodes for _, file in lost.lost_files)
+            parts.append(replace(lost, lost_files=files))
+        others = [shared.directory] if hits_shared else []
+        parts += [await asyncio.to_thread(self._cut_node, it, torn, others) for it in nodes]
+        return merge_evidence(parts)
+
+    def _cut_shared(self, shared: SharedSupply, torn: Tearing) -> Evidence:
+        if has_writer_in(os.getpid(), shared.directory):
+            shared.close()
+            return Evidence(_CLIENT_WRITES, effect=False)
+        return shared.cut(torn, self._rng, [it.directory for it in self._supplies.values()])
+
+    def _cut_node(self, node: NodeId, torn: Tearing, others: Collection[Path]) -> Evidence:
+        supply = self._supplies[node]
+        # Its supply has not seen what other nodes have synced there.
+        opened = (it.opened_beside for it in self._supplies.values() if it is not supply)
+        if any(supply.directory in directories for directories in opened):
+            supply.close()
+            return Evidence(f"{node} {_OTHERS_WRITE}", effect=False)
+        return supply.cut(torn, self._rng, others)
 
     async def crash_at(
         self, node: NodeId, moment: CrashMoment, count: int, files: str = ""

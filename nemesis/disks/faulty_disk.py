@@ -14,7 +14,7 @@ from typing import Final, assert_never
 
 from hearsay.base.wall_clock import monotonic_ns
 from hearsay.nemesis.conditions import DiskCondition, FailingSync, Full, ReadOnly, SlowToSync
-from hearsay.nemesis.disks.damage import relative_name
+from hearsay.nemesis.disks.damage import reachable_name
 from hearsay.nemesis.disks.short_write import write_half
 from hearsay.nemesis.evidence import Evidence
 from hearsay.nemesis.supervisor.bpf import Trap, traps_of
@@ -59,7 +59,9 @@ class _ActiveCondition:
 
 
 class FaultyDisk:
-    """The disk that holds one node's directory: a ``Handler``. Its conditions outlast restarts.
+    """The disk as one node sees it, with the shared directory: a ``Handler``.
+
+    Its conditions outlast restarts.
 
     Attributes:
         failed_at_ns: When the node last got an error or logged one, by ``monotonic_ns``, or when
@@ -150,7 +152,7 @@ class FaultyDisk:
         if call.name == "sync":
             return "all files"
         name = next(
-            filter(None, (relative_name(self._directory, path) for path in call.paths)), None
+            filter(None, (reachable_name(self._directory, path) for path in call.paths)), None
         )
         return None if name is None or call.is_on_special_file else name
 

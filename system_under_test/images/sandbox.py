@@ -60,7 +60,7 @@ def host_command(
     Args:
         images: The images of the run, by name.
         directory: The folder that the program may write, as an absolute path.
-        files: Files beside it that the program may write; they are created if they are missing.
+        files: Files or folders beside it that the program may write; missing ones become files.
 
     Raises:
         BadInput: The command names no known image, no program, or a volume that does not exist;

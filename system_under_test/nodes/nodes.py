@@ -191,6 +191,7 @@ class Nodes:
         node = member.node
         name = NodeId(member.node.name)
         node.directory.mkdir(parents=True)
+        node.shared_directory.mkdir(exist_ok=True)
         node.trace.touch()
         if not overrides(self.guarded.system, "command"):
             host, port = await self.guarded.address(node)
@@ -633,7 +634,8 @@ class Nodes:
                 descriptors += extra.descriptors
                 environment |= extra.environment
             command = replace(command, env={**environment, **command.env})
-            command = host_command(command, node.images, node.directory, [node.trace, assertions])
+            writable = [node.shared_directory, node.trace, assertions]
+            command = host_command(command, node.images, node.directory, writable)
             arguments += ["--command", json.dumps(command.argv)]
             arguments += ["--environment", json.dumps(command.env)]
             member.transition("launch")
@@ -742,14 +744,14 @@ def _report_error(start: asyncio.Task[None]) -> None:
 
 
 def _chown_files(node: Node, user: str) -> None:
-    """Make ``user`` the owner of the node's directory and trace.
+    """Make ``user`` the owner of the node's directories and trace.
 
     Raises:
         BadInput: There is no such user, or the user cannot access a directory above it.
     """
     try:
         account = pwd.getpwnam(user)
-        for path in (node.directory, node.trace):
+        for path in (node.directory, node.shared_directory, node.trace):
             shutil.chown(path, account.pw_uid, account.pw_gid)
         with fs_credentials(account.pw_uid, account.pw_gid):
             list(node.directory.iterdir())

@@ -119,6 +119,19 @@ def find_writers(root: int, file: Path) -> set[tuple[int, int]]:
     return found
 
 
+def has_writer_in(root: int, directory: Path) -> bool:
+    """Return whether ``root`` or a descendant has a file in ``directory`` open for writing."""
+    links: list[Path] = []
+    for member in list_tree(root):
+        with suppress(OSError):  # The process has ended.
+            links += (PROC / str(member.pid) / "fd").iterdir()
+    for link in links:
+        with suppress(OSError):  # It has been closed.
+            if link.lstat().st_mode & S_IWUSR and link.readlink().is_relative_to(directory):
+                return True
+    return False
+
+
 def stop_root(root: int) -> None:
     """Send SIGSTOP to ``root`` alone, without blocking: a scan of the tree takes milliseconds."""
     if (stat := _stat(PROC / str(root))) is not None:

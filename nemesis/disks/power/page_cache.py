@@ -29,14 +29,18 @@ from hearsay.nemesis.disks.power.durable_copy import DurableCopy, Loss
 from hearsay.nemesis.disks.power.durable_entries import DurableEntries
 from hearsay.nemesis.disks.power.inodes import Inode, inode_of, try_lstat
 from hearsay.nemesis.evidence import Evidence
-from hearsay.system_under_test.node import LOG_FILE
+from hearsay.system_under_test.node import LOG_FILE, SHARED_DIRECTORY
 
 _STALE: Final = "synced too often to be followed"
 _UNSEEN: Final = "not seen being opened"
 _SHARED: Final = "has a name outside the node's directory"
 _NOT_NAMED: Final = "not named by Files(durable=...)"
 _OUTSIDE: Final = "outside the node's directory, or mounted there"
-_OUTSIDE_ADVICE: Final = "; let Files(durable=...) name the data, and keep them in node.directory"
+_OUTSIDE_ADVICE: Final = (
+    "; let Files(durable=...) name the data, and keep them in node.directory or, if several nodes"
+    " open them, in node.shared_directory"
+)
+_STILL_POWERED: Final = "shared, and so rolled back only by a power loss of all nodes"
 _LISTED_FILES_MAX: Final = 4
 
 
@@ -172,8 +176,13 @@ class PageCache:
             if not may_return and not os.fstat(self._copies[inode].pin_fd).st_nlink:
                 self._copies.pop(inode).close()
 
-    def discard_unsynced(self, torn: Tearing, rng: random.Random) -> Evidence:
-        """Discard what the dead node had not synced. All that remains is durable."""
+    def discard_unsynced(
+        self, torn: Tearing, rng: random.Random, others: Collection[Path] = ()
+    ) -> Evidence:
+        """Discard what the dead node had not synced. All that remains is durable.
+
+        Its data in the directories ``others`` are left to the caches of those.
+        """
         self.on_stop()
         undone: Sequence[Path] = ()
         originals: Mapping[Inode, Inode] = {}
@@ -190,9 +199,12 @@ class PageCache:
                 skipped[_SHARED if is_shared else _STALE].append(path)
             else:
                 losses[path] = self._copies[inode].roll_back(path, torn, rng)
+        shared = self._directory.with_name(SHARED_DIRECTORY)
         for path in sorted(self._data_files & self._outside):
-            if path.exists() and not self._is_in_directory(path):
-                skipped[_OUTSIDE].append(path)
+            is_covered = self._is_in_directory(path) or any(map(path.is_relative_to, others))
+            if path.exists() and not is_covered:
+                is_shared = path.is_relative_to(shared) and shared != self._directory
+                skipped[_STILL_POWERED if is_shared else _OUTSIDE].append(path)
         if not self._data_files:
             for path in sorted(filter(self._is_written, walk(self._directory))):
                 if path.name != LOG_FILE and not self._is_data_file(path):
@@ -312,7 +324,8 @@ class PageCache:
         )
 
     def _relative_name(self, path: Path) -> str:
-        return str(path).removeprefix(f"{self._directory}/")
+        name = str(path).removeprefix(f"{self._directory}/")
+        return name.removeprefix(f"{self._directory.parent}/")
 
     def _format_paths(self, paths: Sequence[Path]) -> str:
         named = ", ".join(map(self._relative_name, paths[:_LISTED_FILES_MAX]))

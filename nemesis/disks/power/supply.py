@@ -22,7 +22,7 @@ from hearsay.base.mounts import walk
 from hearsay.base.wall_clock import monotonic_seconds, pause, utc_now
 from hearsay.histories.cluster.assertions import ASSERTIONS_SUFFIX
 from hearsay.nemesis.conditions import Tearing
-from hearsay.nemesis.disks.damage import relative_name
+from hearsay.nemesis.disks.damage import reachable_name
 from hearsay.nemesis.disks.power.durable_copy import DurableCopy
 from hearsay.nemesis.disks.power.inodes import Inode, inode_of, try_lstat
 from hearsay.nemesis.disks.power.page_cache import PageCache
@@ -84,7 +84,11 @@ async def stall_all_syncs(supplies: Sequence[PowerSupply]) -> None:
 
 
 class PowerSupply:
-    """The power of one node across restarts: a ``Handler``.  Any thread may call its methods."""
+    """The power of one node across restarts: a ``Handler``.  Any thread may call its methods.
+
+    Attributes:
+        opened_beside: The entries beside ``directory`` in which it has opened files for writing.
+    """
 
     def __init__(self, directory: Path, files: Files, *, syncs_fail: bool = False) -> None:
         """Supply the node whose ``files`` are in ``directory``.
@@ -92,10 +96,14 @@ class PowerSupply:
         If ``syncs_fail``, no copy is put off: a failed sync must know what was synced before it.
         """
         self.traps: Final = (*_TRAPS, *(_CACHE_BYPASS_TRAPS if syncs_fail else ()))
-        self._directory = directory = directory.resolve()
+        self.directory: Final = directory.resolve()
+        self.opened_beside: Final[set[Path]] = set()
         self._patterns = tuple(files.durable)
         self._cache = PageCache(
-            directory, self._is_data_file, monotonic_seconds, loses_entries=files.syncs_directories
+            self.directory,
+            self._is_data_file,
+            monotonic_seconds,
+            loses_entries=files.syncs_directories,
         )
         self._lock = threading.Lock()
         self._syncs_fail = syncs_fail
@@ -139,8 +147,8 @@ class PowerSupply:
             self._is_failing = True
             return any(map(self._cache.is_stale, self._cache.watched))
 
-    def cut(self, torn: Tearing, rng: random.Random) -> Evidence:
-        """Discard what the dead node had not synced.
+    def cut(self, torn: Tearing, rng: random.Random, others: Collection[Path] = ()) -> Evidence:
+        """Discard what the dead node had not synced; the directories ``others`` lose power, too.
 
         Raises:
             ProcessControlError: The machine has kept us from seeing that.
@@ -148,10 +156,10 @@ class PowerSupply:
         with self._lock:
             if self._was_denied_access:
                 raise ProcessControlError(
-                    f"cannot cut the power of {self._directory.name}: one of its processes does not"
+                    f"cannot cut the power of {self.directory.name}: one of its processes does not"
                     f" let Hearsay see which files it syncs; {ACCESS_REMEDY}"
                 )
-            return self._cache.discard_unsynced(torn, rng)
+            return self._cache.discard_unsynced(torn, rng, others)
 
     def close(self) -> None:
         with self._lock:
@@ -218,6 +226,8 @@ class PowerSupply:
             for path in map(Path, call.paths):
                 if flags & _WRITE_FLAGS:
                     cache.open(path, creates=bool(flags & os.O_CREAT))
+                if flags & _WRITE_FLAGS and path.is_relative_to(parent := self.directory.parent):
+                    self.opened_beside.add(parent.joinpath(*path.relative_to(parent).parts[:1]))
                 if flags & os.O_TRUNC and (status := try_lstat(path)) is not None:
                     self._record_change(call, status)
                 if flags & os.O_DIRECT and (status := try_lstat(path)) is not None:
@@ -274,19 +284,20 @@ class PowerSupply:
     def _syncs_file_system(self, call: SystemCall) -> bool:
         """Return whether ``call`` syncs the whole file system of the node's directory."""
         if call.name == "syncfs" and (status := call.fstat()) is not None:
-            return status.st_dev == self._directory.stat().st_dev
+            return status.st_dev == self.directory.stat().st_dev
         return call.name == "sync"
 
     def _is_data_file(self, path: Path) -> bool:
-        if path.is_relative_to(self._directory):
-            name = relative_name(self._directory, str(path))
-            return name is not None and any(matches(name, glob) for glob in self._patterns)
+        if name := reachable_name(self.directory, str(path)):
+            return any(matches(name, glob) for glob in self._patterns)
+        if path.is_relative_to(self.directory):
+            return False
         if self._patterns == ALL_FILES:  # The data may be anywhere.
-            is_ours = path == self._directory.with_suffix(".jsonl") or (
-                path.parent == self._directory.parent and path.suffix == ASSERTIONS_SUFFIX
+            is_ours = path.parent == self.directory.parent and (
+                path.match("n*.jsonl") or path.suffix == ASSERTIONS_SUFFIX
             )
             return not is_ours and not _SCRATCH.search(str(path))
-        links = (link for link, it in walk(self._directory).items() if stat.S_ISLNK(it.st_mode))
+        links = (link for link, it in walk(self.directory).items() if stat.S_ISLNK(it.st_mode))
         targets = ((link, Path(os.path.realpath(link))) for link in links)
         return any(
             self._is_data_file(link / path.relative_to(target))
