@@ -5,7 +5,7 @@ from __future__ import annotations
 from bisect import bisect_left, bisect_right
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
-from typing import Final
+from typing import Final, TypeVar
 
 from msgspec import UNSET, Struct
 
@@ -18,10 +18,13 @@ from hearsay.histories.cluster.event import (
     Note,
 )
 from hearsay.histories.cluster.fault_effects import Effect, effects_of
+from hearsay.histories.cluster.resources import Resource
 from hearsay.histories.cluster.roles import Roles
 from hearsay.histories.formatting import format_count, join_names
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER
+
+_Key = TypeVar("_Key")
 
 _RESTARTS: Final = Effect.ENDS_PROCESS | Effect.MAY_END_PROCESS
 
@@ -41,6 +44,7 @@ class Impact(Struct, frozen=True, kw_only=True):
         stall_ns: The longest stall of all calls.
         partial_stall_ns: The longest of those in a partial partition.
         read_stall_ns, change_stall_ns: The longest stall of reads, and of changes.
+        used: Whether any node has used each resource, as far as that was measured.
         exercised: The answer of ``Inspector.exercised``.
         assertions: Whether each Sometimes, Reachable and Always that the nodes have declared or
             evaluated came true at least once: ``{"Sometimes 'a snapshot is sent'": False}``.
@@ -58,6 +62,7 @@ class Impact(Struct, frozen=True, kw_only=True):
     partial_stall_ns: int = 0
     read_stall_ns: int = 0
     change_stall_ns: int = 0
+    used: dict[Resource, bool] = {}
     exercised: dict[str, int] = {}
     assertions: dict[str, bool] = {}
 
@@ -76,10 +81,8 @@ class Impact(Struct, frozen=True, kw_only=True):
             read_stall_ns=max(self.read_stall_ns, other.read_stall_ns),
             change_stall_ns=max(self.change_stall_ns, other.change_stall_ns),
             exercised=_add_counts(self.exercised, other.exercised),
-            assertions={
-                name: self.assertions.get(name, False) or other.assertions.get(name, False)
-                for name in self.assertions | other.assertions
-            },
+            assertions=_true_in_either(self.assertions, other.assertions),
+            used=_true_in_either(self.used, other.used),
         )
 
     def __str__(self) -> str:
@@ -123,6 +126,10 @@ def _add_counts(first: Mapping[str, int], second: Mapping[str, int]) -> dict[str
     return {name: first.get(name, 0) + second.get(name, 0) for name in {**first, **second}}
 
 
+def _true_in_either(first: Mapping[_Key, bool], second: Mapping[_Key, bool]) -> dict[_Key, bool]:
+    return {key: first.get(key, False) or second.get(key, False) for key in {**first, **second}}
+
+
 def impact_of(
     events: Sequence[Event], history: History, roles: Roles, stalls: Sequence[Stall]
 ) -> Impact:
@@ -159,6 +166,7 @@ def impact_of(
         ),
         read_stall_ns=longest.get("reads", 0),
         change_stall_ns=longest.get("changes", 0),
+        used=next((it.used for it in events if isinstance(it, Note) and it.used), {}),
     )
 
 

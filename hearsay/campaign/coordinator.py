@@ -21,6 +21,7 @@ import msgspec
 
 from hearsay.base.errors import BadInput, EnvironmentFailure
 from hearsay.base.wall_clock import RunClock, fresh_seed, utc_now
+from hearsay.campaign.applicability import adapted, has_sampled_faults, is_wasted
 from hearsay.campaign.changed_lines import ChangedLines
 from hearsay.campaign.code_under_test import code_under_test
 from hearsay.campaign.earlier_failures import EarlierFailure, with_retries
@@ -54,7 +55,7 @@ from hearsay.campaign.startup import StartupTracker
 from hearsay.campaign.summary import EndReason, is_finished, planned_tasks
 from hearsay.campaign.task import Task, required_tasks
 from hearsay.campaign.time_shares import TimeShares
-from hearsay.checker.failover import FailoverAttempt
+from hearsay.checker.impact import Impact
 from hearsay.library.shrink import default_jobs
 from hearsay.runs.index import RunFilter, RunIndex
 from hearsay.runs.provenance import git_commit
@@ -193,10 +194,16 @@ class Coordinator:
         """The duration in seconds of the slowest run of each matrix so far."""
         self._earlier = record.earlier
         self._durations: dict[int, dict[str, float]] = {}
-        self._failover_attempts: dict[str, list[FailoverAttempt]] = defaultdict(list)
-        """The faults on a leader so far, by ``Task.configuration``."""
+        self._choices = record.choices
+        self._impacts: dict[str, Impact] = defaultdict(Impact)
+        """What the faults of the live runs have done so far, by ``Task.configuration``."""
+        self._owed: set[int | None] = set()
+        """The ``Choices`` whose required run had only faults that cannot apply."""
         for result in self.results.by_task.values():
-            self.tasks[result.task] = self.tasks[result.task].with_durations(result.sizes)
+            task = self.tasks[result.task].with_durations(result.sizes)
+            if result.requested_faults and has_sampled_faults(task, record.choices):
+                task = task.with_faults(result.requested_faults)
+            self.tasks[result.task] = task
             self._update_estimates(result)
 
     @property
@@ -262,6 +269,8 @@ class Coordinator:
         if (task := next(chain(probes, self._waiting), None)) is None:
             return self._urgent_shrink()
         self._started.add(task.number)
+        if task.faults:
+            self._owed.discard(task.choices_index)
         self._shares.on_start(task)
         limit_s = self.spec.budget.seconds
         return RunJob(
@@ -286,9 +295,9 @@ class Coordinator:
                     record = msgspec.structs.replace(record, run="")
             if self.results.add(record):
                 self._directory.append(record)
-                self._update_estimates(record)
-                if isinstance(record, TaskResult) and record.has_failed:
-                    self._failure_count += 1
+                if isinstance(record, TaskResult):
+                    self._update_estimates(record)
+                    self._failure_count += record.has_failed
                     self._is_search_over |= self.spec.fail_fast and record.verdict == "invalid"
                 self._watcher.on_record(record)
                 if isinstance(record, TaskResult):
@@ -300,7 +309,11 @@ class Coordinator:
         self._startup.record(task := self.tasks[result.task], result)
         if task.is_probe and self.is_unable_to_start:
             raise CannotRun(result)
-        if task.is_probe:
+        impact = self._impacts[task.configuration]
+        is_owed = task.number in self._required and is_wasted(task, self._choices, impact)
+        if is_owed and not impact.faults:
+            self._owed.add(task.choices_index)
+        if task.is_probe or is_owed:
             self._waiting = self._runnable_tasks()  # Those that had to wait for it come first.
 
     def _is_redundant_known(self, new: TaskResult) -> bool:
@@ -312,18 +325,17 @@ class Coordinator:
             >= KNOWN_RUNS_KEPT_MAX
         )
 
-    def _update_estimates(self, record: Record) -> None:
+    def _update_estimates(self, result: TaskResult) -> None:
         """Update the estimates of how long the next run, and the next failover, will take."""
-        if isinstance(record, TaskResult):
-            self._shares.on_end(self.tasks[record.task], record.seconds)
-            self._lines.on_end(self.tasks[record.task], record)
-        if isinstance(record, TaskResult) and record.impact is not None:
-            self._failover_attempts[self.tasks[record.task].configuration] += record.impact.attempts
-        if isinstance(record, TaskResult) and self.tasks[record.task].is_random:
-            self._overheads_s.append(record.seconds - self.tasks[record.task].expected_seconds)
-        elif isinstance(record, TaskResult):
-            matrix = self.tasks[record.task].matrix
-            self._slowest_s[matrix] = max(self._slowest_s[matrix], record.seconds)
+        task = self.tasks[result.task]
+        self._shares.on_end(task, result.seconds)
+        self._lines.on_end(task, result)
+        if task.live and result.impact is not None:
+            self._impacts[task.configuration] += result.impact
+        if task.is_random:
+            self._overheads_s.append(result.seconds - task.expected_seconds)
+        else:
+            self._slowest_s[task.matrix] = max(self._slowest_s[task.matrix], result.seconds)
 
     def _canary_jobs(self) -> list[Job]:
         if self.spec.canary == NO_CANARY or self.results.canary is not None:
@@ -339,7 +351,11 @@ class Coordinator:
         waiting = [it for it in self.tasks if not it.is_probe and it.number not in self._started]
         retries = filter(self._is_retry_due, waiting)
         others = self._shares.in_turn(it for it in waiting if it.retries is None)
-        for task in filter(self._startup.allows, chain(retries, others)):
+        useful = (
+            adapted(it, self._choices, self._impacts[it.configuration]) if it.is_random else it
+            for it in others
+        )
+        for task in filter(self._startup.allows, chain(retries, filter(None, useful))):
             if self._failure_count >= (self.spec.budget.failures or math.inf):
                 self._end_reason = EndReason.ENOUGH_FAILURES
                 return
@@ -361,7 +377,8 @@ class Coordinator:
 
     def _has_time_for(self, task: Task) -> bool:
         is_first_retry = task.retries is not None and not self._started
-        is_required = is_first_retry or task.number in self._required
+        is_owed = bool(task.faults) and task.choices_index in self._owed
+        is_required = is_first_retry or is_owed or task.number in self._required
         return is_required or self._fits(self._expected_s(RunJob(task=task)) + self._reserved_s())
 
     def _durations_for(self, task: Task) -> dict[str, float]:
@@ -371,7 +388,7 @@ class Coordinator:
         has_time = TIME in task.fixed if task.is_random else "time_s" in task.given_options
         return durations_for(
             task,
-            self._failover_attempts[task.configuration],
+            self._impacts[task.configuration].attempts,
             seconds_left=min(
                 (budget.seconds or math.inf) - self.elapsed_s, budget.task_seconds / 2
             ),

@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from msgspec import Struct
 
+from hearsay.campaign.applicability import inapplicable
 from hearsay.campaign.records import (
     CampaignResults,
     TaskResult,
@@ -13,6 +14,7 @@ from hearsay.campaign.records import (
 from hearsay.campaign.sampling import FAULTS, WORKLOAD, Choices, pairs_in
 from hearsay.campaign.startup import StartupTracker
 from hearsay.campaign.task import Task
+from hearsay.checker.impact import Impact
 from hearsay.nemesis.kinds import is_default_variant, without_variant
 from hearsay.runs.system_table import BUILT_IN
 
@@ -29,6 +31,7 @@ class Coverage(Struct, frozen=True, kw_only=True):
         not_injected: The kinds of faults that could have been chosen, but that no run injected.
         left_out: What is never tried, by the reason for that.
         forbidden: The kinds of faults among that which this machine does not allow.
+        inapplicable: The kinds of faults that the runs have shown not to apply, by the reason.
         dropped: The values with which the system does not start, each with the error.
     """
 
@@ -38,6 +41,7 @@ class Coverage(Struct, frozen=True, kw_only=True):
     not_injected: tuple[str, ...] = ()
     left_out: dict[str, tuple[str, ...]]
     forbidden: tuple[str, ...] = ()
+    inapplicable: dict[str, tuple[str, ...]] = {}
     dropped: dict[str, str] = {}
 
 
@@ -87,6 +91,11 @@ def _coverage(
         for kind, names in choices.kinds.items()
         if (FAULTS, kind) in values
     }
+    sampled = (kind for it in all_choices if not it.has_pool for kind in it.kinds)
+    useless = inapplicable(sampled, sum(filter(None, (it.impact for it in runs)), Impact()))
+    families = [
+        it for it in useless if it == without_variant(it) or without_variant(it) not in useless
+    ]
     first = all_choices[0]
     return Coverage(
         fixed=" ".join(
@@ -99,7 +108,8 @@ def _coverage(
         not_injected=tuple(
             kind
             for kind, names in kinds.items()
-            if not any(_has_injected(result, kind, names) for result in runs)
+            if kind not in useless
+            and not any(_has_injected(result, kind, names) for result in runs)
         ),
         left_out={
             reason: never
@@ -108,6 +118,10 @@ def _coverage(
             if (never := tuple(it for it in names if (FAULTS, it) not in values))
         },
         forbidden=tuple(dict.fromkeys(kind for it in all_choices for kind in it.forbidden)),
+        inapplicable={
+            reason: tuple(it for it in families if useless[it] == reason)
+            for reason in useless.values()
+        },
         dropped={"=".join(value): reason for value, reason in dropped.items()},
     )
 

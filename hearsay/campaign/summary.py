@@ -15,6 +15,7 @@ from msgspec import Struct, structs
 from hearsay.base.errors import BadInput
 from hearsay.base.exit_codes import ExitCode, worst
 from hearsay.base.files import confined, read_json
+from hearsay.campaign.applicability import has_sampled_faults, inapplicable, is_wasted
 from hearsay.campaign.coverage import Coverage, coverage_of
 from hearsay.campaign.earlier_failures import Recurrence, RetriedFailure
 from hearsay.campaign.groups import Group, pending_shrinks
@@ -29,7 +30,7 @@ from hearsay.campaign.records import (
     CampaignResults,
     TaskResult,
 )
-from hearsay.campaign.sampling import Choices
+from hearsay.campaign.sampling import FAULTS, Choices
 from hearsay.campaign.spec import NO_CANARY, first_seed
 from hearsay.campaign.task import Task, required_tasks
 from hearsay.checker.causes import RULES, Cause
@@ -352,8 +353,11 @@ def _inconclusive_reasons(
     if end_reason is EndReason.ENOUGH_FAILURES and record.spec.fail_fast:
         return  # It has found a violation, and was not meant to cover more.
     yield from _missing_failovers(record.choices, tasks, results)
-    gaps = _coverage_gaps(table, record.spec.no_effect_percent)
+    futile = (it for it in results.by_task.values() if it.verdict == NO_EFFECT)
+    wasted = sum(is_wasted(tasks[it.task], record.choices, it.impact or Impact()) for it in futile)
+    gaps = _coverage_gaps(table, record.spec.no_effect_percent, wasted)
     yield from (InconclusiveReason(Cause.LITTLE_TESTED, gap) for gap in gaps)
+    yield from _inapplicable_requests(record.choices, tasks, results)
     yield from _missed_goals(tasks, results)
     yield from _too_few_answers(tasks, results)
     canary = results.canary
@@ -380,10 +384,31 @@ def _missing_failovers(
             yield InconclusiveReason(Cause.LITTLE_TESTED, detail, headline=headline)
 
 
-def _coverage_gaps(table: Sequence[SummaryRow], no_effect_percent: float) -> Iterator[str]:
+def _inapplicable_requests(
+    choices: Sequence[Choices], tasks: Sequence[Task], results: CampaignResults
+) -> Iterator[InconclusiveReason]:
+    """Yield a reason for each kind of fault that the user has named, but that cannot apply."""
+    impacts: dict[str, Impact] = defaultdict(Impact)
+    named: dict[str, set[str]] = defaultdict(set)
+    for result in results.by_task.values():
+        if (task := tasks[result.task]).live:
+            impacts[task.system_name] += result.impact or Impact()
+            if FAULTS in (task.fixed | task.sampled) and not has_sampled_faults(task, choices):
+                named[task.system_name].update(map(without_variant, task.faults))
+    for system, kinds in named.items():
+        for kind, reason in inapplicable(sorted(kinds), impacts[system]).items():
+            headline = f"{kind} faults cannot apply"
+            detail = f"{headline} to {system}, because {reason}"
+            yield InconclusiveReason(Cause.LITTLE_TESTED, detail, headline=headline)
+
+
+def _coverage_gaps(
+    table: Sequence[SummaryRow], no_effect_percent: float, wasted: int
+) -> Iterator[str]:
     """Say in which ways the runs have tested too little.
 
     Live runs count separately; otherwise the many simulated runs would hide the few live ones.
+    The ``wasted`` live runs count neither way: they have taught the campaign what to leave out.
     """
     for mode, counts in _counts_by_mode(row for row in table if not row.is_random).items():
         if 100 * counts[NO_EFFECT] > no_effect_percent * counts.total():
@@ -395,6 +420,7 @@ def _coverage_gaps(table: Sequence[SummaryRow], no_effect_percent: float) -> Ite
         if not counts.total():
             yield f"no {mode} run was made"
     for mode, counts in _counts_by_mode(row for row in table if row.faults != "none").items():
+        counts[NO_EFFECT] -= wasted if mode == "live" else 0
         if mode == "live" and not (counts["valid"] or counts["invalid"] or counts[KNOWN]):
             yield "no live run with faults reached a verdict"
         elif 2 * (counts[NO_EFFECT] + counts[TOLERATED]) > counts.total():

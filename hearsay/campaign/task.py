@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from msgspec import Struct, structs
 
-from hearsay.campaign.sampling import pairs_in
+from hearsay.campaign.sampling import FAULTS, pairs_in
 from hearsay.planning.faults import options_for_schedule
 from hearsay.planning.repeat_command import command_for
 from hearsay.planning.resolve import live_options
@@ -134,6 +134,18 @@ class Task(Struct, frozen=True, kw_only=True):
     def with_durations(self, durations: Mapping[str, float]) -> Task:
         return structs.replace(self, given_options={**self.given_options, **durations})
 
+    @property
+    def faults(self) -> tuple[str, ...]:
+        return tuple(self.given_options.get("faults") or ())
+
+    def with_faults(self, kinds: Sequence[str]) -> Task:
+        """Return this random run with other kinds of faults than those that were sampled."""
+        return structs.replace(
+            self,
+            given_options={**self.given_options, "faults": tuple(kinds)},
+            sampled={**self.sampled, FAULTS: ",".join(kinds)},
+        )
+
     def options(self) -> RunOptions:
         """Return the options of a live run; raise ``BadInput`` if its schedule file is wrong."""
         assert self.live, self
@@ -164,7 +176,7 @@ def required_tasks(tasks: Sequence[Task]) -> set[int]:
     """
     order = sorted(
         (it for it in tasks if not it.is_probe and it.retries is None),
-        key=lambda task: not task.given_options.get("faults"),
+        key=lambda task: not task.faults,
     )
     fills_time = any(task.live and task.is_extra and not task.is_random for task in order)
     first: dict[int | None, int] = {}

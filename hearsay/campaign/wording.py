@@ -8,6 +8,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Final, NamedTuple, assert_never
 
 from hearsay.base.exit_codes import ExitCode
+from hearsay.campaign.applicability import inapplicable
 from hearsay.campaign.line_tracker import LinesSummary
 from hearsay.campaign.records import KNOWN, NO_EFFECT, TOLERATED
 from hearsay.campaign.summary import EndReason, FailureGroup, KnownSummary, Summary
@@ -73,9 +74,9 @@ def overview_lines(summary: Summary) -> Iterator[str]:
     ]
     if missing:
         yield f"Never happened: {_list_some(missing)}."
-    futile = [kind for kind, count in impact.ineffective.items() if count == impact.injected[kind]]
-    if futile:
-        yield f"Never had an effect: {_list_some(sorted(futile))}."
+    futile = {kind for kind, count in impact.ineffective.items() if count == impact.injected[kind]}
+    if unexplained := sorted(futile - inapplicable(futile, impact).keys()):
+        yield f"Never had an effect: {_list_some(unexplained)}."
     if not_injected := [kind for it in summary.coverage for kind in it.not_injected]:
         yield f"Not injected yet: {_list_some(not_injected)}."
     if summary.changed_lines is not None:
@@ -239,6 +240,11 @@ def warnings(summary: Summary, *, with_routine: bool = True) -> list[str]:
         f"stopped trying {value}, because the system does not start with it: {reason}"
         for coverage in summary.coverage
         for value, reason in coverage.dropped.items()
+    ]
+    lines += [
+        f"stopped trying {join_names(kinds)}, because {reason}"
+        for coverage in summary.coverage
+        for reason, kinds in coverage.inapplicable.items()
     ]
     for warning in summary.warnings:
         line = f"{warning.example} (seen in {format_count(warning.runs, 'live run')})"

@@ -170,7 +170,7 @@ async def run_live(
                 on_begin(live, live_system)
                 abort_reason = await _run_interruptibly(live)
                 await live_system.polling.finish(may_wait=abort_reason is None)
-                journal.write(*observer.warnings())
+                journal.write(*observer.warnings(), live_system.usage_note())
         _raise_user_error(live_system, is_complete=abort_reason is None)
     except (HarnessInterference, _FailedAtStart) as error:
         return Incomplete(str(error), EarlyEnd.ABORTED)

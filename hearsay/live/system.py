@@ -17,10 +17,11 @@ from hearsay.base.names import NodeId
 from hearsay.base.tasks import spawn, wait_all
 from hearsay.base.units import SECOND, Nanos
 from hearsay.base.user_errors import UserCodeFailed
-from hearsay.base.wall_clock import RunClock, loop_deadline, pause
+from hearsay.base.wall_clock import RunClock, loop_deadline, monotonic_ns, pause
 from hearsay.checker.failover import NEVER_ELECTED
 from hearsay.histories.cluster.assertions import Assertion
-from hearsay.histories.cluster.event import Interference, InterferenceKind, Wait
+from hearsay.histories.cluster.event import Interference, InterferenceKind, Note, Wait
+from hearsay.histories.cluster.resources import Resource
 from hearsay.histories.cluster.roles import Roles
 from hearsay.histories.op import FOREVER, ProcessId
 from hearsay.live.full_disk import describe_full_disk
@@ -166,6 +167,7 @@ class LiveSystem:
         """The connections that closed clients were still making, by their contact node."""
         self._first_clients: dict[ProcessId, RoutedClient] = {}
         self._leader: str | None = None
+        self._set_up_ns = 0
         self.cut_off: frozenset[str] = frozenset()
         self._is_rebootstrap_due: Callable[[], bool] | None = None
         self._was_rebootstrapped = self._was_disk_full = False
@@ -194,7 +196,7 @@ class LiveSystem:
         )
         self._has_read_only_faults = any(isinstance(fault, DiskReadOnly) for fault in faults)
         self._has_full_disk_faults = any(isinstance(fault, DiskFull) for fault in faults)
-        clocks = Clocks(self.names, faults)
+        self._clocks = clocks = Clocks(self.names, faults)
         self._supervisors = Supervisors(self.disks.handlers, clocks.handlers)
         network_hooks = [self._network] if isinstance(self._network, StdioNetwork) else []
         nodes.hooks = (operator, self.disks, self._supervisors, *network_hooks)
@@ -222,6 +224,7 @@ class LiveSystem:
             await self._start_cluster()
             await self.guarded.setup(self.nodes.all)
             await self.disks.record_baseline()
+            self._set_up_ns = monotonic_ns()
             for poll in (self._report_alarms, self._links.detect_bypasses, self.disks.catch_up):
                 self._poll_periodically(poll)
             if self._routing is Contact.LEADER:
@@ -520,6 +523,17 @@ class LiveSystem:
                 await pause(WATCH_INTERVAL_S)
 
         self._watch_tasks.append(spawn(watch()))
+
+    def usage_note(self) -> Note:
+        """Return the note that says which resources the nodes have used since they were set up."""
+        measured = {
+            Resource.FILES: self.disks.has_written,
+            Resource.PEER_LINKS: self._links.has_peer_traffic if self.names[1:] else None,
+            Resource.CLOCKS: self._clocks.were_read_since(self._set_up_ns),
+        }
+        used = {resource: it for resource, it in measured.items() if it is not None}
+        names = (resource.value if it else f"no {resource.value}" for resource, it in used.items())
+        return Note(time=self._clock.now(), text=f"the nodes used {', '.join(names)}", used=used)
 
     def report_failed_assertions(self) -> None:
         """Pass the new ones to ``on_failed_assertion``; they are kept until that is set."""

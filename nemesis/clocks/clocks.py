@@ -33,6 +33,11 @@ class Clocks:
     def handlers(self, node: Node) -> Sequence[Handler]:
         return self._clocks[NodeId(node.name)].handlers if self._clocks else ()
 
+    def were_read_since(self, time_ns: int) -> bool | None:
+        """Return whether any node has read its clock; ``None`` if no fault made Hearsay watch."""
+        readings_ns = [clock.leased.last_read_ns for clock in self._clocks.values()]
+        return max(readings_ns) > time_ns if readings_ns else None
+
     async def impose_on_clock(self, node: NodeId, condition: ClockCondition) -> Evidence:
         await self._clocks[node].impose(condition)
         return Evidence()
@@ -49,6 +54,7 @@ class NodeClock:
     """The clocks of one node's processes, across restarts; they are right at first.
 
     Attributes:
+        leased: Answers its readings.
         handlers: What its supervisor needs.
     """
 
@@ -56,14 +62,14 @@ class NodeClock:
         """Prepare for the ``planned`` conditions."""
         self._node = node
         self._deviation = Deviation()
-        self._leased = LeasedTime(self._deviation)
+        self.leased = LeasedTime(self._deviation)
         may_slow_down = any(isinstance(each, Drifting) and each.ppm < 0 for each in planned)
-        deadlines = DeadlineHandler(self._leased, may_slow_down=may_slow_down)
-        self.handlers: Final[tuple[Handler, ...]] = (self._leased, deadlines)
+        deadlines = DeadlineHandler(self.leased, may_slow_down=may_slow_down)
+        self.handlers: Final[tuple[Handler, ...]] = (self.leased, deadlines)
 
     async def impose(self, condition: ClockCondition) -> None:
         """Add ``condition``; return once every process gets its effect at its next reading."""
-        with self._leased.changing() as time_ns:
+        with self.leased.changing() as time_ns:
             self._deviation.impose(condition, time_ns)
         await _sleep_until(time_ns)
 
@@ -87,7 +93,7 @@ class NodeClock:
             await self._lift(*self._deviation.active)
 
     async def _lift(self, *ending: ActiveCondition) -> None:
-        with self._leased.changing() as time_ns:
+        with self.leased.changing() as time_ns:
             for active in ending:
                 self._deviation.lift(active, time_ns)
         await _sleep_until(time_ns)

@@ -90,6 +90,11 @@ class LeasedTime:
         self._origins_ns = [clock_offset_ns(clock) for clock in CLOCKS]
         self._patch = _plan_own_patch(self._origins_ns)
 
+    @property
+    def last_read_ns(self) -> int:
+        """Return about when the node last read its clock, by ``monotonic_ns``."""
+        return self._lease.since_ns
+
     @contextmanager
     def changing(self) -> Iterator[int]:
         """Let the block change the deviation; yield the earliest time for that change."""

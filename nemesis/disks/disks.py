@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import os
 import random
+import stat
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Container, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, replace
@@ -13,8 +14,9 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Final, assert_never
 
+from hearsay.base.mounts import walk
 from hearsay.base.names import NodeId
-from hearsay.base.wall_clock import loop_deadline, pause
+from hearsay.base.wall_clock import loop_deadline, pause, utc_now
 from hearsay.histories.cluster.log_lines import fatal_line, message_of
 from hearsay.nemesis.conditions import (
     Corruption,
@@ -37,7 +39,7 @@ from hearsay.nemesis.faults.disk import CrashTorn, DiskConditionFault, PowerLoss
 from hearsay.nemesis.faults.process import CrashAt
 from hearsay.nemesis.supervisor.handler import Handler
 from hearsay.nemesis.supervisor.system_call import SystemCall
-from hearsay.system_under_test.node import Node
+from hearsay.system_under_test.node import HARNESS_FILES, Node
 from hearsay.system_under_test.nodes.hooks import LaunchOptions, NodeHooks
 from hearsay.system_under_test.nodes.logs import AlarmScanner, LogFollower, LoggedLine
 from hearsay.system_under_test.nodes.nodes import POLL_INTERVAL_S, Nodes
@@ -78,6 +80,7 @@ class Disks(NodeHooks):
 
     Attributes:
         absent: The nodes that are down because of their damaged files; the run goes on without.
+        has_written: True once a node is seen to have written data since ``record_baseline``.
         on_note: Gets what the journal should say about a node's start or exit.
         on_refusal: Gets a message with what a node logged, when it has refused its damaged files.
     """
@@ -94,6 +97,8 @@ class Disks(NodeHooks):
     ) -> None:
         """Prepare for the ``planned`` faults; ``removed`` has the nodes that are no members now."""
         self.absent: Final[set[str]] = set()
+        self.has_written = False
+        self._baseline_s = 0.0
         self.on_note: Callable[[str], None] = lambda _: None
         self.on_refusal: Callable[[str], None] = lambda _: None
         self._nodes = nodes
@@ -156,6 +161,7 @@ class Disks(NodeHooks):
 
     async def record_baseline(self) -> None:
         """Note what the files hold before the first call."""
+        self._baseline_s = utc_now().timestamp()
         if self._settings.durable_at_start:
             for supply in self._supplies_of(*self._supplies):
                 await asyncio.to_thread(supply.write_back)
@@ -164,9 +170,20 @@ class Disks(NodeHooks):
                 files.record_baseline()
 
     async def catch_up(self) -> None:
-        """Make the copies of synced data that were put off; call this often."""
+        """Look for new data, and make the copies of synced data that were put off; call often."""
+        self.has_written = self.has_written or self._has_new_data()
         for supply in self._supplies_of(*self._supplies):
             await asyncio.to_thread(supply.catch_up)
+
+    def _has_new_data(self) -> bool:
+        nodes = self._nodes.all
+        directories = {it for node in nodes for it in (node.directory, node.shared_directory)}
+        return any(
+            stat.S_ISREG(status.st_mode) and status.st_size and status.st_mtime > self._baseline_s
+            for directory in sorted(directories)
+            for path, status in walk(directory.resolve()).items()
+            if path.name not in HARNESS_FILES
+        )
 
     async def disarm(self) -> None:
         for points in self._crash_points.values():

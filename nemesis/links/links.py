@@ -79,6 +79,11 @@ class Links:
     def was_silent(self, node: str) -> bool | None:
         return self._layer.was_silent(node)
 
+    @property
+    def has_peer_traffic(self) -> bool:
+        """Return whether nodes have talked to each other, or may have behind a firewall."""
+        return self._layer.has_peer_traffic or self._firewall.can_cut
+
     async def detect_bypasses(self) -> None:
         """Look for nodes that talk past the proxies; call this often."""
         await self._bypasses.scan()
@@ -103,6 +108,7 @@ class _Firewall:
 
     def __init__(self, guarded: GuardedSystem, nodes: Callable[[], Sequence[Node]]) -> None:
         """Use the methods of ``guarded``; if one of them fails, the run is told to heal and end."""
+        self.can_cut: Final = overrides(guarded.system, "cut")
         self._guarded = guarded
         self._nodes = nodes
         self._rules: list[_Rule] = []
@@ -111,8 +117,7 @@ class _Firewall:
         self._lock = asyncio.Lock()
 
     def handles(self, links: Collection[Link], condition: Condition) -> bool:
-        can_cut = overrides(self._guarded.system, "cut")
-        return can_cut and _between_nodes(links) and isinstance(condition, Cut | Flapping)
+        return self.can_cut and _between_nodes(links) and isinstance(condition, Cut | Flapping)
 
     async def impose(self, links: Collection[Link], condition: Condition) -> None:
         cuts_now = not isinstance(condition, Flapping) or condition.cuts_in(0)
