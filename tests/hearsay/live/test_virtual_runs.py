@@ -41,6 +41,7 @@ from hearsay.histories.cluster.event import (
     Settled,
 )
 from hearsay.histories.cluster.observation import Down, Leading, LogSize, ProxyPort, Up
+from hearsay.histories.cluster.resources import Resource
 from hearsay.histories.journal import read_observations
 from hearsay.library.run import make_run
 from hearsay.library.run_result import RunResult
@@ -87,7 +88,8 @@ def test_a_correct_store_is_valid_and_its_run_is_recorded(virtual: VirtualCluste
     assert not any(process.running for process in virtual.processes.values())
 
     display = watcher.running.return_value.__enter__.return_value
-    assert [call.args[0] for call in display.on_event.call_args_list] == list(run.events[1:])
+    assert [call.args[0] for call in display.on_event.call_args_list] == list(run.events[1:-1])
+    assert events_of(run, Note)[-1].used == {Resource.FILES: False, Resource.PEER_LINKS: False}
     phases = [call.args[0] for call in display.enter_phase.call_args_list]
     assert phases == sorted(set(phases), key=list(Phase).index)
     assert {Phase.MAIN, Phase.FINAL} < set(phases)
