@@ -157,6 +157,7 @@ _TRANSACTIONS: Final = {
     "dirty-update": "a transaction must not build on what an aborted one wrote",
     "garbage-read": "a read may return only values that some transaction wrote",
     "duplicate-elements": "an element that was appended once must not be in the list twice",
+    "misordered-appends": "the appends of a transaction must keep their order",
     "cyclic-versions": "the versions of a key must follow each other in one order",
     "incompatible-order": "all readers must see the elements of a list in the same order",
     "future-read": "a transaction must not read a value before it writes that value itself",

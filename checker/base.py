@@ -34,12 +34,15 @@ class Budget:
         deadline: A callback that returns true once the time is up; checkers read no clocks.
         on_violation: A callback that learns of a violation as soon as it is certain. It returns the
             deadline for the search for smaller evidence; without it, ``deadline`` still applies.
+        is_thorough: True if the search of other keys and by other checkers goes on in full once a
+            violation is certain. Otherwise it is brief, since it can only add anomalies.
     """
 
     states_max: int = 2_000_000
     bytes_max: int = 2 * 2**30
     deadline: Deadline = no_deadline
     on_violation: Callable[[], Deadline] | None = None
+    is_thorough: bool = False
 
     def with_states_max(self, states_max: int) -> Budget:
         """Return this budget, limited to at most ``states_max`` configurations."""

@@ -129,6 +129,7 @@ _ITEM_RULES_OUT: Final[Mapping[str, tuple[str, ...]]] = MappingProxyType(
         "garbage-read": _WEAKEST_MODELS,
         "wrong-row": _WEAKEST_MODELS,
         "duplicate-elements": _WEAKEST_MODELS,
+        "misordered-appends": _WEAKEST_MODELS,
         "cyclic-versions": ("read-uncommitted",),
         "G0": ("read-uncommitted",),
         "G0-process": ("strong-session-read-uncommitted",),

@@ -19,6 +19,7 @@ import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
+from hearsay.base.files import open_input
 from hearsay.histories.cluster.event import SCHEMA_VERSION, Completed, Event, Invoked, JournalHeader
 from hearsay.histories.cluster.observation import Observation
 from hearsay.histories.cluster.poll import NodePoll
@@ -229,9 +230,9 @@ def read_observations(path: Path) -> list[Observation]:
     """Return the lines that can be read; none for a run without this file."""
     decoder: msgspec.json.Decoder[Observation] = msgspec.json.Decoder(Observation)
     found: list[Observation] = []
-    with suppress(OSError), path.open("rb") as file:
+    with suppress(OSError), open_input(path) as file:
         for line in file:
-            with suppress(msgspec.DecodeError, UnicodeError):  # This must not cost a verdict.
+            with suppress(ValueError, RecursionError):  # This must not cost a verdict.
                 found.append(decoder.decode(line))
     return found
 
@@ -277,7 +278,7 @@ def _decode_event(line: bytes) -> tuple[Event, Iterable[str]]:
 def _blocks(path: Path) -> Iterator[bytes]:
     """Yield the file in blocks of whole lines; the last line may be torn or cut for its length."""
     try:
-        with path.open("rb") as stream:
+        with open_input(path) as stream:
             while block := stream.read(_BLOCK_BYTES) + stream.readline(LINE_BYTES_MAX + 1):
                 yield block
                 if not block.endswith(b"\n"):
@@ -336,7 +337,7 @@ class _Version(msgspec.Struct):
 def _require_schema(line: bytes, file: str) -> None:
     try:
         version = msgspec.json.decode(line, type=_Version).schema_version
-    except (msgspec.DecodeError, UnicodeDecodeError):
+    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
         return  # decoding the line as an event gives the better error
     if version is not None and version > SCHEMA_VERSION:
         raise MalformedHistory(

@@ -72,7 +72,7 @@ def parse_history(text: str) -> History:
 
 _TIME: Final = r"(?:\d+(?:\.\d{1,9})?[ ]s|\d+(?:[ ]ns)?)"
 _LINE: Final = re.compile(
-    rf"""(?:process\s+)?(?P<process>\d+)(?:\s+at\s+(?P<node>[^\s:]+))?\s*:\s*(?P<what>.*?)
+    rf"""(?:process\s+)?(?P<process>\d{{1,30}})(?:\s+at\s+(?P<node>[^\s:]+))?\s*:\s*(?P<what>.*?)
          \s*\[\s*(?:events\s+)?(?P<invoked>{_TIME})\s*,\s*(?P<completed>{_TIME}|\?)\s*\]""",
     re.VERBOSE,
 )
@@ -279,7 +279,7 @@ class _Parser:
             value = json.loads(lexeme)
         except ValueError as error:
             quotes = f"; texts need quotes: {json.dumps(lexeme)}" if lexeme.isidentifier() else ""
-            problem = f"{lexeme!r} is not a value{quotes}"
+            problem = f"{lexeme[:60]!r} is not a value{quotes}"
             raise MalformedHistory(problem, line=self._line, field="value") from error
         if isinstance(value, bool | int | float | str):
             return value
@@ -336,5 +336,5 @@ def _parse_time(text: str, line: int) -> Nanos:
         if time < FOREVER:
             return Nanos(time)
     raise MalformedHistory(
-        f"the time {text} is too large: the largest is {FOREVER - 1} ns", line=line
+        f"the time {text[:60]} is too large: the largest is {FOREVER - 1} ns", line=line
     )

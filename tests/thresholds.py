@@ -18,7 +18,7 @@ _NEVER: Final = 2**40
 
 THRESHOLDS: Final[dict[str, tuple[int, int]]] = {
     "checker.by_workload.counter._BITS_MAX": (0, 2**26),
-    "checker.linearizability.check._FIRST_TRY_STATES_MAX": (1, _NEVER),
+    "checker.linearizability.check.BRIEF_STATES_MAX": (1, _NEVER),
     "checker.linearizability.engines.PYTHON_STATES_MAX": (0, 200_000),
     "checker.linearizability.engines.FREE_STATES": (0, 2_000),
     "checker.linearizability.engines.FREE_STATES_PER_OP": (0, 10),

@@ -46,8 +46,8 @@ _ADVICE: Final = (
     "; the calls can lead the model to too many states: use fewer clients, keep queues and lists"
     " short, or replace the model by checker functions (see help(hearsay.Model))"
 )
-_FIRST_TRY_STATES_MAX: Final = 20_000
-"""Each hard key gets this budget before any gets the full one, so that none starves the others."""
+BRIEF_STATES_MAX: Final = 20_000
+"""All hard keys get this budget, and then ten times as much, so that none starves the others."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,8 +84,9 @@ def check(
 ) -> Verdict:
     """Check that a history, or each of its keys, behaves as the specification ``model``.
 
-    All keys get a small budget first, so that one hard key does not starve the others. The search
-    for small evidence begins only after that (see ``Budget.on_violation``).
+    All keys get a small budget first, so that one hard key does not starve the others. Once a key
+    is invalid, no key gets a larger budget, and the search for small evidence begins (see
+    ``Budget.on_violation``).
 
     Args:
         history: Operations on any number of keys.
@@ -123,7 +124,11 @@ def _check(history: History, model: Model[State], budget: Budget, map_keys: MapF
     check_key = partial(_check_key, parts, model)
     in_python = PythonSearch()
     verdicts = {key: check_key(in_python, budget, key) for key in parts}
-    for states_max in sorted({min(_FIRST_TRY_STATES_MAX, budget.states_max), budget.states_max}):
+    rounds = (BRIEF_STATES_MAX, 10 * BRIEF_STATES_MAX, budget.states_max)
+    for states_max in sorted({min(it, budget.states_max) for it in rounds}):
+        is_invalid = any(isinstance(it.problem, NotLinearizable) for it in verdicts.values())
+        if is_invalid and not budget.is_thorough:
+            break
         hard = [key for key in parts if is_hard(verdicts[key].problem)]
         if states_max > SMALL_STATES_MAX and (len(hard) > 1 or states_max == budget.states_max):
             found = map_keys(

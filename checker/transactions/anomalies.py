@@ -52,6 +52,7 @@ CITATIONS: Final[Mapping[str, str]] = MappingProxyType(
         "garbage-read": _ELLE,
         "duplicate-elements": _ELLE,
         "cyclic-versions": _ELLE,
+        "misordered-appends": _ELLE,
         "dirty-update": _ELLE,
         "incompatible-order": _ELLE,
         "future-read": _ELLE,
@@ -360,8 +361,8 @@ def non_cycle_findings(inferred: Inferred, describer: TxnDescriber) -> Iterator[
     yield from reads.for_flag(FUTURE, reads.explain_future)
     yield from reads.for_flag(INCOMPATIBLE, reads.explain_incompatible)
     for finding in reads.for_flag(MISORDERED, reads.explain_out_of_order):
-        # No dirty read explains this, so it also gets a name that read uncommitted forbids.
-        yield from (finding, replace(finding, kind="cyclic-versions"))
+        # No dirty read explains this, so it also gets a name that every model forbids.
+        yield from (finding, replace(finding, kind="misordered-appends"))
     yield from reads.duplicates()
     yield from _dirty_updates(inferred, describer)
     yield from _lost_updates(inferred, describer)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from hearsay.base.files import wrap_os_errors
+from hearsay.base.files import open_input, wrap_os_errors
 from hearsay.histories.cluster.assertions import parse_assertion
 from hearsay.histories.formatting import format_count
 from hearsay.runs.store import RunDirectory
@@ -19,7 +19,7 @@ def read_assertions(run: RunDirectory) -> tuple[dict[str, bool], list[str]]:
     came_true: dict[str, bool] = {}
     problems: list[str] = []
     for path in run.assertions():
-        with wrap_os_errors(path), path.open("rb") as file:
+        with wrap_os_errors(path), open_input(path) as file:
             for number, line in enumerate(file, start=1):
                 try:
                     assertion = parse_assertion(line)

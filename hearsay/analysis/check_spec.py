@@ -34,6 +34,7 @@ from hearsay.checker.transactions.options import KeyAssumptions
 from hearsay.checker.vacuity import VacuityChecker
 from hearsay.histories.call import Value
 from hearsay.histories.cluster.event import JournalHeader
+from hearsay.histories.errors import UnsupportedValue
 from hearsay.histories.formats.codec import Codec
 from hearsay.histories.formats.codecs.detect import NilIsAbsent
 from hearsay.histories.formats.codecs.user_calls import UserCallCodec
@@ -231,11 +232,11 @@ def _apply_initial(requested: CheckOptions, spec: CheckSpec) -> CheckSpec:
     if (user_model := spec.user_model) is not None:
         try:
             return replace(spec, initial=freeze(msgspec.json.decode(requested.initial)))
-        except msgspec.DecodeError as error:
+        except (msgspec.DecodeError, RecursionError, UnsupportedValue) as error:
             raise BadOption(
                 "--initial",
                 f"the model {user_model.name} needs its first state as JSON,"
-                f" not {requested.initial!r}",
+                f" not {requested.initial[:60]!r}",
             ) from error
     if requested.initial == UNKNOWN:
         return replace(spec, initial=None, is_initial_unknown=True)
@@ -262,7 +263,7 @@ def _parse_initial(text: str) -> InitialValues:
         return _INITIAL_DECODER.decode(text)
     except msgspec.DecodeError as error:
         raise BadOption(
-            "--initial", f"{text!r} is neither {UNKNOWN!r} nor a JSON value or map: {error}"
+            "--initial", f"{text[:60]!r} is neither {UNKNOWN!r} nor a JSON value or map: {error}"
         ) from error
 
 

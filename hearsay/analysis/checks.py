@@ -34,10 +34,10 @@ from hearsay.checker.failover import (
 )
 from hearsay.checker.fault_outcomes import check_faults, check_upgraded
 from hearsay.checker.final_answers import FinalAnswersChecker
-from hearsay.checker.function_checker import FunctionChecker
 from hearsay.checker.hangs import with_onsets
 from hearsay.checker.initial_state import check_from_initial_state
-from hearsay.checker.linearizability.check import LinearizabilityChecker
+from hearsay.checker.linearizability.check import BRIEF_STATES_MAX, LinearizabilityChecker
+from hearsay.checker.linearizability.engines import is_hard
 from hearsay.checker.linearizability.weaker.conditions import WeakerChecker
 from hearsay.checker.liveness import check_liveness
 from hearsay.checker.lock_holders import check_with_killed_holders
@@ -208,8 +208,8 @@ _MODEL_CHECKERS: Final = (LinearizabilityChecker, WeakerChecker, TransactionChec
 def run_checks(evidence: Evidence, budget: Budget, only: str | None = None) -> dict[str, Verdict]:
     """Return the verdict of each check that applies, or of ``only`` one, in the order of display.
 
-    The searches run last, since they may use up the budget.  If a user's function has found a
-    violation, they can only add evidence, and get no more time than the search for evidence has.
+    The searches run last, since they may use up the budget.  Once a checker has found a violation,
+    they can only add evidence, and are brief.  Several searches are all tried briefly first.
 
     Raises:
         BadInput: The history has calls that a model does not know, or a user's code has failed.
@@ -229,14 +229,7 @@ def run_checks(evidence: Evidence, budget: Budget, only: str | None = None) -> d
                 found[name] = verdict
     results = [it() for name, it in evidence.file_checks.items() if only in (None, name)]
     checkers = [it for it in evidence.checkers if only in (None, it.name)]
-    for checker in sorted(checkers, key=lambda it: not isinstance(it, FunctionChecker)):
-        found[checker.name] = verdict = blame.check(
-            partial(run_checker, checker, budget=budget),
-            history,
-            is_progress=isinstance(checker, _PROGRESS_CHECKERS),
-        )
-        if isinstance(checker, FunctionChecker) and isinstance(verdict, Invalid):
-            budget = replace(budget, deadline=budget.for_evidence().deadline)
+    found |= _run_checkers(checkers, history, blame, budget)
     for name, verdict in (item for result in results for item in result.items()):
         found[name] = combine((found[name], verdict)) if name in found else verdict
     # A user's checker may mean something else by a kind such as "stall".
@@ -245,6 +238,30 @@ def run_checks(evidence: Evidence, budget: Budget, only: str | None = None) -> d
     order = (*_SHOWN_FIRST, *(it.name for it in checkers), *found)
     ordered = {name: found[name] for name in order if name in found}
     return with_refusals(ordered, evidence.cluster_events)
+
+
+def _run_checkers(
+    checkers: Sequence[Checker], history: History, blame: Blame, budget: Budget
+) -> dict[str, Verdict]:
+    searches = [it for it in checkers if isinstance(it, _MODEL_CHECKERS)]
+    turns = [(it, budget.states_max) for it in checkers if it not in searches]
+    turns += [(it, BRIEF_STATES_MAX) for it in searches if len(searches) > 1]
+    turns += [(it, budget.states_max) for it in searches]
+    found: dict[str, Verdict] = {}
+    is_settled = False
+    for checker, states_max in turns:
+        if checker.name in found and (is_settled or not is_hard(found[checker.name])):
+            continue
+        if is_settled and checker in searches:
+            deadline = budget.for_evidence().deadline
+            budget = replace(budget.with_states_max(BRIEF_STATES_MAX), deadline=deadline)
+        found[checker.name] = verdict = blame.check(
+            partial(run_checker, checker, budget=budget.with_states_max(states_max)),
+            history,
+            is_progress=isinstance(checker, _PROGRESS_CHECKERS),
+        )
+        is_settled |= isinstance(verdict, Invalid) and not budget.is_thorough
+    return found
 
 
 def run_checker(checker: Checker, history: History, budget: Budget) -> Verdict:

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import errno
 import fcntl
 import os
 from collections.abc import Iterator
 from contextlib import contextmanager
 from hashlib import file_digest
+from io import BufferedReader
 from pathlib import Path
 from threading import get_ident
 from typing import TypeVar
@@ -47,6 +49,25 @@ def wrap_os_errors(
         raise error_type(f"{path}: {error.strerror or error}") from error
 
 
+def open_input(path: Path) -> BufferedReader:
+    """Open a file that a user has named or may have replaced; raise ``OSError``.
+
+    A plain ``open`` of a named pipe would wait for ever if nobody writes to it.
+    """
+    file = open(path, "rb", opener=lambda name, flags: os.open(name, flags | os.O_NONBLOCK))  # noqa: SIM115
+    os.set_blocking(file.fileno(), True)
+    if path.is_fifo() and not file.peek():
+        file.close()
+        raise OSError(errno.ENXIO, "nothing writes to this pipe; name a file instead")
+    return file
+
+
+def read_input(path: Path) -> bytes:
+    """Return the contents of a file, as ``open_input`` opens it; raise ``OSError``."""
+    with open_input(path) as file:
+        return file.read()
+
+
 def digest_of(path: Path) -> str:
     """Return the first 128 bits of a file's SHA-256, in hexadecimal; raise ``OSError``."""
     with path.open("rb") as file:
@@ -75,7 +96,7 @@ def read_json(path: Path, value_type: type[Value], version_max: int | None = Non
     ``version_max``.
     """
     try:
-        value = msgspec.json.decode(path.read_bytes(), type=value_type)
+        value = msgspec.json.decode(read_input(path), type=value_type)
     except OSError as error:
         raise BadInput(f"{path}: {error.strerror}") from error
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:

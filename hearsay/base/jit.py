@@ -1,7 +1,8 @@
 """Compile JIT functions with numba. Import this module late, because numba is slow to import.
 
 Numba compiles a function at its first call, and caches the machine code. This module adds what
-numba lacks: a safe folder for that cache, a lock between processes, and a message for the user.
+numba lacks: a safe folder for that cache, a lock between processes, a checksum, and a message for
+the user.
 
 JIT functions must not call ``np.sort``, ``np.unique`` or ``np.searchsorted``. Numba names their
 code by a counter of the process, so two cached functions can get each other's code.
@@ -11,16 +12,14 @@ from __future__ import annotations
 
 import logging
 import os
-import shutil
 from collections.abc import Callable
 from contextlib import AbstractContextManager, ExitStack, chdir, nullcontext, suppress
 from contextvars import ContextVar
 from functools import cache, wraps
-from pickle import UnpicklingError
 from threading import RLock
 from typing import Any, Final, ParamSpec, TypeVar, cast
 
-from hearsay.base.jit_cache import cache_dir, cache_lock
+from hearsay.base.jit_cache import cache_dir, cache_lock, intact_cache
 from hearsay.base.wall_clock import deadlines_suspended
 
 
@@ -62,11 +61,11 @@ def jit(function: Callable[_Args, _Result]) -> Callable[_Args, _Result]:
         token = _IN_OUR_CALL.set(True)
         try:
             return cast("_Result", compiled(*args, **kwargs))
-        except (OSError, EOFError, UnpicklingError):  # The cache is damaged, or its disk is full.
-            if compiled.stats.cache_path:
-                shutil.rmtree(compiled.stats.cache_path, ignore_errors=True)
+        except OSError:  # The cache cannot be repaired, or its disk is full.
             compiled = uncached
-            return cast("_Result", compiled(*args, **kwargs))
+            _IN_OUR_CALL.set(False)  # The guard would fail again, so do its other work here.
+            with deadlines_suspended(), _local_settings_hidden():
+                return cast("_Result", compiled(*args, **kwargs))
         finally:
             _IN_OUR_CALL.reset(token)
 
@@ -115,6 +114,7 @@ class _Guard(event.Listener):
             if _IN_OUR_CALL.get() and not self._entered:  # These events nest.
                 contexts.enter_context(deadlines_suspended())
                 contexts.enter_context(cache_lock(_FOLDER))
+                contexts.enter_context(intact_cache(_FOLDER))
                 contexts.enter_context(_local_settings_hidden())
             self._entered.append(contexts.pop_all())
 

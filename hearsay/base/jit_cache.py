@@ -1,4 +1,4 @@
-"""Choose a safe folder for the machine code of JIT functions, and lock it."""
+"""Choose a safe folder for the machine code of JIT functions, lock it, and verify it."""
 
 from __future__ import annotations
 
@@ -11,13 +11,16 @@ from contextlib import ExitStack, contextmanager, suppress
 from hashlib import blake2b
 from pathlib import Path
 from typing import Final
+from zlib import crc32
 
+from hearsay.base.files import write_atomically
 from hearsay.base.operating_system import user_cache_dir
 from hearsay.base.wall_clock import STARTED, monotonic_seconds
 
 _PACKAGE: Final = Path(__file__).parents[1]
 _SOURCES: Final = ("base", "checker", "histories")
 """The folders from which JIT functions can take code and constants."""
+_NUMBAS_FILES: Final = "*/*.nb[ci]"
 _LOCK_TIMEOUT_S: Final = 120.0
 """A process that holds the lock for longer has probably been stopped."""
 
@@ -75,3 +78,30 @@ def cache_lock(folder: Path | None) -> Iterator[None]:
                     break
                 select.select([], [], [], 0.05)  # This is a sleep of 50 ms.
         yield
+
+
+@contextmanager
+def intact_cache(folder: Path | None) -> Iterator[None]:
+    """Empty the cache unless it is as the last such context left it.  Hold ``cache_lock`` for this.
+
+    Numba verifies nothing: it would unpickle a damaged file, and execute damaged machine code.
+
+    Raises:
+        OSError: The cache cannot be read, or is damaged and cannot be emptied.
+    """
+    if folder is None:
+        yield
+        return
+    seal = folder / "checksum"
+    if not seal.is_file() or seal.read_bytes() != _checksum(folder):
+        for path in list(folder.glob(_NUMBAS_FILES)):
+            path.unlink()
+    try:
+        yield
+    finally:
+        with suppress(OSError):  # The next process then rebuilds the cache.
+            write_atomically(seal, _checksum(folder))
+
+
+def _checksum(folder: Path) -> bytes:
+    return repr([crc32(it.read_bytes()) for it in sorted(folder.glob(_NUMBAS_FILES))]).encode()

@@ -43,6 +43,8 @@ def load(import_path: str, kind: type[Kind], option: str) -> Kind:
     if not colon:
         source = import_path
         name = kind.__name__.lower()
+    if Path(source).is_fifo():
+        raise BadOption(option, f"{source} is a pipe; name a file instead")
     try:
         found = getattr(
             call_with_timeout(_import_source, source, seconds=IMPORT_TIMEOUT_S), name, None

@@ -16,7 +16,7 @@ from hearsay.base.names import FieldPath
 NUMBER_MAX: Final = 2**63 - 1
 
 _LONG_NUMBER: Final = re.compile(r"\d{100}")
-_DEEP_NESTING: Final = re.compile(r"([\[{][^\[{\n]*){50}")
+_DEEP_NESTING: Final = re.compile(r"([\[{.][^\[{.\n]*){50}")
 _SYNTAX_ERROR: Final = re.compile(r"(.*) \(at (?:line (\d+), column \d+|end of document)\)")
 _HEADER: Final = re.compile(r"\s*(\[\[?)\s*([^\[\]]+?)\s*\]\]?\s*(?:#.*)?")
 _KEY: Final = re.compile(r"""\s*((?:[\w-]+|"[^"]*"|'[^']*')(?:\s*\.\s*(?:[\w-]+|"[^"]*"))*)\s*=""")
@@ -43,6 +43,7 @@ def parse(text: str) -> dict[str, Any]:
     """
     try:
         document = tomllib.loads(text)
+        numbers = list(_numbers(document, ()))
     except tomllib.TOMLDecodeError as error:
         location = _SYNTAX_ERROR.fullmatch(str(error))
         line, problem = (location[2], location[1]) if location else (1, str(error))
@@ -55,7 +56,7 @@ def parse(text: str) -> dict[str, Any]:
         raise MalformedToml(
             _line_with(_DEEP_NESTING, text), (), "values are nested too deeply"
         ) from error
-    for field, number in _numbers(document, ()):
+    for field, number in numbers:
         if not (abs(number) <= NUMBER_MAX if isinstance(number, int) else isfinite(number)):
             is_integer = isinstance(number, int)
             problem = "the number exceeds 64 bits" if is_integer else f"{number} is not finite"

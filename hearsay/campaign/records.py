@@ -24,7 +24,7 @@ from msgspec import Struct
 
 from hearsay.base.errors import BadInput, EnvironmentFailure
 from hearsay.base.exit_codes import ExitCode
-from hearsay.base.files import read_json, wrap_os_errors, write_atomically
+from hearsay.base.files import read_input, read_json, wrap_os_errors, write_atomically
 from hearsay.campaign.changed_lines import ChangedLines
 from hearsay.campaign.code_under_test import CodeUnderTest
 from hearsay.campaign.earlier_failures import EarlierFailure
@@ -354,7 +354,7 @@ class CampaignDirectory:
             )
         results = CampaignResults()
         try:
-            data = self.records.read_bytes()
+            data = read_input(self.records)
         except FileNotFoundError:
             return results
         complete_bytes = data.rfind(b"\n") + 1

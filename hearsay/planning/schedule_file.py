@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from hearsay.base.errors import BadOption
+from hearsay.base.files import read_input
 from hearsay.base.names import NodeId
 from hearsay.nemesis import schedule, toml_schedule
 from hearsay.nemesis.catalogue import Catalogue
@@ -22,7 +23,7 @@ def load_schedule(name: str, nodes: Sequence[NodeId], catalogue: Catalogue) -> S
     """
     file = Path(name)
     try:
-        text = file.read_bytes()
+        text = read_input(file)
         if file.suffix == ".json":
             stored = schedule.decode(text)
             check_against_cluster(stored, nodes)

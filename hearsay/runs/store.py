@@ -31,6 +31,7 @@ from hearsay.base.errors import BadInput, EnvironmentFailure
 from hearsay.base.files import (
     confined,
     is_inside,
+    read_input,
     read_json,
     short_path,
     wrap_os_errors,
@@ -229,7 +230,7 @@ class RunDirectory:
     def read_schedule(self) -> Schedule:
         """Read the planned faults; raise ``BadInput`` if there is no valid ``schedule.json``."""
         try:
-            return schedules.decode(self.schedule.read_bytes())
+            return schedules.decode(read_input(self.schedule))
         except (OSError, NemesisError) as error:
             raise BadInput(f"{self.schedule}: {error}") from error
 

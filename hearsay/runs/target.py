@@ -14,7 +14,7 @@ from tempfile import NamedTemporaryFile
 from typing import IO, Final
 
 from hearsay.base.errors import BadInput
-from hearsay.base.files import is_inside
+from hearsay.base.files import is_inside, open_input
 from hearsay.histories.errors import HistoryError, MalformedHistory, UnreadableHistory
 from hearsay.histories.formats.text_file import find_history_file, sources_of
 from hearsay.histories.formats.traces import find_traces
@@ -68,7 +68,7 @@ def _standard_input() -> IO[bytes]:
 
 def _open(path: Path) -> IO[bytes]:
     try:
-        return path.open("rb")
+        return open_input(path)
     except OSError as error:
         raise UnreadableHistory(str(path), error.strerror or str(error)) from error
 

@@ -10,6 +10,7 @@ import msgspec
 
 from hearsay.base.durations import parse_duration
 from hearsay.base.errors import BadInput
+from hearsay.base.files import read_input
 from hearsay.base.names import FieldPath
 from hearsay.base.toml_lines import MalformedToml, line_of, parse
 from hearsay.histories.validation import parse_validation_error
@@ -24,7 +25,7 @@ class TomlFile:
         """Read the file; raise ``BadInput`` if that fails."""
         self.path = path
         try:
-            self.text = path.read_text(encoding="utf-8")
+            self.text = read_input(path).decode()
         except OSError as error:
             raise BadInput(f"{path}: {error.strerror}") from error
         except UnicodeDecodeError as error:

@@ -12,7 +12,8 @@ from pathlib import Path
 
 import msgspec
 
-from hearsay.base.files import read_json, wrap_os_errors
+from hearsay.base.errors import BadInput
+from hearsay.base.files import open_input, read_json, wrap_os_errors
 from hearsay.runs.store import RunDirectory
 
 
@@ -52,5 +53,5 @@ def _trace_files(run: RunDirectory) -> dict[str, Path]:
 
 
 def _blake2b_digest(path: Path) -> str:
-    with path.open("rb") as file:
+    with wrap_os_errors(path, BadInput), open_input(path) as file:
         return file_digest(file, "blake2b").hexdigest()[:32]

@@ -15,6 +15,7 @@ from typing import Final, Self
 import msgspec
 from msgspec import Struct
 
+from hearsay.base.files import open_input
 from hearsay.histories.errors import UnwritableHistory
 from hearsay.histories.journal import decode_line, numbered_lines
 
@@ -151,7 +152,7 @@ def read_messages(path: Path) -> Iterator[RecordedMessage]:
 
 def read_counts(path: Path) -> MessageCounts | None:
     """Return the counts; ``None`` if there is no such file, or its writer was never closed."""
-    with suppress(OSError, IndexError, UnicodeError, msgspec.DecodeError), path.open("rb") as file:
+    with suppress(OSError, IndexError, ValueError, RecursionError), open_input(path) as file:
         file.seek(max(0, path.stat().st_size - _COUNTS_BYTES_MAX))
         return msgspec.json.decode(file.read().splitlines()[-1], type=MessageCounts)
     return None

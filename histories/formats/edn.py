@@ -60,10 +60,11 @@ _CONTROL: Final = re.compile(r"[\x00-\x1f]")
 _COMMENT: Final = re.compile(r'"[^"\\]*+(?:\\.[^"\\]*+)*+"|\\.|;[^\n]*', re.DOTALL)
 _CLOSES: Final = {"[": "])", "(": "])", "{": "}", "#{": "}"}
 """Maps each opening bracket to those that may close it.  "[1 2)" is accepted as an array."""
+_NO_BRACKETS: Final = bytes(range(256)).translate(None, b"[]")
 _CACHE_ENTRIES_MAX: Final = 2**14
 
 
-class EdnSyntaxError(Exception):
+class EdnSyntaxError(ValueError):
     """A text is neither EDN nor JSON.  ``offset`` is the index of the first wrong character."""
 
     def __init__(self, problem: str, offset: int) -> None:
@@ -84,11 +85,21 @@ def parse_values(text: str) -> list[Any]:
         RecursionError: A value is nested too deeply.
     """
     translated = _to_json(text)
+    if _may_be_too_deep(translated):
+        list(scan_spans(text))  # This raises, unless the brackets are in strings.
     found: list[Any] = msgspec.json.decode(translated)
     is_flat = translated.count(b'":[') == len(found) and b'{"#"' not in translated
     if is_flat and set(map(type, found)) == {dict}:
         return [_map(value[""]) for value in found]
     return [_to_data(value) for value in found]
+
+
+def _may_be_too_deep(translated: bytes) -> bool:
+    """Return whether brackets are left when the innermost ones are removed, level by level."""
+    brackets = translated.translate(None, _NO_BRACKETS)[1:-1]
+    for _ in range(DEPTH_MAX):
+        brackets = brackets.replace(b"[]", b"")
+    return b"[]" in brackets
 
 
 def _to_json(text: str) -> bytes:

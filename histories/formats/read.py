@@ -160,7 +160,7 @@ def read_header(path: Path) -> JournalHeader | None:
         return parse_header(line)
     try:
         return msgspec.json.decode(line, type=JournalHeader)
-    except msgspec.DecodeError:
+    except (msgspec.DecodeError, RecursionError):
         return None
 
 

@@ -12,6 +12,7 @@ from typing import IO, Final, NamedTuple, TypeAlias, cast
 
 from msgspec import Struct
 
+from hearsay.base.files import open_input
 from hearsay.histories.errors import MalformedHistory, UnreadableHistory
 
 BLOCK_BYTES: Final = 2**20
@@ -104,7 +105,7 @@ class TextFile(Struct, frozen=True):
     def is_gzipped(self) -> bool:
         """Return whether the file is compressed.  Raises UnreadableHistory."""
         try:
-            with self.path.open("rb") as raw:
+            with open_input(self.path) as raw:
                 return raw.read(len(_GZIP_MAGIC)) == _GZIP_MAGIC
         except OSError as error:
             raise self._unreadable(error) from error
@@ -184,7 +185,7 @@ class TextFile(Struct, frozen=True):
     def _open(self) -> Iterator[tuple[IO[bytes], IO[bytes]]]:
         """Open the file.  Yield the raw stream (to measure progress) and the unpacked stream."""
         is_gzipped = self.is_gzipped()
-        with self.path.open("rb") as raw:
+        with open_input(self.path) as raw:
             if not is_gzipped:
                 yield raw, raw
                 return

@@ -9,6 +9,7 @@ from typing import Any, Final
 
 import msgspec
 
+from hearsay.base.files import open_input
 from hearsay.base.spelling import suggest_choices
 from hearsay.histories.cluster.partial_trace import (
     EVENT_TYPES,
@@ -44,7 +45,7 @@ def find_traces(directory: Path) -> dict[str, Path]:
 def _is_trace(path: Path) -> bool:
     if re.fullmatch(r"n\d+", path.stem):
         return True
-    with suppress(OSError), path.open("rb") as file:
+    with suppress(OSError), open_input(path) as file:
         return _EVENT_TYPE.search(file.readline(2**16)) is not None
     return False
 

@@ -78,7 +78,7 @@ from hearsay.histories.notation import (
     describe_outcome,
     time_formatter_for,
 )
-from hearsay.histories.op import Op
+from hearsay.histories.op import FOREVER, Op
 
 KIND: Final = "nonlinearizable"
 SOURCE: Final = "Herlihy & Wing 1990"
@@ -143,7 +143,10 @@ def explain(
         _ops_on_same_element(part.ops, counterexample.op, model) if counterexample else None
     )
     within = element_ops or within
-    is_hard = within is not None and is_text  # Texts have many long states.
+    # Texts have many long states, and a take of unknown outcome multiplies those of a queue.
+    is_hard = within is not None and (
+        is_text or any(type(op.call) is Dequeue and op.completed == FOREVER for op in within)
+    )
     # Even a small collection can be in too many states for any search. So if a near-linear
     # algorithm has given a proof, the hope of a better one is not worth the wait for the compiler.
     is_small_collection = isinstance(model, ElementModel) and part.counts()[0] <= SMALL_OPS_MAX

@@ -11,8 +11,8 @@ was put in.
 
 from __future__ import annotations
 
-from bisect import bisect_left
-from collections import deque
+from bisect import bisect_left, bisect_right
+from collections import Counter, deque
 from collections.abc import Hashable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Final
@@ -25,6 +25,7 @@ from hearsay.checker.linearizability.near_linear.base import (
     Decision,
     PatternCounterexample,
     counterexample_of,
+    invocation,
 )
 from hearsay.histories.call import Dequeue, Enqueue, Ok
 from hearsay.histories.op import FOREVER, Op
@@ -98,7 +99,8 @@ def match_items(ops: Sequence[Op]) -> Container | PatternCounterexample | Undeci
             empty_takes.append(op)
     put_of, take_of = dict(puts), dict(reversed(takes))
     if any(put_of[value] is not put and value in take_of for value, put in puts):
-        return _AMBIGUOUS
+        held = _count_held(puts, takes, empty_takes, indeterminate_takes)
+        return _count_takes(puts, takes) or held or _AMBIGUOUS
     for value, take in takes:
         if value not in put_of:
             return counterexample_of([take], _NEVER_PUT)
@@ -106,12 +108,57 @@ def match_items(ops: Sequence[Op]) -> Container | PatternCounterexample | Undeci
             return counterexample_of([put_of[value], take_of[value], take], _TAKEN_TWICE)
         if take.completed < put_of[value].invoked:
             return counterexample_of([put_of[value], take], _TAKEN_EARLY)
+    if indeterminate_takes and (held := _count_held(puts, takes, empty_takes, indeterminate_takes)):
+        return held
     items = [
         Item.of(put, take_of.get(value))
         for value, put in puts
         if isinstance(put.outcome, Ok) or value in take_of
     ]
     return Container(items, empty_takes, indeterminate_takes)
+
+
+def _count_takes(
+    puts: Sequence[tuple[Hashable, Op]], takes: Sequence[tuple[Hashable, Op]]
+) -> PatternCounterexample | None:
+    """Find an item that came out more often than it went in, although items may be equal."""
+    for value in Counter(value for value, _ in takes) - Counter(value for value, _ in puts):
+        culprits = [op for each, op in (*puts, *takes) if each == value]
+        return counterexample_of(culprits, "an item was taken more often than it was added")
+    return None
+
+
+def _count_held(
+    puts: Sequence[tuple[Hashable, Op]],
+    takes: Sequence[tuple[Hashable, Op]],
+    empty_takes: Sequence[Op],
+    indeterminate_takes: Sequence[Op],
+) -> PatternCounterexample | None:
+    """Find an empty take before which more items went in than all takes can have removed.
+
+    A search would try each order of the items, and each choice of those that indeterminate takes
+    removed, before it failed there.  Cost: O(n log n).
+    """
+    arriving = deque(sorted(puts, key=lambda put: put[1].completed))
+    leaving = deque(takes)
+    held = Counter[Hashable]()
+    count = until = 0
+    for empty in empty_takes:
+        until = max(until, empty.completed)
+        while arriving and arriving[0][1].completed < empty.invoked:
+            value, _ = arriving.popleft()
+            held[value] += 1
+            count += held[value] > 0
+        while leaving and leaving[0][1].invoked <= until:
+            value, _ = leaving.popleft()
+            count -= held[value] > 0
+            held[value] -= 1
+        if count > (begun := bisect_right(indeterminate_takes, until, key=invocation)):
+            left = set(list(+held)[: begun + 1])
+            context = [op for value, op in (*puts, *takes) if value in left]
+            hint = "a take found nothing, but more items had been added than can have been taken"
+            return counterexample_of([empty], hint, (*context, *indeterminate_takes[:begun]))
+    return None
 
 
 def place_empty_takes(container: Container, order: Sequence[Op], noun: str) -> Decision:

@@ -12,12 +12,17 @@ from msgspec.structs import replace
 
 from hearsay.checker.base import Budget, Checker
 from hearsay.checker.causes import Cause
+from hearsay.checker.linearizability.answer import NotLinearizable
 from hearsay.checker.linearizability.check import (
     KeyVerdict,
     LinearizabilityChecker,
     check,
     find_linearizations,
 )
+from hearsay.checker.linearizability.near_linear.dispatch import decide_near_linear
+from hearsay.checker.model import Model
+from hearsay.checker.models.preparation import prepare_model
+from hearsay.checker.models.queues import PriorityQueue, Queue, Stack, UnorderedQueue
 from hearsay.checker.models.register import CasRegister
 from hearsay.checker.verdict import Inconclusive, Invalid, Valid
 from hearsay.histories.call import Call, Ok, Read, Write
@@ -212,6 +217,30 @@ def test_a_deadline_is_unknown_too() -> None:
     verdict = check(history, CasRegister(), budget=Budget(deadline=lambda: True))
     assert isinstance(verdict, Inconclusive)
     assert verdict.cause is Cause.TIME_LIMIT
+
+
+@pytest.mark.parametrize("bad", ["[0, 1]", "[3000, 3001]"])
+def test_no_key_is_searched_for_long_once_one_is_invalid(bad: str) -> None:
+    def refuse(*_: object) -> list[KeyVerdict]:
+        raise AssertionError("the long search has begun")
+
+    history = parse_history(f"{hard_key('x', 20)}\n80: read b -> 1 {bad}")
+    verdict = check(history, CasRegister(), map_keys=refuse)
+    assert isinstance(verdict, Invalid)
+    assert verdict.undecided is not None
+
+
+@pytest.mark.parametrize("model", [Queue(), Stack(), PriorityQueue(), UnorderedQueue()])
+@pytest.mark.parametrize("values", [3, 9])
+@pytest.mark.parametrize("unknown", [8, 9])
+def test_counting_shows_that_a_queue_cannot_be_empty(
+    model: Model[Any], values: int, unknown: int
+) -> None:
+    lines = [f"{n}: enqueue q {n % values} [0, 1]" for n in range(9)]
+    lines += [f"{n}: dequeue q: unknown [2, ?]" for n in range(unknown)]
+    history = parse_history("\n".join((*lines, "9: dequeue q: nothing [3, 4]")))
+    answer = decide_near_linear(history.ops, prepare_model(model))
+    assert isinstance(answer, NotLinearizable) == (unknown < 9)
 
 
 def test_a_hard_key_hides_neither_a_bad_key_nor_a_good_one() -> None:

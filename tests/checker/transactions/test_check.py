@@ -119,6 +119,9 @@ LISTS = {
     "duplicate-elements": """
         0: append x 1                           [0, 9]
         1: read x -> [1, 1]                     [0, 9]""",
+    "misordered-appends": """
+        0: txn { append x 1; append x 2 }       [0, 9]
+        1: read x -> [2, 1]                     [0, 9]""",
     "incompatible-order": """
         0: append x 1                           [0, 9]
         1: append x 2                           [0, 9]

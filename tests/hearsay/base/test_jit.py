@@ -65,18 +65,29 @@ def test_numbas_own_cache_is_not_used_in_place_of_ours(
 
 @pytest.mark.deep
 @pytest.mark.parametrize("pattern", ["*.nbc", "*.nbi"])
+@pytest.mark.parametrize("tail", [b"", b"garbage" * 999], ids=["truncated", "overwritten"])
 def test_a_damaged_file_or_a_lock_that_is_never_released_only_costs_time(
-    pattern: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    pattern: str, tail: bytes, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(jit_cache, "_LOCK_TIMEOUT_S", 0.01)
     add_up_anew()
     (stored,) = tmp_path.rglob(pattern)
-    stored.write_bytes(stored.read_bytes()[:100])
+    stored.write_bytes(stored.read_bytes()[:100] + tail)
     add_up_anew()
+    assert b"garbage" not in stored.read_bytes()
     with (tmp_path / "lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         add_up_anew()
     assert stored.stat().st_size > 100
+
+
+@pytest.mark.deep
+def test_a_cache_that_cannot_be_repaired_is_not_used(tmp_path: Path) -> None:
+    add_up_anew()
+    (stored,) = tmp_path.rglob("*.nbi")
+    stored.unlink()
+    stored.mkdir()
+    add_up_anew()
 
 
 def _slow_to_compile() -> int:

@@ -68,6 +68,33 @@ def test_bad_input_is_named(data: bytes, typed: str, message: str, folder: Path)
     assert done.stderr.startswith(f"hearsay: {message}")
 
 
+@pytest.mark.parametrize(
+    "typed", ["check pipe", "campaign pipe.toml", "check valid.txt --model pipe.py:Model"]
+)
+def test_a_pipe_without_a_writer_is_not_waited_for(typed: str, folder: Path) -> None:
+    for name in ("pipe", "pipe.toml", "pipe.py"):
+        os.mkfifo(folder / name)
+    done = piped(b"", typed, folder)
+    assert (done.returncode, done.stderr.endswith("pipe; name a file instead\n")) == (2, True)
+
+
+@pytest.mark.parametrize("value", ["9" * 5000, *("[" * n + "]" * n for n in (65, 9999))], ids=len)
+@pytest.mark.parametrize(
+    "line",
+    [
+        '{"process": 0, "type": "invoke", "f": "write", "value": @}',
+        "{:process @ :type :invoke :f :write :value 1}",
+        "@ :invoke :write 1",
+        "0 :invoke :write @",
+        "@: write x 1 [0, 1]",
+    ],
+)
+def test_a_huge_value_is_bad_input(line: str, value: str, folder: Path) -> None:
+    done = piped(line.replace("@", value).encode(), "check - --model register", folder)
+    assert done.returncode == 2
+    assert done.stderr.startswith("hearsay: standard input: line 1")
+
+
 def test_a_terminal_is_not_waited_for(folder: Path) -> None:
     keyboard, terminal = os.openpty()
     with os.fdopen(keyboard), os.fdopen(terminal) as stdin, patch.object(sys, "stdin", stdin):
