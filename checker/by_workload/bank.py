@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from fractions import Fraction
 from math import isfinite
 
@@ -20,7 +20,7 @@ from hearsay.histories.final_reads import final_indices
 from hearsay.histories.formatting import format_count
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key, describe_value, time_formatter_for
-from hearsay.histories.op import Op
+from hearsay.histories.op import Op, precedes
 
 _SOURCE = "Jepsen, bank"
 
@@ -63,6 +63,7 @@ class BankChecker:
                 # A run creates its accounts one by one, and a stale snapshot may date from then.
                 finals = final_indices(part)
                 complete = [it for it in complete if it[0].index in finals or _is_complete(it[1])]
+                complete = list(_with_uncreated_as_empty(part, complete))
                 wrong += _wrong_balances(part, [it for it in complete if it[0].index in finals])
             observing = sum(observes(op.call, op.outcome) for op, _ in complete)
             if total is None:
@@ -84,7 +85,9 @@ class BankChecker:
             problem = _check_accounts(pairs)
             if problem is not None:
                 kind, text = problem
-                yield anomaly(kind, _SOURCE, (op,), f"{who} saw {text}", _detail_lines(read))
+                found = anomaly(kind, _SOURCE, (op,), f"{who} saw {text}", _detail_lines(read))
+                given = "that the accounts had been created" if None in read.values() else ""
+                yield replace(found, given=given)
                 continue
             amounts = {key: _amount(value) or 0 for key, value in pairs}
             actual = sum(amounts.values())
@@ -122,7 +125,7 @@ def _wrong_balances(part: History, finals: list[tuple[Op, ReadPairs]]) -> Iterat
         if isinstance(call := op.call, Transfer) and not isinstance(op.outcome, Failed):
             least[call.source] -= call.amount
             most[call.target] += call.amount
-            if isinstance(op.outcome, Ok):
+            if isinstance(op.outcome, Ok) and all(precedes(op, read) for read, _ in finals):
                 most[call.source] -= call.amount
                 least[call.target] += call.amount
     for op, pairs in finals:
@@ -133,6 +136,19 @@ def _wrong_balances(part: History, finals: list[tuple[Op, ReadPairs]]) -> Iterat
                     f" {describe_key(key)}, but its transfers give {least[key]} to {most[key]}"
                 )
                 yield Anomaly("wrong-balance", text, ops=[op], given="all transfers")
+
+
+def _with_uncreated_as_empty(
+    part: History, seen: list[tuple[Op, ReadPairs]]
+) -> Iterator[tuple[Op, ReadPairs]]:
+    """Give the balance 0 to each missing account that no transfer had certainly created yet."""
+    created: dict[str, Op] = {}
+    for op in reversed(part.ops):
+        if isinstance(op.call, Transfer) and isinstance(op.outcome, Ok):
+            created |= dict.fromkeys((op.call.source, op.call.target), op)
+    for op, pairs in seen:
+        due = {key for key, creation in created.items() if precedes(creation, op)}
+        yield op, [(key, 0 if it is None and key not in due else it) for key, it in pairs]
 
 
 def _is_complete(pairs: ReadPairs) -> bool:

@@ -11,10 +11,11 @@ from typing import Final
 from msgspec import Struct
 
 from hearsay.base.spelling import not_one_of
-from hearsay.campaign.general_signatures import LOST_WRITE, STALE_READ, generalize, is_vague
 from hearsay.campaign.sampling import pairs_in
+from hearsay.campaign.subtraction import LOST_WRITE, STALE_READ
 from hearsay.campaign.task import SETTING_SHORTCUTS, Task
 from hearsay.checker.signature import signature_of
+from hearsay.checker.symptoms import IMPOSSIBLE
 from hearsay.checker.verdict import Invalid, Verdict
 from hearsay.nemesis.kinds import (
     FAULT_KINDS,
@@ -37,11 +38,6 @@ _UNIQUE_FAULTS: Final = frozenset({"power", "disk", "damage", "clock", "upgrade"
 The others stand in for each other: a node lags after a partition, but also after a pause or a kill.
 """
 _NEAR_MISSES_MAX: Final = 2
-_LOOKALIKES: Final = {
-    LOST_WRITE: "a loss that no fault explains",
-    STALE_READ: "a compare-and-set that must not have succeeded",
-}
-"""What a run had if its signature has the name of a general one, but is not covered by it."""
 
 
 class KnownFailure(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -177,12 +173,11 @@ def near_misses(
     for entry in entries:
         differences = entry.differences(options, faults)
         if entry.signature not in (*found, *found.values()):
-            similar = (it for it in found.values() if _kind_of(it) == _kind_of(entry.signature))
-            if (other := next(similar, None)) is None:
+            kind = entry.signature.split(": ")[:2]
+            if (other := next((it for it in found if it.split(": ")[:2] == kind), None)) is None:
                 continue
-            is_lookalike = entry.signature == generalize(other)
-            actual = _LOOKALIKES[entry.signature] if is_lookalike else _toml(other)
-            differences.append(f"signature = {_toml(entry.signature)}, and this run had {actual}")
+            wanted = _toml(entry.signature)
+            differences.append(f"signature = {wanted}, and this run had {_toml(other)}")
         misses.append((len(differences), entry.reason, "; and it has ".join(differences)))
     return tuple(
         f'It resembles the known failure "{reason}", but that has {text}.'
@@ -208,7 +203,7 @@ def suggest_entry(
         signature=signature,
         reason="",
         system=Path(given["system"]).name if "system" in given else None,
-        workload=given.get("workload") if is_vague(signature) else None,
+        workload=given.get("workload") if f": {IMPOSSIBLE}" in signature else None,
         faults=tuple(sorted(_UNIQUE_FAULTS.intersection(shared, needed))),
         nodes=given.get("nodes") if "nodes" in task.fixed else None,
         set=dict(task.settings),
@@ -218,13 +213,6 @@ def suggest_entry(
     if shared and not entry.faults:
         lines.append(f"# faults = {_toml(sorted(shared))}  # Name those that the bug needs.")
     return (*lines, 'reason = ""  # Say why.')
-
-
-def _kind_of(signature: str) -> list[str]:
-    """Return what similar signatures share; a stale read is at times taken for a lost write."""
-    general = generalize(signature)
-    may_be_miss = general in (LOST_WRITE, STALE_READ) or is_vague(general)
-    return [] if may_be_miss else general.split(": ")[:2]
 
 
 def _fault_aliases(fault: str, requested: Collection[str]) -> Iterator[str]:

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Final
 from hearsay.base.errors import BadInput, ReportError
 from hearsay.base.exit_codes import ExitCode
 from hearsay.base.files import short_path, wrap_os_errors, write_atomically
+from hearsay.checker.base import Checker
 from hearsay.checker.metrics import Metric
 from hearsay.checker.signature import signatures
 from hearsay.checker.transactions.checker import TransactionChecker
@@ -67,7 +68,7 @@ class Result:
     _title: str = "history"
     _configuration: Mapping[str, object] = field(default_factory=dict)
     _is_timed: bool = True
-    _checkers: Sequence[object] = ()
+    _checkers: Sequence[Checker] = ()
     _traces: Mapping[str, Sequence[NodeEvent]] = field(default_factory=dict)
 
     @property

@@ -1,54 +1,72 @@
-"""One bug has one general signature in all workloads, and other bugs do not have it."""
+"""A general signature covers its bug in all workloads, and covers no other bug."""
 
 from __future__ import annotations
 
+from itertools import product
+
 import pytest
 
-from hearsay.campaign.general_signatures import LOST_WRITE, STALE_READ, general_signatures
+from hearsay.campaign.subtraction import LOST_WRITE, STALE_READ, Subtraction
+from hearsay.checker.base import Budget
+from hearsay.checker.verdict import Invalid, Valid, Verdict, combine
 from hearsay.histories.pairing import pair_events
+from hearsay.workloads.catalogue import all_checkers
 from tests.tiers import full_after
-from tests.workloads.flawed_stores import FLAWS
+from tests.workloads.flawed_stores import FLAWS, Lags
 
 
-def general(flaw: str, workload: str, seed: int = 1) -> set[str]:
-    fake = FLAWS[flaw](workload, seed=seed).fake
-    return set(general_signatures(fake.verdicts(), pair_events(fake.journal())).values())
+def remainder(flaw: str, workload: str, known: str, seed: int = 1) -> Verdict:
+    fake = (FLAWS | {"lag": Lags})[flaw](workload, seed=seed).fake
+    verdicts = fake.verdicts()
+    assert isinstance(combine(verdicts.values()), Invalid)
+    budget = Budget(on_violation=lambda: lambda: True, is_thorough=True)
+    subtraction = Subtraction(all_checkers(fake._workload), pair_events(fake.journal()), 3, budget)
+    return combine(subtraction.remainders(verdicts, [known]).values())
+
+
+LOSING = ["register", "append", "set-full", "mini", "counter", "queue", "kafka", "bank", "log"]
 
 
 @pytest.mark.deep
 @pytest.mark.parametrize(
-    "workload",
-    full_after(2, ["register", "append", "set-full", "mini", "counter", "queue", "kafka"]),
+    ("workload", "flaw"), full_after(2, list(product(LOSING, ["last second", "everything"])))
 )
-def test_a_loss_is_a_lost_write_in_any_workload(workload: str) -> None:
-    assert general("last second", workload) == {LOST_WRITE}
+def test_a_known_loss_covers_a_loss_in_any_workload(workload: str, flaw: str) -> None:
+    assert isinstance(remainder(flaw, workload, LOST_WRITE), Valid)
 
 
 @pytest.mark.soak
 @pytest.mark.parametrize("seed", range(2, 22))
 @pytest.mark.parametrize("workload", ["append", "wr", "mini"])
 def test_a_loss_covers_the_anomalies_that_it_causes_by_chance(workload: str, seed: int) -> None:
-    assert general("last second", workload, seed) == {LOST_WRITE}
+    assert isinstance(remainder("last second", workload, LOST_WRITE, seed), Valid)
+
+
+@pytest.mark.deep
+@pytest.mark.parametrize("flaw", ["lag", "stale replica"])
+@pytest.mark.parametrize("workload", full_after(1, ["register", "counter", "set-full", "wr"]))
+def test_known_stale_reads_cover_a_replica_and_a_known_loss_does_not(
+    workload: str, flaw: str
+) -> None:
+    assert isinstance(remainder(flaw, workload, STALE_READ), Valid)
+    assert isinstance(remainder(flaw, workload, LOST_WRITE), Invalid)
 
 
 @pytest.mark.deep
 @pytest.mark.parametrize(
-    ("flaw", "workload"),
+    ("flaw", "workload", "known"),
     full_after(
-        1,
+        2,
         [
-            ("garbage", "register"),
-            ("twice", "counter"),
-            ("twice", "append"),
-            ("refused", "set-full"),
+            ("garbage", "register", LOST_WRITE),
+            ("last second", "set-full", STALE_READ),
+            ("last second", "register", STALE_READ),
+            ("garbage", "append", STALE_READ),
+            ("twice", "counter", LOST_WRITE),
+            ("twice", "append", LOST_WRITE),
+            ("refused", "set-full", LOST_WRITE),
         ],
     ),
 )
-def test_another_kind_of_bug_keeps_its_signature(flaw: str, workload: str) -> None:
-    assert general(flaw, workload) - {LOST_WRITE, STALE_READ}
-
-
-@pytest.mark.full
-@pytest.mark.parametrize("workload", ["register", "counter"])
-def test_a_stale_replica_is_no_loss(workload: str) -> None:
-    assert general("stale replica", workload) == {STALE_READ}
+def test_another_kind_of_bug_remains(flaw: str, workload: str, known: str) -> None:
+    assert isinstance(remainder(flaw, workload, known), Invalid)

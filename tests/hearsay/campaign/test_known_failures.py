@@ -14,6 +14,7 @@ from hearsay.campaign.known_failures import KnownFailure, near_misses, read_know
 from hearsay.campaign.records import Record, TaskResult
 from hearsay.campaign.spec import known_failures_of, read_spec
 from hearsay.campaign.task import Task
+from hearsay.checker.base import Budget
 from hearsay.checker.causes import Cause
 from hearsay.checker.verdict import Anomaly, Inconclusive, Invalid, Verdict
 from hearsay.histories.history import History
@@ -39,7 +40,7 @@ def checked(*entries: str, other: Verdict | None = None) -> TaskResult:
     verdicts |= {} if other is None else {"other": other}
     done = RunResult(verdicts=verdicts, history=History(()), options=OPTIONS)
     known = [KnownFailure(signature=name, reason="x") for name in entries]
-    return apply_known_failures(task_result(0, "invalid"), task(0), done, known)
+    return apply_known_failures(task_result(0, "invalid"), task(0), done, known, Budget())
 
 
 def anomaly(kind: str, explanation: str) -> Anomaly:
@@ -85,7 +86,7 @@ def test_an_entry_with_a_signature_hides_no_other_symptom(
     done = RunResult(verdicts={"a": both}, history=History(()), options=OPTIONS)
     assert (
         apply_known_failures(
-            task_result(0, "invalid"), task(0), done, [KnownFailure(reason="x", **entry)]
+            task_result(0, "invalid"), task(0), done, [KnownFailure(reason="x", **entry)], Budget()
         ).found
         == new
     )
@@ -220,7 +221,7 @@ def test_a_suggested_entry_names_a_fault_only_if_no_other_will_do(
     [
         ({"signature": "any: lost-write", "nodes": 1}, "nodes = 1, and this run had 3"),
         ({"signature": "a: lost-entry", "faults": ("power",)}, 'this run had ["kill"]'),
-        ({"signature": "b: lost-element"}, 'element", and this run had "any: lost-write"'),
+        ({"signature": "a: lost-entry: x"}, 'x", and this run had "a: lost-entry"'),
         ({"signature": "b: garbage"}, None),
     ],
 )
@@ -228,13 +229,3 @@ def test_a_near_miss_says_what_differs(entry: dict[str, Any], difference: str | 
     known = KnownFailure(reason="x", **entry)
     lines = near_misses([known], {"a: lost-entry": "any: lost-write"}, OPTIONS, ["kill"])
     assert [it.endswith(f"{difference}.") for it in lines] == ([True] if difference else [])
-
-
-@pytest.mark.parametrize(
-    ("kind", "actual"),
-    [("lost-write", "a loss that no fault"), ("stale-read", "a compare-and-set")],
-)
-def test_a_near_miss_says_why_a_general_signature_does_not_apply(kind: str, actual: str) -> None:
-    known = KnownFailure(signature=f"any: {kind}", reason="x")
-    (line,) = near_misses([known], {f"a: {kind}": f"a: {kind}"}, OPTIONS, ["kill"])
-    assert f"this run had {actual}" in line
