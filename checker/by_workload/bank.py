@@ -148,7 +148,7 @@ def _with_uncreated_as_empty(
             created |= dict.fromkeys((op.call.source, op.call.target), op)
     for op, pairs in seen:
         due = {key for key, creation in created.items() if precedes(creation, op)}
-        yield op, [(key, 0 if it is None and key not in due else it) for key, it in pairs]
+        yield op, tuple((key, 0 if it is None and key not in due else it) for key, it in pairs)
 
 
 def _is_complete(pairs: ReadPairs) -> bool:

@@ -40,7 +40,7 @@ from hearsay.histories.call import Indeterminate
 from hearsay.histories.cluster.fault_effects import Effect, effects_of
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.op import FOREVER, Op, answer_of, replace_fields
-from hearsay.histories.op_classes import OpClassifier
+from hearsay.histories.op_classes import class_of
 
 LOST_WRITE: Final = "any: lost-write"
 STALE_READ: Final = "any: stale-read"
@@ -222,7 +222,7 @@ def _backdated(history: History, faults: Sequence[FaultWindow]) -> tuple[History
 
 
 def _only_reads(op: Op) -> bool:
-    return OpClassifier().classify(op.call, op.outcome) != "changes"
+    return class_of(op.call, op.outcome) != "changes"
 
 
 def _renumbered(anomaly: Anomaly, checked: History, originals: Sequence[Op]) -> Anomaly:

@@ -407,7 +407,7 @@ def test_a_call_that_is_declared_to_only_read_must_not_change_the_state() -> Non
     class Peek(Take):
         read_only = True
 
-    assert check(serial((Peek(), None), (Submit("a"), True)), Jobs())
+    assert not isinstance(check(serial((Peek(), None), (Submit("a"), True)), Jobs()), Invalid)
     with pytest.raises(UserCodeFailed, match=r"peek changes the state.*read_only = True"):
         check(serial((Submit("a"), True), (Peek(), "a")), Jobs())
 
