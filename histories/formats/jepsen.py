@@ -16,7 +16,6 @@ from msgspec import Struct, field
 from msgspec.structs import replace
 
 from hearsay.histories.formats.codecs.base import to_text
-from hearsay.histories.formats.edn import DIGITS_MAX
 from hearsay.histories.formats.entry import PROCESS_MAX, Data, HistoryEntry
 
 NEMESIS: Final = "nemesis"
@@ -111,8 +110,6 @@ class JepsenReader(Struct):
                 return name
             case str() if _DIGITS.fullmatch(name) and int(name) <= PROCESS_MAX:
                 return int(name)
-            case str() if len(name) > DIGITS_MAX:
-                raise MalformedRecord("is too long for a number or a name", number, "process")
             case None:
                 self.notes.add(NO_PROCESS_NOTE)
                 name = f"\0{self._match_invocation(entry, number)}"

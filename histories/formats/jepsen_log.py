@@ -28,7 +28,7 @@ from hearsay.histories.formats.timestamps import parse_date
 
 _LOG_PREFIX: Final = r"\s*(?P<head>.*?\bjepsen\.(?:util|print)\b[\s:-]*)"
 _ENTRY: Final = (
-    r"(?P<process>:?[\w.-]+)[\t ]+:(?P<type>invoke|ok|fail|info)[\t ]+"
+    r"(?P<process>:?[\w.-]{1,4000})[\t ]+:(?P<type>invoke|ok|fail|info)[\t ]+"
     r"(?P<f>:\S+|nil)(?:[\t ]+(?P<value>[^\t]*)(?:\t(?P<error>.*))?)?\s*"
 )
 _TIMESTAMP: Final = re.compile(r"\d{4}-\d\d-\d\d[ T]\d\d:\d\d:\d\d[,.]\d+")

@@ -10,10 +10,12 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
+from hearsay.analysis.checks import Evidence, run_checks
 from hearsay.checker.base import Budget, Checker
 from hearsay.checker.causes import Cause
 from hearsay.checker.linearizability.answer import NotLinearizable
 from hearsay.checker.linearizability.check import (
+    BRIEF_STATES_MAX,
     KeyVerdict,
     LinearizabilityChecker,
     check,
@@ -228,6 +230,21 @@ def test_no_key_is_searched_for_long_once_one_is_invalid(bad: str) -> None:
     verdict = check(history, CasRegister(), map_keys=refuse)
     assert isinstance(verdict, Invalid)
     assert verdict.undecided is not None
+
+
+def test_a_hard_search_waits_for_the_other_checkers_of_its_run() -> None:
+    budgets = []
+
+    class Hard(LinearizabilityChecker[Any]):
+        def check(self, _: History, budget: Budget) -> Inconclusive:
+            budgets.append(budget.states_max)
+            return Inconclusive(Cause.MEMORY_LIMIT, "too hard")
+
+    checkers = [Hard(CasRegister(), "hard"), LinearizabilityChecker(CasRegister())]
+    for read, expected in ((2, BRIEF_STATES_MAX), (1, Budget().states_max)):
+        history = parse_history(f"0: write x 1 [0, 1]\n0: read x -> {read} [2, 3]")
+        run_checks(Evidence(history=history, checkers=checkers), Budget())
+        assert max(budgets) == expected
 
 
 @pytest.mark.parametrize("model", [Queue(), Stack(), PriorityQueue(), UnorderedQueue()])
