@@ -376,6 +376,12 @@ CLAIMS: Final = (
             and f.has_read("T2", key, text)
         ),
     ),
+    claim(
+        "others built on the <value> that <who> appended to <key> in a transaction that failed",
+        lambda f, value, who, key: any(
+            isinstance(op.outcome, Failed) and value in f.writes([op], key) for op in f.ops(who)
+        ),
+    ),
     # Lost updates, sessions and vanishing transactions.
     claim(
         r"T1 and T2 both read <key> -> <seen>, then T1 \w+ <value> and T2 \w+ <value>: one of .*",
