@@ -153,7 +153,7 @@ class ChildProcess:
         """
         if self.running:
             return {}
-        await self._wait()
+        await self.wait()
         with self._log.open("ab") as log:
             self._log_start_offset = log.tell()
             process = await asyncio.create_subprocess_exec(
@@ -210,8 +210,10 @@ class ChildProcess:
             log.write(f"{LOG_PREFIX} {text}\n")
 
     async def wait(self) -> None:
-        """Wait until the process is not running."""
-        await self._wait()
+        """Wait until the process started last, if any, has exited and its exit has been handled."""
+        if self._exit_watcher is not None:
+            # A cancelled caller must not cancel the watch.
+            await asyncio.shield(self._exit_watcher)
 
     async def kill(self) -> None:
         """Kill the process and its descendants (SIGKILL); return when all are dead.
@@ -227,7 +229,7 @@ class ChildProcess:
             await asyncio.to_thread(tree.kill, self._pid)
         elif self.running:
             await asyncio.to_thread(tree.kill_all, tree.list_tree(self._pid))
-        await self._wait()
+        await self.wait()
 
     async def terminate(self, timeout_s: float = STOP_TIMEOUT_S) -> int | None:
         """Ask the process to end (SIGTERM), and kill it if it does not; return its exit status.
@@ -243,7 +245,7 @@ class ChildProcess:
         tree.send_signal(processes, signal.SIGCONT)
         try:
             async with asyncio.timeout(timeout_s):
-                await self._wait()
+                await self.wait()
         except TimeoutError:
             await self.kill()
         await asyncio.to_thread(tree.kill_all, processes)
@@ -256,7 +258,7 @@ class ChildProcess:
             ProcessFailed: The process is not running, or it or a descendant does not stop.
         """
         if self.running:
-            await wait_first(self._has_reported.wait(), self._wait())
+            await wait_first(self._has_reported.wait(), self.wait())
         pid = self.pid
         self._has_paused = True
         try:
@@ -315,12 +317,6 @@ class ChildProcess:
             self._on_death(
                 UnexpectedExit(self.name, status, self.last_log_lines(), self._kill_reason)
             )
-
-    async def _wait(self) -> None:
-        """Wait until the process started last, if any, has exited and its exit has been handled."""
-        if self._exit_watcher is not None:
-            # A cancelled caller must not cancel the watch.
-            await asyncio.shield(self._exit_watcher)
 
     def _error(self, problem: str, exit_status: int | str | None = None) -> ProcessFailed:
         return ProcessFailed(f"{self.name} {problem}", self.last_log_lines(), exit_status)

@@ -54,7 +54,6 @@ class ClientLog:
     def __init__(self, path: Path) -> None:
         path.parent.mkdir(parents=True, exist_ok=True)
         self._file = path.open("ab")
-        self._is_open = True
 
     def record_attempt(
         self, message: Message, sent_ns: int, now_ns: int, reply: Message | str
@@ -68,7 +67,7 @@ class ClientLog:
         self.record(attempt)
 
     def record(self, attempt: Attempt) -> None:
-        if not self._is_open:
+        if self._file.closed:
             return
         try:
             self._file.write(_ENCODER.encode(attempt) + b"\n")
@@ -76,7 +75,6 @@ class ClientLog:
             self.close()
 
     def close(self) -> None:
-        self._is_open = False
         with contextlib.suppress(OSError):
             self._file.close()
 

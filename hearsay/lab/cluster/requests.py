@@ -120,7 +120,7 @@ def _raw_request(call: Call) -> Request:
 
 def _request(call: Call, consistency: Consistency) -> Request:
     match call:
-        case Read(key=key):
+        case Read(key=key) | Contains(key=key):
             return ReadKeys((key,), consistency)
         case Write(key=key, value=None):
             return Execute((core.Delete(key),))
@@ -146,8 +146,6 @@ def _request(call: Call, consistency: Consistency) -> Request:
             return Execute(
                 (core.Txn(tuple(part for step in micro for part in _micro_commands(step))),)
             )
-        case Contains(key=key):
-            return ReadKeys((key,), consistency)
         case Acquire(key=key, owner=owner, permits=1):
             return Execute((core.Cas(key, None, _storable(owner)),))
         case Release(key=key, owner=owner, permits=1):
@@ -216,13 +214,11 @@ def outcome_of(call: Call, result: CallOutcome) -> Outcome:
     match result:
         case CallAnswered(reply=Results(position=position, results=results)):
             return _outcome_of_results(call, position, results)
-        case CallAnswered(reply=Values(values=values)) if isinstance(call, Read):
+        case CallAnswered(reply=Values(values=values)) if isinstance(call, Read | Txn):
             return _ok(call, values)
         case CallAnswered(reply=Values(values=(current,))) if isinstance(call, Contains):
             elements = current if isinstance(current, tuple) else ()
             return Ok(_storable(call.element) in elements)
-        case CallAnswered(reply=Values(values=values)) if isinstance(call, Txn):
-            return _ok(call, values)
         case CallAnswered(reply=LogEntries() as page) if isinstance(call, Read):
             return _outcome_of_log_page(page)
         case CallAnswered(reply=reply):

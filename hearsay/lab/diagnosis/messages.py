@@ -6,7 +6,7 @@ entries pulled from a sync source, commit indices learned from the leader, and a
 
 from __future__ import annotations
 
-from bisect import bisect_left, bisect_right
+from bisect import bisect_left
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final, TypeAlias
 
@@ -113,10 +113,9 @@ class _TraceIndex:
 
     def first_commit(self, index: int) -> tuple[int, str] | None:
         """Return when, and by which leader, the commit index was first set to exactly ``index``."""
-        position = bisect_right(self._indices, index) - 1
-        if position < 0 or self._indices[position] != index:
-            return None
         first = bisect_left(self._indices, index)
+        if first == len(self._indices) or self._indices[first] != index:
+            return None
         return self._leader_commits[first][1:]
 
 

@@ -8,6 +8,7 @@ seed, and can be sampled again.
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from itertools import count
 from typing import Final
 
 from msgspec.structs import replace
@@ -111,7 +112,5 @@ def _main_phase(events: Sequence[Event], time_s: float) -> list[Invoked]:
 def reseeded_plans(plan: Plan) -> Iterator[Plan]:
     """Yield ``plan``, then an endless series of copies that differ only in their seeds."""
     yield plan
-    seed = plan.options.seed
-    while True:
-        seed += 1
+    for seed in count(plan.options.seed + 1):
         yield with_seed(plan, seed)

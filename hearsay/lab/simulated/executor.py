@@ -78,8 +78,7 @@ _Result = TypeVar("_Result")
 class SimulatedExecutor:
     """Executes one simulated run: it performs the driver's effects on a simulated cluster.
 
-    When ``run`` returns, ``events`` is the journal, and ``abort_reason`` says why the run is
-    incomplete, or is ``None``.
+    When ``run`` returns, ``events`` is the journal.
     """
 
     def __init__(
@@ -96,7 +95,6 @@ class SimulatedExecutor:
         reads: Sequence[Consistency],
     ) -> None:
         self.events: Final[list[Event]] = [header]
-        self.abort_reason: str | None = None
         self._driver = driver
         self._cluster = cluster
         self._scheduler = cluster.scheduler
@@ -180,8 +178,7 @@ class SimulatedExecutor:
                     self._scheduler.call_at(self._now, self._run_nemesis_steps)
                 case ExpediteUndo():
                     pass  # A simulated node starts at once.
-                case Finished(abort_reason=problem):
-                    self.abort_reason = problem
+                case Finished():
                     self._finished.is_set = True
                 case _:
                     assert_never(effect)

@@ -207,10 +207,6 @@ class GatewayProcess:
         """
         return str((await self._process.start())["gateway"])
 
-    async def kill(self) -> None:
-        """Kill the gateway; return when it is dead and reaped."""
-        await self._process.kill()
-
     async def stop(self) -> int | None:
         """Ask the gateway to end gracefully; return its exit status, ``None`` if not running."""
         return await self._process.terminate()

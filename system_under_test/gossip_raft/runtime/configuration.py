@@ -29,6 +29,7 @@ from typing import Any, Final, NoReturn
 from hearsay.base.errors import BadField
 from hearsay.base.names import NodeId
 from hearsay.base.spelling import not_one_of, suggest_choices
+from hearsay.base.units import MS
 from hearsay.system_under_test.gossip_raft.core.config import (
     HeartbeatMode,
     NodeConfig,
@@ -39,7 +40,6 @@ from hearsay.system_under_test.gossip_raft.runtime.errors import ConfigurationEr
 LOOPBACK: Final = "127.0.0.1"
 FILE_NAME: Final = "cluster-configuration.json"
 
-_NS_PER_MS: Final = 1_000_000
 _TIMING_MS: Final = (
     "election_timeout_min",
     "election_timeout_max",
@@ -149,7 +149,7 @@ def in_nanoseconds(timing: Mapping[str, int]) -> dict[str, int]:
     """Convert the section "timing" to fields of ``NodeConfig``."""
     return {
         f"{name.removesuffix('_ms')}_ns" if name.endswith("_ms") else name: (
-            value * _NS_PER_MS if name.endswith("_ms") else value
+            value * MS if name.endswith("_ms") else value
         )
         for name, value in timing.items()
     }
@@ -296,11 +296,10 @@ def _parse_json(text: str, file: Path) -> object:
         return fields
 
     try:
-        parsed: object = json.loads(text, object_pairs_hook=refuse_repeated_names)
+        return json.loads(text, object_pairs_hook=refuse_repeated_names)
     except json.JSONDecodeError as error:
         where = f"line {error.lineno}, column {error.colno}"
         raise ConfigurationError(file, "", f"not JSON: {where}: {error.msg}") from error
-    return parsed
 
 
 def _parse_members(root: _JsonObject, addresses: Mapping[NodeId, str]) -> tuple[NodeId, ...]:
@@ -321,10 +320,11 @@ def _parse_timing(section: _JsonObject) -> dict[str, int]:
 
 
 def _parse_topology(section: _JsonObject) -> dict[str, int | str]:
-    topology: dict[str, int | str] = {}
-    for name, enum_type in _TOPOLOGY_ENUMS.items():
-        if section.has(name):
-            topology[name] = section.choice(name, [member.value for member in enum_type])
+    topology: dict[str, int | str] = {
+        name: section.choice(name, [member.value for member in enum_type])
+        for name, enum_type in _TOPOLOGY_ENUMS.items()
+        if section.has(name)
+    }
     topology |= {
         name: section.non_negative_int(name) for name in _TOPOLOGY_COUNTS if section.has(name)
     }

@@ -12,8 +12,6 @@ class ConfigurationError(LiveError, ValueError):
 
     def __init__(self, file: Path, field: str, problem: str) -> None:
         super().__init__(f"{file}: {field}: {problem}" if field else f"{file}: {problem}")
-        self.field = field
-        self.problem = problem
 
 
 class CodecError(LiveError, ValueError):
@@ -37,7 +35,6 @@ class CorruptLog(StorageError):
 
     def __init__(self, file: Path, offset: int, problem: str) -> None:
         super().__init__(f"{file}: offset {offset}: {problem}")
-        self.offset = offset
 
 
 class PortInUse(LiveError):

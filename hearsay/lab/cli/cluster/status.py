@@ -14,12 +14,11 @@ import msgspec
 from rich.live import Live
 from rich.table import Table
 
-from hearsay.base.errors import BadInput
 from hearsay.base.exit_codes import ExitCode
 from hearsay.base.names import NodeId
 from hearsay.cli.streams import is_stdout_broken
 from hearsay.cli.terminal import Terminal
-from hearsay.lab.cli.cluster.discovery import find_configuration
+from hearsay.lab.cli.cluster.discovery import as_command_errors, find_configuration
 from hearsay.system_under_test.gossip_raft.core.messages import GetStatus, Message, Status
 from hearsay.system_under_test.gossip_raft.core.types import Membership, Position, RequestId, Term
 from hearsay.system_under_test.gossip_raft.runtime.configuration import (
@@ -27,7 +26,6 @@ from hearsay.system_under_test.gossip_raft.runtime.configuration import (
 )
 from hearsay.system_under_test.gossip_raft.runtime.errors import (
     CodecError,
-    ConfigurationError,
     NoAnswer,
     NotConnected,
 )
@@ -48,11 +46,9 @@ def status(data: Path, configuration: Path | None, *, watch: bool, as_json: bool
     Raises:
         BadInput: The configuration file is missing or wrong.
     """
-    try:
+    with as_command_errors():
         config = find_configuration(configuration, data)
         return asyncio.run(_show(config, watch=watch, as_json=as_json))
-    except ConfigurationError as error:
-        raise BadInput(str(error)) from error
 
 
 async def _show(configuration: Configuration, *, watch: bool, as_json: bool) -> ExitCode:
@@ -141,10 +137,9 @@ def status_table(statuses: Statuses) -> Table:
     A node's lag is the last index of the longest log minus the node's applied index. Learners and
     removed nodes are marked as such, according to the membership in the newest log.
     """
-    table = Table()
-    for name in ("node", "role", "term", "leader", "last", "commit", "applied", "lag", "source"):
-        table.add_column(name)
-    table.add_column("hears")
+    table = Table(
+        "node", "role", "term", "leader", "last", "commit", "applied", "lag", "source", "hears"
+    )
     answers = [answer for answer in statuses.values() if answer is not None]
     # The node with the longest log knows the newest configuration of the cluster.
     membership = max(answers, key=lambda it: it.last).membership if answers else Membership()

@@ -32,13 +32,11 @@ from hearsay.system_under_test.gossip_raft.runtime.wire.codec_data import (
 def encode_admin_request(body: AdminRequest) -> wire.AdministerRequest:
     match body:
         case AddServer(node=node, address=address):
-            added = wire.AddServer(node=node, address=address)
-            return wire.AdministerRequest(add=added)
+            return wire.AdministerRequest(add=wire.AddServer(node=node, address=address))
         case RemoveServer(node=node):
             return wire.AdministerRequest(remove=wire.RemoveServer(node=node))
         case TransferLeadership(target=target):
-            transfer = wire.TransferLeadership(target=target)
-            return wire.AdministerRequest(transfer=transfer)
+            return wire.AdministerRequest(transfer=wire.TransferLeadership(target=target))
         case _:
             assert_never(body)
 

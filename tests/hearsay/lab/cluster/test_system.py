@@ -13,10 +13,13 @@ from hearsay.lab.cluster.admin import ClusterAdmin
 from hearsay.lab.cluster.system import system
 from hearsay.runs.options import RunOptions
 from hearsay.system_under_test.gossip_raft.core.types import Membership
-from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections
 from tests.hearsay.lab.cluster.test_settling import A, B, status
 from tests.system_under_test.gossip_raft.records import at
-from tests.system_under_test.gossip_raft.runtime.wire.test_client import RESULTS, FakeNode
+from tests.system_under_test.gossip_raft.runtime.wire.test_client import (
+    RESULTS,
+    FakeNode,
+    counting_connections,
+)
 
 
 @pytest.mark.parametrize(
@@ -39,25 +42,25 @@ async def test_busy_processes_share_a_connection_but_do_not_inherit_it(
         operation_timeout_ms=30_000,
     )
     cluster = system.for_run(options)
-    opened, closed = Connections.opened, Connections.closed
-    async with FakeNode(RESULTS).serving() as fake:
-        node = Node(
-            name="n0",
-            ports={"client": int(fake.address.rpartition(":")[2])},
-            directory=tmp_path / "test" / "nodes" / "n0",
-            members={"n0": {"client": fake.address}},
-        )
-        await cluster.setup([node])
-        first, second = (cluster.connect(replace(node, process=process)) for process in (0, 1))
-        outcomes = [await each.call(Write("x", 1)) for each in (first, second)]
-        await first.close()
-        successor = cluster.connect(replace(node, process=2))
-        outcomes += [await each.call(Write("x", 2)) for each in (second, successor)]
-        await second.close()
-        await successor.close()
-        await cluster.teardown([node])
+    with counting_connections() as (opened, closed):
+        async with FakeNode(RESULTS).serving() as fake:
+            node = Node(
+                name="n0",
+                ports={"client": int(fake.address.rpartition(":")[2])},
+                directory=tmp_path / "test" / "nodes" / "n0",
+                members={"n0": {"client": fake.address}},
+            )
+            await cluster.setup([node])
+            first, second = (cluster.connect(replace(node, process=process)) for process in (0, 1))
+            outcomes = [await each.call(Write("x", 1)) for each in (first, second)]
+            await first.close()
+            successor = cluster.connect(replace(node, process=2))
+            outcomes += [await each.call(Write("x", 2)) for each in (second, successor)]
+            await second.close()
+            await successor.close()
+            await cluster.teardown([node])
     assert outcomes == [Ok()] * 4
-    assert (Connections.opened - opened, Connections.closed - closed) == (expected, expected)
+    assert (opened.call_count, closed.call_count) == (expected, expected)
 
 
 async def test_a_wiped_node_cannot_vouch_for_its_membership(

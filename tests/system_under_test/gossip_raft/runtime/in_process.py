@@ -27,9 +27,8 @@ class NodeInProcess:
 
     @property
     def status(self) -> Status:
-        status = self.server.status
-        assert status is not None, "the node ended"
-        return status
+        assert self.server._host.is_running, "the node ended"
+        return self.server._host.node.status
 
     def log(self) -> str:
         return (self.directory / "server.log").read_text()

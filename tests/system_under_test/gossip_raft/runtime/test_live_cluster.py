@@ -29,6 +29,7 @@ from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connection
 from hearsay.system_under_test.processes.errors import ProcessFailed
 from hearsay.system_under_test.processes.ports import ReservedPort
 from tests.system_under_test.gossip_raft.runtime.live import live_cluster
+from tests.system_under_test.gossip_raft.runtime.wire.test_client import counting_connections
 
 pytestmark = [pytest.mark.live, pytest.mark.deep]
 
@@ -88,9 +89,9 @@ async def test_a_paused_leader_is_replaced_and_comes_back(tmp_path: Path) -> Non
 
 async def test_clients_account_for_their_connections(tmp_path: Path) -> None:
     async with live_cluster(tmp_path, size=1) as cluster:
-        opened, closed = Connections.opened, Connections.closed
-        await cluster.write(Put("x", 1))
-        assert (Connections.opened, Connections.closed) == (opened + 1, closed + 1)
+        with counting_connections() as (opened, closed):
+            await cluster.write(Put("x", 1))
+        assert (opened.call_count, closed.call_count) == (1, 1)
 
 
 async def test_dead_and_silent_clusters_leave_different_outcomes(tmp_path: Path) -> None:

@@ -103,9 +103,8 @@ def test_a_flipped_bit_before_a_valid_record_is_corruption_and_names_the_offset(
             for bit in (0, 3, 7):
                 damaged = bytearray(data)
                 damaged[at] ^= 1 << bit
-                with pytest.raises(CorruptLog, match=f"offset {offset}:") as caught:
+                with pytest.raises(CorruptLog, match=f"offset {offset}:"):
                     recover(bytes(damaged), FILE)
-                assert caught.value.offset == offset
 
 
 def test_a_record_at_another_offset_is_not_taken_for_one() -> None:

@@ -100,7 +100,7 @@ async def test_put_all_answers_when_committed_whichever_node_leads(tmp_path: Pat
         port = stack.enter_context(closing(ReservedPort()))
         file = cluster.configuration(port.address)
         gateway = GatewayProcess(file, tmp_path / "gateway.log", unexpected, timeout_s=3)
-        stack.push_async_callback(gateway.kill)
+        stack.push_async_callback(gateway.stop)
         async with httpx.AsyncClient(base_url=f"http://{await gateway.start()}") as http:
             # There are more requests than nodes, so every node is some session's first contact.
             for number in range(5):

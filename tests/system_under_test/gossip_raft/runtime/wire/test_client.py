@@ -2,10 +2,11 @@ from __future__ import annotations
 
 import asyncio
 import socket
-from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
+from collections.abc import AsyncIterator, Iterator
+from contextlib import asynccontextmanager, contextmanager
 from dataclasses import replace
 from typing import Any
+from unittest.mock import Mock, patch
 
 import pytest
 from msgspec import structs
@@ -47,7 +48,7 @@ from hearsay.system_under_test.gossip_raft.runtime.wire.client import (
     SessionRunner,
 )
 from hearsay.system_under_test.gossip_raft.runtime.wire.codec import Codec, WireMessage, WireRequest
-from hearsay.system_under_test.gossip_raft.runtime.wire.rpc import GOSSIP_RAFT, start_server
+from hearsay.system_under_test.gossip_raft.runtime.wire.rpc import GOSSIP_RAFT, Peer, start_server
 from hearsay.system_under_test.processes.ports import ReservedPort
 
 pytestmark = pytest.mark.deep
@@ -94,6 +95,16 @@ class FakeNode:
         self.address = f"127.0.0.1:{port}"
         yield self
         await server.stop(grace=None)
+
+
+@contextmanager
+def counting_connections() -> Iterator[tuple[Mock, Mock]]:
+    """Yield spies on the opening and on the closing of connections to nodes."""
+    with (
+        patch.object(Peer, "__init__", autospec=True, side_effect=Peer.__init__) as opened,
+        patch.object(Peer, "close", autospec=True, side_effect=Peer.close) as closed,
+    ):
+        yield opened, closed
 
 
 def client_of(address: str, timeouts: SessionTimeouts = TIMEOUTS) -> GrpcClient:
