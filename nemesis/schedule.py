@@ -206,7 +206,7 @@ def step_mismatch(step: TimedFault, nodes: Sequence[NodeId]) -> tuple[str, str] 
         for node in step.when.nodes:
             if node not in nodes:
                 return "when.nodes", not_one_of(node, nodes)
-    if step.when is None:
+    else:
         for name in step.fault.__struct_fields__:
             if isinstance(getattr(step.fault, name), TriggerNode):
                 return name, "'there' is the node of an event, so the fault needs the field 'when'"

@@ -169,10 +169,6 @@ class ProxyLayer(LinkLayer):
         for proxy in self._proxies_to(node, service):
             proxy.retarget(host, port)
 
-    @property
-    def connections(self) -> int:
-        return sum(proxy.connections for proxy in self._proxies.values())
-
     def _reset(self, states: Sequence[LinkState]) -> int:
         return sum(proxy.reset() for proxy in self._proxies_using(states))
 

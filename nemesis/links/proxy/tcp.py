@@ -59,15 +59,6 @@ class Proxy:
         """Send new connections to ``port`` on ``host``, which must be an IPv4 address."""
         self._target = (host, port)
 
-    @property
-    def connections(self) -> int:
-        return len(self._connections)
-
-    @property
-    def held_bytes(self) -> int:
-        """Return how many bytes are buffered in all connections now, in both directions."""
-        return sum(c.forward.held_bytes + c.backward.held_bytes for c in self._connections)
-
     def drop_held(self) -> None:
         """Drop the buffered data of all connections, in each direction whose link is cut."""
         for connection in self._iter_connections():

@@ -18,7 +18,7 @@ from hearsay.nemesis.links import layer
 from hearsay.nemesis.links.conditions import Cut
 from hearsay.nemesis.links.links import Links
 from hearsay.system_under_test.nodes.nodes import Nodes
-from tests.nemesis.links.proxy.cluster import Cluster
+from tests.nemesis.links.proxy.cluster import Cluster, open_connections
 from tests.nemesis.links.proxy.conftest import cluster
 from tests.system_under_test.test_definition import Base
 
@@ -46,7 +46,7 @@ async def test_a_connection_that_nobody_answers_proves_a_cut(cluster: Cluster) -
     for opener, cut in (("a", AB), ("b", AB)):
         await cluster.layer.impose([cut], Cut())
         near = await cluster.dial(opener, "b" if opener == "a" else "a")
-        await cluster.until(lambda: cluster.layer.connections > 0)
+        await cluster.until(lambda: open_connections(cluster.layer) > 0)
         assert (await cluster.layer.lift([cut], Cut())).effect
         await near.is_reset()
 

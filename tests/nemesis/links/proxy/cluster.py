@@ -11,6 +11,7 @@ from typing import Self
 
 from hearsay.nemesis.conditions import CLIENTS
 from hearsay.nemesis.links.proxy.proxy_layer import ProxyLayer
+from hearsay.nemesis.links.proxy.tcp import Proxy
 
 DEADLINE_S = 20.0
 
@@ -189,3 +190,12 @@ async def dial(layer: ProxyLayer, source: str, target: str) -> Peer:
     loop = asyncio.get_running_loop()
     _, peer = await loop.create_connection(Peer, *layer.address(source, target))
     return peer
+
+
+def open_connections(layer: ProxyLayer) -> int:
+    return sum(len(proxy._connections) for proxy in layer._proxies.values())
+
+
+def held_bytes(proxy: Proxy) -> int:
+    """Return how many bytes are buffered in all connections now, in both directions."""
+    return sum(it.forward.held_bytes + it.backward.held_bytes for it in proxy._connections)

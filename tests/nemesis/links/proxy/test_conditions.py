@@ -30,7 +30,7 @@ from hearsay.nemesis.links.conditions import (
     Throttled,
 )
 from hearsay.nemesis.links.proxy.proxy_layer import DEFAULT_SERVICE
-from tests.nemesis.links.proxy.cluster import Cluster, Peer
+from tests.nemesis.links.proxy.cluster import Cluster, Peer, held_bytes
 from tests.nemesis.links.proxy.test_proxy_layer import works
 
 AB, BA = Link("a", "b"), Link("b", "a")
@@ -153,7 +153,7 @@ async def test_a_narrow_link_does_not_let_much_in_either(cluster: Cluster) -> No
     near.send(bytes(1 << 25))
     await cluster.until(lambda: cluster.layer.counts(AB).bytes_delayed > 0)
     await cluster.settle()
-    assert cluster.layer._proxies[AB, DEFAULT_SERVICE].held_bytes <= 2_000
+    assert held_bytes(cluster.layer._proxies[AB, DEFAULT_SERVICE]) <= 2_000
     assert near.transport.get_write_buffer_size() > 0
 
 

@@ -15,7 +15,7 @@ from hearsay.nemesis import partition
 from hearsay.nemesis.conditions import CLIENTS, Link
 from hearsay.nemesis.links.conditions import Cut, Slow
 from hearsay.nemesis.links.proxy.proxy_layer import DEFAULT_SERVICE, ProxyLayer
-from tests.nemesis.links.proxy.cluster import Cluster, Peer
+from tests.nemesis.links.proxy.cluster import Cluster, Peer, held_bytes, open_connections
 
 AB, BA = Link("a", "b"), Link("b", "a")
 MEBIBYTE = 1 << 20
@@ -134,7 +134,7 @@ async def test_a_close_does_not_cross_a_cut(cluster: Cluster, how: str, near_end
     assert other.untouched
     await cluster.layer.heal()
     await other.is_reset()
-    assert cluster.layer.connections == 0
+    assert open_connections(cluster.layer) == 0
 
 
 async def test_a_refusal_does_not_cross_a_cut(cluster: Cluster) -> None:
@@ -158,7 +158,7 @@ async def test_the_death_of_a_slow_reader_behind_a_cut_is_silent_to_its_sender(
     far.transport.pause_reading()
     near.send(b"x" * (32 * MEBIBYTE))
     proxy = cluster.layer._proxies[AB, DEFAULT_SERVICE]
-    await cluster.until(lambda: proxy.held_bytes >= MEBIBYTE // 4)
+    await cluster.until(lambda: held_bytes(proxy) >= MEBIBYTE // 4)
     await cluster.layer.impose([BA], CUT)
     far.break_off()
     await cluster.until(lambda: near.transport.get_write_buffer_size() == 0)
@@ -211,10 +211,10 @@ async def test_cut_loses_buffered_bytes(cluster: Cluster) -> None:
     far.transport.pause_reading()
     near.send(b"x" * (32 * MEBIBYTE))
     proxy = cluster.layer._proxies[AB, DEFAULT_SERVICE]
-    await cluster.until(lambda: proxy.held_bytes > 0)
+    await cluster.until(lambda: held_bytes(proxy) > 0)
     await cluster.layer.impose([AB], CUT)
     passed = cluster.layer.counts(AB).bytes_passed
-    assert proxy.held_bytes == 0
+    assert held_bytes(proxy) == 0
     far.transport.resume_reading()
     await cluster.until(lambda: near.transport.get_write_buffer_size() == 0)
     await far.until(lambda peer: len(peer.received) == passed)
@@ -323,9 +323,9 @@ async def test_a_delay_bounds_what_is_held(cluster: Cluster) -> None:
     data = random.Random(5).randbytes(32 * MEBIBYTE)
     near.send(data)
     proxy = cluster.layer._proxies[AB, DEFAULT_SERVICE]
-    await cluster.until(lambda: proxy.held_bytes >= MEBIBYTE // 4)
+    await cluster.until(lambda: held_bytes(proxy) >= MEBIBYTE // 4)
     await cluster.settle()
-    assert proxy.held_bytes < MEBIBYTE
+    assert held_bytes(proxy) < MEBIBYTE
     assert near.transport.get_write_buffer_size() > 0
     await cluster.layer.heal()
     await far.hears(data)

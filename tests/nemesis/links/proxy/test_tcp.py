@@ -18,7 +18,14 @@ from hearsay.nemesis.errors import UnknownNode
 from hearsay.nemesis.links.conditions import Cut, Slow
 from hearsay.nemesis.links.link_state import BUFFER_MAX_BYTES, READ_MAX_BYTES, LinkCounts
 from hearsay.nemesis.links.proxy.proxy_layer import DEFAULT_SERVICE, ProxyLayer
-from tests.nemesis.links.proxy.cluster import DEADLINE_S, Cluster, Server, dial
+from tests.nemesis.links.proxy.cluster import (
+    DEADLINE_S,
+    Cluster,
+    Server,
+    dial,
+    held_bytes,
+    open_connections,
+)
 
 MEBIBYTE = 1 << 20
 
@@ -55,7 +62,7 @@ async def test_either_side_may_close_its_direction_first(cluster: Cluster) -> No
         assert not first.ended
         second.transport.write_eof()
         await first.until(lambda peer: peer.ended)
-    await cluster.until(lambda: cluster.layer.connections == 0)
+    await cluster.until(lambda: open_connections(cluster.layer) == 0)
 
 
 @pytest.mark.parametrize("near_breaks", [True, False])
@@ -66,14 +73,14 @@ async def test_a_broken_connection_is_broken_on_the_other_side(
     breaker, victim = (near, far) if near_breaks else (far, near)
     breaker.break_off()
     await victim.is_reset()
-    assert cluster.layer.connections == 0
+    assert open_connections(cluster.layer) == 0
 
 
 async def is_refused(cluster: Cluster) -> None:
     # The reset may come before the client has checked that it is connected.
     with contextlib.suppress(ConnectionResetError):
         await (await cluster.dial("a", "b")).is_reset()
-    assert cluster.layer.connections == 0
+    assert open_connections(cluster.layer) == 0
     assert cluster.layer.counts(Link("a", "b")).connections_opened == 1
 
 
@@ -114,13 +121,13 @@ async def test_a_slow_reader_slows_the_sender_and_loses_nothing(cluster: Cluster
     data = random.Random(3).randbytes(32 * MEBIBYTE)
     near.send(data)
     proxy = cluster.layer._proxies[Link("a", "b"), DEFAULT_SERVICE]
-    await cluster.until(lambda: proxy.held_bytes >= BUFFER_MAX_BYTES)
+    await cluster.until(lambda: held_bytes(proxy) >= BUFFER_MAX_BYTES)
     await cluster.settle()
-    assert proxy.held_bytes <= BUFFER_MAX_BYTES + READ_MAX_BYTES
+    assert held_bytes(proxy) <= BUFFER_MAX_BYTES + READ_MAX_BYTES
     assert near.transport.get_write_buffer_size() > 0
     far.transport.resume_reading()
     await far.hears(data)
-    assert proxy.held_bytes == 0
+    assert held_bytes(proxy) == 0
 
 
 @pytest.mark.deep
@@ -132,7 +139,7 @@ async def test_hundreds_of_connections_do_not_mix(cluster: Cluster) -> None:
     for number, (near, far) in enumerate(pairs):
         await far.hears(b"%d" % number)
         await near.hears(b"%d!" % number)
-    assert cluster.layer.connections == 300
+    assert open_connections(cluster.layer) == 300
 
 
 async def test_accepting_goes_on_after_descriptors_ran_out(
@@ -175,7 +182,7 @@ async def test_closing_leaves_nothing_open_and_may_be_repeated() -> None:
     layer.close()
     await near.is_reset()
     await far.is_reset()
-    assert layer.connections == 0
+    assert open_connections(layer) == 0
     assert descriptors() == before
     with pytest.raises(ConnectionRefusedError):
         await dial(layer, "a", "b")
@@ -236,4 +243,4 @@ async def test_a_dial_that_meets_itself_is_a_refusal(
             )
         with pytest.raises(ConnectionResetError):
             await asyncio.wait_for(loop.sock_recv(near, 1), DEADLINE_S)
-    assert cluster.layer.connections == 0
+    assert open_connections(cluster.layer) == 0
