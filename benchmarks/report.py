@@ -28,7 +28,7 @@ from hearsay.checker.raft.timeline import Boot, ClusterTimeline, Leadership, Poi
 from hearsay.checker.verdict import Observations, Valid
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.op import FOREVER
-from hearsay.report.data import CheckResult, ReportData
+from hearsay.report.data import ReportData
 from hearsay.report.page import render
 
 OPERATIONS: Final = (10_000, 50_000, 100_000)
@@ -111,7 +111,7 @@ def report_of(size: int) -> ReportData:
         configuration={"operations": size},
         replay_command="python -m benchmarks.report",
         verdict=result,
-        checks=(CheckResult("none", result),),
+        checks={"none": result},
         history=history,
         cluster=ClusterTimeline(
             leaderships=tuple(

@@ -289,7 +289,7 @@ class _Log:
                 f"{reason} polled{' after the last send' if poll is empty else ''}"
             )
             ops = filter(None, [message.acknowledged, message.non_ok_poll, poll])
-            yield self._anomaly("lost-write", ops, text)
+            yield anomaly("lost-write", _SOURCE, ops, text)
 
     def dependencies(self, *, atomic: bool) -> Iterator[LogDependency]:
         """Yield dependencies: the sender of a message must come before all who polled it.
@@ -333,12 +333,12 @@ class _Log:
             if len(message_ids) > 1:
                 values = " and ".join(self._describe(message_id) for message_id in message_ids)
                 text = f"offset {offset} of {self._name} holds {values}"
-                yield self._anomaly("inconsistent-offsets", message_ids.values(), text)
+                yield anomaly("inconsistent-offsets", _SOURCE, message_ids.values(), text)
         for message in self.messages.values():
             if len(message.offsets) > max(len(message.attempts), 1):
                 offsets = " and ".join(map(str, sorted(message.offsets)))
                 text = f"{_describe_message(message)} is in {self._name} at offsets {offsets}"
-                yield self._anomaly("duplicate", message.offsets.values(), text)
+                yield anomaly("duplicate", _SOURCE, message.offsets.values(), text)
 
     def _check_origins(self) -> Iterator[Anomaly]:
         """Report polled messages whose send failed, never happened, or began after the poll."""
@@ -369,7 +369,7 @@ class _Log:
                     f"process {process} sent {self._describe(message_id)} to offset {offset} of "
                     f"{self._name}, although its previous message already had offset {before[0]}"
                 )
-                yield self._anomaly(kind, (before[1], txn.op), text)
+                yield anomaly(kind, _SOURCE, (before[1], txn.op), text)
             last[process] = offset, txn.op
 
     def _check_polls(
@@ -394,14 +394,14 @@ class _Log:
                 gaps = known[bisect_left(known, expected) : bisect_left(known, offset)]
                 if offset < expected:
                     text = f"{context}, but went back and polled offset {offset}"
-                    yield self._anomaly(f"{prefix}nonmonotonic-poll", ops, text)
+                    yield anomaly(f"{prefix}nonmonotonic-poll", _SOURCE, ops, text)
                 elif gaps:
                     skipped = [op for gap in gaps[:3] for op in self.by_offset[gap].values()]
                     missed = ", ".join(
                         self._describe(next(iter(self.by_offset[p]))) for p in gaps[:3]
                     )
                     text = f"{context}, but jumped to offset {offset} and skipped {missed}"
-                    yield self._anomaly(f"{prefix}poll-skip", (*ops, *skipped), text)
+                    yield anomaly(f"{prefix}poll-skip", _SOURCE, (*ops, *skipped), text)
             expected = offset + 1
             prefix = "int-"
             ops = (txn.op, txn.op)
@@ -415,7 +415,7 @@ class _Log:
                 f"process {process} polled {self._describe(message_id)}"
                 " in the transaction that sent it"
             )
-            yield self._anomaly("precommitted-read", (txn.op,), text)
+            yield anomaly("precommitted-read", _SOURCE, (txn.op,), text)
 
     @property
     def _name(self) -> str:
@@ -423,10 +423,6 @@ class _Log:
 
     def _describe(self, message_id: Hashable) -> str:
         return _describe_message(self.messages[message_id])
-
-    def _anomaly(self, kind: str, ops: Iterable[Op], text: str) -> Anomaly:
-        ops = list({op.index: op for op in ops}.values())
-        return anomaly(kind, _SOURCE, ops, text)
 
 
 def _describe_message(message: _Message) -> str:

@@ -14,7 +14,7 @@ watch ever shows it, although a run's final watches went on until nothing came.
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Hashable, Iterable, Iterator, Mapping
+from collections.abc import Hashable, Iterator, Mapping
 from dataclasses import dataclass, field
 from operator import itemgetter
 from typing import Final, TypeAlias
@@ -165,7 +165,7 @@ class _Log:
                 yield anomaly("lasting-loss", _SOURCE, (write, empty[-1].op), text)
             elif event.writes and (watch := shown.get(event.writes[0].index)):
                 text = f"{event} of {self._name} was never shown, unlike another of its transaction"
-                yield self._anomaly("torn-transaction", (event.writes[0], watch), text)
+                yield anomaly("torn-transaction", _SOURCE, (event.writes[0], watch), text)
 
     def _event(self, value: Scalar) -> _Event:
         return self.events.setdefault(value_key(value), _Event(value))
@@ -201,17 +201,17 @@ class _Log:
                 write = event.writes[0]
                 if precedes(event.first_watch, write):
                     text = f"{seen} before process {write.process} wrote it"
-                    yield self._anomaly("future-event", (event.first_watch, write), text)
+                    yield anomaly("future-event", _SOURCE, (event.first_watch, write), text)
             elif event.failed_write is not None:
                 text = (
                     f"{seen}, although its write by process {event.failed_write.process} had failed"
                 )
-                yield self._anomaly(
-                    "unwritten-event", (event.failed_write, event.first_watch), text
+                yield anomaly(
+                    "unwritten-event", _SOURCE, (event.failed_write, event.first_watch), text
                 )
             else:
-                yield self._anomaly(
-                    "unwritten-event", (event.first_watch,), f"{seen}, but nobody wrote it"
+                yield anomaly(
+                    "unwritten-event", _SOURCE, (event.first_watch,), f"{seen}, but nobody wrote it"
                 )
 
     def _check_duplicates(self) -> Iterator[Anomaly]:
@@ -223,7 +223,7 @@ class _Log:
                     f"{event} appears in {self._name} at revisions {revisions}, more often than it"
                     " was written"
                 )
-                yield self._anomaly("duplicate-event", event.revisions.values(), text)
+                yield anomaly("duplicate-event", _SOURCE, event.revisions.values(), text)
 
     def _check_write_order(self, known: list[_Position]) -> Iterator[Anomaly]:
         """Report writes that began after another write had ended, yet got no larger revision."""
@@ -235,7 +235,7 @@ class _Log:
             label = f"{self.events[event_id]} (revision {revision})"
             if first is not None and precedes(first[0], write):
                 text = f"{label} was written to {self._name} after {first[1]}"
-                yield self._anomaly("misordered-events", (first[0], write), text)
+                yield anomaly("misordered-events", _SOURCE, (first[0], write), text)
             if first is None or write.completed < first[0].completed:
                 first = write, label
 
@@ -258,11 +258,11 @@ class _Log:
             context = f"process {watch.op.process} had reached revision {at} of {self._name}"
             if position in delivered:
                 text = f"{context}, and saw {self.events[event_id]} of revision {revision} twice"
-                yield self._anomaly("duplicate-event", (watch.op,), text)
+                yield anomaly("duplicate-event", _SOURCE, (watch.op,), text)
                 return
             if at is not None and revision < at:
                 text = f"{context}, but then saw {self.events[event_id]} of revision {revision}"
-                yield self._anomaly("misordered-events", (watch.op,), text)
+                yield anomaly("misordered-events", _SOURCE, (watch.op,), text)
                 return
             at = revision
             delivered.add(position)
@@ -300,16 +300,12 @@ class _Log:
         for _, other in watch.seen:
             if writer is not None and self._writer(other) is writer:
                 text = f"{message}, although it saw {self.events[other]} of the same transaction"
-                return self._anomaly("torn-transaction", (writer, watch.op), text)
+                return anomaly("torn-transaction", _SOURCE, (writer, watch.op), text)
         reported = event.revisions[revision]
         verb = "wrote" if reported in event.writes else "saw"
         text = f"{message}, although process {reported.process} {verb} that event"
-        return self._anomaly("missed-event", (reported, watch.op), text)
+        return anomaly("missed-event", _SOURCE, (reported, watch.op), text)
 
     @property
     def _name(self) -> str:
         return describe_key(self.key)
-
-    def _anomaly(self, kind: str, ops: Iterable[Op], text: str) -> Anomaly:
-        ops = list({op.index: op for op in ops}.values())
-        return anomaly(kind, _SOURCE, ops, text)

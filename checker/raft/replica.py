@@ -324,10 +324,7 @@ class ReplicaMonitor:
 
         The candidates are the last log that it synced before the restart, and all later ones.
         """
-        for prefix in self._written:
-            if _is_log_of(prefix, event):
-                return prefix
-        return None
+        return next((prefix for prefix in self._written if _is_log_of(prefix, event)), None)
 
     def _find_written_prefix(self, event: Booted) -> Prefix | None:
         """Return the log that a restarted node reports, if it is a proper prefix of a written log.

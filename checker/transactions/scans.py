@@ -74,9 +74,8 @@ class ScannedKeys:
     """
 
     def __init__(self, history: History) -> None:
-        contents = history.initial.contents
         self._values: dict[str, dict[Hashable, Value]] = {
-            key: {value_key(value): value} for key, value in contents.items()
+            key: {value_key(value): value} for key, value in history.initial.contents.items()
         }
         for op in history.ops:
             for step in () if type(op.outcome) is Failed else steps_of(op.call):

@@ -11,18 +11,18 @@ from fractions import Fraction
 from typing import Final, Literal, TypeAlias
 
 from hearsay.base.errors import BadInput
+from hearsay.base.units import SECOND
 
 Unit: TypeAlias = Literal["s", "ms"]
 """The unit in which an option keeps its value."""
 
-_SECOND: Final = 10**9
 _UNIT_NS: Final = {
-    "d": 86_400 * _SECOND,
-    "h": 3_600 * _SECOND,
-    "min": 60 * _SECOND,
+    "d": 86_400 * SECOND,
+    "h": 3_600 * SECOND,
+    "min": 60 * SECOND,
     "ms": 1_000_000,
-    "m": 60 * _SECOND,
-    "s": _SECOND,
+    "m": 60 * SECOND,
+    "s": SECOND,
     "us": 1_000,
     "ns": 1,
 }

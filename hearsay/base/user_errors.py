@@ -244,12 +244,8 @@ def _raised_at(error: BaseException) -> str | None:
 
 def _stack(thread: threading.Thread) -> list[FrameType]:
     """Return the frames that ``thread`` is executing, the outermost first."""
-    frame = sys._current_frames().get(thread.ident or 0)  # noqa: SLF001  There is no other way.
-    frames: list[FrameType] = []
-    while frame is not None:
-        frames.append(frame)
-        frame = frame.f_back
-    return frames[::-1]
+    last = sys._current_frames().get(thread.ident or 0)  # noqa: SLF001  There is no other way.
+    return [] if last is None else [frame for frame, _ in traceback.walk_stack(last)][::-1]
 
 
 def _innermost_user_frame(calls: Iterable[tuple[CodeType, int]]) -> str | None:

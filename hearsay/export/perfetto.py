@@ -49,10 +49,8 @@ def perfetto(history: History, traces: Mapping[str, Sequence[NodeEvent]]) -> Ite
     clock, not the nodes'.
     """
     yield '{"displayTimeUnit": "ms", "traceEvents": [\n'
-    first = True
-    for event in _events(history, traces):
-        yield ("" if first else ",\n") + json.dumps(event)
-        first = False
+    for number, event in enumerate(_events(history, traces)):
+        yield (",\n" if number else "") + json.dumps(event)
     yield "\n]}\n"
 
 
@@ -106,17 +104,12 @@ def _lanes(intervals: Sequence[tuple[int, int]]) -> Iterator[int]:
 
     ``intervals`` must be sorted by their start.
     """
-    used = 0
     busy: list[tuple[int, int]] = []
     free: list[int] = []
     for began_ns, ended_ns in intervals:
         while busy and busy[0][0] <= began_ns:
             heapq.heappush(free, heapq.heappop(busy)[1])
-        if free:
-            lane = heapq.heappop(free)
-        else:
-            lane = used
-            used = used + 1
+        lane = heapq.heappop(free) if free else len(busy)
         heapq.heappush(busy, (ended_ns, lane))
         yield lane
 

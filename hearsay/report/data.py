@@ -20,14 +20,6 @@ from hearsay.shrinking.bisection import Bisection
 
 
 @dataclass(frozen=True, slots=True)
-class CheckResult:
-    """The verdict of one checker, with the name by which users know it."""
-
-    name: str
-    verdict: Verdict
-
-
-@dataclass(frozen=True, slots=True)
 class Narrative:
     """The lines of a run's log that lead up to a violation; ``title`` says what they cover."""
 
@@ -44,7 +36,7 @@ class ReportData:
         configuration: The options that determined the run, in the order in which they are shown.
         replay_command: The command line that makes the run again, or checks the file again.
         verdict: The combined verdict; the page repeats it and never forms its own.
-        checks: The verdicts that it was combined from.
+        checks: The verdicts that it was combined from, by the name of the checker.
         cluster: The nodes' roles and terms over time, with times on the history's clock.
         logs: Lines of the nodes' logs, at least those around the violations.
         narrative: What led up to the failure of a run.
@@ -64,7 +56,7 @@ class ReportData:
     configuration: Mapping[str, object]
     replay_command: str
     verdict: Verdict
-    checks: tuple[CheckResult, ...]
+    checks: Mapping[str, Verdict]
     history: History
     cluster: ClusterTimeline
     logs: Excerpt = field(default_factory=Excerpt)

@@ -13,7 +13,7 @@ from hearsay.histories.cluster.event import Event, Note
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.history import History
 from hearsay.histories.notation import event_number, time_formatter_for
-from hearsay.report.data import CheckResult, ReportData
+from hearsay.report.data import ReportData
 from hearsay.report.page import render
 
 
@@ -49,7 +49,7 @@ def render_history(
             configuration=configuration,
             replay_command=command,
             verdict=combine(verdicts.values()),
-            checks=tuple(CheckResult(*item) for item in verdicts.items()),
+            checks=verdicts,
             history=history,
             cluster=cluster_timeline(traces),
             notes=tuple(event for event in events if isinstance(event, Note)),

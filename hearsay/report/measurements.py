@@ -3,17 +3,14 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import Final, TypeAlias
+from typing import Final
 
 import numpy as np
-from numpy.typing import NDArray
 
 from hearsay.base.units import SECOND, Nanos
 from hearsay.checker.stats import Counts, Latency, Stats
-from hearsay.histories.columns import OUTCOMES, Columns, Int64s
+from hearsay.histories.columns import OUTCOMES, Bools, Columns, Int64s
 from hearsay.histories.history import FaultWindow
-
-Bools: TypeAlias = NDArray[np.bool_]
 
 OK: Final = OUTCOMES.index("ok")
 FAILED: Final = OUTCOMES.index("fail")

@@ -25,7 +25,7 @@ from hearsay.histories.errors import HistoryError
 from hearsay.histories.formatting import format_seconds
 from hearsay.histories.journal import read_observations, read_polls
 from hearsay.report.cluster_timeline import build_timeline
-from hearsay.report.data import CheckResult, Narrative, ReportData, span_of
+from hearsay.report.data import Narrative, ReportData, span_of
 from hearsay.report.narrative import narrative_between, narrative_of, without_traffic
 from hearsay.report.node_logs import NodeLogs
 from hearsay.report.page import render
@@ -173,7 +173,7 @@ def _render_page(
             configuration=_configuration(record),
             replay_command=run.command("replay"),
             verdict=analysis.verdict,
-            checks=tuple(CheckResult(*item) for item in analysis.verdicts.items()),
+            checks=analysis.verdicts,
             history=history,
             cluster=timeline,
             logs=logs.around(_violation_times_ns(analysis), fault_times or [0], interval_ns),

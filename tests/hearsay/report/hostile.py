@@ -13,7 +13,7 @@ from hearsay.histories.call import Failed, Indeterminate, Ok, Read, Write
 from hearsay.histories.cluster.event import Note
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.op import FOREVER, Op, ProcessId
-from hearsay.report.data import CheckResult, ReportData
+from hearsay.report.data import ReportData
 from tests.ops import op_of
 
 ATTACK: Final = "document.title='pwned'+' by script'"
@@ -46,7 +46,7 @@ def hostile_report() -> ReportData:
         configuration={text: text for text in NASTY},
         replay_command=whole,
         verdict=Invalid((anomaly, cycle)),
-        checks=(CheckResult(NASTY[2], Invalid((anomaly, cycle))),),
+        checks={NASTY[2]: Invalid((anomaly, cycle))},
         history=History.of(ops, (fault,)),
         cluster=ClusterTimeline(
             leaderships=(Leadership(node=NASTY[0], term=1, since_ns=1, until_ns=9),),

@@ -28,7 +28,7 @@ from hearsay.histories.call import (
 from hearsay.histories.cluster.event import Note
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.op import FOREVER, replace_fields
-from hearsay.report.data import CheckResult, ReportData
+from hearsay.report.data import ReportData
 from tests.checker.verdicts import valid
 from tests.fake_system import cuts_in
 from tests.ops import op_of
@@ -327,7 +327,7 @@ def report_of(
         replay_command="hearsay run --workload register --nodes 3 --faults partition,kill,pause"
         " --time 30 --concurrency 10 --seed 7",
         verdict=combine(verdicts.values()),
-        checks=tuple(CheckResult(name, verdict) for name, verdict in verdicts.items()),
+        checks=verdicts,
         history=history,
         cluster=cluster or EMPTY_CLUSTER,
         notes=notes,
