@@ -16,8 +16,8 @@ from hearsay.histories.op import FOREVER, Op, ProcessId, replace_fields
 
 _KILLS: Final = Effect.ENDS_PROCESS | Effect.MAY_END_PROCESS
 _HINT: Final = (
-    "The history would be valid if a lock ended with the node through which it was taken. If yours"
-    " do, set locks_end_with_holder = True in your system."
+    "the history would be valid if a lock ended with the node through which it was taken; if yours"
+    " do, set locks_end_with_holder = True in your system"
 )
 
 

@@ -78,7 +78,8 @@ def overview_lines(summary: Summary) -> Iterator[str]:
     if unexplained := sorted(futile - inapplicable(futile, impact).keys()):
         yield f"Never had an effect: {_list_some(unexplained)}."
     if not_injected := [kind for it in summary.coverage for kind in it.not_injected]:
-        yield f"Not injected yet: {_list_some(not_injected)}."
+        # A whole family that is missing matters more than a variant.
+        yield f"Not injected yet: {_list_some(sorted(not_injected, key=lambda it: ':' in it))}."
     if summary.changed_lines is not None:
         yield from _describe_changed_lines(summary.changed_lines, summary.done)
 
