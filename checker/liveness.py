@@ -197,7 +197,7 @@ def _unrecovered_anomaly(stuck: Stuck, events: Sequence[Event]) -> Anomaly:
         explanation = (
             f"{stuck.calls} at {who} still failed when the time for recovery was up:"
             f" {len(failed)} of {stuck.out_of}, against {stuck.share_before:.0%} before the faults."
-            f" By Fisher's exact test that is no chance. One reason: {next(iter(reasons), '')}"
+            f" Fisher's exact test rules out chance. One reason: {next(iter(reasons), '')}"
         )
     details = [
         f"the last calls{f' at {join_names(where)}' if where else ''} ended with: {reason}"

@@ -14,9 +14,8 @@ from hearsay.checker.by_workload.log import LogChecker
 from hearsay.checker.by_workload.losses import with_losses
 from hearsay.checker.by_workload.total_queue import TotalQueueChecker
 from hearsay.checker.by_workload.watch import WatchChecker
-from hearsay.checker.causes import Cause
 from hearsay.checker.transactions.scans import with_final_scans_as_reads
-from hearsay.checker.verdict import Inconclusive, Invalid, Observations, Verdict, conclude
+from hearsay.checker.verdict import Invalid, Observations, Verdict, conclude
 from hearsay.histories.history import History
 
 _WITH_OWN_RULES: Final = (
@@ -41,7 +40,6 @@ def lacks_changes(checkers: Sequence[Checker], history: History) -> bool:
         return with_losses(nothing_found, with_final_scans_as_reads(history), order="real time")
 
     if not isinstance(verdict := run_guarded(check), Invalid):
-        # A queue that is not drained yet lacks its elements, too.
-        return isinstance(verdict, Inconclusive) and verdict.cause is Cause.FEW_ANSWERS
+        return False
     proofs = (history.op(index) for anomaly in verdict.anomalies for index in anomaly.evidence)
     return bool(verdict.loss) or any(op.invoked >= history.last_reads_from for op in proofs)

@@ -17,7 +17,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
-from hearsay.analysis.checks import Evidence, run_checks
+from hearsay.analysis.checks import Evidence, forbids_stale_reads, run_checks
 from hearsay.base.units import Nanos
 from hearsay.checker.base import Budget, Checker
 from hearsay.checker.by_workload.common import elements_of
@@ -123,8 +123,11 @@ class Subtraction:
             if fault.may_have_disturbed
             if self.nodes > 1 or effects_of(fault.kind, _FORGETS) & _FORGETS
         ]
+        # Where reads may lag, the run has repeated its final reads until they came to rest.
+        is_read_once = any(map(forbids_stale_reads, self.checkers))
         for part in _stretches(self.history, faults) if LOST_WRITE in known else [self.history]:
-            checked, ops = _backdated(part, faults) if STALE_READ in known else (part, None)
+            last_fault_ns = max([1, *(it.began for it in faults)]) if is_read_once else FOREVER
+            checked, ops = _backdated(part, last_fault_ns) if STALE_READ in known else (part, None)
             evidence = Evidence(history=checked, checkers=checkers)
             for verdict in run_checks(evidence, self.budget, only=name).values():
                 if ops and isinstance(verdict, Invalid):
@@ -194,13 +197,13 @@ def _stretches(history: History, faults: Sequence[FaultWindow]) -> Iterator[Hist
         since_ns = max(since_ns, ended_ns)
 
 
-def _backdated(history: History, faults: Sequence[FaultWindow]) -> tuple[History, list[Op]]:
+def _backdated(history: History, due_ns: int) -> tuple[History, list[Op]]:
     """Let each read begin at time 0, in a process of its own; also return the ops as they were.
 
-    A node's last final read must still show what is lost. So it begins with the last fault, or
-    with the newest element that it returns, whichever is later.
+    A node's last final read must still show what is lost. So it begins at ``due_ns``, or
+    with the newest element that it returns, whichever is later; but no later than it did.
     """
-    final_ns = min(max([1, *(fault.began for fault in faults)]), history.last_reads_from)
+    final_ns = min(due_ns, history.last_reads_from)
     spare = max((op.process for op in history.ops), default=0) + 1
     reads = [op for op in history.through_final_reads() if answer_of(op) and _only_reads(op)]
     finals = {(op.node, op.call): op for op in reads if op.invoked >= history.last_reads_from}

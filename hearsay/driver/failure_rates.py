@@ -20,7 +20,7 @@ P_DOUBT: Final = 1e-3
 P_VIOLATION: Final = 1e-6
 """If a system fails calls now and then, a series of failures needs a lower p-value to be a hang."""
 SAMPLE_MAX: Final = 60
-"""This many of the latest calls are compared.  They can show that a tenth of all calls now fail."""
+"""This many of the latest calls are compared.  They can show that a fifth of all calls now fail."""
 
 
 class Attempt(NamedTuple):

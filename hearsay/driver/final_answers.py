@@ -10,11 +10,11 @@ from hearsay.base.units import Nanos
 from hearsay.checker.by_workload.common import elements_of, identities_of
 from hearsay.histories.call import Call, Dequeue, Ok, Poll, item_steps
 
-STILL_ARRIVING: Final = (
-    "the final reads lacked some changes, which may only be late: others were still arriving when"
-    " the reads ended after {seconds:.0f} s. Lower --rate or --time, or raise recovery_timeout_s"
+_STILL_ARRIVING: Final = (
+    "the final reads lack some changes, which may only be late: others were still arriving after"
+    " twice recovery_timeout_s. Raise that, or lower --rate or --time"
 )
-CONTRADICTED: Final = (
+_CONTRADICTED: Final = (
     "the final reads lacked some elements, but a node that had answered with nothing delivered"
     " more, so its empty answers prove no loss. Let your client ask all shards, and wait for an"
     " element, before it answers with nothing"
@@ -31,23 +31,33 @@ class FinalAnswers:
 
     Attributes:
         latest_news: When an answer last had an element or a value that was new at its node.
+        deadline: If news still comes after this time, the reads are given up.
     """
 
-    latest_news: Nanos = Nanos(0)  # noqa: RUF009  The default is an immutable int.
+    latest_news: Nanos
+    deadline: Nanos
     _seen: dict[tuple[str, Hashable], set[Hashable]] = field(default_factory=dict)
     _ends: dict[tuple[str, Hashable], int] = field(default_factory=dict)
     _delivered: dict[tuple[str, Hashable], int] = field(default_factory=dict)
 
     @property
-    def is_contradicted(self) -> bool:
-        return any(end <= self._delivered.get(source, -1) for source, end in self._ends.items())
+    def is_late(self) -> bool:
+        return self.latest_news >= self.deadline
+
+    @property
+    def doubt(self) -> str:
+        """Return why what the reads lack may not be lost, and what to do; "" if it is lost."""
+        if any(end <= self._delivered.get(source, -1) for source, end in self._ends.items()):
+            return _CONTRADICTED
+        return _STILL_ARRIVING if self.is_late else ""
 
     def record(self, node: str, call: Call, outcome: Ok, ops: range, now: Nanos) -> None:
         """Record an answer; ``ops`` are the operations that began meanwhile, its own the first."""
         for step, answer in item_steps(call, outcome):
             source, elements = (node, step.key), elements_of(answer)
             seen = self._seen.setdefault(source, set())
-            if not seen.issuperset(shown := identities_of(elements)):
+            # A list that only grows by repeated elements shows progress, too.
+            if not seen.issuperset(shown := (*identities_of(elements), ("length", len(elements)))):
                 seen.update(shown)
                 self.latest_news = now
             match step, answer:

@@ -27,7 +27,7 @@ class DriverOptions:
             gives a more specific reason.
         recovery_max: Limit from healing until the system serves, and all nodes agree.
         final_pause: If not 0, the pause without calls before the final reads.
-        final_max: Limit for the final reads.
+        final_max: A round of final reads ends once it has shown nothing new for this long.
         reconnect_ops: A worker reconnects after this many ok or failed calls; 0 means never.
         reaction_wait_ns: A paced fault waits at least this long for the system's reaction.
         failover_max_ns: If not 0, it may wait this long for a failover, even beyond ``time_limit``.

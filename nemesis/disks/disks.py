@@ -138,9 +138,11 @@ class Disks(NodeHooks):
             self._crash_points[name] = CrashPoints(directory, targets, self._moments, kill)
         if self._loses_power:
             syncs_fail = FailingSync() in self._conditions
-            self._supplies[name] = PowerSupply(directory, settings, syncs_fail=syncs_fail)
             if self._shared is None:
                 self._shared = SharedSupply(node.shared_directory, settings, syncs_fail=syncs_fail)
+            self._supplies[name] = PowerSupply(
+                directory, settings, syncs_fail=syncs_fail, shared=self._shared
+            )
         if self._conditions:
             on_failed_sync = partial(self._fail_sync, name) if self._loses_power else None
             self._disks[name] = FaultyDisk(directory, self._conditions, on_failed_sync)

@@ -7,11 +7,14 @@ from typing import Any, Final
 
 import pytest
 
+from hearsay.base.units import MS, Nanos
 from hearsay.checker.verdict import Invalid, Verdict, combine
-from hearsay.histories.call import Acquire, Add, Enqueue, Ok, Outcome
+from hearsay.driver.final_answers import FinalAnswers
+from hearsay.histories.call import Acquire, Add, Enqueue, Ok, Outcome, Read
+from hearsay.histories.op import FOREVER
 from hearsay.histories.pairing import pair_events
 from hearsay.workloads.catalogue import WORKLOADS
-from tests.hearsay.driver.fake_store import Request
+from tests.hearsay.driver.fake_store import HEALED_AT, Reply, Request
 from tests.hearsay.driver.objects import Data
 from tests.tiers import covering_sample
 from tests.workloads.awkward_stores import (
@@ -94,6 +97,29 @@ def test_a_loss_is_declared_only_once_reading_has_come_to_rest(
     store: type[Store], workload: str, options: dict[str, Any], result: str
 ) -> None:
     assert store(workload, 1, **options).fake.result(None) == result
+
+
+@pytest.mark.deep
+@pytest.mark.parametrize(("delay_ms", "result"), [(250, "valid"), (900, "incomplete evidence")])
+def test_slow_final_polls_go_on_while_they_deliver_and_prove_nothing_if_cut_short(
+    delay_ms: int, result: str
+) -> None:
+    class PollsSlowly(ShortPolls):
+        empty_share = 0
+
+        def _reply(self, request: Request) -> Reply:
+            reply = super()._reply(request)
+            return Reply(delay_ms * MS, reply.outcome) if request.now > HEALED_AT else reply
+
+    options = {"reads-percent": 1, "keys-active": 1, "ops-per-key": 1000}
+    assert PollsSlowly("kafka", 1, workload_options=options).fake.result(None) == result
+
+
+def test_jobs_that_run_again_are_progress() -> None:
+    answers = FinalAnswers(latest_news=Nanos(0), deadline=FOREVER)
+    for now, jobs in enumerate([(1, 2), (1, 2, 1), (2, 1, 1)]):
+        answers.record("n0", Read("k"), Ok(jobs), range(now, now + 1), Nanos(now))
+    assert answers.latest_news == 1
 
 
 @pytest.mark.deep

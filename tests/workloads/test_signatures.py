@@ -6,17 +6,29 @@ from itertools import product
 
 import pytest
 
+from hearsay.base.units import SECOND
 from hearsay.campaign.subtraction import LOST_WRITE, STALE_READ, Subtraction
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Invalid, Valid, Verdict, combine
+from hearsay.histories.call import Outcome
 from hearsay.histories.pairing import pair_events
 from hearsay.workloads.catalogue import all_checkers
+from tests.hearsay.driver.fake_store import HEALED_AT, Request
+from tests.hearsay.driver.objects import execute
 from tests.tiers import full_after
-from tests.workloads.flawed_stores import FLAWS, Lags
+from tests.workloads.flawed_stores import FLAWS, Lags, Store
+
+
+class DropsLate(Store):
+    """Long after its crash, it acknowledges changes that it then forgets."""
+
+    def serve(self, request: Request) -> Outcome | None:
+        is_dropped = HEALED_AT - SECOND // 2 < request.now < HEALED_AT
+        return execute(dict(self.data), request.call) if is_dropped else super().serve(request)
 
 
 def remainder(flaw: str, workload: str, known: str, seed: int = 1) -> Verdict:
-    fake = (FLAWS | {"lag": Lags})[flaw](workload, seed=seed).fake
+    fake = (FLAWS | {"lag": Lags, "drops": DropsLate})[flaw](workload, seed=seed).fake
     verdicts = fake.verdicts()
     assert isinstance(combine(verdicts.values()), Invalid)
     budget = Budget(on_violation=lambda: lambda: True, is_thorough=True)
@@ -62,6 +74,7 @@ def test_known_stale_reads_cover_a_replica_and_a_known_loss_does_not(
             ("last second", "set-full", STALE_READ),
             ("last second", "register", STALE_READ),
             ("garbage", "append", STALE_READ),
+            *(("drops", it, STALE_READ) for it in ("bank", "monotonic", "kafka", "counter")),
             ("twice", "counter", LOST_WRITE),
             ("twice", "append", LOST_WRITE),
             ("refused", "set-full", LOST_WRITE),

@@ -136,6 +136,12 @@ class PageCache:
         if is_rename and self._entries is not None and self._is_in_directory(new):
             self._entries.move(old, new)
 
+    def hand_over(self, path: Path, heir: PageCache) -> None:
+        """Leave the unsynced state of a file, or of those in a folder, to the cache ``heir``."""
+        for status in filter(None, (try_lstat(path), *walk(path).values())):
+            if (inode := inode_of(status)) in self._copies and inode not in heir._copies:
+                heir._copies[inode] = self._copies.pop(inode)
+
     def change(self, inode: Inode, update: Callable[[DurableCopy], None]) -> None:
         """Apply ``update`` to the copy of a file, if it is watched."""
         if inode in self._copies:

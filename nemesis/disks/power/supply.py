@@ -90,10 +90,18 @@ class PowerSupply:
         opened_beside: The entries beside ``directory`` in which it has opened files for writing.
     """
 
-    def __init__(self, directory: Path, files: Files, *, syncs_fail: bool = False) -> None:
+    def __init__(
+        self,
+        directory: Path,
+        files: Files,
+        *,
+        syncs_fail: bool = False,
+        shared: PowerSupply | None = None,
+    ) -> None:
         """Supply the node whose ``files`` are in ``directory``.
 
         If ``syncs_fail``, no copy is put off: a failed sync must know what was synced before it.
+        Files that the node moves into the directory of ``shared`` are left to that supply.
         """
         self.traps: Final = (*_TRAPS, *(_CACHE_BYPASS_TRAPS if syncs_fail else ()))
         self.directory: Final = directory.resolve()
@@ -107,6 +115,7 @@ class PowerSupply:
         )
         self._lock = threading.Lock()
         self._syncs_fail = syncs_fail
+        self._shared = shared
         self._unnotified_fds: set[tuple[int, int | None]] = set()
         """The other descriptors of a file whose sync has failed, as (process, number)."""
         self._tracks_writes = False
@@ -217,9 +226,11 @@ class PowerSupply:
                 self._record_change(call, status)
         elif call.name in (*RENAMES, *_LINKS):
             if call.paths[1:]:
-                cache.rename_or_link(
-                    Path(call.paths[0]), Path(call.paths[1]), is_rename=call.name in RENAMES
-                )
+                old, new = map(Path, call.paths[:2])
+                cache.rename_or_link(old, new, is_rename=call.name in RENAMES)
+                if (shared := self._shared) and new.is_relative_to(shared.directory):
+                    with shared._lock:  # noqa: SLF001  It is of this class.
+                        cache.hand_over(old, shared._cache)  # noqa: SLF001
         else:
             flags = os.O_TRUNC if call.name == "truncate" else call.open_flags()
             self._tracks_writes |= bool(flags & os.O_DSYNC)  # O_SYNC includes this bit.

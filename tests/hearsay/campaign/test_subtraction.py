@@ -85,8 +85,10 @@ def test_what_remains_is_shown_with_the_numbers_of_the_run() -> None:
 @pytest.mark.parametrize(("read", "verdict"), [("[1]", "known"), ("[2]", "invalid")])
 def test_a_stale_set_is_an_earlier_set(read: str, verdict: str) -> None:
     text = f"0: add s 1 [50, 51]\n0: add s 2 [52, 53]\n0: read s -> {read} [90, 91]"
-    assert checked(SetFullChecker(), text, STALE_READ).verdict == verdict
-    assert checked(SetFullChecker(), text, LOST_WRITE).verdict == "invalid"
+    assert checked(SetFullChecker(linearizable=True), text, STALE_READ).verdict == verdict
+    assert checked(SetFullChecker(linearizable=True), text, LOST_WRITE).verdict == "invalid"
+    # Reads that may lag were repeated until they came to rest, so these are not merely stale.
+    assert checked(SetFullChecker(), text, STALE_READ).verdict == "invalid"
 
 
 def test_a_known_anomaly_leaves_the_next_weaker_isolation_level() -> None:

@@ -340,11 +340,9 @@ def test_final_reads_without_end_are_cut_off_and_waited_for() -> None:
         "what was read is judged all the same"
     )
     assert settling == max(event.time for event in run.completed)
-    assert (
-        5 * SECOND
-        < pair_events(run.events).last_reads_until - run.times(HealCluster)[0]
-        < 7 * SECOND
-    )
+    history = pair_events(run.events)
+    only_news = history.last_reads_from + 900 * MS
+    assert 5 * SECOND <= history.last_reads_until - only_news < 6 * SECOND
 
 
 def test_the_rate_is_that_of_all_clients_together() -> None:

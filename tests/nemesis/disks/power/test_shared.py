@@ -91,6 +91,38 @@ async def test_files_that_other_nodes_use_are_kept_and_prove_nothing(
         assert remedy in detail
 
 
+STAGES = """
+import os, socket, sys
+with open("staged", "w") as file:
+    file.write("data")
+    file.flush()
+    if sys.argv[3] == "full":
+        os.fsync(file.fileno())
+os.rename("staged", sys.argv[2])
+listener = socket.create_server(("127.0.0.1", int(sys.argv[1])))
+while True:
+    listener.accept()
+"""
+
+
+@pytest.mark.parametrize(("sync", "left"), [("full", "data"), ("off", "")])
+async def test_a_file_stays_unsynced_when_it_is_moved_into_the_shared_directory(
+    tmp_path: Path, sync: str, left: str
+) -> None:
+    class Stages(SharedSqlite):
+        files = Files(durable_at_start=False)
+
+        def command(self, node: Node) -> list[str]:
+            target = node.shared_directory / f"{node.name}.{node.starts}"
+            return [sys.executable, "-c", STAGES, str(node.port()), str(target), sync]
+
+    require_supervisor()
+    fault = PowerLoss(All(), torn=False)
+    async with Watched(Stages(), 1, tmp_path, random.Random(1), faults=[fault]) as system:
+        await inject(fault, system.controls, random.Random(1))
+        assert (system.nodes.all[0].shared_directory / "n0.0").read_text() == left
+
+
 async def test_files_that_a_client_has_open_are_kept(tmp_path: Path) -> None:
     async with sharing(tmp_path, fault := PowerLoss(All()), sync="off") as system:
         with (system.nodes.all[0].shared_directory / "sets.db").open("r+b"):
