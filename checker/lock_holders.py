@@ -31,9 +31,8 @@ def check_with_killed_holders(history: History, check: Callable[[History], Verdi
     if not isinstance(verdict := check(history), Invalid):
         return verdict
     ops = _with_releases(history)
-    if all(op.index >= 0 for op in ops) or isinstance(
-        _check_renumbered(history, ops, check), Invalid
-    ):
+    has_kills = any(op.index < 0 for op in ops)
+    if not has_kills or isinstance(_check_renumbered(history, ops, check), Invalid):
         return verdict
     return replace(verdict, anomalies=tuple(replace(it, hint=_HINT) for it in verdict.anomalies))
 
@@ -51,9 +50,8 @@ def _with_releases(history: History) -> list[Op]:
         elif type(call) is Acquire and not isinstance(op.outcome, Failed):
             release = releases.pop((call.key, call.owner), None)
             times = [it.began for it in kills if op.node in it.nodes and op.invoked <= it.ended]
-            if (killed_at := min(times, default=FOREVER)) >= (
-                release.completed if release else FOREVER
-            ):
+            killed_at = min(times, default=FOREVER)
+            if killed_at >= (release.completed if release else FOREVER):
                 continue
             if release:  # A node that was started again may acknowledge the release of any lock.
                 ops.remove(release)

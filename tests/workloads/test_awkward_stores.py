@@ -9,7 +9,7 @@ import pytest
 
 from hearsay.base.units import MS, Nanos
 from hearsay.checker.verdict import Invalid, Verdict, combine
-from hearsay.driver.final_answers import FinalAnswers
+from hearsay.driver.reading_progress import ReadingProgress
 from hearsay.histories.call import Acquire, Add, Enqueue, Ok, Outcome, Read
 from hearsay.histories.op import FOREVER
 from hearsay.histories.pairing import pair_events
@@ -116,7 +116,7 @@ def test_slow_final_polls_go_on_while_they_deliver_and_prove_nothing_if_cut_shor
 
 
 def test_jobs_that_run_again_are_progress() -> None:
-    answers = FinalAnswers(latest_news=Nanos(0), deadline=FOREVER)
+    answers = ReadingProgress(latest_news=Nanos(0), deadline=FOREVER)
     for now, jobs in enumerate([(1, 2), (1, 2, 1), (2, 1, 1)]):
         answers.record("n0", Read("k"), Ok(jobs), range(now, now + 1), Nanos(now))
     assert answers.latest_news == 1

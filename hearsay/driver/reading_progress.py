@@ -15,14 +15,14 @@ _STILL_ARRIVING: Final = (
     " twice recovery_timeout_s. Raise that, or lower --rate or --time"
 )
 _CONTRADICTED: Final = (
-    "the final reads lacked some elements, but a node that had answered with nothing delivered"
+    "the final reads lack some elements, but a node that had answered with nothing delivered"
     " more, so its empty answers prove no loss. Let your client ask all shards, and wait for an"
     " element, before it answers with nothing"
 )
 
 
 @dataclass(slots=True)
-class FinalAnswers:
+class ReadingProgress:
     """What the final reads have shown at each node.
 
     A dequeue or a poll delivers only a part of what there is, so an empty answer marks the end.
