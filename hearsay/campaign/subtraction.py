@@ -13,7 +13,8 @@ breaks no rule. Whatever they still find is new.
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections import Counter
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
@@ -36,7 +37,7 @@ from hearsay.checker.severity import Severity
 from hearsay.checker.signature import by_signature
 from hearsay.checker.transactions.checker import TransactionChecker
 from hearsay.checker.verdict import Anomaly, Inconclusive, Invalid, Valid, Verdict, combine
-from hearsay.histories.call import Indeterminate
+from hearsay.histories.call import Call, Indeterminate, Outcome
 from hearsay.histories.cluster.fault_effects import Effect, effects_of
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.op import FOREVER, Op, answer_of, replace_fields
@@ -125,16 +126,16 @@ class Subtraction:
         ]
         # Where reads may lag, the run has repeated its final reads until they came to rest.
         is_read_once = any(map(forbids_stale_reads, self.checkers))
+        due_ns = max([1, *(it.began for it in faults)]) if is_read_once else FOREVER
+
+        def check(history: History) -> Verdict | None:
+            evidence = Evidence(history=history, checkers=checkers)
+            return run_checks(evidence, self.budget, only=name).get(name)
+
         for part in _stretches(self.history, faults) if LOST_WRITE in known else [self.history]:
-            last_fault_ns = max([1, *(it.began for it in faults)]) if is_read_once else FOREVER
-            checked, ops = _backdated(part, last_fault_ns) if STALE_READ in known else (part, None)
-            evidence = Evidence(history=checked, checkers=checkers)
-            for verdict in run_checks(evidence, self.budget, only=name).values():
-                if ops and isinstance(verdict, Invalid):
-                    anomalies = (_renumbered(it, checked, ops) for it in verdict.anomalies)
-                    yield replace(verdict, anomalies=tuple(anomalies))
-                else:
-                    yield verdict
+            verdict = _with_stale_reads(check, part, due_ns) if STALE_READ in known else check(part)
+            if verdict is not None:
+                yield verdict
 
     def _is_unexplained(self, name: str, anomaly: Anomaly, known: Collection[str]) -> bool:
         """Return whether nothing known can cause an anomaly, which a second check may miss."""
@@ -197,22 +198,47 @@ def _stretches(history: History, faults: Sequence[FaultWindow]) -> Iterator[Hist
         since_ns = max(since_ns, ended_ns)
 
 
-def _backdated(history: History, due_ns: int) -> tuple[History, list[Op]]:
+def _with_stale_reads(
+    check: Callable[[History], Verdict | None], history: History, due_ns: int
+) -> Verdict | None:
+    """Check ``history`` with reads that may all be stale, except for one answer to each final read.
+
+    That answer must show what is lost.  The most frequent one is tried first, and each that an
+    anomaly rests on gives way to the next.
+    """
+    reads = [op for op in history.through_final_reads() if answer_of(op) and _only_reads(op)]
+    finals = [op for op in reads if op.invoked >= history.last_reads_from]
+    untried: dict[Call, list[Outcome]] = {}
+    for (call, outcome), _ in Counter((op.call, op.outcome) for op in finals).most_common():
+        untried.setdefault(call, []).append(outcome)
+    while True:
+        fresh = {op.index for op in finals if op.outcome == untried[op.call][0]}
+        checked, ops = _backdated(history, reads, fresh, due_ns)
+        if not isinstance(verdict := check(checked), Invalid):
+            return verdict
+        anomalies = tuple(_renumbered(it, checked, ops) for it in verdict.anomalies)
+        blamed = {history.op(at).call for it in anomalies for at in fresh.intersection(it.evidence)}
+        if not (others := {it: untried[it][1:] for it in blamed if untried[it][1:]}):
+            return replace(verdict, anomalies=anomalies)
+        untried |= others
+
+
+def _backdated(
+    history: History, reads: Sequence[Op], fresh: Collection[int], due_ns: int
+) -> tuple[History, list[Op]]:
     """Let each read begin at time 0, in a process of its own; also return the ops as they were.
 
-    A node's last final read must still show what is lost. So it begins at ``due_ns``, or
-    with the newest element that it returns, whichever is later; but no later than it did.
+    A read whose index is in ``fresh`` begins at ``due_ns`` instead, or with the newest element that
+    it returns, whichever is later; but no later than it did.
     """
     final_ns = min(due_ns, history.last_reads_from)
     spare = max((op.process for op in history.ops), default=0) + 1
-    reads = [op for op in history.through_final_reads() if answer_of(op) and _only_reads(op)]
-    finals = {(op.node, op.call): op for op in reads if op.invoked >= history.last_reads_from}
     changes = [op for op in history if not _only_reads(op)]
     accesses = (it for op in reversed(changes) for it in accesses_of(op) if it.is_element)
     added_ns = {(it.key, it.value): it.op.invoked for it in accesses}
 
     def begin_ns(read: Op) -> int:
-        if finals.get((read.node, read.call)) is not read:
+        if read.index not in fresh:
             return 0
         shown = ((it.key, each) for it in accesses_of(read) for each in elements_of(it.value))
         return min(max([final_ns, *(added_ns.get(it, 0) for it in shown)]), read.invoked)

@@ -11,6 +11,7 @@ from hearsay.campaign.subtraction import LOST_WRITE, STALE_READ, Subtraction
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Invalid, Valid, Verdict, combine
 from hearsay.histories.call import Outcome
+from hearsay.histories.initial_state import keys_of
 from hearsay.histories.pairing import pair_events
 from hearsay.workloads.catalogue import all_checkers
 from tests.hearsay.driver.fake_store import HEALED_AT, Request
@@ -27,8 +28,25 @@ class DropsLate(Store):
         return execute(dict(self.data), request.call) if is_dropped else super().serve(request)
 
 
+class SometimesStale(Store):
+    """Three reads in ten show their keys as they were before the latest change."""
+
+    def serve(self, request: Request) -> Outcome | None:
+        if not (request.call.read_only and self._rng.random() < 0.3):
+            return super().serve(request)
+        older = {key: it.before.get(key) for it in self.log for key in keys_of(it.call)}
+        return execute(older, request.call)
+
+
+class StaleAndDrops(SometimesStale, DropsLate):
+    """It has both flaws."""
+
+
+_FLAWS = FLAWS | {"lag": Lags, "drops": DropsLate, "stale": SometimesStale, "both": StaleAndDrops}
+
+
 def remainder(flaw: str, workload: str, known: str, seed: int = 1) -> Verdict:
-    fake = (FLAWS | {"lag": Lags, "drops": DropsLate})[flaw](workload, seed=seed).fake
+    fake = _FLAWS[flaw](workload, seed=seed).fake
     verdicts = fake.verdicts()
     assert isinstance(combine(verdicts.values()), Invalid)
     budget = Budget(on_violation=lambda: lambda: True, is_thorough=True)
@@ -65,6 +83,11 @@ def test_known_stale_reads_cover_a_replica_and_a_known_loss_does_not(
 
 
 @pytest.mark.deep
+def test_a_change_that_some_final_read_shows_is_not_lost() -> None:
+    assert isinstance(remainder("stale", "monotonic", STALE_READ), Valid)
+
+
+@pytest.mark.deep
 @pytest.mark.parametrize(
     ("flaw", "workload", "known"),
     full_after(
@@ -75,6 +98,7 @@ def test_known_stale_reads_cover_a_replica_and_a_known_loss_does_not(
             ("last second", "register", STALE_READ),
             ("garbage", "append", STALE_READ),
             *(("drops", it, STALE_READ) for it in ("bank", "monotonic", "kafka", "counter")),
+            ("both", "monotonic", STALE_READ),
             ("twice", "counter", LOST_WRITE),
             ("twice", "append", LOST_WRITE),
             ("refused", "set-full", LOST_WRITE),
