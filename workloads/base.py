@@ -137,7 +137,7 @@ class Workload:
 
         Each call goes to the client that has been idle longest, at the pace of ``--rate``.  The run
         ends after ``--time``, or earlier if the calls end.  After an unknown outcome, a client
-        repeats the latest call that is ``read_only`` until it is answered again.
+        repeats a recurring call that is ``read_only`` until it is answered again.
         """
         raise NotImplementedError
 

@@ -4,7 +4,7 @@ A process acquires a lock, and releases it with its next call, after hold-ms.  I
 from one holder to the next (Kleppmann 2016).  If either call has an unknown outcome, the client's
 next process sends a release.  The lock may then be held or free, so each is used only briefly.
 
-Some clients keep their locks until a fault is over, and others then try to take these.  If a lock
+Some clients keep their locks until a fault is over, while others try to take these.  If a lock
 may end when its holder's node is killed, say so in your system: locks_end_with_holder = True.
 
 Finds: a lock held by two processes at once, a release by a process that does not hold the lock, and
@@ -90,6 +90,7 @@ class LockCalls:
     workers: int = 1
     is_served: bool = False
     """Whether the latest acquisition succeeded; a system that is down refuses a kept lock, too."""
+    has_fault: bool = False
 
     def next(self, context: Context) -> tuple[Step, Generator]:
         free = {process % context.concurrency: process for process in context.free}
@@ -100,14 +101,18 @@ class LockCalls:
                 rest = tuple(other for other in self.releases if other is not each)
                 return Invoke(process, each.release), replace(self, releases=rest)
         idle = tuple(free.values())
-        after = replace(self, calls=self.calls + 1, workers=context.concurrency)
+        after = replace(
+            self, calls=self.calls + 1, workers=context.concurrency, has_fault=context.has_fault
+        )
         # After healing, an old lock whose release was lost is refused for good reason.
         if idle and (context.keeps_keys or after.is_keeper(idle[0])):
             return Invoke(idle[0], Acquire(f"k{FRESH_KEY + self.calls}", idle[0])), after
         kept = [each.release.key for each in self.releases if each.challenges > 0]
-        is_challenge = self.is_served and self.calls % CHALLENGE_INTERVAL == 0
-        if idle and kept and is_challenge and not context.has_fault:
-            return Invoke(idle[0], Acquire(kept[0], idle[0])), after
+        turn, rest_of_turn = divmod(self.calls, CHALLENGE_INTERVAL)
+        if idle and kept and self.is_served and rest_of_turn == 0:
+            # A lease that runs out during a pause may be renewed as soon as the pause ends.
+            key = kept[turn % len(kept) if context.has_fault else 0]
+            return Invoke(idle[0], Acquire(key, idle[0])), after
         step, acquire = self.acquire.next(structs.replace(context, free=idle))
         if isinstance(step, Pending):
             later = (each.at for each in self.releases if each.at > context.now)
@@ -119,8 +124,9 @@ class LockCalls:
         if isinstance(call, Release):
             again = (PendingRelease(now, call),) if isinstance(outcome, Indeterminate) else ()
             return replace(self, releases=self.releases + again)
+        counted = None if self.has_fault else call.key
         releases = [
-            each._replace(challenges=each.challenges - 1) if each.release.key == call.key else each
+            each._replace(challenges=each.challenges - 1) if each.release.key == counted else each
             for each in self.releases
         ]
         release = Release(call.key, completion.process)

@@ -252,6 +252,16 @@ def test_a_worker_makes_one_change_at_most_until_it_is_answered(workload: str | 
     assert any(not op.call.read_only for op in history if RESTART_AT < op.invoked < HEALED_AT)
 
 
+def test_reads_that_a_workload_never_repeats_stay_unique() -> None:
+    class NewKeys(Overwrites):
+        def calls(self, rng: random.Random) -> Iterator[Call]:
+            return (Write("a", it) if rng.random() < 0.5 else Read(f"k{it}") for it in count())
+
+    history = pair_events(Store(NewKeys(), 1, is_smart=True).fake.journal())
+    calls = [op.call for op in history if op.invoked < HEALED_AT and op.call.key != "a"]
+    assert len(set(calls)) == len(calls) > 100
+
+
 def test_a_users_checker_gets_no_read_that_it_does_not_expect() -> None:
     def reads_are_final(history: History) -> Iterator[Anomaly]:
         if any(isinstance(op.call, Read) and op.invoked < HEALED_AT for op in history):

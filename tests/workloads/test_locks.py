@@ -1,4 +1,4 @@
-"""A process holds each lock for the time set by ``hold-ms``, and makes no other call meanwhile."""
+"""How long processes hold their locks, and which leases that shows to be too short."""
 
 from __future__ import annotations
 
@@ -7,11 +7,13 @@ from itertools import pairwise
 
 import pytest
 
-from hearsay.base.units import MS, Nanos
+from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.checker.base import Budget
-from hearsay.checker.verdict import Invalid, Valid
+from hearsay.checker.verdict import Invalid, Valid, combine
 from hearsay.histories.call import Acquire, Call, Failed, Ok, Outcome, Release
 from hearsay.workloads.catalogue import all_checkers, workload
+from tests.hearsay.driver.fake_store import FAULT_AT, Request
+from tests.workloads.flawed_stores import Store
 from tests.workloads.generators.simulation import SimulatedCall, history_of, simulate
 
 CALLS = 200
@@ -71,3 +73,23 @@ def test_a_process_holds_its_lock_as_long_as_configured_and_makes_no_other_call(
 def test_a_lease_that_ends_while_its_owner_works_is_found(lease_ms: int, expected: type) -> None:
     checker, *_ = all_checkers(workload("lock"))
     assert isinstance(checker.check(history_of(played(70, lease_ms)), Budget()), expected)
+
+
+class LapsesInFault(Store):
+    """Late in the fault, it grants the locks that were already held early in the fault."""
+
+    def is_down(self, request: Request) -> bool:
+        del request
+        return False
+
+    def serve(self, request: Request) -> Outcome | None:
+        has_lapsed = FAULT_AT + SECOND // 2 < request.now < FAULT_AT + SECOND
+        since = self.data_at(FAULT_AT + SECOND // 4).get(request.call.key)
+        if has_lapsed and isinstance(request.call, Acquire) and since is not None:
+            self.data.pop(request.call.key, None)
+        return super().serve(request)
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_a_kept_lock_is_tried_while_the_fault_lasts(seed: int) -> None:
+    assert isinstance(combine(LapsesInFault("lock", seed).fake.verdicts().values()), Invalid)

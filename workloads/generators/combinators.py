@@ -90,13 +90,16 @@ class Cautious:
 
     A change of unknown outcome can explain away a loss, unless its value is unique.  A client that
     keeps calling a dead node would make hundreds of those.  So in place of a change of ``inner``,
-    which waits for another worker, such a worker repeats the ``read`` that was answered last.
+    which waits for another worker, such a worker makes a ``read`` again.  That is one which
+    ``inner`` itself has repeated among its ``latest`` reads, since a checker may rely on it that
+    others are unique.
 
     ``unanswered`` has those workers, and ``repeating`` the processes that are making such a read.
     """
 
     inner: Generator
     read: Call | None = None
+    latest: tuple[Call, ...] = ()
     unanswered: frozenset[int] = frozenset()
     repeating: frozenset[ProcessId] = frozenset()
     workers: int = 1
@@ -117,10 +120,11 @@ class Cautious:
 
     def update(self, completion: Completion) -> Generator:
         process, call, kind = completion.process, completion.call, type(completion.outcome)
-        worker = {process % self.workers}
+        worker, is_read = {process % self.workers}, call.read_only and kind is Ok
         return Cautious(
             self.inner if process in self.repeating else self.inner.update(completion),
-            call if call.read_only and kind is Ok else self.read,
+            call if is_read and call in self.latest else self.read,
+            (*self.latest[-31:], call) if is_read else self.latest,
             self.unanswered | worker if kind is Indeterminate else self.unanswered - worker,
             self.repeating - {process},
             self.workers,
