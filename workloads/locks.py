@@ -160,7 +160,7 @@ class LockWorkload(KeyedWorkload):
     keys_active, ops_per_key, concurrency_per_key_max = 10, 30, 3
     hold_ms: int = option(0, "milliseconds for which a process keeps a lock", most=60_000)
     keepers_percent: int = option(
-        25, "percentage of clients that keep their locks across faults", most=50
+        30, "percentage of clients that keep their locks across faults", most=50
     )
 
     def call(self, key: KeyState, process: ProcessId, number: int) -> Call:

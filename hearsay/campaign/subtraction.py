@@ -228,8 +228,8 @@ def _backdated(
 ) -> tuple[History, list[Op]]:
     """Let each read begin at time 0, in a process of its own; also return the ops as they were.
 
-    A read whose index is in ``fresh`` begins at ``due_ns`` instead, or with the newest element that
-    it returns, whichever is later; but no later than it did.
+    A final read begins with the newest element that it returns, since no earlier state has that.
+    If its index is in ``fresh``, it waits for ``due_ns`` too.  None begins later than it did.
     """
     final_ns = min(due_ns, history.last_reads_from)
     spare = max((op.process for op in history.ops), default=0) + 1
@@ -238,10 +238,11 @@ def _backdated(
     added_ns = {(it.key, it.value): it.op.invoked for it in accesses}
 
     def begin_ns(read: Op) -> int:
-        if read.index not in fresh:
+        if read.invoked < history.last_reads_from:
             return 0
         shown = ((it.key, each) for it in accesses_of(read) for each in elements_of(it.value))
-        return min(max([final_ns, *(added_ns.get(it, 0) for it in shown)]), read.invoked)
+        newest_ns = max((added_ns.get(it, 0) for it in shown), default=0)
+        return min(max(newest_ns, final_ns if read.index in fresh else 0), read.invoked)
 
     backdated = (replace_fields(op, invoked=begin_ns(op), process=spare + op.index) for op in reads)
     moved = sorted((*backdated, *changes), key=lambda op: op.invoked)

@@ -15,9 +15,16 @@ from hearsay.histories.initial_state import keys_of
 from hearsay.histories.pairing import pair_events
 from hearsay.workloads.catalogue import all_checkers
 from tests.hearsay.driver.fake_store import HEALED_AT, Request
-from tests.hearsay.driver.objects import execute
+from tests.hearsay.driver.objects import Data, execute
 from tests.tiers import full_after
-from tests.workloads.flawed_stores import FLAWS, Lags, Store
+from tests.workloads.flawed_stores import (
+    CRASH_AT,
+    FLAWS,
+    Lags,
+    LosesLastSecond,
+    StaleReplica,
+    Store,
+)
 
 
 class DropsLate(Store):
@@ -42,7 +49,24 @@ class StaleAndDrops(SometimesStale, DropsLate):
     """It has both flaws."""
 
 
-_FLAWS = FLAWS | {"lag": Lags, "drops": DropsLate, "stale": SometimesStale, "both": StaleAndDrops}
+class StaleAndLoses(StaleReplica, LosesLastSecond):
+    """Only the replica that stays at the state of the crash shows what the others have lost."""
+
+    def data_at(self, time: int) -> Data:
+        return super().data_at(time) if time < CRASH_AT else dict(self.at_crash)
+
+    def recovered_data(self) -> Data:
+        self.at_crash = self.data
+        return super().recovered_data()
+
+
+_FLAWS = FLAWS | {
+    "lag": Lags,
+    "drops": DropsLate,
+    "stale": SometimesStale,
+    "stale and drops": StaleAndDrops,
+    "stale and loses": StaleAndLoses,
+}
 
 
 def remainder(flaw: str, workload: str, known: str, seed: int = 1) -> Verdict:
@@ -98,7 +122,8 @@ def test_a_change_that_some_final_read_shows_is_not_lost() -> None:
             ("last second", "register", STALE_READ),
             ("garbage", "append", STALE_READ),
             *(("drops", it, STALE_READ) for it in ("bank", "monotonic", "kafka", "counter")),
-            ("both", "monotonic", STALE_READ),
+            ("stale and drops", "monotonic", STALE_READ),
+            ("stale and loses", "set-full", STALE_READ),
             ("twice", "counter", LOST_WRITE),
             ("twice", "append", LOST_WRITE),
             ("refused", "set-full", LOST_WRITE),
