@@ -34,6 +34,7 @@ from hearsay.checker.failover import (
 )
 from hearsay.checker.fault_outcomes import check_faults, check_upgraded
 from hearsay.checker.final_answers import FinalAnswersChecker
+from hearsay.checker.function_checker import FunctionChecker
 from hearsay.checker.hangs import with_onsets
 from hearsay.checker.initial_state import check_from_initial_state
 from hearsay.checker.linearizability.check import BRIEF_STATES_MAX, LinearizabilityChecker
@@ -244,7 +245,8 @@ def _run_checkers(
     checkers: Sequence[Checker], history: History, blame: Blame, budget: Budget
 ) -> dict[str, Verdict]:
     searches = [it for it in checkers if isinstance(it, _MODEL_CHECKERS)]
-    turns = [(it, budget.states_max) for it in checkers if it not in searches]
+    functions_first = sorted(checkers, key=lambda it: not isinstance(it, FunctionChecker))
+    turns = [(it, budget.states_max) for it in functions_first if it not in searches]
     turns += [(it, BRIEF_STATES_MAX) for it in searches if len(searches) > 1]
     turns += [(it, budget.states_max) for it in searches]
     found: dict[str, Verdict] = {}
@@ -252,7 +254,7 @@ def _run_checkers(
     for checker, states_max in turns:
         if checker.name in found and (is_settled or not is_hard(found[checker.name])):
             continue
-        if is_settled and checker in searches:
+        if is_settled:  # A user's checker may be a search, too.
             deadline = budget.for_evidence().deadline
             budget = replace(budget.with_states_max(BRIEF_STATES_MAX), deadline=deadline)
         found[checker.name] = verdict = blame.check(

@@ -221,6 +221,7 @@ def test_a_deadline_is_unknown_too() -> None:
     assert verdict.cause is Cause.TIME_LIMIT
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("bad", ["[0, 1]", "[3000, 3001]"])
 def test_no_key_is_searched_for_long_once_one_is_invalid(bad: str) -> None:
     def refuse(*_: object) -> list[KeyVerdict]:
