@@ -254,3 +254,8 @@ def sort_by_strength(models: Iterable[str]) -> tuple[str, ...]:
     """Sort models weakest first: each comes after all the models that it implies."""
     position = {model: number for number, model in enumerate(IMPLIES)}
     return tuple(sorted(models, key=lambda model: (len(implied_by(model)), -position[model])))
+
+
+def implied_by_all(names: Iterable[str]) -> set[str]:
+    """Return the models that hold if those with these ``names`` do; a name may be an alias."""
+    return {model for name in names for model in implied_by(canonical_model_name(name))}

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from hearsay.checker.base import Budget
+from hearsay.checker.base import Budget, Checker
 from hearsay.checker.causes import Cause
 from hearsay.checker.severity import Severity
 from hearsay.checker.verdict import Anomaly, Inconclusive, Observations, Verdict, conclude
@@ -14,14 +14,17 @@ from hearsay.histories.op import Op
 
 
 @dataclass(frozen=True, slots=True)
-class FinalAnswersChecker:
+class FinalAnswersChecker(Checker):
     """Check that each node that clients ever asked has answered one of the final calls.
 
     A node that stays silent could hide any loss.  The verdict is invalid if the node answered none
     of its final calls, and inconclusive if it got none.
     """
 
-    name: str = "final-reads"
+    name = "final-reads"
+    guarantee = ""  # It only supports the checker of a workload, which speaks for it.
+    is_progress = True
+    needs_run = True
 
     def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  O(n) needs no budget.
         finals: dict[str, list[Op]] = {op.node: [] for op in history.ops}

@@ -17,12 +17,8 @@ from hearsay.histories.op import FOREVER, Op, ProcessId, replace_fields
 
 
 def check_from_initial_state(checker: Checker, history: History, budget: Budget) -> Verdict:
-    """Return the verdict of any checker on a history that may not begin empty.
-
-    A checker that reads ``History.initial`` says so with the attribute ``knows_initial_state``.
-    Every checker whose orders may contradict real time must do that.
-    """
-    if getattr(checker, "knows_initial_state", False):
+    """Return the verdict of any checker on a history that may not begin empty."""
+    if checker.knows_initial_state:
         return checker.check(history, budget)
     return check_with_initial_calls(history, lambda extended: checker.check(extended, budget))
 

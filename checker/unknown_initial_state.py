@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from itertools import islice, product
-from typing import ClassVar, Final
+from typing import Final
 
 from hearsay.checker.base import Budget, Checker
 from hearsay.checker.by_workload.bank import BankChecker
@@ -31,7 +31,7 @@ _COMBINATIONS_MAX: Final = 10_000
 
 
 @dataclass(frozen=True, slots=True)
-class AnyInitialStateChecker:
+class AnyInitialStateChecker(Checker):
     """A checker that applies another to one initial state after another, until it accepts one.
 
     An anomaly refutes the initial values of the keys in its evidence, so only those keys change for
@@ -46,11 +46,15 @@ class AnyInitialStateChecker:
     checker: Checker
     functions: frozenset[str]
     run: Callable[[Checker, History, Budget], Verdict]
-    knows_initial_state: ClassVar = True
+    knows_initial_state = True
 
     @property
     def name(self) -> str:
         return self.checker.name
+
+    @property
+    def guarantee(self) -> str:
+        return self.checker.guarantee
 
     def check(self, history: History, budget: Budget) -> Verdict:
         checker = self.checker

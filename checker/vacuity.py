@@ -6,7 +6,7 @@ from bisect import bisect_left
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from hearsay.checker.base import Budget, count_observations
+from hearsay.checker.base import Budget, Checker, count_observations
 from hearsay.checker.causes import Cause
 from hearsay.checker.verdict import Inconclusive, Verdict, conclude
 from hearsay.histories.call import Ok
@@ -14,7 +14,7 @@ from hearsay.histories.history import History
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class VacuityChecker:
+class VacuityChecker(Checker):
     """Check that a run did enough to show anything; if not, it is ``Inconclusive``.
 
     Attributes:
@@ -26,7 +26,12 @@ class VacuityChecker:
     acknowledged_min: int = 1
     observed_min: int = 1
     concurrency_min: int = 1
-    name: str = "vacuity"
+
+    guarantee = ""  # It only supports the checker of a workload, which speaks for it.
+    needs_run = True
+
+    def with_final_reads(self, verdict: Verdict, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  It claims nothing about the data, so unread keys do not concern it.
+        return verdict
 
     def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  This check is cheap.
         answered = [op for op in history.ops if isinstance(op.outcome, Ok)]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import KW_ONLY, dataclass, field, replace
@@ -280,6 +281,18 @@ def conclude(
         )
     counted = format_count_phrase(observed.used, observed.what)
     return Valid(observed, _join_notes(counted, note, observed.left_out_text))
+
+
+def with_guarantee(verdict: Verdict, guarantee: str) -> Verdict:
+    """Return ``verdict``; if it is valid, with its ``Checker.guarantee`` and how much was seen."""
+    if not (isinstance(verdict, Valid) and guarantee):
+        return verdict
+    # What nobody read may be lost.
+    lost = "found lost" if verdict.observed.left_out_text else "lost"
+    what = verdict.observed.what
+    noun = re.search(r"\w+s\b", what)  # The note has the whole phrase: "reads that saw a value".
+    seen = format_count_phrase(verdict.observed.used, noun[0] if noun else what)
+    return replace(verdict, holds=f"{guarantee.replace('{lost}', lost)} ({seen} checked)")
 
 
 def with_loss(verdict: Verdict, lost: int, acknowledged: int, what: str) -> Verdict:

@@ -12,6 +12,7 @@ from .base.errors import HearsayError as HearsayError
 from .base.errors import ReportError as ReportError
 from .base.user_errors import UserCodeFailed as UserCodeFailed
 from .checker.answers import MalformedAnswer as MalformedAnswer
+from .checker.base import Checker as Checker
 from .checker.metrics import Metric as Metric
 from .checker.model import Choice as Choice
 from .checker.model import Inconsistent as Inconsistent

@@ -67,6 +67,8 @@ class Programs(Workload):
     """
 
     name = "programs"
+    checker_state = ()
+    has_final_check = True
 
     def __init__(
         self,
@@ -99,7 +101,7 @@ class Programs(Workload):
         require_positive("Programs.timeout_s", timeout_s)
         self.repeated = dict(repeated)
         self.final = final
-        self.timeout_s = timeout_s
+        self.call_timeout_s = timeout_s
 
     @property
     def checkers(self) -> Sequence[Checker]:
@@ -115,7 +117,7 @@ class Programs(Workload):
         first_seed = next((call.seed for call in calls if isinstance(call, RunProgram)), 0)
         return Calls([RunFinalProgram(random.Random(first_seed).getrandbits(_SEED_BITS))])
 
-    def connect(self, node: Node, nodes: Sequence[Node]) -> ProgramRunner:
+    def connect_client(self, node: Node, nodes: Sequence[Node]) -> ProgramRunner:
         """Return the client of this workload; Hearsay uses it in place of the system's own."""
         return ProgramRunner(self, node, nodes)
 

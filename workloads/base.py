@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import random
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from itertools import islice
 from types import MappingProxyType
 from typing import TYPE_CHECKING, Any, Final
@@ -66,10 +66,11 @@ class Workload:
             it, or satisfy ``--consistency-model``.
             Like ``checkers``, it may be a property that depends on options.
         checkers: Functions that take the ``History`` and yield or return its anomalies; see
-            ``Anomaly``.  Each has a verdict under its own name.  Without an anomaly that is
-            *valid* if some answer showed something, and *inconclusive* otherwise.  They run first;
-            after an anomaly, the search for the ``model`` gets only a few seconds.  They may use
-            what the workload has noted in its attributes, but nothing else that a run changes.
+            ``Anomaly``.  Instances of ``Checker`` can declare more.  Each has a verdict under its
+            own name.  Without an anomaly that is *valid* if some answer showed something, and
+            *inconclusive* otherwise.  They run first; after an anomaly, the search for the
+            ``model`` gets only a few seconds.  They may use what the workload has noted in its
+            attributes, but nothing else that a run changes.
         checker_state: The names of these attributes, such as ``("sold",)``; by default all that the
             run changes.  The journal keeps them for later checks.  Such a check is refused if one
             belongs to the class, or is not made of numbers, texts, tuples, lists, sets and dicts.
@@ -86,6 +87,13 @@ class Workload:
         concurrency_min: A run is inconclusive if never that many calls were in flight at once.
         measures: Maps the names of its ``metrics`` to a few words about each.
             "delay" gives the option ``--option delay-max=20``; a run above that is invalid.
+        call_timeout_s: If not 0, the calls are slow.  Each may take this many seconds, unless
+            ``--timeout`` is longer, and campaigns try neither high rates nor many clients.
+        has_final_check: True if the final calls are a check that fails unless the system has
+            recovered.  They are then not used to find out whether it has, and each may take
+            ``System.recovery_timeout_s``.
+        connect_client: A method that takes the place of ``System.connect``, if the workload brings
+            its own client.
     """
 
     if TYPE_CHECKING:  # A subclass may make each of these a property.
@@ -95,6 +103,9 @@ class Workload:
 
         @property
         def checkers(self) -> Sequence[Checker | CheckerFunction]: ...
+
+        @property
+        def connect_client(self) -> Callable[..., object] | None: ...
 
         @property
         def answers(self) -> Answers: ...
@@ -109,7 +120,7 @@ class Workload:
         def quiet_s(self) -> float: ...
 
     else:
-        model = None
+        model = connect_client = None
         checkers = ()
         answers = MappingProxyType({})
         observed_min = concurrency_min = 1
@@ -120,6 +131,8 @@ class Workload:
     first_read: Call | None = None
     acknowledged_min: int = 1
     measures: Mapping[str, str] = MappingProxyType({})
+    call_timeout_s: float = 0
+    has_final_check: bool = False
 
     def __init_subclass__(cls) -> None:
         super().__init_subclass__()

@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 from fractions import Fraction
 from math import isfinite
 
-from hearsay.checker.base import Budget
+from hearsay.checker.base import Budget, Checker
 from hearsay.checker.by_workload.common import ReadPairs, Tally, anomaly, snapshots
 from hearsay.checker.verdict import Anomaly, Verdict, conclude
 from hearsay.histories.abridging import UNABRIDGED_MAX
@@ -26,7 +26,7 @@ _SOURCE = "Jepsen, bank"
 
 
 @dataclass(frozen=True, slots=True)
-class BankChecker:
+class BankChecker(Checker):
     """Check that all snapshots (transactions that read the accounts) show consistent balances.
 
     Each must show one balance for each account, the same total, and no debts.
@@ -43,7 +43,9 @@ class BankChecker:
 
     total: int | None = None
     allow_negative: bool = False
-    name: str = "bank"
+
+    guarantee = "the balances add up"
+    counts_losses = True
 
     def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  O(n) needs no budget.
         found: list[Anomaly] = []

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field, replace
 from operator import attrgetter
 from typing import Final
 
-from hearsay.checker.base import Budget
+from hearsay.checker.base import Budget, Checker
 from hearsay.checker.by_workload.common import Tally, anomaly
 from hearsay.checker.by_workload.losses import with_losses
 from hearsay.checker.causes import Cause
@@ -24,7 +24,7 @@ _BITS_MAX: Final = 2**20
 
 
 @dataclass(frozen=True, slots=True)
-class CounterChecker:
+class CounterChecker(Checker):
     """Check that every value returned by a counter is a possible sum of its changes.
 
     The value that a call returns must include all changes that ended before the call began. It may
@@ -37,7 +37,9 @@ class CounterChecker:
     """
 
     initial: int = 0
-    name: str = "counter"
+
+    guarantee = "the sums agree with the additions"
+    counts_losses = True
 
     def check(self, history: History, budget: Budget) -> Verdict:
         found: list[Anomaly] = []

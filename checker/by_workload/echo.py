@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from hearsay.checker.base import Budget
+from hearsay.checker.base import Budget, Checker
 from hearsay.checker.by_workload.common import anomaly
 from hearsay.checker.verdict import Observations, Verdict, conclude
 from hearsay.histories.call import Failed, Indeterminate, Ok, Read, Txn, Write
@@ -15,7 +15,7 @@ from hearsay.histories.values import strict_equal
 
 
 @dataclass(frozen=True, slots=True)
-class EchoChecker:
+class EchoChecker(Checker):
     """Check that in each write-then-read transaction, the read returns the value just written.
 
     Attributes:
@@ -23,7 +23,9 @@ class EchoChecker:
     """
 
     must_answer: bool = False
-    name: str = "echo"
+
+    guarantee = "every echo is what was sent"
+    is_progress = True
 
     def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  O(n) needs no budget.
         found = []

@@ -13,7 +13,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import Final
 
-from hearsay.checker.base import Budget
+from hearsay.checker.base import Budget, Checker
 from hearsay.checker.by_workload.common import anomaly
 from hearsay.checker.by_workload.losses import with_losses
 from hearsay.checker.transactions.checker import TransactionChecker
@@ -40,7 +40,7 @@ class _Key:
 
 
 @dataclass(frozen=True, slots=True)
-class InsertChecker:
+class InsertChecker(Checker):
     """Check that, for each key, at most one transaction found it empty and inserted into it.
 
     A transaction counts as an insert if it does more than read.  The whole history, including
@@ -48,7 +48,7 @@ class InsertChecker:
     reads may be stale.
     """
 
-    name: str = "insert"
+    guarantee = "no key was inserted twice"
 
     def check(self, history: History, budget: Budget) -> Verdict:
         return with_losses(self._check_inserts(history, budget), history)

@@ -17,7 +17,7 @@ from dataclasses import dataclass, field
 from itertools import pairwise
 from typing import Final, Literal, NamedTuple
 
-from hearsay.checker.base import Budget
+from hearsay.checker.base import Budget, Checker
 from hearsay.checker.by_workload.committed_offsets import CommittedOffsets
 from hearsay.checker.by_workload.common import anomaly
 from hearsay.checker.by_workload.final_polls import FinalPolls
@@ -65,7 +65,7 @@ class _Message:
 
 
 @dataclass(frozen=True, slots=True)
-class KafkaChecker:
+class KafkaChecker(Checker):
     """Check that no message is lost, duplicated, moved, reordered, or polled before it is sent.
 
     Committed offsets are checked too, if the history has any.
@@ -78,7 +78,9 @@ class KafkaChecker:
     """
 
     atomic: bool = False
-    name: str = "kafka"
+
+    guarantee = "no message was {lost}, doubled or reordered"
+    counts_losses = True
 
     def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  Needs no budget; see Cost above.
         logs: dict[str, _Log] = {}

@@ -13,7 +13,7 @@ from collections.abc import Hashable, Iterator
 from dataclasses import dataclass, field
 from typing import Final
 
-from hearsay.checker.base import Budget
+from hearsay.checker.base import Budget, Checker
 from hearsay.checker.by_workload.common import Tally, anomaly
 from hearsay.checker.by_workload.kafka import KafkaChecker
 from hearsay.checker.by_workload.origins import OriginLabels, check_origin
@@ -32,7 +32,7 @@ EMPTY: Final = value_key(None)
 
 
 @dataclass(frozen=True, slots=True)
-class LogChecker:
+class LogChecker(Checker):
     """Check that entries are not lost, duplicated, reordered, invented or torn from their batch.
 
     An entry that was acknowledged before another was sent must come first in the log. It is lost if
@@ -44,11 +44,12 @@ class LogChecker:
     Cost: O(n log n) in calls, and O(1) for each entry of each read.
     """
 
-    name: str = "log"
+    guarantee = "no entry was {lost}, doubled or reordered"
+    counts_losses = True
 
     def check(self, history: History, budget: Budget) -> Verdict:
         if any(_has_offsets(op) for op in history.first_of_each_function()):
-            return KafkaChecker(atomic=True, name=self.name).check(history, budget)
+            return KafkaChecker(atomic=True).check(history, budget)
         found: list[Anomaly] = []
         unread = acknowledged = 0
         tally = Tally("entries read")

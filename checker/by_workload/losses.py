@@ -9,28 +9,24 @@ from __future__ import annotations
 
 from collections.abc import Hashable, Iterable, Iterator, Sequence
 from itertools import combinations
-from typing import Final, Literal, TypeAlias
+from typing import Literal, TypeAlias
 
 from msgspec import Struct, field
 
 from hearsay.checker.by_workload.common import anomaly, elements_of, identities_of
 from hearsay.checker.by_workload.missed_writes import Access, Miss, with_short_proof
-from hearsay.checker.verdict import SHOWN_MAX, Anomaly, Invalid, Verdict, with_left_out, with_loss
+from hearsay.checker.verdict import SHOWN_MAX, Anomaly, Invalid, Verdict, with_loss
 from hearsay.histories.call import (
     Add,
     Append,
     Call,
     CompareAndSet,
-    Dequeue,
-    Enqueue,
     Failed,
     Increment,
     MicroOp,
     Ok,
-    Poll,
     Put,
     Read,
-    Send,
     Value,
     Write,
     item_steps,
@@ -39,16 +35,12 @@ from hearsay.histories.final_reads import (
     final_reads,
     full_key,
     marks_final_reads,
-    steps_of,
     values_read,
 )
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key, describe_value
-from hearsay.histories.op import FOREVER, Op, precedes
+from hearsay.histories.op import Op, precedes
 from hearsay.histories.values import fast_value_key, strict_equal, value_key
-
-_CHANGES: Final = frozenset({Write, CompareAndSet, Put, Append, Add, Increment, Enqueue, Send})
-
 
 WriteOrder: TypeAlias = Literal["reads", "session", "real time"]
 """What shows that one write to a register is later than another.
@@ -125,29 +117,6 @@ def with_losses(
         found = tuple(miss.final_anomaly() for miss in lost) or tuple(diverged[:SHOWN_MAX])
         verdict = Invalid(found, more=(count or len(diverged)) - len(found))
     return with_loss(verdict, acknowledged_lost, acknowledged, " and ".join(nouns))
-
-
-def with_unread_keys(verdict: Verdict, history: History) -> Verdict:
-    """Return ``verdict`` with the number of written keys that a run's final reads did not cover."""
-    if history.last_reads_from in (0, FOREVER):
-        return verdict
-    unread: set[str] = set()
-    read: set[str] = set()
-    has_tried = False
-    for op in history.ops:
-        steps = steps_of(op.call)
-        if op.invoked < history.last_reads_from:
-            for step in steps:
-                if type(step) in _CHANGES and type(op.outcome) is not Failed:
-                    unread.add(step.key)
-        elif all(isinstance(step, Read | Poll | Dequeue) for step in steps):
-            has_tried = True
-            if isinstance(op.outcome, Ok):
-                read.update(step.key for step in steps)
-    # Some workloads store nothing that could be read at the end.
-    count = len(unread - read) if has_tried else 0
-    reason = "written keys without a final read"
-    return with_left_out(verdict, ((reason, count),)) if count else verdict
 
 
 _FinalReads = Sequence[tuple[Op, Value]]

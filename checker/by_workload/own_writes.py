@@ -6,7 +6,7 @@ from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from hearsay.checker.base import Budget, count_observations
+from hearsay.checker.base import Budget, Checker, count_observations
 from hearsay.checker.by_workload.common import anomaly, elements_of
 from hearsay.checker.verdict import Anomaly, Verdict, conclude
 from hearsay.histories.call import Append, Ok, Read, Txn, Value, Write, item_steps
@@ -16,14 +16,14 @@ from hearsay.histories.op import Op
 
 
 @dataclass(frozen=True, slots=True)
-class OwnWritesChecker:
+class OwnWritesChecker(Checker):
     """Check that no read is older than a write of its own transaction, if values never recur.
 
     A list must have the appended elements.  A register must not be empty, nor hold a value that the
     transaction saw or wrote before its write.  Another value may be a newer one of somebody else.
     """
 
-    name: str = "own-writes"
+    guarantee = ""  # It only supports the checker of a workload, which speaks for it.
 
     def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  O(n) needs no budget.
         return conclude(

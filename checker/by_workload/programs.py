@@ -10,7 +10,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
-from hearsay.checker.base import Budget
+from hearsay.checker.base import Budget, Checker
 from hearsay.checker.causes import Cause
 from hearsay.checker.reasons import reasons_of
 from hearsay.checker.verdict import Anomaly, Inconclusive, Observations, Valid, Verdict, conclude
@@ -24,7 +24,7 @@ _FINAL: Final = "the final test program"
 
 
 @dataclass(frozen=True, slots=True)
-class ProgramsChecker:
+class ProgramsChecker(Checker):
     """Check that no test program failed, that each of them finished, and that an assertion held.
 
     Attributes:
@@ -32,7 +32,8 @@ class ProgramsChecker:
     """
 
     has_final: bool
-    name: str = "programs"
+
+    guarantee = ""  # It counts runs as well as assertions, so ``check`` writes this text.
 
     def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  O(n) needs no budget.
         runs: dict[str, list[Op]] = defaultdict(list)

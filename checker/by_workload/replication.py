@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from hearsay.checker.base import Budget, count_observations
+from hearsay.checker.base import Budget, Checker, count_observations
 from hearsay.checker.by_workload.common import elements_of
 from hearsay.checker.verdict import Anomaly, Verdict, conclude
 from hearsay.histories.call import Append, Ok, Value, Write, item_steps
@@ -15,7 +15,7 @@ from hearsay.histories.op import Op
 
 
 @dataclass(frozen=True, slots=True)
-class ReplicationChecker:
+class ReplicationChecker(Checker):
     """Check that some read saw a write that another node had accepted, if values never recur.
 
     Nodes that keep their writes to themselves are read-committed, and lose nothing that a final
@@ -23,7 +23,7 @@ class ReplicationChecker:
     run saw a foreign write, although a final read was made of a key that another node had written.
     """
 
-    name: str = "replication"
+    guarantee = ""  # It only supports the checker of a workload, which speaks for it.
 
     def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  O(n) needs no budget.
         writers: dict[str, dict[Value, Op]] = {}

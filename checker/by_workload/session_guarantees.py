@@ -8,10 +8,9 @@ from __future__ import annotations
 
 from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import ClassVar
 
 from hearsay.base.units import Nanos
-from hearsay.checker.base import Budget
+from hearsay.checker.base import Budget, Checker
 from hearsay.checker.by_workload.common import Tally, anomaly
 from hearsay.checker.by_workload.losses import with_losses
 from hearsay.checker.causes import Cause
@@ -67,7 +66,7 @@ class _SessionAppend:
 
 
 @dataclass(frozen=True, slots=True)
-class SessionChecker:
+class SessionChecker(Checker):
     """Check monotonic reads, monotonic writes, read-your-writes and writes-follow-reads.
 
     Reads must also show only appended elements, each only once.  For each process and key, the
@@ -76,8 +75,9 @@ class SessionChecker:
     Cost: O(reads * their length + appends * appends of a key).
     """
 
-    name: str = "session-guarantees"
-    knows_initial_state: ClassVar = True
+    name = "session-guarantees"
+    guarantee = "the four session guarantees hold on each key"
+    knows_initial_state = True
 
     def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  Needs no budget; see Cost above.
         found: list[Anomaly] = []

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field, replace
 from operator import attrgetter
 from typing import Final
 
-from hearsay.checker.base import Budget
+from hearsay.checker.base import Budget, Checker
 from hearsay.checker.by_workload.common import Tally, anomaly, elements_of, identities_of
 from hearsay.checker.by_workload.losses import with_losses
 from hearsay.checker.by_workload.origins import OriginLabels, reads_without_origin
@@ -27,7 +27,7 @@ _LABELS: Final = OriginLabels.with_one_kind(_SOURCE, "added", "unexpected-elemen
 
 
 @dataclass(frozen=True, slots=True)
-class SetChecker:
+class SetChecker(Checker):
     """Check that each set's final reads have all acknowledged elements, and no read invents one.
 
     An element is *lost* if a final read (see ``final_reads``) lacks it, although it was
@@ -38,7 +38,8 @@ class SetChecker:
     """
 
     allow_duplicates: bool = False
-    name: str = "set"
+
+    guarantee = "no element was {lost} or invented"
 
     def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  O(n * reads) needs no budget.
         found = list(reads_without_origin(history, _LABELS))
@@ -64,7 +65,7 @@ class SetChecker:
 
 
 @dataclass(frozen=True, slots=True)
-class SetFullChecker:
+class SetFullChecker(Checker):
     """Check that every read has the elements that were known to be in the set when it began.
 
     An element that a read misses is *lost* as for ``SetChecker``, and otherwise *stale*. An element
@@ -80,7 +81,14 @@ class SetFullChecker:
     linearizable: bool = False
     allow_duplicates: bool = False
     quiesced: bool = False
-    name: str = "set-full"
+
+    @property
+    def guarantee(self) -> str:
+        return f"no element was {{lost}}{', stale' if self.linearizable else ''} or invented"
+
+    @property
+    def forbids_stale_reads(self) -> bool:
+        return self.linearizable
 
     def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  O(n * reads) needs no budget.
         found = list(reads_without_origin(history, _LABELS))

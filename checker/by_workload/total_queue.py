@@ -13,11 +13,20 @@ from typing import Final
 
 from msgspec import Struct, field
 
-from hearsay.checker.base import Budget
+from hearsay.checker.base import Budget, Checker
 from hearsay.checker.by_workload.common import Tally, anomaly
+from hearsay.checker.by_workload.missed_writes import with_proof
 from hearsay.checker.by_workload.origins import OriginLabels, check_origin
 from hearsay.checker.causes import Cause
-from hearsay.checker.verdict import Anomaly, Inconclusive, Verdict, conclude, with_loss
+from hearsay.checker.verdict import (
+    Anomaly,
+    Inconclusive,
+    Invalid,
+    Verdict,
+    by_importance,
+    conclude,
+    with_loss,
+)
 from hearsay.histories.call import Dequeue, Enqueue, Failed, Indeterminate, Ok, Value
 from hearsay.histories.formatting import format_count, format_times
 from hearsay.histories.history import History
@@ -49,7 +58,7 @@ class _Element(Struct):
 
 
 @dataclass(frozen=True, slots=True)
-class TotalQueueChecker:
+class TotalQueueChecker(Checker):
     """Check that no element is lost, and that none comes out that was never put in.
 
     The verdict's note counts duplicates, and dequeued elements whose enqueue was indeterminate.  A
@@ -61,7 +70,12 @@ class TotalQueueChecker:
     """
 
     exactly_once: bool = False
-    name: str = "total-queue"
+
+    counts_losses = True
+
+    @property
+    def guarantee(self) -> str:
+        return f"no element was {{lost}}{', doubled' if self.exactly_once else ''} or invented"
 
     def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  O(n) needs no budget.
         found: list[Anomaly] = []
@@ -166,3 +180,16 @@ def _elements(part: History, tally: Tally) -> tuple[dict[Hashable, _Element], in
 def _anomaly(kind: str, key: str, element: _Element, text: str) -> Anomaly:
     message = f"{describe_value(element.value)} {text.format(queue=describe_key(key))}"
     return anomaly(kind, _LABELS.source, [*element.attempted, *element.dequeues], message)
+
+
+def with_lost_enqueues(verdict: Verdict, history: History) -> Verdict:
+    """Show what never came out of a run's queues; a file does not say if they were drained."""
+    if not isinstance(verdict, Invalid) or verdict.loss or not history.last_reads_from:
+        return verdict
+    if not any(type(op.call) is Enqueue for op in history.ops):
+        return verdict
+    total = TotalQueueChecker().check(history, Budget())
+    if not (isinstance(total, Invalid) and total.loss):
+        return verdict
+    first, proof = (min(it.anomalies, key=by_importance) for it in (verdict, total))
+    return replace(with_proof(verdict, proof, first), loss=total.loss)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Hashable
 from dataclasses import dataclass
 
-from hearsay.checker.base import Budget
+from hearsay.checker.base import Budget, Checker
 from hearsay.checker.by_workload.common import Tally, anomaly
 from hearsay.checker.verdict import Verdict, conclude
 from hearsay.histories.call import GenerateId, Ok, observes
@@ -16,10 +16,10 @@ from hearsay.histories.values import value_key
 
 
 @dataclass(frozen=True, slots=True)
-class UniqueIdsChecker:
+class UniqueIdsChecker(Checker):
     """Check that no identifier was given out twice, under any key and at any time."""
 
-    name: str = "unique-ids"
+    guarantee = "no identifier was given out twice"
 
     def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  O(n) needs no budget.
         ops_by_id: dict[Hashable, list[Op]] = {}

@@ -20,7 +20,7 @@ from operator import itemgetter
 from typing import Final, TypeAlias
 
 from hearsay.base.units import Nanos
-from hearsay.checker.base import Budget
+from hearsay.checker.base import Budget, Checker
 from hearsay.checker.by_workload.common import anomaly
 from hearsay.checker.by_workload.final_polls import FinalPolls
 from hearsay.checker.verdict import Anomaly, Observations, Verdict, conclude, with_loss
@@ -79,7 +79,7 @@ class _Watch:
 
 
 @dataclass(frozen=True, slots=True)
-class WatchChecker:
+class WatchChecker(Checker):
     """Check that each watch shows events in revision order, once each, and without gaps.
 
     A watch must begin at the revision that it asked for, and show whole transactions.  It must not
@@ -89,7 +89,8 @@ class WatchChecker:
     Cost: O(n log n) in events written and seen.
     """
 
-    name: str = "watch"
+    guarantee = "watches saw events in order, without gaps"
+    counts_losses = True
 
     def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  Needs no budget; see Cost above.
         logs: dict[str, _Log] = {}

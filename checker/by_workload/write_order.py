@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from itertools import pairwise
 from typing import NamedTuple, TypeAlias
 
-from hearsay.checker.base import Budget
+from hearsay.checker.base import Budget, Checker
 from hearsay.checker.by_workload.common import Tally, anomaly, snapshots, values_by_key
 from hearsay.checker.by_workload.losses import with_losses
 from hearsay.checker.by_workload.origins import reads_without_origin
@@ -22,14 +22,14 @@ from hearsay.histories.values import strict_equal, value_key
 
 
 @dataclass(frozen=True, slots=True)
-class LongForkChecker:
+class LongForkChecker(Checker):
     """Check that, of any two reads of the same keys, one shows all writes that the other shows.
 
     Each key must be written only once.  Two reads that each show a write that the other lacks are a
     long fork (``jepsen.tests.long-fork``); prefix consistency and snapshot isolation forbid it.
     """
 
-    name: str = "long-fork"
+    guarantee = "reads agree on the order of writes"
 
     def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  O(n log n) needs no budget.
         tally = Tally("snapshots")
@@ -102,14 +102,14 @@ def _find_rewritten_key(groups: Iterable[list[tuple[Mapping[str, Value], Op]]]) 
 
 
 @dataclass(frozen=True, slots=True)
-class SequentialChecker:
+class SequentialChecker(Checker):
     """Check that a read that finds one key also finds all keys written before it.
 
     Keys are written one after another, and each transaction reads them in reverse order (Jepsen's
     test of sequential consistency between keys).
     """
 
-    name: str = "sequential"
+    guarantee = "reads see keys in the order of writing"
 
     def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  O(n) needs no budget.
         found = list(reads_without_origin(history))
@@ -136,7 +136,7 @@ class SequentialChecker:
 
 
 @dataclass(frozen=True, slots=True)
-class CausalReverseChecker:
+class CausalReverseChecker(Checker):
     """Check that a read that sees a write W also sees all writes that ended before W began.
 
     Violations are possible under serializability, but not under strict serializability
@@ -146,7 +146,7 @@ class CausalReverseChecker:
     Cost: O(reads * writes to the keys read).
     """
 
-    name: str = "causal-reverse"
+    guarantee = "reads see writes in real-time order"
 
     def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  Needs no budget; see Cost above.
         writes = _Writes(history)

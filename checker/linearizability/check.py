@@ -11,10 +11,12 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
-from typing import ClassVar, Final, Generic, TypeAlias, assert_never
+from typing import Final, Generic, TypeAlias, assert_never
 
 from hearsay.base.user_errors import UserCodeFailed
-from hearsay.checker.base import Budget, count_observations
+from hearsay.checker.base import Budget, Checker, count_observations
+from hearsay.checker.by_workload.losses import with_losses
+from hearsay.checker.by_workload.total_queue import with_lost_enqueues
 from hearsay.checker.causes import Cause
 from hearsay.checker.errors import CheckerError
 from hearsay.checker.initial_state import check_with_initial_calls, with_initial_calls
@@ -35,7 +37,8 @@ from hearsay.checker.linearizability.engines import (
 from hearsay.checker.linearizability.near_linear.base import PatternCounterexample
 from hearsay.checker.model import Model, State, by_object
 from hearsay.checker.models.guarded import GuardedModel
-from hearsay.checker.models.preparation import check_with_model, model_for, prepare_model
+from hearsay.checker.models.preparation import check_with_model, is_stock, model_for, prepare_model
+from hearsay.checker.unread_keys import with_unread_keys
 from hearsay.checker.verdict import Anomaly, Inconclusive, Verdict, conclude
 from hearsay.histories.call import Ok
 from hearsay.histories.formatting import format_count
@@ -63,16 +66,30 @@ MapFn: TypeAlias = Callable[[Callable[[str], KeyVerdict], Iterable[str]], Iterab
 
 
 @dataclass(frozen=True, slots=True)
-class LinearizabilityChecker(Generic[State]):
+class LinearizabilityChecker(Checker, Generic[State]):
     """The function ``check`` in the form of a ``Checker``."""
 
     model: Model[State]
-    name: str = "linearizable"
     map_keys: MapFn = map
-    knows_initial_state: ClassVar = True
+
+    name = "linearizable"
+    guarantee = "the history is linearizable"
+    forbids_stale_reads = True
+    knows_initial_state = True
+    is_search = True
+
+    @property
+    def linearized_model(self) -> Model[State]:
+        return self.model
 
     def check(self, history: History, budget: Budget) -> Verdict:
         return check(history, self.model, budget=budget, map_keys=self.map_keys)
+
+    def with_final_reads(self, verdict: Verdict, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  Counting needs no budget.
+        verdict = with_losses(
+            verdict, history, in_real_time=True, may_add_proof=is_stock(self.model)
+        )
+        return with_unread_keys(with_lost_enqueues(verdict, history), history)
 
 
 def check(

@@ -6,14 +6,18 @@ load, and most histories hold no transactions.
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, ClassVar
+from typing import TYPE_CHECKING
 
-from hearsay.checker.base import Budget
-from hearsay.checker.consistency_models import canonical_model_name, implied_by
+from hearsay.base.errors import BadInput
+from hearsay.checker.base import Budget, Checker
+from hearsay.checker.by_workload.losses import WriteOrder, with_losses
+from hearsay.checker.consistency_models import canonical_model_name, implied_by, implied_by_all
 from hearsay.checker.transactions.options import DEFAULT_MODELS, WORKLOADS, KeyAssumptions
 from hearsay.checker.transactions.scans import with_final_scans_as_reads
-from hearsay.checker.verdict import Verdict
+from hearsay.checker.unread_keys import with_unread_keys
+from hearsay.checker.verdict import Valid, Verdict
 from hearsay.histories.final_reads import final_reads_by_key
 from hearsay.histories.history import History
 
@@ -22,14 +26,41 @@ if TYPE_CHECKING:
 
 
 @dataclass(frozen=True, slots=True)
-class TransactionChecker:
+class TransactionChecker(Checker):
     """Checks a run's history of transactions against the given consistency models."""
 
     workload: str = "append"
     models: tuple[str, ...] = DEFAULT_MODELS
     assumed: KeyAssumptions | None = None
-    name: str = "transactions"
-    knows_initial_state: ClassVar = True
+
+    name = "transactions"
+    knows_initial_state = True
+    is_search = True
+
+    @property
+    def isolation_levels(self) -> tuple[str, ...]:
+        return self.models
+
+    @property
+    def guarantee(self) -> str:
+        *others, last = map(canonical_model_name, self.models)
+        if others:
+            return f"{', '.join(others)} and {last} hold"
+        return f"the history is {last}" if last.endswith("serializable") else f"{last} holds"
+
+    @property
+    def forbids_stale_reads(self) -> bool:
+        return "strong-snapshot-isolation" in implied_by_all(self.models)
+
+    def with_isolation(
+        self, levels: Iterable[str], assumed: KeyAssumptions | None = None
+    ) -> TransactionChecker:
+        if assumed not in (None, KeyAssumptions()) and WORKLOADS[self.workload].is_list_append:
+            raise BadInput(
+                "--sequential-keys and --linearizable-keys are only for registers: reads of lists"
+                " show the order of writes anyway"
+            )
+        return replace(self, models=tuple(levels) or self.models, assumed=assumed or self.assumed)
 
     def check(self, history: History, budget: Budget) -> Verdict:
         from hearsay.checker.transactions.check import check  # noqa: PLC0415  Slow to import.
@@ -41,6 +72,25 @@ class TransactionChecker:
             budget=budget,
             assumed=self.assumed,
         )
+
+    def with_final_reads(self, verdict: Verdict, history: History, budget: Budget) -> Verdict:
+        """Count the losses; if there are none, check again with the order that final reads show.
+
+        That order presumes that no write was lost.  It comes last, or a loss would be called a
+        cycle.
+        """
+        implied, as_reads = implied_by_all(self.models), with_final_scans_as_reads(history)
+        verdict = with_losses(
+            verdict,
+            as_reads,
+            in_real_time=self.forbids_stale_reads,
+            order=_order_of_writes(implied, self.assumed or KeyAssumptions()),
+            allows_dirty_reads="read-committed" not in implied,
+        )
+        stricter = self.with_final_order(history) if isinstance(verdict, Valid) else None
+        if stricter and not isinstance(ordered := stricter.check(history, budget), Valid):
+            return ordered
+        return with_unread_keys(verdict, as_reads)
 
     def with_final_order(self, history: History) -> TransactionChecker | None:
         """Return a checker for which final reads order the writes; ``None`` if that adds nothing.
@@ -79,3 +129,11 @@ class TransactionChecker:
             budget,
             self.assumed,
         )
+
+
+def _order_of_writes(models: set[str], assumed: KeyAssumptions) -> WriteOrder:
+    if "strong-read-uncommitted" in models or assumed.linearizable_keys:
+        return "real time"
+    if "strong-session-read-uncommitted" in models or assumed.sequential_keys:
+        return "session"
+    return "reads"

@@ -15,7 +15,6 @@ from hearsay.base.loading import is_import_path, load
 from hearsay.base.spelling import not_one_of
 from hearsay.checker.base import Checker
 from hearsay.checker.consistency_models import ALIASES, IMPLIES, canonical_model_name
-from hearsay.checker.final_answers import FinalAnswersChecker
 from hearsay.checker.function_checker import CheckerFunction, as_checkers
 from hearsay.checker.linearizability.check import KeyVerdict, LinearizabilityChecker, MapFn
 from hearsay.checker.linearizability.weaker.conditions import (
@@ -28,10 +27,7 @@ from hearsay.checker.model import Model, is_value_model
 from hearsay.checker.models.catalogue import CODECS, MODELS, stock_base
 from hearsay.checker.models.guarded import with_initial_states
 from hearsay.checker.models.preparation import prepare_model
-from hearsay.checker.transactions.checker import TransactionChecker
-from hearsay.checker.transactions.options import WORKLOADS as KINDS
 from hearsay.checker.transactions.options import KeyAssumptions
-from hearsay.checker.vacuity import VacuityChecker
 from hearsay.histories.call import Value
 from hearsay.histories.cluster.event import JournalHeader
 from hearsay.histories.errors import UnsupportedValue
@@ -74,7 +70,7 @@ class CheckOptions:
         workload: The name of the workload that made the history: Hearsay's name for it, or that of
             another tool such as Maelstrom.  A user's is FILE.py:NAME.
         model_object, workload_object: The object that a program passed, which is then not loaded.
-        checkers: Functions that check, too; or alone, if there is no model and no workload.
+        checkers: A user's further checkers; they are all, if there is no model and no workload.
         options: Options of the workload, each "NAME=VALUE".
         initial: The initial contents of objects, as JSON, or "unknown".
         nil_reads: One of ``NIL_READS``: the meaning of a read of nil, if the file leaves it open.
@@ -90,7 +86,7 @@ class CheckOptions:
     workload: str | None = None
     model_object: Model[Any] | None = None
     workload_object: Workload | None = None
-    checkers: tuple[CheckerFunction, ...] = ()
+    checkers: tuple[Checker | CheckerFunction, ...] = ()
     options: tuple[str, ...] = ()
     initial: str | None = None
     nil_reads: str | None = None
@@ -405,11 +401,7 @@ def _spec_for_workload(
     except BadSetting as error:
         raise BadOption("--option", str(error)) from error
     # Other histories are spared the checks that a run did enough.
-    checkers = [
-        each
-        for each in catalogue.all_checkers(workload)
-        if is_run or not isinstance(each, VacuityChecker | FinalAnswersChecker)
-    ]
+    checkers = [it for it in catalogue.all_checkers(workload) if is_run or not it.needs_run]
     return CheckSpec(
         name=f"--workload {name}",
         codec=workload.codec,
@@ -445,54 +437,30 @@ def configure_checkers(
 
     ``name`` (the workload) and ``known`` (the valid conditions) are only used in error messages.
     """
-    adjustable = (LinearizabilityChecker, TransactionChecker)
-    has_adjustable = any(isinstance(each, adjustable) for each in checkers)
-    return tuple(
-        each
-        if has_adjustable and not isinstance(each, adjustable)
-        else _configure_checker(name, each, requested, known)
-        for each in checkers
+    has_adjustable = any(it.isolation_levels or it.linearized_model is not None for it in checkers)
+    assumed = KeyAssumptions(
+        sequential_keys=requested.sequential_keys, linearizable_keys=requested.linearizable_keys
     )
 
-
-def _configure_checker(
-    name: str, checker: Checker, requested: CheckOptions, known: Sequence[str]
-) -> Checker:
-    match checker:
-        case VacuityChecker():
+    def configure(checker: Checker) -> Checker:
+        if checker.isolation_levels:
+            levels = map(_consistency_model, requested.consistency_models)
+            return checker.with_isolation(levels, assumed)
+        if (model := checker.linearized_model) is None and has_adjustable:
             return checker
-        case TransactionChecker():
-            return _configure_txn_checker(checker, requested)
-        case _ if requested.transaction_flags:
+        if requested.transaction_flags:
             raise BadInput(
                 f"{requested.transaction_flags[0]} needs a workload of read-write transactions,"
-                " such as"
-                f" --workload append, not {name}"
+                f" such as --workload append, not {name}"
             )
-        case LinearizabilityChecker(model=model):
-            return _condition_checker(requested, model, known)
-        case _ if requested.consistency_models:
+        if model is None and requested.consistency_models:
             raise BadInput(
                 f"--workload {name} always checks its own consistency rule; leave out"
                 " --consistency-model"
             )
-        case _:
-            return checker
+        return checker if model is None else _condition_checker(requested, model, known)
 
-
-def _configure_txn_checker(checker: TransactionChecker, requested: CheckOptions) -> Checker:
-    if (requested.sequential_keys or requested.linearizable_keys) and KINDS[
-        checker.workload
-    ].is_list_append:
-        raise BadInput(
-            "--sequential-keys and --linearizable-keys are only for registers: reads of lists show "
-            "the order of writes anyway"
-        )
-    assumed = KeyAssumptions(
-        sequential_keys=requested.sequential_keys, linearizable_keys=requested.linearizable_keys
-    )
-    models = tuple(map(_consistency_model, requested.consistency_models)) or checker.models
-    return replace(checker, models=models, assumed=assumed)
+    return tuple(map(configure, checkers))
 
 
 def _consistency_model(name: str) -> str:

@@ -11,8 +11,6 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
 from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias, TypeVar
 
-from hearsay.analysis.final_reads import with_final_order, with_final_reads
-from hearsay.analysis.guarantees import with_guarantee
 from hearsay.analysis.metrics import metrics_of
 from hearsay.analysis.refusals import with_refusals
 from hearsay.base.errors import BadInput
@@ -21,9 +19,7 @@ from hearsay.checker.anomaly_times import with_anomaly_times
 from hearsay.checker.answers import check_answers, check_user_code
 from hearsay.checker.base import Budget, Checker
 from hearsay.checker.blame import Blame
-from hearsay.checker.by_workload.echo import EchoChecker
 from hearsay.checker.causes import Cause
-from hearsay.checker.consistency_models import canonical_model_name, implied_by
 from hearsay.checker.errors import UnknownCall
 from hearsay.checker.failover import (
     check_blind_attempts,
@@ -33,20 +29,17 @@ from hearsay.checker.failover import (
     failover_attempts,
 )
 from hearsay.checker.fault_outcomes import check_faults, check_upgraded
-from hearsay.checker.final_answers import FinalAnswersChecker
 from hearsay.checker.function_checker import FunctionChecker
 from hearsay.checker.hangs import with_onsets
 from hearsay.checker.initial_state import check_from_initial_state
-from hearsay.checker.linearizability.check import BRIEF_STATES_MAX, LinearizabilityChecker
+from hearsay.checker.linearizability.check import BRIEF_STATES_MAX
 from hearsay.checker.linearizability.engines import is_hard
-from hearsay.checker.linearizability.weaker.conditions import WeakerChecker
 from hearsay.checker.liveness import check_liveness
 from hearsay.checker.lock_holders import check_with_killed_holders
 from hearsay.checker.metrics import Metric, MetricLimit, check_limits
 from hearsay.checker.stalls import STALLS, check_stalls, stalls_of
 from hearsay.checker.store_versions import check_store_versions
-from hearsay.checker.transactions.checker import TransactionChecker
-from hearsay.checker.verdict import Inconclusive, Invalid, Verdict, combine
+from hearsay.checker.verdict import Inconclusive, Invalid, Verdict, combine, with_guarantee
 from hearsay.histories.cluster.event import (
     Event,
     Interference,
@@ -132,21 +125,10 @@ def _answers(evidence: Evidence, history: History) -> Verdict:
 
 
 def _versions(evidence: Evidence, history: History) -> Verdict | None:
-    if not any(map(forbids_stale_reads, evidence.checkers)):
+    if not any(it.forbids_stale_reads for it in evidence.checkers):
         return None
     verdict = check_store_versions(history)
     return None if verdict is None else with_anomaly_times(verdict, history)
-
-
-def forbids_stale_reads(checker: Checker) -> bool:
-    match checker:
-        case LinearizabilityChecker():
-            return True
-        case TransactionChecker(models=models):
-            implied = (implied_by(canonical_model_name(model)) for model in models)
-            return any("strong-snapshot-isolation" in each for each in implied)
-        case _:  # ``SetFullChecker`` is known by its field, because importing it would load numpy.
-            return getattr(checker, "linearizable", False) is True
 
 
 def _liveness(evidence: Evidence, _: History) -> Verdict:
@@ -200,10 +182,6 @@ CHECKS: Final[Mapping[str, _Check]] = {
 
 _SHOWN_FIRST: Final = ("election", "clients")
 """These explain why the workload's checkers have little to check."""
-_PROGRESS_CHECKERS: Final = (FinalAnswersChecker, EchoChecker)
-"""These checkers of workloads demand that calls are answered."""
-_MODEL_CHECKERS: Final = (LinearizabilityChecker, WeakerChecker, TransactionChecker)
-"""These check all calls at once.  Others compare the final reads with the calls before them."""
 
 
 def run_checks(evidence: Evidence, budget: Budget, only: str | None = None) -> dict[str, Verdict]:
@@ -234,7 +212,7 @@ def run_checks(evidence: Evidence, budget: Budget, only: str | None = None) -> d
     for name, verdict in (item for result in results for item in result.items()):
         found[name] = combine((found[name], verdict)) if name in found else verdict
     # A user's checker may mean something else by a kind such as "stall".
-    others = {it.name for it in checkers if not isinstance(it, FinalAnswersChecker)}
+    others = {it.name for it in checkers if not (it.needs_run and it.is_progress)}
     found |= {name: with_onsets(found[name], history) for name in found.keys() - others}
     order = (*_SHOWN_FIRST, *(it.name for it in checkers), *found)
     ordered = {name: found[name] for name in order if name in found}
@@ -244,9 +222,9 @@ def run_checks(evidence: Evidence, budget: Budget, only: str | None = None) -> d
 def _run_checkers(
     checkers: Sequence[Checker], history: History, blame: Blame, budget: Budget
 ) -> dict[str, Verdict]:
-    searches = [it for it in checkers if isinstance(it, _MODEL_CHECKERS)]
+    searches = [it for it in checkers if it.is_search]
     functions_first = sorted(checkers, key=lambda it: not isinstance(it, FunctionChecker))
-    turns = [(it, budget.states_max) for it in functions_first if it not in searches]
+    turns = [(it, budget.states_max) for it in functions_first if not it.is_search]
     turns += [(it, BRIEF_STATES_MAX) for it in searches if len(searches) > 1]
     turns += [(it, budget.states_max) for it in searches]
     found: dict[str, Verdict] = {}
@@ -260,7 +238,7 @@ def _run_checkers(
         found[checker.name] = verdict = blame.check(
             partial(run_checker, checker, budget=budget.with_states_max(states_max)),
             history,
-            is_progress=isinstance(checker, _PROGRESS_CHECKERS),
+            is_progress=checker.is_progress,
         )
         is_settled |= isinstance(verdict, Invalid) and not budget.is_thorough
     return found
@@ -275,7 +253,7 @@ def run_checker(checker: Checker, history: History, budget: Budget) -> Verdict:
 
     def check() -> Verdict:
         until_end = history.through_final_reads()
-        checked = history if isinstance(checker, _MODEL_CHECKERS) else until_end
+        checked = history if checker.is_search else until_end
         check_one = partial(check_from_initial_state, checker, budget=budget)
         verdict = check_with_killed_holders(checked, check_one)
         if checked is not history and not isinstance(verdict, Invalid):
@@ -283,9 +261,8 @@ def run_checker(checker: Checker, history: History, budget: Budget) -> Verdict:
             endless = replace(history, last_reads_from=FOREVER, last_reads_until=FOREVER)
             if isinstance(late := check_with_killed_holders(endless, check_one), Invalid):
                 verdict = late
-        verdict = with_final_reads(verdict, checker, until_end)
-        verdict = with_final_order(verdict, checker, until_end, budget)
-        return with_anomaly_times(with_guarantee(verdict, checker), history)
+        verdict = checker.with_final_reads(verdict, until_end, budget)
+        return with_anomaly_times(with_guarantee(verdict, checker.guarantee), history)
 
     try:
         return run_guarded(check)

@@ -3,39 +3,21 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Final
 
 from hearsay.analysis.checks import run_guarded
 from hearsay.checker.base import Budget, Checker
-from hearsay.checker.by_workload.bank import BankChecker
-from hearsay.checker.by_workload.counter import CounterChecker
-from hearsay.checker.by_workload.kafka import KafkaChecker
-from hearsay.checker.by_workload.log import LogChecker
 from hearsay.checker.by_workload.losses import with_losses
-from hearsay.checker.by_workload.total_queue import TotalQueueChecker
-from hearsay.checker.by_workload.watch import WatchChecker
 from hearsay.checker.transactions.scans import with_final_scans_as_reads
-from hearsay.checker.verdict import Invalid, Observations, Verdict, conclude
+from hearsay.checker.verdict import Invalid, Observations, Verdict, combine, conclude
 from hearsay.histories.history import History
-
-_WITH_OWN_RULES: Final = (
-    BankChecker,
-    CounterChecker,
-    KafkaChecker,
-    LogChecker,
-    TotalQueueChecker,
-    WatchChecker,
-)
-"""These checkers know losses that ``with_losses`` does not, and need no search for them."""
 
 
 def lacks_changes(checkers: Sequence[Checker], history: History) -> bool:
     """Return whether the final reads of ``history`` lack a change that was made before them."""
 
     def check() -> Verdict:
-        for checker in checkers:
-            if isinstance(checker, _WITH_OWN_RULES):
-                return checker.check(history, Budget())
+        if own := [it.check(history, Budget()) for it in checkers if it.counts_losses]:
+            return combine(own)
         nothing_found = conclude((), Observations(used=0, what="losses"))
         return with_losses(nothing_found, with_final_scans_as_reads(history), order="real time")
 

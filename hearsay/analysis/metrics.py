@@ -8,7 +8,7 @@ from itertools import islice
 from typing import TYPE_CHECKING, Final
 
 from hearsay.base.user_errors import call_with_watchdog, user_error_in, wrap_user_errors
-from hearsay.checker.function_checker import TIMEOUT_PER_OP_S, TIMEOUT_S
+from hearsay.checker.base import TIMEOUT_PER_OP_S, TIMEOUT_S
 from hearsay.checker.metrics import (
     ALL_MSGS_PER_OP,
     AVAILABILITY,

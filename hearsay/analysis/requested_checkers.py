@@ -19,9 +19,7 @@ from hearsay.analysis.check_spec import (
 from hearsay.base.errors import BadInput, BadOption
 from hearsay.checker.base import Checker
 from hearsay.checker.consistency_models import UNTESTED, canonical_model_name
-from hearsay.checker.linearizability.check import LinearizabilityChecker
 from hearsay.checker.linearizability.weaker.conditions import Condition
-from hearsay.checker.transactions.checker import TransactionChecker
 from hearsay.runs.options import RunOptions
 from hearsay.workloads.base import Workload
 from hearsay.workloads.catalogue import all_checkers
@@ -89,29 +87,16 @@ def apply_guarantee(options: RunOptions, workload: Workload, guarantee: str) -> 
                 f" use one of {known}",
             ) from None
     for checker in all_checkers(workload):
-        match checker:
-            case TransactionChecker(models=models):
-                wanted = _ISOLATION_BY_CONDITION.get(guarantee) or model
-                if wanted is None or wanted in UNTESTED:
-                    raise InapplicableGuarantee(
-                        options.workload, guarantee, "transactions", "register"
-                    )
-                return (
-                    options if models == (wanted,) else replace(options, consistency_model=wanted)
-                )
-            case LinearizabilityChecker():
-                wanted = condition or _CONDITION_BY_ISOLATION.get(model or "")
-                if wanted is None:
-                    raise InapplicableGuarantee(
-                        options.workload, guarantee, "single objects", "mini"
-                    )
-                return (
-                    options
-                    if wanted == LINEARIZABLE
-                    else replace(options, consistency_model=wanted)
-                )
-            case _:
-                pass
+        if levels := checker.isolation_levels:
+            wanted = _ISOLATION_BY_CONDITION.get(guarantee) or model
+            if wanted is None or wanted in UNTESTED:
+                raise InapplicableGuarantee(options.workload, guarantee, "transactions", "register")
+            return options if levels == (wanted,) else replace(options, consistency_model=wanted)
+        if checker.linearized_model is not None:
+            wanted = condition or _CONDITION_BY_ISOLATION.get(model or "")
+            if wanted is None:
+                raise InapplicableGuarantee(options.workload, guarantee, "single objects", "mini")
+            return options if wanted == LINEARIZABLE else replace(options, consistency_model=wanted)
     return options
 
 

@@ -17,7 +17,6 @@ from typing import Final
 
 from hearsay.base.errors import BadInput
 from hearsay.histories.cluster.event import Event, WorkloadState
-from hearsay.system_under_test.program_workload import Programs
 from hearsay.workloads.base import Workload
 from hearsay.workloads.catalogue import independent_copy, is_stock, options
 
@@ -27,7 +26,7 @@ _MISSING: Final = object()
 
 def state_of(workload: Workload) -> dict[str, str]:
     """Return a literal, or else a digest, of each attribute that the workload's checkers use."""
-    if is_stock(workload) or isinstance(workload, Programs):
+    if is_stock(workload):
         return {}
     names = workload.checker_state
     if names is None:

@@ -50,7 +50,6 @@ from hearsay.runs.system_table import BUILT_IN, SYSTEMS
 from hearsay.runs.workload_file import stock_name, workload_of, workloads_of
 from hearsay.system_under_test.addresses import uses_hosts
 from hearsay.system_under_test.definition import has_fixed_size, variants_of, with_settings
-from hearsay.system_under_test.program_workload import Programs
 from hearsay.system_under_test.steps import STEP_WORKLOADS
 from hearsay.system_under_test.system import System, knows_leader, overrides
 from hearsay.workloads.catalogue import WORKLOADS
@@ -274,10 +273,13 @@ class _ChoicesBuilder:
         }
 
     def _is_starved_by_floods(self) -> bool:
-        """Return whether the nodes are mere exercises, or each call may start a test program."""
+        """Return whether the nodes are mere exercises, or calls are as slow as test programs."""
         entry = SYSTEMS.get(self._options.system)
-        has_programs = any(isinstance(it, Programs) for it in workloads_of(self._system).values())
-        return has_programs or (entry is not None and entry.has_one_workload)
+        has_slow_calls = any(
+            not isinstance(it, str) and it.call_timeout_s
+            for it in workloads_of(self._system).values()
+        )
+        return has_slow_calls or (entry is not None and entry.has_one_workload)
 
     def _burst_clients(self) -> int:
         clients = self._system.campaign.clients_max

@@ -18,7 +18,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
-from hearsay.analysis.checks import Evidence, forbids_stale_reads, run_checks
+from hearsay.analysis.checks import Evidence, run_checks
 from hearsay.base.units import Nanos
 from hearsay.checker.base import Budget, Checker
 from hearsay.checker.by_workload.common import elements_of
@@ -27,15 +27,13 @@ from hearsay.checker.causes import Cause
 from hearsay.checker.consistency_models import (
     IMPLIES,
     RULES_OUT,
-    canonical_model_name,
-    implied_by,
+    implied_by_all,
     ruled_out_by,
     strongest_without,
 )
 from hearsay.checker.linearizability.engines import is_hard
 from hearsay.checker.severity import Severity
 from hearsay.checker.signature import by_signature
-from hearsay.checker.transactions.checker import TransactionChecker
 from hearsay.checker.verdict import Anomaly, Inconclusive, Invalid, Valid, Verdict, combine
 from hearsay.histories.call import Call, Indeterminate, Outcome
 from hearsay.histories.cluster.fault_effects import Effect, effects_of
@@ -125,7 +123,7 @@ class Subtraction:
             if self.nodes > 1 or effects_of(fault.kind, _FORGETS) & _FORGETS
         ]
         # Where reads may lag, the run has repeated its final reads until they came to rest.
-        is_read_once = any(map(forbids_stale_reads, self.checkers))
+        is_read_once = any(it.forbids_stale_reads for it in self.checkers)
         due_ns = max([1, *(it.began for it in faults)]) if is_read_once else FOREVER
 
         def check(history: History) -> Verdict | None:
@@ -163,15 +161,13 @@ def _broken_levels(name: str, known: Collection[str]) -> set[str]:
 
 def _weakened(checker: Checker, known: Collection[str]) -> Checker:
     """Return a checker of transactions with the strongest levels that allow what is ``known``."""
-    if not isinstance(checker, TransactionChecker):
-        return checker
-    claimed = {it for model in checker.models for it in implied_by(canonical_model_name(model))}
+    claimed = implied_by_all(checker.isolation_levels)
     left = claimed.difference(ruled_out_by(_STALE_SNAPSHOTS if STALE_READ in known else ()))
     if broken := _broken_levels(checker.name, known):
         left &= _COMMON_LEVELS - broken
     if not left or left == claimed:
         return checker
-    return replace(checker, models=strongest_without(IMPLIES.keys() - left))
+    return checker.with_isolation(strongest_without(IMPLIES.keys() - left))
 
 
 def _stretches(history: History, faults: Sequence[FaultWindow]) -> Iterator[History]:

@@ -11,7 +11,6 @@ from hearsay.base.units import Nanos
 from hearsay.base.user_errors import UserCodeFailed
 from hearsay.checker.base import Budget, Checker
 from hearsay.checker.errors import UnknownCall
-from hearsay.checker.linearizability.check import LinearizabilityChecker
 from hearsay.checker.linearizability.monitor import LinearizabilityMonitor
 from hearsay.checker.models.preparation import with_watchdog
 from hearsay.checker.verdict import Anomaly
@@ -33,8 +32,8 @@ def monitor_for(workload: str, checkers: Iterable[Checker]) -> LinearizabilityMo
         BadInput: None of ``checkers`` checks linearizability.
     """
     for checker in checkers:
-        if isinstance(checker, LinearizabilityChecker):
-            return LinearizabilityMonitor(checker.model, Budget(states_max=STATES_MAX))
+        if (model := checker.linearized_model) is not None:
+            return LinearizabilityMonitor(model, Budget(states_max=STATES_MAX))
     raise BadOption("--stop-on-violation", f"{workload} cannot be checked during the run")
 
 

@@ -46,7 +46,6 @@ from hearsay.runs.trace_digests import write_trace_digests
 from hearsay.runs.workload_file import client_options_of
 from hearsay.system_under_test.definition import recovery_timeout_s
 from hearsay.system_under_test.processes.errors import HarnessInterference, LiveError, NotReady
-from hearsay.system_under_test.program_workload import Programs
 from hearsay.system_under_test.system import System, overrides
 from hearsay.system_under_test.user_code.guarded import QUERY_TIMEOUT_S
 from hearsay.workloads.base import Workload
@@ -335,8 +334,8 @@ def _make_live_system(
     resources.callback(live_system.release_ports)
     live_system.operator.transfer_timeout_s *= scale_of(options)
     live_system.guarded.shapes = shapes_of(workload.answers)
-    if isinstance(workload, Programs):
-        live_system.guarded.connect_client = workload.connect
+    if workload.connect_client:
+        live_system.guarded.connect_client = workload.connect_client
     live_system.polling.on_poll = partial(append_poll, run.polls)
     return live_system
 

@@ -8,11 +8,9 @@ from itertools import pairwise
 
 from msgspec.structs import replace
 
-from hearsay.analysis.checks import forbids_stale_reads
 from hearsay.analysis.lag import lacks_changes
 from hearsay.analysis.requested_checkers import checkers_of
 from hearsay.base.units import MS, Nanos
-from hearsay.checker.transactions.checker import TransactionChecker
 from hearsay.driver.driver import Driver
 from hearsay.driver.fault_queue import FaultTime
 from hearsay.driver.options import RECOVERY_MAX, DriverOptions
@@ -22,7 +20,6 @@ from hearsay.nemesis.schedule import Schedule, heal_at
 from hearsay.runs.options import RunOptions
 from hearsay.runs.record import Script
 from hearsay.runs.workload_file import client_options_of
-from hearsay.system_under_test.program_workload import Programs
 from hearsay.system_under_test.user_code.generator import final_calls_of, generator_of
 from hearsay.workloads.base import Workload
 from hearsay.workloads.catalogue import is_stock
@@ -71,7 +68,8 @@ def make_driver(
     has_own_checkers = not is_stock(workload) and bool(workload.checkers)
     checkers = checkers_of(options, workload)
     # A quiet period takes the place of all further reads, which could repair what it is to show.
-    may_lag = not (workload.quiet_s or any(map(forbids_stale_reads, checkers)))
+    may_lag = not (workload.quiet_s or any(it.forbids_stale_reads for it in checkers))
+    can_conflict = interleaves_transactions and any(it.isolation_levels for it in checkers)
     read_back = ReadBack(partial(final_calls_of, workload), has_own_checkers=has_own_checkers)
     return Driver(
         DriverOptions(
@@ -91,12 +89,12 @@ def make_driver(
             serving_nodes_min=serving_nodes_min,
             must_end_with_reads=has_own_checkers,
             lacks_changes=partial(lacks_changes, checkers) if may_lag else None,
-            has_final_check=isinstance(workload, Programs),
+            has_final_check=workload.has_final_check,
             is_burst=is_burst,
         ),
         TimeLimit(time_limit, Scripted(script.calls))
         if script
-        else _random_generator(options, workload, rng, interleaves_transactions, first_read),
+        else _random_generator(options, workload, rng, can_conflict, first_read),
         partial(generator_of, workload, is_final=True) if has_final_reads else lambda _: Calls(()),
         fault_times(schedule),
         None if script or workload.quiet_s else read_back,
@@ -131,12 +129,9 @@ def _random_generator(
     options: RunOptions,
     workload: Workload,
     rng: random.Random,
-    interleaves: bool,
+    can_conflict: bool,
     first_read: Call | None,
 ) -> Generator:
-    can_conflict = interleaves and any(
-        isinstance(checker, TransactionChecker) for checker in workload.checkers
-    )
     calls = generator_of(workload, rng)
     if first_read is not None:
         calls = Phases((UntilOk(Repeat(once(first_read))), calls))

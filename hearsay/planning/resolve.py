@@ -41,7 +41,6 @@ from hearsay.system_under_test.addresses import uses_hosts
 from hearsay.system_under_test.images.cache import load_image
 from hearsay.system_under_test.images.image import Image
 from hearsay.system_under_test.images.sandbox import require_sandbox
-from hearsay.system_under_test.program_workload import Programs
 from hearsay.system_under_test.system import System, overrides
 from hearsay.workloads.base import Workload
 
@@ -150,7 +149,7 @@ def with_images(spec: RunSpec) -> RunSpec:
 
 
 def _check_system_fits(system: System, options: RunOptions, workload: Workload) -> None:
-    if not (overrides(system, "connect") or isinstance(workload, Programs)):
+    if not (overrides(system, "connect") or workload.connect_client):
         raise BadOption(
             "--system",
             f"{type(system).__name__} needs a method connect() that returns a client for the"
@@ -185,9 +184,9 @@ def _with_declarations(options: RunOptions, system: System, workload: Workload) 
         automatic_failover=system.automatic_failover,
         role_sizes=tuple(system.roles.values()),
         versions=tuple(system.versions),
+        operation_timeout_ms=max(
+            options.operation_timeout_ms, math.ceil(1000 * workload.call_timeout_s)
+        ),
     )
-    if isinstance(workload, Programs):
-        timeout_ms = max(options.operation_timeout_ms, math.ceil(1000 * workload.timeout_s))
-        options = replace(options, operation_timeout_ms=timeout_ms)
     inspector_class(options)  # An error in its name must not show only when the run is over.
     return apply_guarantee(options, workload, system.promises)

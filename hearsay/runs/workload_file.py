@@ -19,6 +19,7 @@ from hearsay.base.errors import BadOption
 from hearsay.base.loading import load
 from hearsay.base.spelling import not_one_of
 from hearsay.base.user_errors import UserCodeFailed, user_error_in, wrap_user_errors
+from hearsay.checker.function_checker import is_checker
 from hearsay.checker.model import Model
 from hearsay.checker.models.catalogue import MODELS
 from hearsay.histories.call import Call
@@ -173,7 +174,7 @@ def _validation_error(chosen: Any) -> str:
         return f".name is {name!r}; use letters, digits, '-' and '_'"
     if model not in (None, *MODELS) and not isinstance(model, Model):
         return f".model is {model!r}, not an instance of a hearsay.Model or a stock model's name"
-    if not isinstance(checkers, Collection) or not all(map(_is_checker, checkers)):
+    if not isinstance(checkers, Collection) or not all(map(is_checker, checkers)):
         return (
             f".checkers is {checkers!r:.80}, not a tuple of functions; a tuple with one entry"
             " needs a trailing comma"
@@ -198,7 +199,3 @@ def _validation_error(chosen: Any) -> str:
         if not (isinstance(kind, type) and issubclass(kind, Call)):
             return f".answers has the key {kind!r}, which is not a class of calls"
     return ""
-
-
-def _is_checker(each: object) -> bool:
-    return callable(each) or type(each).__module__.startswith("hearsay.checker.")

@@ -99,7 +99,7 @@ def node_in(directory: Path) -> Node:
 
 def outcome_of(command: Any, directory: Path, call: Call = RUN) -> Outcome:
     node = node_in(directory)
-    client = Programs({"a": command}, final=command).connect(node, [node, node])
+    client = Programs({"a": command}, final=command).connect_client(node, [node, node])
     return asyncio.run(client.call(call))
 
 
@@ -136,7 +136,7 @@ def test_last_assertion_needs_no_newline_but_must_be_well_formed(
 ) -> None:
     node = node_in(tmp_path)
     script = asserting(condition=False).replace("echo", "printf %s") + f"; exit {status}"
-    asyncio.run(Programs({"a": ["sh", "-c", script]}).connect(node, [node]).call(RUN))
+    asyncio.run(Programs({"a": ["sh", "-c", script]}).connect_client(node, [node]).call(RUN))
     assert len(node.assertions.new_violations()) == 1
     with pytest.raises(ProgramError, match="malformed assertion"):
         outcome_of(["sh", "-c", script.replace("false", "0")], tmp_path)
@@ -147,7 +147,7 @@ def test_hanging_program_is_killed_with_its_daemon_and_its_violation_counts(tmp_
     node, pid = node_in(tmp_path), tmp_path / "pid"
 
     async def main() -> None:
-        client = Programs({"a": ["sh", "-c", script]}).connect(node, [node])
+        client = Programs({"a": ["sh", "-c", script]}).connect_client(node, [node])
         call = asyncio.create_task(client.call(RUN))
         await asyncio.to_thread(eventually, lambda: pid.exists() and bool(pid.read_text()))
         assert not node.assertions.new_violations(), "the output is not complete yet"

@@ -5,10 +5,11 @@ from __future__ import annotations
 from dataclasses import dataclass
 from enum import Enum
 from functools import partial
-from typing import Any, ClassVar, assert_never
+from typing import Any, Final, assert_never
 
 from hearsay.base.units import Nanos
-from hearsay.checker.base import Budget
+from hearsay.checker.base import Budget, Checker
+from hearsay.checker.by_workload.losses import WriteOrder, with_losses
 from hearsay.checker.causes import Cause
 from hearsay.checker.errors import CheckerError
 from hearsay.checker.failed_sources import with_failed_sources
@@ -21,7 +22,9 @@ from hearsay.checker.linearizability.weaker.reads import (
 )
 from hearsay.checker.model import Model, is_value_model
 from hearsay.checker.models.preparation import check_with_model, model_for
+from hearsay.checker.unread_keys import with_unread_keys
 from hearsay.checker.verdict import Inconclusive, Verdict
+from hearsay.histories.formatting import describe_duration
 from hearsay.histories.history import History
 
 
@@ -38,6 +41,21 @@ class Condition(Enum):
     BOUNDED_STALENESS = "bounded-staleness"
 
 
+_GUARANTEES: Final = {
+    Condition.SEQUENTIAL: "the history is sequentially consistent",
+    Condition.REGULAR: "the registers are regular",
+    Condition.SAFE: "the registers are safe",
+    Condition.MONOTONIC_READS: "no process's reads went back in time",
+    Condition.BOUNDED_STALENESS: "no read was more than {} stale",
+}
+
+_WRITE_ORDERS: Final[dict[Condition, WriteOrder]] = {
+    Condition.SEQUENTIAL: "session",
+    Condition.MONOTONIC_READS: "reads",
+}
+"""The conditions that do not order writes by real time."""
+
+
 class NoSuchCondition(CheckerError, ValueError):
     """The chosen consistency condition, such as "regular", is not defined for the model."""
 
@@ -49,7 +67,7 @@ class NoSuchCondition(CheckerError, ValueError):
 
 
 @dataclass(frozen=True, slots=True)
-class WeakerChecker:
+class WeakerChecker(Checker):
     """A checker for one condition that is weaker than linearizability.
 
     Attributes:
@@ -64,11 +82,17 @@ class WeakerChecker:
     condition: Condition
     staleness_max_ns: int = 0
     timed: bool = True
-    knows_initial_state: ClassVar = True
+
+    knows_initial_state = True
+    is_search = True
 
     @property
     def name(self) -> str:
         return self.condition.value
+
+    @property
+    def guarantee(self) -> str:
+        return _GUARANTEES[self.condition].format(describe_duration(self.staleness_max_ns))
 
     def check(self, history: History, budget: Budget) -> Verdict:
         """Check ``history`` for the condition.
@@ -80,6 +104,14 @@ class WeakerChecker:
         """
         verdict = check_with_model(self.model, history, partial(self._check, budget=budget))
         return with_failed_sources(verdict, history)
+
+    def with_final_reads(self, verdict: Verdict, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  Counting needs no budget.
+        order = _WRITE_ORDERS.get(self.condition, "real time")
+        # A write of unknown outcome never ends, so conditions of real time let it come and go.
+        verdict = with_losses(
+            verdict, history, order=order, allows_dirty_reads=order == "real time"
+        )
+        return with_unread_keys(verdict, history)
 
     def _check(self, history: History, model: Model[Any], budget: Budget) -> Verdict:
         if self.condition is Condition.SEQUENTIAL:

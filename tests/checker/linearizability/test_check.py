@@ -237,11 +237,13 @@ def test_a_hard_search_waits_for_the_other_checkers_of_its_run() -> None:
     budgets = []
 
     class Hard(LinearizabilityChecker[Any]):
+        name = "hard"
+
         def check(self, _: History, budget: Budget) -> Inconclusive:
             budgets.append(budget.states_max)
             return Inconclusive(Cause.MEMORY_LIMIT, "too hard")
 
-    checkers = [Hard(CasRegister(), "hard"), LinearizabilityChecker(CasRegister())]
+    checkers = [Hard(CasRegister()), LinearizabilityChecker(CasRegister())]
     for read, expected in ((2, BRIEF_STATES_MAX), (1, Budget().states_max)):
         history = parse_history(f"0: write x 1 [0, 1]\n0: read x -> {read} [2, 3]")
         run_checks(Evidence(history=history, checkers=checkers), Budget())

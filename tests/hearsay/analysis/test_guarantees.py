@@ -4,14 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from pathlib import Path
-from types import SimpleNamespace
 
 import pytest
 
 import hearsay
-from hearsay.analysis.guarantees import GUARANTEES, with_guarantee
 from hearsay.checker.transactions.checker import TransactionChecker
-from hearsay.checker.verdict import Observations, Valid
+from hearsay.checker.verdict import Observations, Valid, with_guarantee
 from hearsay.runs.verdict_file import read_verdicts, verdict_message, write_verdicts
 from hearsay.workloads.catalogue import WORKLOADS, all_checkers
 from tests.commands import hearsay_here
@@ -37,8 +35,8 @@ def output_of(tmp_path: Path, command: str, name: str, text: str, options: str =
 def test_every_stock_checker_says_what_it_guarantees() -> None:
     for workload in WORKLOADS.values():
         first, *others = all_checkers(workload)
-        assert isinstance(first, TransactionChecker) or GUARANTEES[first.name]
-        assert all(each.name in GUARANTEES for each in others)
+        assert first.guarantee
+        assert not any("found no violation" in each.guarantee for each in (first, *others))
 
 
 @pytest.mark.parametrize(
@@ -127,6 +125,6 @@ def test_what_nobody_read_is_not_claimed_to_be_safe(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("fields", [{}, {"linearizable": True}, {"checker": TransactionChecker()}])
 def test_a_checker_of_the_user_borrows_no_stock_guarantee(fields: dict[str, object]) -> None:
-    own = SimpleNamespace(name="bank", **fields)
-    verdict = with_guarantee(Valid(Observations(used=2, what="reads")), own)
+    own = type("Bank", (hearsay.Checker,), fields)()
+    verdict = with_guarantee(Valid(Observations(used=2, what="reads")), own.guarantee)
     assert verdict_message(verdict) == "Valid: bank found no violation (2 reads checked)."

@@ -21,7 +21,7 @@ from hearsay.analysis.checks import Evidence, run_checker, run_checks
 from hearsay.base.errors import BadInput
 from hearsay.base.units import Nanos
 from hearsay.base.user_errors import UserCodeFailed
-from hearsay.checker import function_checker
+from hearsay.checker import base, function_checker
 from hearsay.checker.base import Budget
 from hearsay.checker.causes import Cause
 from hearsay.checker.verdict import Inconclusive, Invalid, Valid, Verdict
@@ -297,9 +297,7 @@ def test_quiet_checker_is_valid_only_if_something_was_observed() -> None:
 def test_anomaly_cuts_the_time_of_the_other_checkers(finds: bool) -> None:
     is_late: list[bool] = []
 
-    class Search:
-        name = "search"
-
+    class Search(base.Checker):
         def check(self, history: History, budget: Budget) -> Verdict:
             is_late.append(budget.deadline())
             return Inconclusive(Cause.TIME_LIMIT, f"{len(history.ops)} operations")
@@ -334,7 +332,7 @@ def test_anomaly_has_its_operations_as_evidence() -> None:
 def test_mistake_in_a_checker_is_no_verdict(
     checker: Any, message: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(function_checker, "TIMEOUT_S", 0.2)
+    monkeypatch.setattr(base, "TIMEOUT_S", 0.2)
     with pytest.raises(UserCodeFailed, match=rf"{message}.*test_user_workloads\.py:\d+"):
         verdict_of(checker)
 
