@@ -22,7 +22,8 @@ from hearsay.checker.verdict import Anomaly, Inconclusive, Invalid, Valid, Verdi
 from hearsay.histories.call import Increment, Ok, Read
 from hearsay.histories.history import History
 from hearsay.histories.initial_candidates import InitialCandidates, initial_candidates
-from hearsay.histories.initial_state import external_steps, keys_of, with_initial_state
+from hearsay.histories.initial_state import external_steps, with_initial_state
+from hearsay.histories.keys import keys_of
 
 _TRIES_MAX: Final = 100
 """The most initial states that are tried, besides one more for each key."""

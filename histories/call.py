@@ -55,6 +55,8 @@ class Call:
 
     A call that a run makes must declare ``read_only``: true if it never changes anything.  Hearsay
     needs that to see that a system serves reads but no changes, and to know which calls it may add.
+    Set ``only_adds = True`` if a call never overwrites or removes anything.  It cannot hide a loss
+    then, so Hearsay need not hold it back until the key has been read after a fault.
 
     Hearsay shows it as ``rename a b``; ``ListNames()`` is ``list-names``.  A field holds ``None``,
     a bool, a number, a text, bytes, or a list, set or dict of these, and so does an answer.  Your
@@ -70,6 +72,8 @@ class Call:
     """
 
     __slots__ = ()
+
+    only_adds = False
 
     if TYPE_CHECKING:
 
@@ -150,6 +154,7 @@ class Append(Struct, Call, frozen=True, gc=False, tag_field="f", tag="append"):
 
     key: str
     element: Scalar
+    only_adds = True
 
 
 class Add(Struct, Call, frozen=True, gc=False, tag_field="f", tag="add"):
@@ -160,6 +165,7 @@ class Add(Struct, Call, frozen=True, gc=False, tag_field="f", tag="add"):
 
     key: str
     element: Scalar
+    only_adds = True
 
 
 class Remove(Struct, Call, frozen=True, gc=False, tag_field="f", tag="remove"):
@@ -245,6 +251,7 @@ class Send(Struct, Call, frozen=True, gc=False, tag_field="f", tag="send"):
 
     key: str
     element: Scalar
+    only_adds = True
 
 
 class Poll(Struct, Call, frozen=True, gc=False, tag_field="f", tag="poll"):
@@ -362,6 +369,20 @@ StockCall: TypeAlias = (
 VALUE_FIELDS: Final = frozenset({"value", "expected", "replacement", "element", "owner"})
 """The fields of stock calls that may hold any value."""
 
+WRITTEN_FIELDS: Final[Mapping[type, str]] = {
+    **dict.fromkeys((Write, Put), "value"),
+    **dict.fromkeys((Append, Add, Enqueue, Send), "element"),
+    CompareAndSet: "replacement",
+    Acquire: "owner",
+}
+"""The field of each call that has the value which the call writes."""
+
+
+def written_value(call: Call) -> Value:
+    """Return the value or the element that a call writes; it must be in ``WRITTEN_FIELDS``."""
+    value: Value = getattr(call, WRITTEN_FIELDS[type(call)])
+    return value
+
 
 def is_valid_answer_count(call: Call, count: int) -> bool:
     """Return whether ``count`` is a valid number of values for an ``Ok`` outcome of ``call``."""
@@ -374,6 +395,15 @@ def is_valid_answer_count(call: Call, count: int) -> bool:
 def as_txn(call: Call) -> Call:
     """Return a call that can be a step as a transaction of that one step; any other as it is."""
     return Txn("", (call,)) if isinstance(call, MicroOp) else call
+
+
+def simpler_calls(call: StockCall) -> Iterator[StockCall]:
+    """Yield simpler versions of ``call``: a plain write for a CAS, or shorter transactions."""
+    if isinstance(call, CompareAndSet):
+        yield Write(call.key, call.replacement)
+    elif isinstance(call, Txn) and len(micro := call.micro) > 1:
+        for number in reversed(range(len(micro))):
+            yield Txn(call.key, (*micro[:number], *micro[number + 1 :]))
 
 
 def answered_steps(call: Call, outcome: Outcome) -> Iterator[tuple[MicroOp, Value]]:

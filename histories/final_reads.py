@@ -4,7 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from hearsay.histories.call import Call, MicroOp, Ok, Read, Txn, Value
+from hearsay.histories.call import (
+    Call,
+    Dequeue,
+    MicroOp,
+    Ok,
+    Poll,
+    Read,
+    Txn,
+    Value,
+)
 from hearsay.histories.history import History
 from hearsay.histories.op import Op
 
@@ -67,3 +76,18 @@ def values_read(op: Op) -> Iterator[tuple[str, Value]]:
     steps = steps_of(op.call)
     if isinstance(op.outcome, Ok) and all(isinstance(step, Read) for step in steps):
         yield from zip((step.key for step in steps), op.outcome.values, strict=True)
+
+
+def reading_positions(step: Call, answer: Value, ops: range) -> tuple[int | None, int | None]:
+    """Return where ``step`` found the end of a queue or a log, and up to where it delivered.
+
+    Either is ``None`` if the answer does not show it.  Positions are offsets in a log, and in a
+    queue the numbers of operations: ``ops`` are those that began meanwhile, its own the first.
+    """
+    match step, answer:
+        case Dequeue(), _:
+            return (ops.stop, None) if answer is None else (None, ops.start)
+        case Poll(), (*_, int() as last, _):
+            return None, last
+        case _:
+            return step.start if isinstance(step, Poll) else None, None

@@ -6,7 +6,7 @@ that start at 0.  Reads of that data are not a violation.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
 from dataclasses import replace
 from itertools import chain
 from typing import Final
@@ -15,6 +15,7 @@ from msgspec import Struct, field
 
 from hearsay.histories.call import (
     UNREPORTED,
+    WRITTEN_FIELDS,
     Acquire,
     Add,
     Append,
@@ -44,11 +45,14 @@ from hearsay.histories.call import (
     item_steps,
     observes,
     rows_of,
+    written_value,
 )
 from hearsay.histories.history import History, InitialState
+from hearsay.histories.keys import keys_of
 from hearsay.histories.notation import describe_key, describe_value
 from hearsay.histories.op import Op, replace_fields
-from hearsay.histories.values import strict_equal, value_key
+from hearsay.histories.op_classes import did_not_swap
+from hearsay.histories.values import value_key
 
 VERSIONS_MAX: Final = 100_000
 """The highest initial version of a key. To start a key at version n, we make up n ``Put`` calls."""
@@ -184,17 +188,6 @@ def _split_version(key: str, value: Value) -> tuple[Scalar, int]:
             return value, 1
 
 
-def keys_of(call: Call) -> Sequence[str]:
-    """Return the keys of the objects that a call involves: its own, or those of its steps."""
-    match call:
-        case Txn(micro=micro):
-            return [step.key for step in micro if type(step) is not Scan]
-        case Transfer(source=source, target=target):
-            return source, target
-        case _:
-            return (call.key,)
-
-
 def infer_initial_values(history: History, *, before_writes: bool = False) -> dict[str, Value]:
     """Return the value that each object must have had before the history began.
 
@@ -214,17 +207,9 @@ def infer_initial_values(history: History, *, before_writes: bool = False) -> di
         for call, answer in external_steps(op):
             if is_completion:
                 inference.record_answer(op.index, call, answer)
-            elif not _did_not_swap(op):
+            elif not did_not_swap(op):
                 inference.record_call(op.index, call)
     return {key: value for key, value in inference.contents.items() if value not in (None, ())}
-
-
-def _did_not_swap(op: Op) -> bool:
-    match op.call, op.outcome:
-        case CompareAndSet(expected=expected), Ok(values=(held,)):
-            return not strict_equal(held, expected)
-        case _:
-            return False
 
 
 def observes_only_initial_state(history: History) -> bool:
@@ -289,18 +274,13 @@ class _InitialValueInference(Struct):
 
     def record_call(self, op_index: int, call: Call | MicroOp) -> None:
         """Record an invocation, so that a value it writes is not mistaken for an initial value."""
+        if type(call) in WRITTEN_FIELDS:
+            self._record_write(call.key, written_value(call))
         match call:
-            case Write(value=value) | CompareAndSet(replacement=value):
-                self._record_write(call.key, value)
-            case Put(key=key, value=value):
-                self._record_write(key, value)
+            case Put(key=key):
                 self.versioned.add(key)
-            case Append() | Add() | Enqueue() | Send():
-                self._record_write(call.key, call.element)
-                if isinstance(call, Append):
-                    self.appended_keys.add(call.key)
-            case Acquire(owner=owner):
-                self._record_write(call.key, owner)
+            case Append(key=key):
+                self.appended_keys.add(key)
             case Increment(key=key, by=by):
                 self.sums.setdefault(key, _CounterSums()).invoked += by
             case Read(key=key):
@@ -344,7 +324,7 @@ class _InitialValueInference(Struct):
             case _:
                 pass
 
-    def _record_write(self, key: str, value: Scalar) -> None:
+    def _record_write(self, key: str, value: Value) -> None:
         self.written.setdefault(key, set()).add(value_key(value))
 
     def _written_to(self, key: str) -> set[Hashable]:

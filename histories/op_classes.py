@@ -1,10 +1,12 @@
-"""Tell reads from changes: a system may go on serving one but not the other."""
+"""Sort calls by what they need from a system: it may go on serving reads, say, but no changes."""
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import Literal, TypeAlias
 
 from hearsay.histories.call import (
+    Acquire,
     Call,
     CompareAndSet,
     Dequeue,
@@ -12,11 +14,21 @@ from hearsay.histories.call import (
     Ok,
     Outcome,
     Put,
+    Read,
+    Release,
     Remove,
+    Scan,
     Transfer,
+    Txn,
+    Write,
+    function_of,
+    key_of,
 )
+from hearsay.histories.final_reads import steps_of
 from hearsay.histories.history import History
 from hearsay.histories.op import Op
+from hearsay.histories.program_runs import RunProgram
+from hearsay.histories.values import strict_equal
 
 OpClass: TypeAlias = Literal["reads", "changes"]
 
@@ -39,6 +51,34 @@ def ops_by_class(history: History) -> dict[OpClass, list[Op]]:
         if (op_class := class_of(op.call, op.outcome)) is not None:
             found[op_class].append(op)
     return found
+
+
+def kind_of(call: Call) -> str:
+    """Return the kind of a call: "cas", "delete", or for a transaction "multi-key append+read"."""
+    if type(call) is RunProgram:
+        return call.key
+    if type(call) is not Txn:
+        return "delete" if type(call) is Write and call.value is None else function_of(call)
+    functions = "+".join(sorted(set(map(function_of, call.micro))))
+    return f"multi-key {functions}" if len({step.key for step in call.micro}) > 1 else functions
+
+
+def keys_served(call: Call) -> Iterator[tuple[str, bool]]:
+    """Yield each key at which a healthy system serves ``call``, and whether the call reads it."""
+    for step in steps_of(call):
+        # A lock may stay held because its release was lost.
+        if type(step) not in (Acquire, Release):
+            for key in (step.source, step.target) if type(step) is Transfer else (key_of(step),):
+                # The final reads of a queue are dequeues, and one that finds nothing has read it.
+                yield key, type(step) in (Read, Scan, Dequeue)
+
+
+def did_not_swap(op: Op) -> bool:
+    """Return whether ``op`` is a compare-and-set that found another value than it expected."""
+    held = op.outcome.values if type(op.outcome) is Ok else ()
+    return type(op.call) is CompareAndSet and any(
+        not strict_equal(it, op.call.expected) for it in held
+    )
 
 
 def _changed_nothing(call: Call, outcome: Ok) -> bool:

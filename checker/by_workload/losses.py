@@ -30,6 +30,7 @@ from hearsay.histories.call import (
     Value,
     Write,
     item_steps,
+    written_value,
 )
 from hearsay.histories.final_reads import (
     final_reads,
@@ -40,6 +41,7 @@ from hearsay.histories.final_reads import (
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key, describe_value
 from hearsay.histories.op import Op, precedes
+from hearsay.histories.op_classes import did_not_swap
 from hearsay.histories.values import fast_value_key, strict_equal, value_key
 
 WriteOrder: TypeAlias = Literal["reads", "session", "real time"]
@@ -148,10 +150,10 @@ class _KeyHistory(Struct):
             return
         writers = self._writers()
         unread = {
-            fast_value_key(_written_value(step)): op
+            fast_value_key(written_value(step)): op
             for op, step in self.changes
             if not isinstance(op.outcome, Ok)
-            if all(each is op for each in writers[value_key(_written_value(step))])
+            if all(each is op for each in writers[value_key(written_value(step))])
         }
         for value in elements_of(self.initial) if is_collection else (None, self.initial):
             unread.pop(fast_value_key(value), None)
@@ -170,7 +172,7 @@ class _KeyHistory(Struct):
             if isinstance(value, tuple | None)  # Appends to a text have no elements.
         ]
         for op, step in self.changes:
-            value_id = value_key(_written_value(step))
+            value_id = value_key(written_value(step))
             lacking = (
                 read
                 for read, value_ids in read_sets
@@ -225,11 +227,11 @@ class _KeyHistory(Struct):
         sources: list[Op] = []
         if is_element := isinstance(steps[0], Add | Append):
             shown = set(map(value_key, elements_of(seen)))
-            value = next(it for it in map(_written_value, steps) if value_key(it) not in shown)
+            value = next(it for it in map(written_value, steps) if value_key(it) not in shown)
         elif isinstance(steps[0], Increment):
             value = steps[0].by
         else:
-            value, sources = _written_value(steps[-1]), self._writers().get(value_key(seen), [])
+            value, sources = written_value(steps[-1]), self._writers().get(value_key(seen), [])
         name = full_key(change, key)
         write = Access(change, name, value, is_write=True, is_element=is_element)
         witness = self.witnesses.get(change.index)
@@ -272,7 +274,7 @@ class _KeyHistory(Struct):
     def _writers(self) -> dict[Hashable, list[Op]]:
         writers: dict[Hashable, list[Op]] = {}
         for op, step in self.changes:
-            writers.setdefault(value_key(_written_value(step)), []).append(op)
+            writers.setdefault(value_key(written_value(step)), []).append(op)
         return writers
 
     def _overwriters(self, value: Value, writers: dict[Hashable, list[Op]]) -> set[int]:
@@ -327,8 +329,8 @@ def _key_histories(history: History, *, in_sessions: bool) -> dict[str, _KeyHist
                 older = known.get((op.process, step.key), [])
                 for value in [step.expected, *older] if type(step) is CompareAndSet else older:
                     later = at(step.key).overwrites.setdefault(value_key(value), [])
-                    later.append((op, _written_value(step)))
-                known[op.process, step.key] = [_written_value(step)]
+                    later.append((op, written_value(step)))
+                known[op.process, step.key] = [written_value(step)]
     return objects
 
 
@@ -344,20 +346,6 @@ def _describe_reader(read: Op) -> str:
 
 
 def _had_no_effect(op: Op) -> bool:
-    match op.call, op.outcome:
-        case CompareAndSet(expected=expected), Ok(values=(actual,)):
-            return not strict_equal(actual, expected)
-        case Put(), Ok(values=values):
-            return values != (True,)
-        case _:
-            return isinstance(op.outcome, Failed)
-
-
-def _written_value(step: Call | MicroOp) -> Value:
-    match step:
-        case Write(value=value) | Put(value=value) | CompareAndSet(replacement=value):
-            return value
-        case Add(element=element) | Append(element=element):
-            return element
-        case _:
-            raise AssertionError(f"{step} writes no value")
+    if isinstance(op.call, Put) and isinstance(op.outcome, Ok):
+        return op.outcome.values != (True,)
+    return isinstance(op.outcome, Failed) or did_not_swap(op)

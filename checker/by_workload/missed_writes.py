@@ -306,3 +306,22 @@ class _Register(Struct, frozen=True):
                 if name in replaced_by and replaced_by[name].op is not sources[0]:
                     return Miss(replaced_by[name], read, (sources[0],))
         return None
+
+
+class LostAddition(NamedTuple):
+    """The ``element`` that ``add`` added, and that ``read`` lacks."""
+
+    element: Value
+    add: Op
+    read: Op
+
+
+def lost_addition(history: History, anomaly: Anomaly) -> LostAddition | None:
+    """Return the element that ``anomaly`` says is missing from a set at some node, if it does."""
+    ops = [history.op(index) for index in anomaly.evidence if index < len(history.ops)]
+    match anomaly.kind, ops:
+        case "lost-element" | "stale-read", [Op(call=Add(element=element)) as add, *_, read]:
+            is_elsewhere = isinstance(read.call, Read) and read.node not in ("", add.node)
+            return LostAddition(element, add, read) if is_elsewhere else None
+        case _:
+            return None

@@ -7,7 +7,7 @@ checked for losses, and if no queue was, the verdict is inconclusive.
 
 from __future__ import annotations
 
-from collections.abc import Hashable
+from collections.abc import Hashable, Iterator
 from dataclasses import dataclass, replace
 from typing import Final
 
@@ -193,3 +193,17 @@ def with_lost_enqueues(verdict: Verdict, history: History) -> Verdict:
         return verdict
     first, proof = (min(it.anomalies, key=by_importance) for it in (verdict, total))
     return replace(with_proof(verdict, proof, first), loss=total.loss)
+
+
+def failed_dequeue_warnings(history: History) -> Iterator[str]:
+    """Warn if the client seems to report an empty queue as a failure, which hides lost elements."""
+    dequeues = [op for op in history.ops if isinstance(op.call, Dequeue)]
+    # The final dequeues go on until the queues are empty, so every healthy run has an ``Ok()``.
+    if any(op.outcome == Ok() for op in dequeues):
+        return
+    if any(type(op.outcome) is Failed and op.invoked >= history.last_reads_from for op in dequeues):
+        yield (
+            "no dequeue found its queue empty, but some failed after all faults were over, so lost"
+            " elements may go unnoticed; if a queue is empty, your client must return Ok() without"
+            " a value, and not Failed(...)"
+        )

@@ -5,9 +5,17 @@ from __future__ import annotations
 from collections.abc import Hashable
 from typing import TypeAlias
 
+from hearsay.checker.by_workload.common import elements_of
 from hearsay.checker.errors import UnknownCall
 from hearsay.checker.model import Inconsistent, Model
-from hearsay.histories.call import Call, Ok, Put, Read
+from hearsay.histories.call import (
+    Call,
+    Ok,
+    Put,
+    Read,
+    Write,
+)
+from hearsay.histories.history import History
 from hearsay.histories.notation import describe_value
 from hearsay.histories.values import value_from_key, value_key
 
@@ -76,3 +84,21 @@ def _state_read(outcome: Ok) -> Hashable:
             return value_key(value), version
         case _:
             return None
+
+
+def has_versioned_puts(history: History) -> bool:
+    """Return whether reads mostly return ``[value, n + 1]`` where ``[value, n]`` was written."""
+    stored, seen = set(), []
+    for op in history.ops:
+        match op.call, op.outcome:
+            case Write(key=key, value=written), _:
+                match elements_of(written):
+                    case (value, int(version)):
+                        stored.add((key, value_key((value, version + 1))))
+                    case _:
+                        return False
+            case Read(key=key), Ok(values=(tuple() as pair,)):
+                seen.append((key, value_key(pair)))
+            case _:
+                pass
+    return 2 * sum(each in stored for each in seen) > len(seen)

@@ -14,10 +14,11 @@ from operator import attrgetter
 from typing import Final, NamedTuple
 
 from hearsay.base.units import SECOND
+from hearsay.checker.by_workload.total_queue import failed_dequeue_warnings
 from hearsay.checker.fault_outcomes import fault_outcomes
 from hearsay.checker.fault_timeline import UndisturbedPeriods
 from hearsay.checker.reasons import reasons_of
-from hearsay.histories.call import Code, Dequeue, Failed, Ok, lacks_answer
+from hearsay.histories.call import Code, Ok, lacks_answer
 from hearsay.histories.cluster.event import (
     Event,
     Interference,
@@ -116,7 +117,7 @@ def coverage_warnings(
         *WarningKind.UNAVAILABLE.of(_unavailable_during_faults(survivable, calls)),
         *WarningKind.MISSING_POLLS.of(note.text for note in notes if note.topic == "polls"),
         *WarningKind.STUCK_CLIENTS.of(note.text for note in notes if note.topic == "clients"),
-        *WarningKind.FAILED_DEQUEUES.of(_failed_dequeues(history)),
+        *WarningKind.FAILED_DEQUEUES.of(failed_dequeue_warnings(history)),
         *WarningKind.UNANSWERED_FINAL_CALLS.of(_unanswered_final_calls(history)),
     ]
 
@@ -151,20 +152,6 @@ def _unknown_outcomes(fault_free_calls: Sequence[Op]) -> Iterator[str]:
 
 def _with_code(ops: Sequence[Op], code: Code) -> Iterator[Op]:
     return (op for op in ops if not isinstance(op.outcome, Ok) and op.outcome.code is code)
-
-
-def _failed_dequeues(history: History) -> Iterator[str]:
-    """Warn if the client seems to report an empty queue as a failure, which hides lost elements."""
-    dequeues = [op for op in history.ops if isinstance(op.call, Dequeue)]
-    # The final dequeues go on until the queues are empty, so every healthy run has an ``Ok()``.
-    if any(op.outcome == Ok() for op in dequeues):
-        return
-    if any(type(op.outcome) is Failed and op.invoked >= history.last_reads_from for op in dequeues):
-        yield (
-            "no dequeue found its queue empty, but some failed after all faults were over, so lost"
-            " elements may go unnoticed; if a queue is empty, your client must return Ok() without"
-            " a value, and not Failed(...)"
-        )
 
 
 def _unanswered_final_calls(history: History) -> Iterator[str]:

@@ -21,10 +21,9 @@ from hearsay.analysis.fault_context import (
 )
 from hearsay.analysis.suspects import explain_by_faults
 from hearsay.checker.anomaly_times import visible_at
-from hearsay.checker.by_workload.missed_writes import accesses_of
+from hearsay.checker.by_workload.missed_writes import LostAddition, accesses_of
 from hearsay.checker.fault_timeline import FAULT_ONSET_SLACK_NS
 from hearsay.checker.hangs import fault_at_onset
-from hearsay.checker.linearizability.explanation.phrases import OpDescriber
 from hearsay.checker.symptoms import (
     FAILED_WRITE,
     FROM_NOWHERE,
@@ -33,7 +32,7 @@ from hearsay.checker.symptoms import (
     STALE_READ,
 )
 from hearsay.checker.verdict import Anomaly, Invalid, Verdict
-from hearsay.histories.call import Add, Ok, Read, Txn, Value
+from hearsay.histories.call import Ok, Txn
 from hearsay.histories.cluster.fault_effects import Effect
 from hearsay.histories.cluster.messages import RecordedMessage, is_client
 from hearsay.histories.formatting import (
@@ -133,25 +132,6 @@ def diagnose_by_faults(
     return Diagnosis(node_state, blamed, hint=_hint(anomaly, history))
 
 
-class LostAddition(NamedTuple):
-    """The ``element`` that ``add`` added, and that ``read`` lacks."""
-
-    element: Value
-    add: Op
-    read: Op
-
-
-def lost_addition(history: History, anomaly: Anomaly) -> LostAddition | None:
-    """Return the element that ``anomaly`` says is missing from a set at some node, if it does."""
-    ops = [history.op(index) for index in anomaly.evidence if index < len(history.ops)]
-    match anomaly.kind, ops:
-        case "lost-element" | "stale-read", [Op(call=Add(element=element)) as add, *_, read]:
-            is_elsewhere = isinstance(read.call, Read) and read.node not in ("", add.node)
-            return LostAddition(element, add, read) if is_elsewhere else None
-        case _:
-            return None
-
-
 def diagnose_by_messages(
     history: History, lost: LostAddition, messages: Iterable[RecordedMessage]
 ) -> Diagnosis:
@@ -213,17 +193,6 @@ def with_faults(
     return diagnosis._replace(description=join_sentences(diagnosis.description, *active))
 
 
-def op_phrase(op: Op, describer: OpDescriber) -> str:
-    """Describe an operation as a short noun phrase, such as "process 3's read"."""
-    match op.call, op.outcome:
-        case Txn(), _:
-            return f"process {op.process}'s transaction"
-        case Read(), Ok(values=(tuple(), *_)):
-            return f"process {op.process}'s read"
-        case _:
-            return describer.noun_phrase(op)
-
-
 def _apply_diagnosis(diagnosis: Diagnosis, anomaly: Anomaly, *, is_leading: bool) -> Anomaly:
     description, nodes, at_ns, rule, hint = diagnosis
     description = join_sentences(anomaly.diagnosis, description)
@@ -281,7 +250,7 @@ def _hint(anomaly: Anomaly, history: History) -> str:
 
 def _has_only_empty_reads(history: History) -> bool:
     """Return whether there are many reads, and all of them found their key empty."""
-    reads = (op for op in history.ops if isinstance(op.call, Read))
+    reads = (op for op in history.ops if op.call.read_only and not isinstance(op.call, Txn))
     values = (it.value for op in reads for it in accesses_of(op))
     first = list(islice(values, _EMPTY_READS_MIN))
     return len(first) == _EMPTY_READS_MIN and all(it is None for it in chain(first, values))

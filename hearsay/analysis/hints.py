@@ -9,45 +9,21 @@ from __future__ import annotations
 
 import json
 import shlex
-from collections import defaultdict
-from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
-from functools import reduce
 from typing import Final, Self
 
 from msgspec import Struct
 
 from hearsay.analysis.check_spec import CheckOptions, check_spec_of
-from hearsay.checker.by_workload.common import elements_of
-from hearsay.checker.by_workload.counter import can_add_up_to
+from hearsay.checker.unwritten_values import unwritten_values
 from hearsay.histories.abridging import abridge
 from hearsay.histories.call import (
-    UNREPORTED,
-    Acquire,
-    Add,
-    Append,
-    Call,
-    CompareAndSet,
-    Contains,
-    Dequeue,
-    Enqueue,
     Failed,
-    Increment,
-    MicroOp,
     Ok,
-    Poll,
-    Put,
-    Read,
-    Release,
-    Remove,
-    Send,
-    Transfer,
     Txn,
-    Value,
-    Write,
     functions_of,
-    item_steps,
-    key_of,
+    written_value,
 )
 from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.formats.assembly import assemble
@@ -56,21 +32,13 @@ from hearsay.histories.formats.codec import Decoded as Exchanged
 from hearsay.histories.formats.entry import HistoryEntry
 from hearsay.histories.formats.read import ParsedHistory
 from hearsay.histories.history import History
-from hearsay.histories.initial_state import external_steps, infer_initial_values
+from hearsay.histories.initial_state import infer_initial_values
 from hearsay.histories.notation import describe_key
 from hearsay.histories.op import Op
-from hearsay.histories.values import value_from_key, value_key
+from hearsay.histories.values import value_key
 
 _ENTRIES_MAX: Final = 20_000
 """Suggestions are tried on at most this many entries, from the beginning of a file."""
-
-_WRITTEN_FIELDS: Final[Mapping[type, str]] = {
-    **dict.fromkeys((Write, Put), "value"),
-    **dict.fromkeys((Append, Add, Enqueue, Send), "element"),
-    CompareAndSet: "replacement",
-    Acquire: "owner",
-}
-"""The field of each call that has the value which the call writes."""
 
 
 class _FileFeatures(Struct, frozen=True):
@@ -84,21 +52,21 @@ class _FileFeatures(Struct, frozen=True):
         return not self.functions.isdisjoint(names)
 
     def has_read_of(self, kind: type) -> bool:
-        """Return whether some read saw a value of this type."""
+        """Return whether some read outside a transaction saw a value of this type."""
         return any(
             isinstance(op.outcome.values[0], kind)
             for op in self.history.ops
-            if isinstance(op.call, Read) and isinstance(op.outcome, Ok)
+            if op.call.read_only and not isinstance(op.call, Txn) and isinstance(op.outcome, Ok)
         )
 
     def repeats_writes(self) -> bool:
         """Return whether transactions write some value twice to a key; deletes do not count."""
         written = [
-            (op.call.key, step.key, value_key(step.value))
+            (op.call.key, step.key, value_key(value))
             for op in self.history.ops
             if isinstance(op.call, Txn) and not isinstance(op.outcome, Failed)
             for step in op.call.micro
-            if isinstance(step, Write) and step.value is not None
+            if not step.read_only and (value := written_value(step)) is not None
         ]
         return len(set(written)) < len(written)
 
@@ -216,56 +184,14 @@ def _matching_suggestions(
             yield suggestion
 
 
-def has_versioned_puts(history: History) -> bool:
-    """Return whether reads mostly return ``[value, n + 1]`` where ``[value, n]`` was written."""
-    stored, seen = set(), []
-    for op in history.ops:
-        match op.call, op.outcome:
-            case Write(key=key, value=written), _:
-                match elements_of(written):
-                    case (value, int(version)):
-                        stored.add((key, value_key((value, version + 1))))
-                    case _:
-                        return False
-            case Read(key=key), Ok(values=(tuple() as pair,)):
-                seen.append((key, value_key(pair)))
-            case _:
-                pass
-    return 2 * sum(each in stored for each in seen) > len(seen)
-
-
 def initial_state_hint(history: History, evidence: Iterable[Op], *, in_real_time: bool) -> str:
     """Return a hint to use ``--initial`` if ``evidence`` shows a value that nobody wrote; else "".
 
     With ``in_real_time``, a write counts only if it began before the value was seen.
     """
-    calls: dict[str, list[tuple[Op, Call | MicroOp]]] = defaultdict(list)
-    for op in history.ops:
-        for call in _changes(op):
-            calls[call.key].append((op, call))
-    kinds = {type(call) for each in calls.values() for _, call in each}
-    answered = (op for op in history.ops if isinstance(op.outcome, Ok) and op.outcome.values)
-    latest_first = sorted(answered, key=lambda op: -op.completed)
-    first_answers = {key_of(op.call): op.completed for op in latest_first}
-    unwritten = (
-        (call.key, value)
-        for op in evidence
-        if isinstance(op.outcome, Ok)
-        for call, answer in external_steps(op)
-        # Once an answer has shown a counter's sum, no initial value explains a wrong one.
-        if Increment not in kinds or op.invoked <= first_answers.get(call.key, op.invoked)
-        for value in _unwritten(
-            call,
-            answer,
-            [
-                earlier
-                for other, earlier in calls[call.key]
-                if earlier is not call and (other.invoked <= op.completed or not in_real_time)
-            ],
-            kinds,
-        )
-    )
-    if (found := next(unwritten, None)) is None:
+    if (
+        found := next(unwritten_values(history, evidence, in_real_time=in_real_time), None)
+    ) is None:
         return ""
     key, value = found
     message = (
@@ -278,50 +204,3 @@ def initial_state_hint(history: History, evidence: Iterable[Op], *, in_real_time
         return f"{message} If the keys did not begin empty, add {unknown}"
     quoted = shlex.quote(json.dumps(seen[key]))
     return f"{message} If it did not begin empty, add --initial {quoted}, or {unknown}"
-
-
-def _changes(op: Op) -> Iterable[Call | MicroOp]:
-    """Return the steps with which ``op`` tried to change keys; a transfer is two increments."""
-    match op.call, op.outcome:
-        case Transfer(source=source, target=target, amount=amount), _:
-            return Increment(source, -amount), Increment(target, amount)
-        case CompareAndSet(expected=expected), Ok(values=(held,)) if held != expected:
-            return ()
-        case _:
-            return (step for step, _ in item_steps(op.call, op.outcome) if type(step) is not Read)
-
-
-def _unwritten(
-    call: Call | MicroOp, answer: Value, others: Sequence[Call | MicroOp], kinds: Container[type]
-) -> list[Value]:
-    """Return the values that ``call`` found at its key, although none of ``others`` wrote them.
-
-    ``kinds`` has the types of the history's calls, which tell a counter or a text from a register.
-    """
-    fields = ((it, _WRITTEN_FIELDS.get(type(it))) for it in others)
-    written = {value_key(getattr(it, name)) for it, name in fields if name}
-    match call, answer:
-        case Read() | Increment(), int(number) if Increment in kinds:
-            number -= call.by if isinstance(call, Increment) else 0
-            deltas = [it.by for it in others if isinstance(it, Increment)]
-            return [number] if can_add_up_to(number, deltas) is False else []
-        case Read(), str(text) if Append in kinds:
-            pieces = sorted(
-                (it for it in map(value_from_key, written) if isinstance(it, str)),
-                key=len,
-                reverse=True,
-            )
-            found: Sequence[Value] = [
-                reduce(lambda rest, piece: rest.replace(piece, ""), pieces, text)
-            ]
-        case Read(), (value, int()) if Put in kinds:
-            found = [value]
-        case Read() | CompareAndSet() | Dequeue(), _ if value_key(answer) not in written:
-            found = elements_of(answer)
-        case Poll(), tuple(records):
-            found = records[1::2]
-        case (Contains(element=value) | Remove(element=value), True) | (Release(owner=value), _):
-            found = [value]
-        case _:
-            found = []
-    return [it for it in found if it not in (None, "", UNREPORTED) and value_key(it) not in written]

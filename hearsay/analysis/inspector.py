@@ -13,7 +13,6 @@ from hearsay.analysis.diagnosis import (
     Diagnosis,
     diagnose_by_faults,
     diagnose_by_messages,
-    lost_addition,
 )
 from hearsay.analysis.messages import NO_MESSAGES, Messages, recorded_messages
 from hearsay.analysis.node_states import NodeStates
@@ -22,6 +21,7 @@ from hearsay.base.errors import BadInput
 from hearsay.base.loading import load
 from hearsay.base.user_errors import call_with_watchdog, user_error_in, wrap_user_errors
 from hearsay.checker.base import Budget
+from hearsay.checker.by_workload.missed_writes import lost_addition
 from hearsay.checker.raft.timeline import cluster_timeline
 from hearsay.checker.verdict import Anomaly, Verdict
 from hearsay.histories.cluster.event import Event

@@ -19,14 +19,11 @@ from typing import Final
 
 from hearsay.base.units import MS, Nanos
 from hearsay.histories.call import (
-    Add,
-    Append,
     Call,
     Failed,
     Indeterminate,
     Ok,
     Outcome,
-    Send,
     functions_of,
     key_of,
 )
@@ -171,7 +168,7 @@ class ReadBack:
 
 def _overwritten_keys(call: Call) -> list[str]:
     """Return the keys in which ``call`` could hide a loss; a group of keys goes by its own name."""
-    steps = (it for it in steps_of(call) if not (it.read_only or type(it) in (Add, Append, Send)))
+    steps = (it for it in steps_of(call) if not (it.read_only or it.only_adds))
     return [key_of(call) or key_of(step) for step in steps]
 
 

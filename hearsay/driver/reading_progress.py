@@ -8,7 +8,8 @@ from typing import Final
 
 from hearsay.base.units import Nanos
 from hearsay.checker.by_workload.common import elements_of, identities_of
-from hearsay.histories.call import Call, Dequeue, Ok, Poll, item_steps
+from hearsay.histories.call import Call, Ok, item_steps
+from hearsay.histories.final_reads import reading_positions
 
 _STILL_ARRIVING: Final = (
     "the final reads lack some changes, which may only be late: others were still arriving after"
@@ -26,8 +27,7 @@ class ReadingProgress:
     """What the final reads have shown at each node.
 
     A dequeue or a poll delivers only a part of what there is, so an empty answer marks the end.
-    That is *contradicted* if the same node delivers something from beyond it.  Positions are
-    offsets in a log, and in a queue the numbers of operations.
+    That is *contradicted* if the same node delivers something from beyond it.
 
     Attributes:
         latest_news: When an answer last had an element or a value that was new at its node.
@@ -60,20 +60,8 @@ class ReadingProgress:
             if not seen.issuperset(shown := (*identities_of(elements), ("length", len(elements)))):
                 seen.update(shown)
                 self.latest_news = now
-            match step, answer:
-                case Dequeue(), None:
-                    self._record_end(source, ops.stop)
-                case Dequeue(), _:
-                    self._record_delivery(source, ops.start)
-                case Poll(), (*_, int() as last, _):
-                    self._record_delivery(source, last)
-                case Poll(start=int() as start), _:
-                    self._record_end(source, start)
-                case _:
-                    pass
-
-    def _record_end(self, source: tuple[str, Hashable], position: int) -> None:
-        self._ends[source] = min(position, self._ends.get(source, position))
-
-    def _record_delivery(self, source: tuple[str, Hashable], position: int) -> None:
-        self._delivered[source] = max(position, self._delivered.get(source, position))
+            end, delivered = reading_positions(step, answer, ops)
+            if end is not None:
+                self._ends[source] = min(end, self._ends.get(source, end))
+            if delivered is not None:
+                self._delivered[source] = max(delivered, self._delivered.get(source, delivered))

@@ -10,9 +10,10 @@ from hearsay.checker.anomaly_times import visible_at
 from hearsay.checker.metrics import Metric
 from hearsay.checker.raft.timeline import ClusterTimeline
 from hearsay.checker.verdict import Anomaly, AnomalySpan, Verdict
-from hearsay.histories.call import Call, Scan, Txn, key_of
+from hearsay.histories.call import Call, Txn, key_of
 from hearsay.histories.cluster.event import Note
 from hearsay.histories.history import FaultWindow, History
+from hearsay.histories.keys import keys_of
 from hearsay.histories.notation import describe_key
 from hearsay.histories.op import FOREVER
 from hearsay.report.node_logs import Excerpt, LogLine
@@ -100,8 +101,7 @@ def span_of(anomaly: Anomaly, history: History) -> AnomalySpan | None:
 def keys_in(call: Call) -> tuple[str, ...]:
     """Return the keys that ``call`` touches; for a transaction, the distinct keys of its steps."""
     if isinstance(call, Txn):
-        keys = (step.key for step in call.micro if type(step) is not Scan)
-        return tuple(dict.fromkeys(keys)) or (call.key,)
+        return tuple(dict.fromkeys(keys_of(call))) or (call.key,)
     return (key_of(call),)
 
 

@@ -9,10 +9,10 @@ from itertools import groupby
 from operator import attrgetter
 from typing import Final
 
-from hearsay.analysis.diagnosis import lost_addition
 from hearsay.analysis.messages import Arrow
 from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.checker.anomalies import headline_of
+from hearsay.checker.by_workload.missed_writes import lost_addition
 from hearsay.checker.failure import Failure
 from hearsay.checker.verdict import Anomaly, AnomalySpan
 from hearsay.histories.call import Failed

@@ -14,11 +14,11 @@ from hearsay.base.units import SECOND
 from hearsay.checker.verdict import Anomaly
 from hearsay.histories import notation
 from hearsay.histories.abridging import NAMED_MAX, abridge
-from hearsay.histories.call import Add, Append, Call, MicroOp, Outcome, Remove, Send, Txn
-from hearsay.histories.final_reads import steps_of
+from hearsay.histories.call import Call, MicroOp, Outcome, Txn
 from hearsay.histories.formatting import capitalize, describe_duration
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER, Op
+from hearsay.histories.printed_steps import changed_elements
 
 TEXT_MAX: Final = 200
 """Values and reasons are cut to this many characters; the history file has the full text."""
@@ -61,12 +61,7 @@ def describe_answer(
 def relevant_elements(anomaly: Anomaly, history: History) -> tuple[str, ...]:
     """Return the printed elements that an anomaly is about; see ``Anomaly.elements``."""
     ops = (history.op(index) for index in anomaly.evidence if index < len(history.ops))
-    changed = dict.fromkeys(
-        notation.describe_value(step.element)
-        for op in ops
-        for step in steps_of(op.call)
-        if isinstance(step, Add | Append | Remove | Send)
-    )
+    changed = dict.fromkeys(element for op in ops for element in changed_elements(op.call))
     return anomaly.elements or (tuple(changed) if len(changed) <= NAMED_MAX else ())
 
 

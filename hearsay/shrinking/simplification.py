@@ -1,4 +1,4 @@
-"""Pure functions that derive simpler calls and faults, for a run of any system."""
+"""Pure functions that derive simpler faults, for a run of any system."""
 
 from __future__ import annotations
 
@@ -8,7 +8,6 @@ from msgspec import structs
 
 from hearsay.base.names import NodeId
 from hearsay.base.units import MS, SECOND, Nanos
-from hearsay.histories.call import CompareAndSet, StockCall, Txn, Write
 from hearsay.histories.cluster.event import FaultBegan
 from hearsay.nemesis.conditions import CrashMoment
 from hearsay.nemesis.fault import Fault
@@ -28,18 +27,6 @@ from hearsay.nemesis.faults.network import (
 from hearsay.nemesis.faults.process import CrashAt, Kill
 from hearsay.nemesis.schedule import TimedFault
 from hearsay.nemesis.target import AnyNode, Follower, Leader, Minority, Named, Target, Victim
-
-
-def simpler_calls(call: StockCall) -> Iterator[StockCall]:
-    """Yield simpler versions of ``call``: a plain write for a CAS, or shorter transactions."""
-    match call:
-        case CompareAndSet(key=key, replacement=value):
-            yield Write(key, value)
-        case Txn(micro=micro) if len(micro) > 1:
-            for number in reversed(range(len(micro))):
-                yield structs.replace(call, micro=(*micro[:number], *micro[number + 1 :]))
-        case _:
-            pass
 
 
 def pin_targets(

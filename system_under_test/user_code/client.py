@@ -4,12 +4,10 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Mapping, Sequence
-from copy import copy
 from functools import partial
 from inspect import getattr_static
 from typing import Any, Final, Protocol, TypeAlias
 
-from msgspec import Struct
 from msgspec.structs import replace
 
 from hearsay.base.tasks import spawn
@@ -25,19 +23,12 @@ from hearsay.histories.call import (
     Indeterminate,
     Ok,
     Outcome,
-    Read,
-    Scan,
     StockCall,
-    Transfer,
-    Txn,
-    answered_steps,
-    fields_of,
     function_of,
-    functions_of,
     is_valid_answer_count,
-    rows_of,
 )
-from hearsay.histories.values import freeze_outcome, set_fields, unpacking_hint
+from hearsay.histories.keys import with_prefix, without_prefix
+from hearsay.histories.values import freeze_outcome, unpacking_hint
 from hearsay.system_under_test.node import Node
 from hearsay.system_under_test.program_client import ProgramClient, ProgramEnded
 from hearsay.system_under_test.program_pool import ProgramError
@@ -238,7 +229,7 @@ class GuardedClient(OperationClient):
             user_error = UserException(explained, defined_at(self._client.call))
             self._system.report_user_error(f"call(): {user_error}")
             return user_error
-        return _without_prefix(call, outcome, self._node.prefix)
+        return without_prefix(call, outcome, self._node.prefix)
 
     async def _connect(self) -> Failed | UserException | None:
         """Connect the user's client, or return what went wrong: nobody may be awaiting this."""
@@ -407,36 +398,3 @@ def _to_outcome(answer: object, call: Call, shapes: Answers, sent: SentKinds) ->
 def _require_shape(shapes: Answers, call: Call, outcome: Outcome) -> None:
     if isinstance(outcome, Ok) and not has_shape(shapes, call, outcome.values):
         raise TypeError(f"{outcome!r:.200} is not a valid answer to {call}")
-
-
-def _without_prefix(call: Call, outcome: Outcome, prefix: str) -> Outcome:
-    """Return ``outcome`` without ``prefix`` before the keys that its scans found."""
-    if not prefix or type(outcome) is not Ok or "scan" not in functions_of(call):
-        return outcome
-    values = [
-        tuple(part for key, value in rows_of(answer) for part in (key.removeprefix(prefix), value))
-        if type(step) is Scan
-        else answer
-        for step, answer in answered_steps(call, outcome)
-        if isinstance(step, Read | Scan)
-    ]
-    return replace(outcome, values=tuple(values))
-
-
-def with_prefix(call: Call, prefix: str) -> Call:
-    """Return ``call`` with ``prefix`` before every key in it that is a text."""
-    match call:
-        case Txn(key=key, micro=micro):
-            steps: Any = tuple(with_prefix(step, prefix) for step in micro)
-            return Txn(prefix + key, steps)
-        case Scan(key=key, end=end):
-            # Other runs have other prefixes, so a range without an end must get one.
-            return replace(call, key=prefix + key, end=prefix + ("~" if end is None else end))
-        case Transfer(key=key, source=source, target=target, amount=amount):
-            return Transfer(prefix + key, prefix + source, prefix + target, amount)
-        case Struct():
-            return replace(call, key=prefix + call.key)
-        case _ if isinstance(fields_of(call).get("key"), str):
-            return set_fields(copy(call), {"key": prefix + call.key})
-        case _:
-            return call

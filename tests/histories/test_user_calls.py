@@ -33,11 +33,11 @@ from hearsay.histories.formats.edn_export import export
 from hearsay.histories.formats.read import read_history
 from hearsay.histories.history import History
 from hearsay.histories.journal import decode_event, encode_event
+from hearsay.histories.keys import with_prefix
 from hearsay.histories.notation import describe_call
 from hearsay.histories.op import FOREVER, Op, ProcessId
 from hearsay.histories.user_calls import restore_calls
 from hearsay.histories.values import freeze, freeze_call, strict_equal, value_from_key, value_key
-from hearsay.system_under_test.user_code.client import with_prefix
 
 SHOWN = UserCallCodec(is_for_display=True)
 

@@ -11,7 +11,7 @@ from hearsay.campaign.subtraction import LOST_WRITE, STALE_READ, Subtraction
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Invalid, Valid, Verdict, combine
 from hearsay.histories.call import Outcome
-from hearsay.histories.initial_state import keys_of
+from hearsay.histories.keys import keys_of
 from hearsay.histories.pairing import pair_events
 from hearsay.workloads.catalogue import all_checkers
 from tests.hearsay.driver.fake_store import HEALED_AT, Request

@@ -23,6 +23,7 @@ from hearsay.histories.call import (
     Read,
     Release,
     Scalar,
+    Txn,
     Value,
     Write,
 )
@@ -33,7 +34,7 @@ from hearsay.histories.notation import (
     describe_value,
 )
 from hearsay.histories.op import Op
-from hearsay.histories.values import strict_equal
+from hearsay.histories.op_classes import did_not_swap
 
 
 class Explanation(NamedTuple):
@@ -102,9 +103,7 @@ class OpDescriber:
     def past_action(self, op: Op) -> str:
         """Describe an op as completed: ``7 had been written``, ``process 4 had read 7``."""
         match op.call:
-            case CompareAndSet(expected=expected) if isinstance(
-                op.outcome, Ok
-            ) and not strict_equal(op.outcome.values[0], expected):
+            case _ if did_not_swap(op):
                 return f"process {op.process} had found {describe_seen(op)}"
             case Write(value=value) | CompareAndSet(replacement=value):
                 return f"{describe_value(value)} had been written"
@@ -112,6 +111,16 @@ class OpDescriber:
                 return f"process {op.process} had read {describe_seen(op)}"
             case _:
                 return f"{self.noun_phrase(op)} had finished"
+
+    def brief_noun_phrase(self, op: Op) -> str:
+        """Describe an op as a noun, without a long call or answer: ``process 3's read``."""
+        match op.call, op.outcome:
+            case Txn(), _:
+                return f"process {op.process}'s transaction"
+            case Read(), Ok(values=(tuple(), *_)):
+                return f"process {op.process}'s read"
+            case _:
+                return self.noun_phrase(op)
 
     def noun_phrase(self, op: Op) -> str:
         """Describe an op as a noun: ``process 2's write of 9``, ``process 3's read of 5``."""
@@ -124,9 +133,7 @@ class OpDescriber:
                 return f"process {op.process}'s addition of {describe_value(element)}"
             case Append(element=element), _:
                 return f"process {op.process}'s append of {describe_value(element)}"
-            case CompareAndSet(expected=expected), Ok(values=values) if not strict_equal(
-                values[0], expected
-            ):
+            case _ if did_not_swap(op):
                 return (
                     f"process {op.process}'s {describe_call(op.call)} "
                     f"that found {describe_seen(op)}"

@@ -13,7 +13,6 @@ from hearsay.analysis.diagnosis import (
     Diagnosis,
     culprit_of,
     diagnose_by_faults,
-    op_phrase,
 )
 from hearsay.analysis.fault_context import describe_active_faults
 from hearsay.checker.linearizability.explanation.phrases import OpDescriber
@@ -143,7 +142,7 @@ class TraceDiagnoser:
             refused = [each for each in suspects if each.returned is not None]
             reasons = " and ".join(dict.fromkeys(map(_describe_failure, suspects)))
             return Diagnosis(
-                f"{op_phrase(op, describer)} took effect, although {reasons}",
+                f"{describer.brief_noun_phrase(op)} took effect, although {reasons}",
                 tuple(dict.fromkeys(each.node for each in refused)),
                 refused[-1].returned if refused else suspects[-1].departed,
                 "" if refused else RULE_DEFINITE_FAILURE,
@@ -203,7 +202,7 @@ class TraceDiagnoser:
         node = self._answering_node(culprit)
         if not node:
             return Diagnosis(retry_note)
-        message = f"{node} answered {op_phrase(culprit, describer)}"
+        message = f"{node} answered {describer.brief_noun_phrase(culprit)}"
         if attempt is not None and attempt.node == node and (state := self._state_of(attempt)):
             message += f" as {state.role}" if state.role else ""
             # An operation with its own entry went through the log, so lag cannot explain it.
@@ -246,7 +245,7 @@ class TraceDiagnoser:
             return NO_DIAGNOSIS
         first, second, *_ = copies
         return Diagnosis(
-            f"{entry.node} executed {op_phrase(entry.op, describer)} as entry {first},"
+            f"{entry.node} executed {describer.brief_noun_phrase(entry.op)} as entry {first},"
             " and again as entry"
             f" {second}: it did not notice that the request was repeated",
             (entry.node,),
@@ -262,8 +261,9 @@ class TraceDiagnoser:
         if len(sent) < 2:
             return ""
         return (
-            f"{op_phrase(appends[0], describer)} took effect more than once: its client sent it"
-            f" {format_times(len(sent))}, first to {sent[0].node} and last to {sent[-1].node}"
+            f"{describer.brief_noun_phrase(appends[0])} took effect more than once: its client"
+            f" sent it {format_times(len(sent))}, first to {sent[0].node} and last to"
+            f" {sent[-1].node}"
         )
 
     def _diagnose_lost_write(self, entry: _Entry, describer: OpDescriber) -> Diagnosis:

@@ -27,6 +27,7 @@ from hearsay.checker.failure import failure_of
 from hearsay.checker.severity import Severity
 from hearsay.checker.signature import Signature, by_signature
 from hearsay.checker.verdict import Invalid, Verdict, by_importance
+from hearsay.histories.call import simpler_calls
 from hearsay.histories.cluster.event import FaultBegan
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_call
@@ -39,7 +40,6 @@ from hearsay.shrinking.simplification import (
     as_kill,
     has_random_target,
     pin_targets,
-    simpler_calls,
     simpler_faults,
     target_leader,
     without_triggers,

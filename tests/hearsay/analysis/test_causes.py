@@ -11,10 +11,10 @@ from hearsay.analysis.diagnosis import (
     add_diagnoses,
     diagnose_by_faults,
     diagnose_by_messages,
-    lost_addition,
 )
 from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.checker.base import Budget
+from hearsay.checker.by_workload.missed_writes import lost_addition
 from hearsay.checker.by_workload.sets import SetChecker
 from hearsay.checker.linearizability.check import check
 from hearsay.checker.models.register import CasRegister

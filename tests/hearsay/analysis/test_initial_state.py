@@ -23,7 +23,8 @@ from hearsay.checker.unknown_initial_state import AnyInitialStateChecker
 from hearsay.checker.verdict import Inconclusive, Invalid, Valid, Verdict, combine
 from hearsay.histories.call import Value
 from hearsay.histories.history import History
-from hearsay.histories.initial_state import keys_of, with_initial_state
+from hearsay.histories.initial_state import with_initial_state
+from hearsay.histories.keys import keys_of
 from hearsay.histories.notation_parser import parse_history
 from hearsay.histories.op import FOREVER
 from tests.checker.oracle import is_linearizable

@@ -8,7 +8,7 @@ import msgspec
 from hypothesis import given
 
 from hearsay.histories.call import Call
-from hearsay.system_under_test.user_code.client import with_prefix
+from hearsay.histories.keys import with_prefix
 from tests.history_strategies import any_calls
 
 PREFIX = "run-"
