@@ -13,15 +13,17 @@ from hearsay.histories.call import (
     CompareAndSet,
     Enqueue,
     Failed,
-    Ok,
     Value,
     Write,
     item_steps,
     key_of,
+    written_value,
 )
+from hearsay.histories.final_reads import steps_of
 from hearsay.histories.history import History
 from hearsay.histories.op import Op, precedes
-from hearsay.histories.values import fast_value_key, strict_equal
+from hearsay.histories.op_classes import did_not_swap
+from hearsay.histories.values import fast_value_key
 
 
 def with_failed_sources(verdict: Verdict, history: History) -> Verdict:
@@ -60,17 +62,6 @@ def with_failed_sources(verdict: Verdict, history: History) -> Verdict:
 
 def attempted_writes(op: Op) -> Iterator[tuple[str, Value, bool]]:
     """Yield (key, value, whether the answer refuses it) for each write in ``op``."""
-    for step, answer in item_steps(op.call, op.outcome):
-        match step:
-            case (
-                Write(value=value)
-                | Add(element=value)
-                | Append(element=value)
-                | Enqueue(element=value)
-            ):
-                yield step.key, value, False
-            case CompareAndSet():
-                is_refused = isinstance(op.outcome, Ok) and not strict_equal(answer, step.expected)
-                yield step.key, step.replacement, is_refused
-            case _:
-                pass
+    for step in steps_of(op.call):
+        if isinstance(step, Write | Add | Append | Enqueue | CompareAndSet):
+            yield step.key, written_value(step), did_not_swap(op)

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from itertools import repeat
 
 import hearsay
-from hearsay import Anomaly, Call, Ok, Workload
+from hearsay import Anomaly, Call, Checker, Ok, Workload
 
 
 @dataclass(frozen=True)
@@ -24,6 +24,15 @@ def tickets_differ(history):
             (ticket,) = op.outcome.values
             if (first := holders.setdefault(ticket, op)) is not op:
                 yield Anomaly("shared-ticket", f"two clients got ticket {ticket}", ops=[first, op])
+
+
+class UniqueTickets(Checker):
+    """The same rule as a class, which can say what holds if it finds nothing."""
+
+    guarantee = "no ticket was given out twice"
+
+    def anomalies(self, history):
+        return tickets_differ(history)
 
 
 class Tickets(Workload):
@@ -43,6 +52,7 @@ if __name__ == "__main__":
         {"process": 2, "f": "draw", "result": 2, "start": 0.2, "end": 0.3},
     ]
     assert hearsay.check(ops[:2], workload=Tickets())
+    print(hearsay.check(ops[:2], checkers=[UniqueTickets()]))
     verdict = hearsay.check(ops, workload=Tickets())
     print(verdict)
     assert not verdict

@@ -27,35 +27,26 @@ from typing import Final, TypeAlias, assert_never
 
 from hearsay.base.units import SECOND, Nanos
 from hearsay.histories.call import (
+    STOCK_FUNCTIONS,
     UNREPORTED,
     Acquire,
-    Add,
-    Append,
     Call,
-    Commit,
     CompareAndSet,
-    Contains,
     Dequeue,
-    Enqueue,
     Failed,
     GenerateId,
-    Increment,
     Indeterminate,
     ListCommitted,
     MicroOp,
     Ok,
     Outcome,
     Poll,
-    Put,
     Read,
     Release,
     Remove,
     Scan,
-    Send,
-    Transfer,
     Txn,
     Value,
-    Write,
     fields_of,
     function_of,
     key_of,
@@ -116,29 +107,22 @@ def describe_call(call: Call | MicroOp) -> str:
     match call:
         case Read() | Dequeue() | GenerateId() | ListCommitted():
             return f"{f} {key}"
-        case Write(value=value):
-            return f"{f} {key} {describe_value(value)}"
         case CompareAndSet(expected=expected, replacement=replacement):
             return f"{f} {key} {describe_value(expected)} -> {describe_value(replacement)}"
-        case Put(value=value, version=version):
-            return f"{f} {key} {describe_value(value)} {version}"
         case Scan(end=end, where=where):
             limit = describe_value(end) if end in (None, "nil") else describe_key(end or "")
             return " ".join([f, key, limit, *map(describe_value, where)])
         case Poll(start=start):
             return f"{f} {key}" + ("" if start is None else f" {start}")
-        case Append() | Add() | Remove() | Contains() | Enqueue() | Send():
-            return f"{f} {key} {describe_value(call.element)}"
-        case Increment(by=number) | Commit(offset=number):
-            return f"{f} {key} {number}"
         case Acquire() | Release():
             permits = "" if call.permits == 1 else f" {call.permits}"
             return f"{f} {key} {describe_value(call.owner)}{permits}"
-        case Transfer(source=source, target=target, amount=amount):
-            return f"{f} {key} {describe_value(source)} {describe_value(target)} {amount}"
         case Txn(micro=micro):
             store = f"{key} " if call.key else ""
             return f"{f} {store}{{ {'; '.join(describe_call(step) for step in micro)} }}"
+        case _ if type(call) in STOCK_FUNCTIONS:
+            _, *values = fields_of(call).values()
+            return " ".join([f, key, *map(describe_value, values)])
         case _:
             return " ".join([f, *map(_describe_field, fields_of(call).values())])
 

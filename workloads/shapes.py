@@ -23,6 +23,7 @@ from hearsay.histories.call import (
     fields_of,
     is_valid_answer_count,
 )
+from hearsay.histories.final_reads import steps_of
 from hearsay.histories.values import unpack_answers
 
 Answers: TypeAlias = Mapping[type[Call], Any]
@@ -133,7 +134,7 @@ class SentValue(Enum):
 
 def sent_value_kinds(call: Call) -> Iterator[SentValue]:
     """Yield what ``call`` stores."""
-    for step in call.micro if isinstance(call, Txn) else (call,):
+    for step in steps_of(call):
         for name, value in fields_of(step).items():
             if isinstance(value, tuple) or (name == "element" and value is None):
                 yield SentValue.OTHER

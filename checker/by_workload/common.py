@@ -11,7 +11,8 @@ from msgspec import Struct, field
 from hearsay.checker.base import count_by_outcome
 from hearsay.checker.severity import Severity
 from hearsay.checker.verdict import Anomaly, Observations
-from hearsay.histories.call import Ok, Read, Txn, Value
+from hearsay.histories.call import Ok, Read, Value
+from hearsay.histories.final_reads import steps_of
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_value
 from hearsay.histories.op import Op
@@ -103,17 +104,12 @@ def snapshots(history: History, tally: Tally) -> Iterator[tuple[Op, ReadPairs]]:
     for op in history.ops:
         if not isinstance(op.outcome, Ok):
             continue
-        match op.call:
-            case Txn(micro=micro):
-                keys = [step.key for step in micro if isinstance(step, Read)]
-                if len(keys) == len(micro):
-                    yield op, tuple(zip(keys, op.outcome.values, strict=True))
-                elif keys:
-                    tally.left_out["read-write transactions"] += 1
-            case Read(key=key):
-                yield op, ((key, op.outcome.values[0]),)
-            case _:
-                pass
+        steps = steps_of(op.call)
+        keys = [step.key for step in steps if isinstance(step, Read)]
+        if len(keys) == len(steps):
+            yield op, tuple(zip(keys, op.outcome.values, strict=True))
+        elif keys:
+            tally.left_out["read-write transactions"] += 1
 
 
 def values_by_key(seen: ReadPairs, tally: Tally) -> dict[str, Value] | None:

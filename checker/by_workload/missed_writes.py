@@ -33,6 +33,7 @@ from hearsay.histories.call import (
     Read,
     Value,
     Write,
+    written_value,
 )
 from hearsay.histories.final_reads import full_key, steps_of
 from hearsay.histories.history import History
@@ -77,10 +78,8 @@ def accesses_of(op: Op) -> Iterator[Access]:
         match step:
             case Read() if answers:
                 yield Access(op, key, answers.pop())
-            case Write(value=value):
-                yield Access(op, key, value, is_write=True)
-            case Add(element=element) | Append(element=element):
-                yield Access(op, key, element, is_write=True, is_element=True)
+            case Write() | Add() | Append():
+                yield Access(op, key, written_value(step), is_write=True, is_element=step.only_adds)
             case CompareAndSet(expected=expected, replacement=replacement):
                 if answers and answers[0] != UNREPORTED:
                     yield Access(op, key, answers[0])

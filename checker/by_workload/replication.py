@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from hearsay.checker.base import Budget, Checker, count_observations
 from hearsay.checker.by_workload.common import elements_of
 from hearsay.checker.verdict import Anomaly, Verdict, conclude
-from hearsay.histories.call import Append, Ok, Value, Write, item_steps
+from hearsay.histories.call import Append, Ok, Value, Write, item_steps, written_value
 from hearsay.histories.final_reads import steps_of, values_read
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key
@@ -30,8 +30,7 @@ class ReplicationChecker(Checker):
         for op in history.ops:
             for step in steps_of(op.call):
                 if isinstance(step, Write | Append):
-                    value = step.value if isinstance(step, Write) else step.element
-                    writers.setdefault(step.key, {})[value] = op
+                    writers.setdefault(step.key, {})[written_value(step)] = op
         unshared = (
             Anomaly(
                 "never-replicated",

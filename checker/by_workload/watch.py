@@ -24,7 +24,7 @@ from hearsay.checker.base import Budget, Checker
 from hearsay.checker.by_workload.common import anomaly
 from hearsay.checker.by_workload.final_polls import FinalPolls
 from hearsay.checker.verdict import Anomaly, Observations, Verdict, conclude, with_loss
-from hearsay.histories.call import Failed, Ok, Poll, Scalar, Send, Txn
+from hearsay.histories.call import Failed, Ok, Poll, Scalar, Send, answered_steps
 from hearsay.histories.history import History
 from hearsay.histories.notation import describe_key, describe_value
 from hearsay.histories.op import Op, precedes
@@ -95,12 +95,9 @@ class WatchChecker(Checker):
     def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  Needs no budget; see Cost above.
         logs: dict[str, _Log] = {}
         for op in history.ops:
-            if isinstance(op.call, Txn):
-                answers = iter(op.outcome.values) if isinstance(op.outcome, Ok) else None
-                for step in op.call.micro:
-                    if isinstance(step, Send | Poll):
-                        answer = None if answers is None else next(answers)
-                        logs.setdefault(step.key, _Log(step.key)).record(op, step, answer)
+            for step, answer in answered_steps(op.call, op.outcome):
+                if isinstance(step, Send | Poll):
+                    logs.setdefault(step.key, _Log(step.key)).record(op, step, answer)
         found = [violation for log in logs.values() for violation in log.anomalies()]
         seen = sum(len(watch.seen) for log in logs.values() for watch in log.watches)
         events = [event for log in logs.values() for event in log.events.values()]

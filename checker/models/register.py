@@ -7,7 +7,17 @@ from typing import TypeAlias
 
 from hearsay.checker.errors import UnknownCall
 from hearsay.checker.model import Inconsistent, Model
-from hearsay.histories.call import UNREPORTED, Call, CompareAndSet, Ok, Read, Scalar, Value, Write
+from hearsay.histories.call import (
+    UNREPORTED,
+    Call,
+    CompareAndSet,
+    Ok,
+    Read,
+    Scalar,
+    Value,
+    Write,
+    written_value,
+)
 from hearsay.histories.notation import describe_value
 from hearsay.histories.values import strict_equal, value_from_key, value_key
 
@@ -56,10 +66,8 @@ class CasRegister(Model[RegisterState]):
     def observes_only(self, call: Call, outcome: Ok | None) -> bool:
         """Return whether the call is a read, or a compare-and-set that changes nothing."""
         match call:
-            case Read():
-                return True
-            case Write():
-                return False
+            case Read() | Write():
+                return call.read_only
             case CompareAndSet(expected=expected, replacement=replacement):
                 if strict_equal(expected, replacement):
                     return True
@@ -69,15 +77,7 @@ class CasRegister(Model[RegisterState]):
 
     def installs(self, call: Call, outcome: Ok | None) -> Hashable | None:
         """Return the value stored by a write, or by a compare-and-set that may have succeeded."""
-        match call:
-            case Read():
-                return None
-            case Write(value=value):
-                return value_key(value)
-            case CompareAndSet(replacement=replacement):
-                return None if self.observes_only(call, outcome) else value_key(replacement)
-            case _:
-                raise UnknownCall(self.name, call)
+        return None if self.observes_only(call, outcome) else value_key(written_value(call))
 
     def needs(self, call: Call, outcome: Ok | None) -> Hashable | None:
         """Return the value that the register must hold for this call, or None if any value fits.

@@ -42,10 +42,8 @@ class AppendList(Model[ListState]):
 
     def observes_only(self, call: Call, outcome: Ok | None) -> bool:
         match call:
-            case Read():
-                return True
-            case Append():
-                return False
+            case Read() | Append():
+                return call.read_only
             case _:
                 raise UnknownCall(self.name, call)
 

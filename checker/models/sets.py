@@ -71,12 +71,10 @@ class SetModel(Model[SetState]):
 
     def observes_only(self, call: Call, outcome: Ok | None) -> bool:
         match call:
-            case Read() | Contains():
-                return True
+            case Read() | Contains() | Add():
+                return call.read_only
             case Remove():
                 return outcome is not None and outcome.values[0] is False
-            case Add():
-                return False
             case _:
                 raise UnknownCall(self.name, call)
 

@@ -20,6 +20,7 @@ from hearsay.histories.call import (
     Send,
     Txn,
     Write,
+    written_value,
 )
 from hearsay.histories.notation import describe_key, describe_value
 from hearsay.histories.values import value_from_key, value_key
@@ -75,16 +76,8 @@ class KeyValueStore(Model[StoreState]):
 
     def offers(self, call: Call, outcome: Ok | None) -> Iterable[Hashable]:
         assert isinstance(call, Txn), "the store accepts only transactions"
-        for micro in call.micro:
-            match micro:
-                case Write(key=key, value=value):
-                    yield key, value_key(value)
-                case Append(key=key, element=element):
-                    yield key, value_key(element)
-                case Read() | Scan() | Send() | Poll() | Commit() | ListCommitted():
-                    pass
-                case _:
-                    assert_never(micro)
+        writes = (micro for micro in call.micro if isinstance(micro, Write | Append))
+        return [(micro.key, value_key(written_value(micro))) for micro in writes]
 
     def relies_on(self, call: Call, outcome: Ok | None) -> Iterable[Hashable]:
         assert isinstance(call, Txn), "the store accepts only transactions"

@@ -70,7 +70,7 @@ def nearest_messages(arrows: Iterable[Arrow], times_ns: Sequence[int], remark: s
     kept = nsmallest(
         ARROWS_MAX,
         counted(),
-        key=lambda arrow: (_distance(arrow.departed, ordered), arrow.departed),
+        key=lambda arrow: (distance_to_nearest(arrow.departed, ordered), arrow.departed),
     )
     kept.sort(key=lambda arrow: (arrow.departed, arrow.source, arrow.target))
     if count > len(kept):
@@ -108,7 +108,8 @@ def _arrow(message: RecordedMessage) -> Arrow:
     )
 
 
-def _distance(at_ns: int, times_ns: Sequence[int]) -> int:
+def distance_to_nearest(at_ns: int, times_ns: Sequence[int]) -> int:
+    """Return the time between ``at_ns`` and the nearest of the sorted ``times_ns``."""
     index = bisect_left(times_ns, at_ns)
     around = times_ns[max(0, index - 1) : index + 1]
     return min((abs(at_ns - time_ns) for time_ns in around), default=at_ns)

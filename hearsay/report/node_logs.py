@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import mmap
 import re
-from bisect import bisect_left
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
@@ -14,6 +13,7 @@ from operator import attrgetter
 from pathlib import Path
 from typing import Final
 
+from hearsay.analysis.messages import distance_to_nearest
 from hearsay.base.units import SECOND, Nanos
 from hearsay.histories.cluster.observation import HostAddress, LogSize, Observation, ProxyPort
 from hearsay.histories.op import FOREVER
@@ -189,11 +189,7 @@ def _in_order(lines: Iterable[NodeLine]) -> list[NodeLine]:
 
 
 def _nearest_first(chunks: Sequence[_Chunk], times_ns: Sequence[int]) -> list[_Chunk]:
-    def distance(chunk: _Chunk) -> int:
-        index = bisect_left(times_ns, chunk.at)
-        return min(abs(chunk.at - time_ns) for time_ns in times_ns[max(0, index - 1) : index + 1])
-
-    return sorted(chunks, key=distance)
+    return sorted(chunks, key=lambda chunk: distance_to_nearest(chunk.at, times_ns))
 
 
 def _line_ranges(data: mmap.mmap, chunk: _Chunk) -> Iterator[tuple[int, int]]:

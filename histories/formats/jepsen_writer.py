@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 from typing import Any, Final, assert_never, cast
 
@@ -42,6 +42,7 @@ from hearsay.histories.call import (
     fields_of,
     function_of,
     rows_of,
+    written_value,
 )
 from hearsay.histories.final_reads import final_indices
 from hearsay.histories.formats.codecs.base import to_edn
@@ -195,20 +196,19 @@ def _value(call: Call, answers: tuple[Value, ...] | None, *, is_bank: bool) -> s
                 return "nil"
             balances = zip(micro, answers, strict=True)
             return to_edn({step.key: _to_data(balance) for step, balance in balances})
-        case Txn(micro=micro):
-            return _steps(micro, answers)
+        case Txn():
+            steps = answered_steps(call, Ok(*answers or ()))
+            return f"[{' '.join(_micro_op(*it, is_answered=answers is not None) for it in steps)}]"
         case Transfer(source=source, target=target, amount=amount):
             return f"{{:amount {amount}, :from {to_edn(source)}, :to {to_edn(target)}}}"
         case Read() | Dequeue() | GenerateId():
             return _edn_vector(call.key, output)
-        case Write(value=value):
-            return _edn_vector(call.key, value)
+        case Write() | Append() | Add() | Enqueue():
+            return _edn_vector(call.key, written_value(call))
         case CompareAndSet(expected=expected, replacement=replacement):
             return _edn_vector(call.key, (expected, replacement))
         case Put(value=value, version=version):
             return _edn_vector(call.key, (value, version))
-        case Append() | Add() | Enqueue():
-            return _edn_vector(call.key, call.element)
         case Remove() | Contains():
             return _edn_vector(call.key, call.element if output in (None, UNREPORTED) else output)
         case Increment(by=by):
@@ -228,36 +228,27 @@ def _fields(call: Call) -> str:
     return f"{{{', '.join(pairs)}}}" if pairs else "nil"
 
 
-def _steps(micro: Sequence[MicroOp], answers: tuple[Value, ...] | None) -> str:
-    reads = iter(answers or ())
-    steps: list[str] = []
-    for step in micro:
-        match step:
-            case Read(key=key):
-                steps.append(_step(":r", key, next(reads, None)))
-            case Scan():
-                steps.append(_scan(step, next(reads, None)))
-            case Write(key=key, value=value):
-                steps.append(_step(":w", key, value))
-            case Append(key=key, element=element):
-                steps.append(_step(":append", key, element))
-            case Send(key=key, element=element):
-                offset = cast("int | None", next(reads, None))
-                sent = element if answers is None else (offset, element)
-                steps.append(_step(":send", key, sent))
-            case Poll(key=key):
-                steps.append(_poll(key, next(reads, None)))
-            case Commit(key=key, offset=committed):
-                steps.append(_step(":commit", key, committed))
-            case ListCommitted(key=key):
-                steps.append(_step(":list-committed", key, next(reads, None)))
-            case _:
-                assert_never(step)
-    return f"[{' '.join(steps)}]"
+def _micro_op(step: MicroOp, answer: Value, *, is_answered: bool) -> str:
+    match step:
+        case Read() | ListCommitted():
+            return _step(step, answer)
+        case Scan():
+            return _scan(step, answer)
+        case Send(element=element) if is_answered:
+            return _step(step, (cast("int | None", answer), element))
+        case Write() | Append() | Send():
+            return _step(step, written_value(step))
+        case Poll(key=key):
+            return _poll(key, answer)
+        case Commit(offset=offset):
+            return _step(step, offset)
+        case _:
+            assert_never(step)
 
 
-def _step(keyword: str, key: str, value: Value) -> str:
-    return f"[{keyword} {_edn_of(key)} {_edn_of(value)}]"
+def _step(step: MicroOp, value: Value) -> str:
+    keyword = {Read: "r", Write: "w"}.get(type(step)) or function_of(step)
+    return f"[:{keyword} {_edn_of(step.key)} {_edn_of(value)}]"
 
 
 def _scan(scan: Scan, found: Value) -> str:

@@ -22,10 +22,10 @@ from hearsay.histories.call import (
     Ok,
     Read,
     Release,
-    Scalar,
     Txn,
     Value,
     Write,
+    written_value,
 )
 from hearsay.histories.notation import (
     TimeFormatter,
@@ -195,9 +195,5 @@ def call_noun(call: Call) -> str:
 
 
 def describe_written(call: Call) -> str:
-    value: Scalar
-    match call:
-        case Write(value=value) | CompareAndSet(replacement=value):
-            return describe_value(value)
-        case _:
-            return describe_call(call)
+    is_write = isinstance(call, Write | CompareAndSet)
+    return describe_value(written_value(call)) if is_write else describe_call(call)
