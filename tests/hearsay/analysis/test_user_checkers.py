@@ -1,0 +1,169 @@
+"""A user's ``Checker`` declares what the stock ones do: its guarantee, its losses, and its lag."""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+from itertools import count
+
+import pytest
+
+import hearsay
+from hearsay import Anomaly, BadInput, Call, Checker, History, Ok, Op, UserCodeFailed, Workload
+from hearsay.base.units import SECOND, Nanos
+from hearsay.histories.call import StoredCall
+from hearsay.histories.op import ProcessId
+from tests.hearsay.driver.fake_store import HEALED_AT, SERVES, FakeStore, Reply, Request
+
+
+@dataclass(frozen=True)
+class Sell(Call):
+    item: int
+    read_only = False
+
+
+@dataclass(frozen=True)
+class ListSales(Call):
+    read_only = True
+
+
+def sales(history: History) -> tuple[list[Op], list[Op]]:
+    """Return the acknowledged sales that the last list lacks, and all acknowledged sales."""
+    answered = [(op, op.outcome.values) for op in history if isinstance(op.outcome, Ok)]
+    *_, (listed,) = (values for op, values in answered if isinstance(op.call, ListSales))
+    assert isinstance(listed, tuple)
+    sold = [(op, op.call.item) for op, _ in answered if isinstance(op.call, Sell)]
+    return [op for op, item in sold if item not in listed], [op for op, _ in sold]
+
+
+class SalesLast(Checker):
+    def anomalies(self, history: History) -> Iterator[Anomaly]:
+        for op in sales(history)[0]:
+            yield Anomaly("lost-sale", "the last list lacks this sale", ops=[op])
+
+
+class Promising(SalesLast):
+    guarantee = "no sale in {braces} was {lost}"
+
+
+class Counting(SalesLast):
+    def count_losses(self, history: History) -> tuple[int, int, str]:
+        lost, acknowledged = sales(history)
+        return len(lost), len(acknowledged), "sales"
+
+
+class Strict(Counting):
+    forbids_stale_reads = True
+
+
+def check(listed: list[int], *checkers: Checker) -> hearsay.Result:
+    ops = [
+        {"process": 0, "f": "sell", "item": 1, "start": 0.0, "end": 0.1},
+        {"process": 0, "f": "sell", "item": 2, "start": 0.2, "end": 0.3},
+        {"process": 0, "f": "list-sales", "result": listed, "start": 0.4, "end": 0.5},
+    ]
+    return hearsay.check(ops, checkers=checkers)
+
+
+@pytest.mark.parametrize(
+    ("checker", "holds"),
+    [(Promising(), "no sale in {braces} was lost"), (SalesLast(), "sales-last found no violation")],
+)
+def test_a_valid_verdict_shows_the_guarantee(checker: Checker, holds: str) -> None:
+    assert check([1, 2], checker).message == f"Valid: {holds} (1 answer checked)."
+    assert holds not in str(check([1], checker))
+
+
+@pytest.mark.parametrize(("checker", "is_counted"), [(Counting(), True), (SalesLast(), False)])
+def test_an_invalid_verdict_counts_the_losses(checker: Checker, is_counted: bool) -> None:
+    assert check([1, 2], checker)
+    assert (result := check([1], checker)).word == "invalid"
+    assert ("1 of 2 acknowledged sales lost" in str(result)) is is_counted
+
+
+class Shop(Workload):
+    def __init__(self, checker: Checker) -> None:
+        self._checker = checker
+
+    @property
+    def checkers(self) -> tuple[Checker]:
+        return (self._checker,)
+
+    def calls(self, rng: random.Random) -> Iterable[Call]:
+        del rng
+        return map(Sell, count())
+
+    def final_calls(self) -> Iterable[Call]:
+        return [ListSales()]
+
+
+@pytest.mark.parametrize(
+    ("checker", "lag_s", "result"),
+    [
+        (Counting(), 3, "valid"),
+        (Counting(), 1000, "counting: lost-sale"),
+        (Strict(), 0, "valid"),
+        (Strict(), 3, "strict: lost-sale"),
+        (SalesLast(), 3, "sales-last: lost-sale"),  # The run cannot see what its reads lack.
+    ],
+)
+def test_final_reads_are_repeated_if_they_may_lag(
+    checker: Checker, lag_s: int, result: str
+) -> None:
+    visible_at: dict[int, int] = {}
+
+    def shop(request: Request) -> Reply:
+        if isinstance(request.call, Sell):
+            is_late = request.now > HEALED_AT // 2
+            visible_at[request.call.item] = request.now + (lag_s * SECOND if is_late else 0)
+            return Reply(SERVES.delay, Ok())
+        return Reply(
+            SERVES.delay, Ok(tuple(it for it in visible_at if visible_at[it] <= request.now))
+        )
+
+    assert FakeStore(shop, Shop(checker), has_fault=False).result(checker.name) == result
+
+
+def test_a_checker_gets_its_own_calls_from_a_journal() -> None:
+    stored = hearsay.check(
+        [
+            Op(
+                index=0,
+                process=ProcessId(0),
+                call=StoredCall("sell", {"item": 1}),
+                outcome=Ok(),
+                invoked=Nanos(0),
+                completed=Nanos(1),
+            ),
+            Op(
+                index=1,
+                process=ProcessId(0),
+                call=StoredCall("list-sales", {}),
+                outcome=Ok((2,)),
+                invoked=Nanos(2),
+                completed=Nanos(3),
+            ),
+        ],
+        checkers=[Counting()],
+    )
+    assert "1 of 1 acknowledged sales lost" in str(stored)
+
+
+def test_an_error_in_the_counting_is_the_users() -> None:
+    class Broken(SalesLast):
+        def count_losses(self, history: History) -> tuple[int, int, str]:
+            raise KeyError(len(history.ops))
+
+    with pytest.raises(UserCodeFailed, match="the checker broken raised KeyError"):
+        check([1], Broken())
+
+
+def test_no_checker_hides_the_verdict_of_another_check() -> None:
+    class Answers(SalesLast):
+        pass
+
+    for checkers in ([SalesLast(), SalesLast()], [Answers()]):
+        with pytest.raises(BadInput, match="which another check has, too"):
+            check([1, 2], *checkers)
+    assert list(check([1, 2], SalesLast(), Counting()).verdicts) == ["sales-last", "counting"]
