@@ -18,6 +18,7 @@ from hearsay.histories.call import (
     Send,
     Write,
     rows_of,
+    written_value,
 )
 from hearsay.histories.final_reads import steps_of
 from hearsay.histories.notation import describe_call, describe_key, describe_value
@@ -46,12 +47,10 @@ def printed_steps(op: Op, keys: Collection[str]) -> Iterator[PrintedStep]:
     for number, call in enumerate(steps_of(op.call)):
         step = PrintedStep(number, describe_key(call.key), describe_call(call))
         match call:
-            case Write(value=value) | Append(element=value):
-                step = step._replace(written=describe_value(value), is_list=type(call) is Append)
-            case Send(element=value):
-                offset = next(answers, None)
-                step = step._replace(written=describe_value(value), is_list=True)
-                if isinstance(offset, int):
+            case Write() | Append() | Send():
+                written = describe_value(written_value(call))
+                step = step._replace(written=written, is_list=call.only_adds)
+                if type(call) is Send and isinstance(offset := next(answers, None), int):
                     step = step._replace(offset=offset, text=f"{step.text} -> offset {offset}")
             case Scan() if isinstance(op.outcome, Ok):
                 rows = (

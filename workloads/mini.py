@@ -12,31 +12,27 @@ Misses: anomalies that need a transaction that writes without reading.
 from __future__ import annotations
 
 import random
-from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final
 
 from hearsay.checker.transactions.checker import TransactionChecker
-from hearsay.histories.call import Call, MicroOp, Read, Txn, Write
+from hearsay.histories.call import MicroOp, Read, Txn, Write
 from hearsay.histories.formats.codecs.transactions import REGISTER_TXNS
-from hearsay.workloads.base import Workload
 from hearsay.workloads.generators.base import PENDING, Completion, Context, Generator, Invoke, Step
-from hearsay.workloads.generators.final_reads import read_all, reads_of
 from hearsay.workloads.generators.key_pool import KeyPool
 from hearsay.workloads.generators.rng import RngState, next_random, rng_state_from
 from hearsay.workloads.options import option
 from hearsay.workloads.shapes import VALUE
-from hearsay.workloads.transactional import DELETES_HELP, STORE, after_writes
+from hearsay.workloads.transactional import DELETES_HELP, STORE, IsolationWorkload, after_writes
 
 
-class Mini(Workload):
+class Mini(IsolationWorkload):
     """The workload of mini-transactions."""
 
     name = "mini"
     checkers = (TransactionChecker("wr"),)
     answers = {Txn: {Read: VALUE, Write: None}}
     codec = REGISTER_TXNS
-    acknowledged_min, concurrency_min = 50, 2
 
     keys_active: int = option(5, "number of keys in use at one time", least=2, most=1000)
     writes_per_key: int = option(40, "number of writes to a key before a new key is used", least=1)
@@ -48,9 +44,6 @@ class Mini(Workload):
     def generator(self, rng: random.Random) -> Generator:
         pool = KeyPool.of(self.keys_active, self.writes_per_key, Mini.writes_per_key)
         return MiniCalls(self, pool, rng_state_from(rng))
-
-    def final_generator(self, calls: Sequence[Call]) -> Generator:
-        return read_all(reads_of(calls))
 
 
 @dataclass(frozen=True, slots=True)

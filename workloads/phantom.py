@@ -14,21 +14,18 @@ Misses: predicates on values, which would use another index than that of the key
 from __future__ import annotations
 
 import random
-from collections.abc import Sequence
 from dataclasses import dataclass
 from itertools import takewhile
 from typing import Final
 
 from hearsay.checker.transactions.checker import TransactionChecker
-from hearsay.histories.call import Call, MicroOp, Scan, Txn, Write
+from hearsay.histories.call import MicroOp, Scan, Txn, Write
 from hearsay.histories.formats.codecs.transactions import REGISTER_TXNS
-from hearsay.workloads.base import Workload
 from hearsay.workloads.generators.base import PENDING, Completion, Context, Generator, Invoke, Step
-from hearsay.workloads.generators.final_reads import read_all, reads_of
 from hearsay.workloads.generators.rng import RngState, next_random, rng_state_from
 from hearsay.workloads.options import option
 from hearsay.workloads.shapes import Shape, is_scalar
-from hearsay.workloads.transactional import DELETES_HELP, STORE
+from hearsay.workloads.transactional import DELETES_HELP, STORE, IsolationWorkload
 
 ROWS: Final = Shape(
     "[key, value, ...]",
@@ -44,14 +41,13 @@ ROWS: Final = Shape(
 _ROW_DIGITS: Final = 2
 
 
-class Phantom(Workload):
+class Phantom(IsolationWorkload):
     """The workload of scans and inserts."""
 
     name = "phantom"
     checkers = (TransactionChecker("wr"),)
     answers = {Txn: {Scan: ROWS, Write: None}}
     codec = REGISTER_TXNS
-    acknowledged_min, concurrency_min = 50, 2
 
     ranges_active: int = option(3, "number of ranges in use at one time", least=1, most=1000)
     writes_per_range: int = option(
@@ -66,9 +62,6 @@ class Phantom(Workload):
     def generator(self, rng: random.Random) -> Generator:
         ranges = tuple((number, 0) for number in range(self.ranges_active))
         return PhantomCalls(self, ranges, rng_state_from(rng))
-
-    def final_generator(self, calls: Sequence[Call]) -> Generator:
-        return read_all(reads_of(calls))
 
 
 @dataclass(frozen=True, slots=True)

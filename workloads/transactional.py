@@ -41,10 +41,17 @@ class HistoryCompleteness(Enum):
     """The history lacks some writes, so a read may see a value that no recorded call wrote."""
 
 
-class TxnWorkload(Workload):
-    """A workload of transactions."""
+class IsolationWorkload(Workload):
+    """A workload that tests the isolation of transactions, and ends by reading all they wrote."""
 
     acknowledged_min, concurrency_min = 50, 2
+
+    def final_generator(self, calls: Sequence[Call]) -> Generator:
+        return read_all(reads_of(calls))
+
+
+class TxnWorkload(IsolationWorkload):
+    """A workload of transactions with a random number of reads and writes."""
 
     keys_active: int = option(5, "number of keys in use at one time", least=1, most=1000)
     writes_per_key: int = option(40, "number of writes to a key before a new key is used", least=1)
@@ -93,9 +100,6 @@ class TxnWorkload(Workload):
     def generator(self, rng: random.Random) -> Generator:
         pool = KeyPool.of(self.keys_active, self.writes_per_key, TxnWorkload.writes_per_key)
         return TxnCalls(self, pool, rng_state_from(rng))
-
-    def final_generator(self, calls: Sequence[Call]) -> Generator:
-        return read_all(reads_of(calls))
 
 
 @dataclass(frozen=True, slots=True)

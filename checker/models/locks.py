@@ -10,7 +10,7 @@ from collections.abc import Hashable
 from typing import Final, TypeAlias
 
 from hearsay.checker.errors import UnknownCall
-from hearsay.checker.model import Inconsistent, Model
+from hearsay.checker.model import Inconsistent, Model, State
 from hearsay.checker.models.store import describe_value_key
 from hearsay.histories.call import Acquire, Call, Ok, Release, Scalar
 from hearsay.histories.notation import describe_value
@@ -22,7 +22,17 @@ LockState: TypeAlias = tuple[Hashable, ...]
 FREE: Final[LockState] = ()
 
 
-class OwnedMutex(Model[LockState]):
+class _Lock(Model[State]):
+    """A mutex of any kind.  Its calls acquire or release one permit, and all of them change it."""
+
+    independent_keys = True
+
+    def observes_only(self, call: Call, outcome: Ok | None) -> bool:
+        _owner(self.name, call)
+        return False
+
+
+class OwnedMutex(_Lock[LockState]):
     """A lock that one owner holds at a time, and that only its owner releases.
 
     1. An acquisition needs the lock to be free.
@@ -30,7 +40,6 @@ class OwnedMutex(Model[LockState]):
     """
 
     name = "owned-mutex"
-    independent_keys = True
     initial: LockState = FREE
 
     def step(self, state: LockState, call: Call, outcome: Ok | None) -> LockState | Inconsistent:
@@ -38,10 +47,6 @@ class OwnedMutex(Model[LockState]):
         if state != needed:
             return Inconsistent(f"the lock was {self.describe(state)}")
         return self.installs(call, outcome)
-
-    def observes_only(self, call: Call, outcome: Ok | None) -> bool:
-        self._held_state(call)
-        return False
 
     def installs(self, call: Call, outcome: Ok | None) -> LockState:
         return self._held_state(call) if isinstance(call, Acquire) else FREE
@@ -70,11 +75,10 @@ class Mutex(OwnedMutex):
         return ("held",)
 
 
-class ReentrantMutex(Model[tuple[Hashable, int]]):
+class ReentrantMutex(_Lock[tuple[Hashable, int]]):
     """A lock that its owner may acquire again, and must then release as many times."""
 
     name = "reentrant-mutex"
-    independent_keys = True
     initial: tuple[Hashable, int] = (None, 0)
     """The owner, and how many times it holds the lock."""
 
@@ -91,10 +95,6 @@ class ReentrantMutex(Model[tuple[Hashable, int]]):
             return Inconsistent("the lock was free")
         return (owner, depth - 1) if depth > 1 else self.initial
 
-    def observes_only(self, call: Call, outcome: Ok | None) -> bool:
-        _owner(self.name, call)
-        return False
-
     def describe(self, state: tuple[Hashable, int]) -> str:
         holder, depth = state
         if not depth:
@@ -102,11 +102,10 @@ class ReentrantMutex(Model[tuple[Hashable, int]]):
         return f"held by {describe_value_key(holder)}" + (f", {depth} times" if depth > 1 else "")
 
 
-class FencedMutex(Model[tuple[LockState, int]]):
+class FencedMutex(_Lock[tuple[LockState, int]]):
     """A lock that answers every acquisition with a larger token than the last (fencing)."""
 
     name = "fenced-mutex"
-    independent_keys = True
     initial: tuple[LockState, int] = (FREE, -1)
     """The owner of the lock, and the largest fencing token issued so far."""
 
@@ -124,10 +123,6 @@ class FencedMutex(Model[tuple[LockState, int]]):
         if not isinstance(token, int) or token <= latest:
             return Inconsistent(f"token {describe_value(token)} is not larger than {latest}")
         return holding, token
-
-    def observes_only(self, call: Call, outcome: Ok | None) -> bool:
-        _owner(self.name, call)
-        return False
 
     def describe(self, state: tuple[LockState, int]) -> str:
         holder, latest = state
