@@ -25,7 +25,7 @@ from hearsay.checker.verdict import Invalid, Valid, Verdict
 from hearsay.histories.cluster.poll import NodePoll, StatusPoll
 from hearsay.lab.simulated.audits import AUDITS
 from hearsay.lab.simulated.checks import trace_checks
-from hearsay.lab.simulated.plan import Plan
+from hearsay.lab.simulated.plan import SimulatedPlan
 from hearsay.lab.simulated.run import SimulationResult, simulate
 from tests.zoo.catalogue import CATALOGUE, zoo_installed
 from tests.zoo.guided_swarm import plan_for_mutant
@@ -75,7 +75,7 @@ def zoo(runs: Annotated[int, typer.Option(help="Number of runs for each bug.")] 
     console.print(table)
 
 
-def levels_that_object(plan: Plan) -> set[str]:
+def levels_that_object(plan: SimulatedPlan) -> set[str]:
     """Simulate ``plan``, and return the levels whose evidence makes the run invalid."""
     run, polls = polled(plan)
     verdicts = run.verdicts(Budget())
@@ -90,7 +90,7 @@ def levels_that_object(plan: Plan) -> set[str]:
     return {level for level in LEVELS if any(isinstance(v, Invalid) for v in by_level[level])}
 
 
-def polled(plan: Plan) -> tuple[SimulationResult, list[NodePoll]]:
+def polled(plan: SimulatedPlan) -> tuple[SimulationResult, list[NodePoll]]:
     """Simulate ``plan``, and return the run with the polls of its nodes."""
     polling = SimulatedPolling(random.Random(plan.options.seed))
     run = simulate(plan, observe=polling.begin)

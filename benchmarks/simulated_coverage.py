@@ -39,7 +39,7 @@ def main() -> None:
     tasks = (task for task in tasks_of(spec, arguments.seed) if not task.live)
     for task in islice(shares.in_turn(tasks), arguments.runs):
         began_s = cpu_seconds()
-        simulate(explorer_of(task.explore)(task.seed, task.given_options))
+        simulate(explorer_of(task.explore)(task.options.seed, task.given))
         shares.on_end(task, cpu_seconds() - began_s)
     coverage.stop()
     coverage.report(show_missing=True, skip_covered=True, skip_empty=True)

@@ -19,7 +19,7 @@ from hearsay.base.wall_clock import cpu_seconds
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Valid
 from hearsay.lab.faults import SIMULATED_FAULTS
-from hearsay.lab.simulated.plan import Plan
+from hearsay.lab.simulated.plan import SimulatedPlan
 from hearsay.lab.simulated.run import simulate
 from hearsay.planning.faults import plan_faults
 from hearsay.runs.options import RunOptions
@@ -41,7 +41,7 @@ class Measured:
     virtual_s: float
 
 
-def plan_of(nodes: int, seed: int, rate_hz: float) -> Plan:
+def plan_of(nodes: int, seed: int, rate_hz: float) -> SimulatedPlan:
     options = RunOptions(
         seed=seed,
         nodes=nodes,
@@ -50,14 +50,14 @@ def plan_of(nodes: int, seed: int, rate_hz: float) -> Plan:
         concurrency=CONCURRENCY,
         rate_hz=rate_hz,
     )
-    return Plan(
+    return SimulatedPlan(
         options=options,
         schedule=plan_faults(options, SIMULATED_FAULTS),
         simulation=ClusterOptions(nodes=nodes),
     )
 
 
-def measure(plan: Plan) -> Measured:
+def measure(plan: SimulatedPlan) -> Measured:
     began = cpu_seconds()
     simulated = simulate(plan)
     done = cpu_seconds()

@@ -29,17 +29,17 @@ from msgspec.structs import replace
 from hearsay.base.errors import BadOption
 from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.library.run import live_options_of, simulated_options_of, user_objects
-from hearsay.library.simulator import simulator_of
+from hearsay.library.world_choice import simulated_system
 from hearsay.nemesis.errors import ImpossiblePlan
 from hearsay.nemesis.faults.process import Kill
 from hearsay.nemesis.kinds import FaultSeries, FaultTemplate, steps_of
 from hearsay.nemesis.plan import FaultTiming
 from hearsay.nemesis.schedule import Schedule, heal_at
 from hearsay.planning.faults import fault_kinds, node_names, options_for_schedule
+from hearsay.planning.resolve import live_options
 from hearsay.planning.system_file import load_catalogue
 from hearsay.runs.options import RunOptions
 from hearsay.runs.parsing import validate_options
-from hearsay.runs.system_table import BUILT_IN
 from hearsay.system_under_test.system import System
 
 __all__ = ["schedules"]
@@ -74,10 +74,11 @@ def schedules(
     objects = user_objects(system, options.get("workload"))
     if simulated:
         run_options = RunOptions(**{"seed": 0, **simulated_options_of(system, options, objects)})
-        catalogue = simulator_of(BUILT_IN).faults
+        catalogue = simulated_system().simulator().faults
     else:
         # Not ``resolve``: the default workload need not fit the system, as runs may name another.
-        run_options = live_options_of(system, options, objects)
+        given = live_options_of(system, options, objects)
+        run_options = live_options(given.pop("seed", 0), given)
         catalogue = load_catalogue(run_options, objects)
         run_options = options_for_schedule(run_options, catalogue)
         validate_options(run_options)

@@ -14,14 +14,8 @@ from typing import Any
 
 from mkdocs.structure.files import File
 
-from hearsay.analysis.stored_run import analyze
-from hearsay.campaign.task import Task
-from hearsay.checker.base import Budget
-from hearsay.lab.exploration.swarm import sample_plan
-from hearsay.lab.simulated.run import simulate
-from hearsay.lab.simulated.store import write_run
-from hearsay.report.writing import store_verdict
-from hearsay.runs.provenance import new_record
+from hearsay.lab.simulator import SimulatedWorld
+from hearsay.library.make_run import make_run
 from hearsay.runs.store import RunStore
 
 PICTURE = Path(__file__).parents[1] / "report.png"
@@ -29,31 +23,25 @@ PAGE = "example-report.html"
 WIDTH, HEIGHT = 1400, 1600
 HEADLINE = Path(__file__).with_name("example.txt")
 """The headline in the screenshot, by which a test notices that the screenshot is out of date."""
-RUN = Task(
-    number=0,
-    live=False,
-    seed=3,
-    given_options={
-        "workload": "register",
-        "nodes": 3,
-        "faults": ("partition", "kill"),
-        "time_s": 12.0,
-        "concurrency": 6,
-        "rate_hz": 40.0,
-        "reads": "local",
-    },
-)
+SEED = 3
+OPTIONS = {
+    "workload": "register",
+    "nodes": 3,
+    "faults": ("partition", "kill"),
+    "time_s": 12.0,
+    "concurrency": 6,
+    "rate_hz": 40.0,
+    "reads": "local",
+}
 
 
 def example_report() -> str:
     """Simulate a cluster whose followers answer reads, and return its report."""
-    plan = sample_plan(RUN.seed, RUN.given_options)
-    record = new_record(plan.options, RUN.command(), (), 0, simulation=plan.simulation)
+    world = SimulatedWorld()
     # The report shows the path of its run, which should be the usual one.
     with TemporaryDirectory() as folder, chdir(folder):
-        store = RunStore(Path("runs"))
-        run = write_run(store, record, simulate(plan))
-        store_verdict(store, run, analyze(run, Budget()))
+        run = make_run(RunStore(Path("runs")), world, world.plan(SEED, OPTIONS))
+        assert run.report is not None, run.no_report
         return run.report.read_text(encoding="utf-8")
 
 

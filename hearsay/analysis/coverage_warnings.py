@@ -73,7 +73,7 @@ def coverage_warnings(
     notes = [event for event in without_calls(events) if isinstance(event, Note)]
     marks = [note.time for note in notes if note.topic == "main-phase"]
     skipped = WarningKind.SKIPPED_FAULT.of(_skipped_faults(events))
-    if record.is_simulated or len(marks) < 2:
+    if len(marks) < 2:  # A simulated run does not mark its main phase.
         return skipped
     options = record.options
     main = _Span(marks[0], marks[1])

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from contextvars import copy_context
 from functools import cached_property, partial
+from importlib import import_module
 from pathlib import Path
 from pkgutil import resolve_name
 from typing import Any, Final, TypeVar
@@ -173,15 +174,24 @@ def read_messages_near(run: RunDirectory, journal: Journal, at_ns: int) -> Messa
     return call_inspector(inspector.messages, [at_ns], returns=Messages)
 
 
+def has_inspector(options: RunOptions) -> bool:
+    """Return whether the check of a run reads the files of its nodes."""
+    entry = SYSTEMS.get(options.system)
+    return bool(options.inspector) if entry is None else entry.has_inspector
+
+
 def inspector_class(options: RunOptions) -> type[Inspector]:
-    """Return the inspector of the system that a run tested, without loading that system.
+    """Return the inspector of the system that a run tested, without loading a user's system.
 
     Raises:
         BadInput: The user's class cannot be loaded.
     """
-    # Simulated runs do not name theirs, so the table answers for Hearsay's own systems.
+    # A stored run must not choose the code that is loaded in the name of a bundled system.
     if (entry := SYSTEMS.get(options.system)) is not None:
-        return resolve_name(entry.inspector) if entry.inspector else Inspector
+        if not entry.has_inspector:
+            return Inspector
+        own: type[Inspector] = resolve_name(import_module(entry.module).system.inspector)
+        return own
     if not options.inspector:
         return Inspector
     found = load(options.inspector, type, "System.inspector")

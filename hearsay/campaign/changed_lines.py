@@ -15,7 +15,7 @@ from msgspec import Struct
 
 from hearsay.base.errors import BadOption
 from hearsay.campaign.code_under_test import git_output
-from hearsay.runs.system_table import BUILT_IN, SYSTEMS
+from hearsay.library.world_choice import simulated_system
 from hearsay.system_under_test.processes.line_coverage import Line, measured_command, measuring
 
 CHECKOUT: Final = Path(__file__).resolve().parents[2]
@@ -142,7 +142,7 @@ def _executed_at_import(lines: set[Line]) -> frozenset[Line]:
     """Import the simulator in a new process, since this one has loaded the cluster unmeasured."""
     executed: set[Line] = set()
     with measuring((path for path, _ in lines), executed, only_children=True):
-        command = measured_command(SYSTEMS[BUILT_IN].simulator.partition(":")[0])
+        command = measured_command(type(simulated_system().simulator()).__module__)
         # If the import fails, so will the runs, which then say why.
         subprocess.run(command, capture_output=True, check=False)  # noqa: S603  Our own module.
     return frozenset(executed & lines)

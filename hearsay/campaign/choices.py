@@ -32,8 +32,8 @@ from hearsay.campaign.sampling import (
     OptionValue,
     to_raw_options,
 )
-from hearsay.campaign.task import Task
 from hearsay.checker.metrics import AVAILABILITY
+from hearsay.library.live_world import LIVE
 from hearsay.nemesis.catalogue import Catalogue
 from hearsay.nemesis.faults.damage import is_damage
 from hearsay.nemesis.faults.disk import CrashTorn
@@ -42,7 +42,7 @@ from hearsay.nemesis.kinds import faults_of, names_in, unknown_kind_message, wit
 from hearsay.nemesis.supported import catalogue_of
 from hearsay.planning.defaults import with_defaults
 from hearsay.planning.faults import node_names
-from hearsay.planning.resolve import require_environment, resolve, with_images
+from hearsay.planning.resolve import LivePlan, require_environment, with_images
 from hearsay.runs.ineffective import PLAIN_READ_WORKLOADS, needs_plain_reads
 from hearsay.runs.options import RunOptions
 from hearsay.runs.parsing import parse_options, parse_system_settings
@@ -77,12 +77,11 @@ _STICKY_GUARANTEES: Final = (
 """Guarantees with such a name hold only for a client that stays with its node."""
 
 
-def prepare_task(task: Task) -> tuple[System, RunOptions]:
-    """Return the system and the options of a live run; raise ``BadInput`` if an option is wrong."""
-    spec = resolve(task.options())
-    require_environment(spec)
-    with_images(spec)  # Now, so that unpacking does not count against the time of a run.
-    system, options, schedule = spec.system, spec.options, spec.schedule
+def prepare(plan: LivePlan) -> tuple[System, RunOptions]:
+    """Return the system and the options of a live run; raise ``BadInput`` if it cannot be made."""
+    require_environment(plan)
+    with_images(plan)  # Now, so that unpacking does not count against the time of a run.
+    system, options, schedule = plan.system, plan.options, plan.schedule
     is_random = options.schedule is None and any(is_damage(it.fault) for it in schedule.steps)
     if is_random and not system.files.tolerated:
         raise BadOption(
@@ -162,8 +161,7 @@ class _ChoicesBuilder:
     def _prepare(self, sampled: Mapping[str, str] | None = None) -> tuple[System, RunOptions]:
         no_faults = {} if "schedule" in self._fixed else {FAULTS: NO_FAULTS}
         raw_options = to_raw_options(self._fixed, {**no_faults, **(sampled or {})})
-        given = parse_options(with_defaults(raw_options))
-        return prepare_task(Task(number=0, live=True, seed=0, given_options=given))
+        return prepare(LIVE.plan(0, parse_options(with_defaults(raw_options))))
 
     def _unsupported_reason(self, sampled: Mapping[str, str]) -> str | None:
         try:

@@ -14,8 +14,7 @@ from msgspec import Struct
 from hearsay.base.user_errors import UserException, call_with_timeout
 from hearsay.planning.system_file import load_system, system_directory
 from hearsay.report.wording import shorten
-from hearsay.runs.parsing import parse_system_settings
-from hearsay.runs.system_table import BUILT_IN
+from hearsay.runs.parsing import parse_system_settings, system_in
 from hearsay.system_under_test.definition import with_settings
 from hearsay.system_under_test.images.cache import load_image
 
@@ -47,7 +46,7 @@ def code_under_test(file: Path | None, runs: Iterable[Mapping[str, Any]]) -> Cod
     """
     reported: dict[str, dict[str, None]] = {}
     for name, settings in dict.fromkeys(
-        (raw_options.get("system", BUILT_IN), tuple(parse_system_settings(raw_options).items()))
+        (system_in(raw_options), tuple(parse_system_settings(raw_options).items()))
         for raw_options in runs
     ):
         reported.setdefault(name, {})[_version_of(name, dict(settings))] = None

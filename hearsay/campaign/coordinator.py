@@ -42,7 +42,6 @@ from hearsay.campaign.records import (
 )
 from hearsay.campaign.run_durations import durations_for
 from hearsay.campaign.sampling import TIME
-from hearsay.campaign.simulator import has_simulator
 from hearsay.campaign.spec import (
     NO_CANARY,
     Spec,
@@ -57,6 +56,7 @@ from hearsay.campaign.task import Task, required_tasks
 from hearsay.campaign.time_shares import TimeShares
 from hearsay.checker.impact import Impact
 from hearsay.library.shrink import default_jobs
+from hearsay.library.world_choice import shrinks_in_simulator
 from hearsay.runs.index import RunFilter, RunIndex
 from hearsay.runs.provenance import git_commit
 from hearsay.runs.store import CAMPAIGNS, RunDirectory, RunStore, make_unique_dir
@@ -200,7 +200,7 @@ class Coordinator:
         self._owed: set[int | None] = set()
         """The ``Choices`` whose required run had only faults that cannot apply."""
         for result in self.results.by_task.values():
-            task = self.tasks[result.task].with_durations(result.sizes)
+            task = self.tasks[result.task].with_options(result.sizes)
             if result.requested_faults and has_sampled_faults(task, record.choices):
                 task = task.with_faults(result.requested_faults)
             self.tasks[result.task] = task
@@ -361,7 +361,7 @@ class Coordinator:
                 return
             # Sizing only lengthens a run, and takes too long for thousands that will not fit.
             durations = self._durations_for(task) if task.live and self._has_time_for(task) else {}
-            if self._has_time_for(sized := task.with_durations(durations)):
+            if self._has_time_for(sized := task.with_options(durations)):
                 self.tasks[task.number], self._durations[task.number] = sized, durations
                 yield sized
             elif not task.is_extra:
@@ -385,7 +385,7 @@ class Coordinator:
         if task.retries is not None:  # With other times, it would have other faults.
             return {}
         budget = self.spec.budget
-        has_time = TIME in task.fixed if task.is_random else "time_s" in task.given_options
+        has_time = TIME in task.fixed if task.is_random else "time_s" in task.explicit
         return durations_for(
             task,
             self._impacts[task.configuration].attempts,
@@ -458,11 +458,16 @@ class Coordinator:
         tasks = [self.tasks[result.task] for result in chosen]
         needed_s = sum(
             # Live trials keep all workers busy.
-            self.spec.budget.shrink_s * (1 if has_simulator(task) else self._workers.count)
+            self.spec.budget.shrink_s
+            * (1 if shrinks_in_simulator(task.options) else self._workers.count)
             + self.spec.budget.reruns * task.expected_seconds
             for task in tasks
         )
-        reserve_s = limit_s * RESERVED_SHARE if all(map(has_simulator, tasks)) else reserve_s
+        reserve_s = (
+            limit_s * RESERVED_SHARE
+            if all(shrinks_in_simulator(it.options) for it in tasks)
+            else reserve_s
+        )
         return min(reserve_s, needed_s / self._workers.count)
 
     def _shrinkable(self, groups: list[Group], seconds: float = math.inf) -> list[TaskResult]:
@@ -473,7 +478,9 @@ class Coordinator:
         for result in pending_shrinks(groups, budget.groups):
             trials_s = TRIALS_MIN * result.seconds / min(self._workers.count, default_jobs())
             needed_s = (
-                0 if has_simulator(self.tasks[result.task]) else min(trials_s, budget.shrink_s)
+                0
+                if shrinks_in_simulator(self.tasks[result.task].options)
+                else min(trials_s, budget.shrink_s)
             )
             if needed_s <= seconds:
                 chosen.append(result)

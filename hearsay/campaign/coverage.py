@@ -16,6 +16,7 @@ from hearsay.campaign.startup import StartupTracker
 from hearsay.campaign.task import Task
 from hearsay.checker.impact import Impact
 from hearsay.nemesis.kinds import is_default_variant, without_variant
+from hearsay.runs.parsing import system_in
 from hearsay.runs.system_table import BUILT_IN
 
 
@@ -51,7 +52,7 @@ def coverage_of(
     """Yield the coverage of each system among a campaign's ``Choices``."""
     by_system: dict[str, dict[int, Choices]] = {}
     for number, choices in enumerate(all_choices):
-        by_system.setdefault(choices.fixed.get("system", BUILT_IN), {})[number] = choices
+        by_system.setdefault(system_in(choices.fixed), {})[number] = choices
     return (_coverage(system, numbered, tasks, results) for system, numbered in by_system.items())
 
 
@@ -63,7 +64,8 @@ def _coverage(
     runs = [
         result
         for result in results.by_task.values()
-        if tasks[result.task].choices_index in numbered or tasks[result.task].system_name == system
+        if tasks[result.task].choices_index in numbered
+        or tasks[result.task].options.system == system
     ]
     seen = {
         value

@@ -53,13 +53,13 @@ class EarlierFailure(Struct, frozen=True, kw_only=True):
 
     @classmethod
     def of(cls, signature: str, campaign: str, task: Task) -> EarlierFailure:
-        given = task.given_options
+        given = task.given
         return cls(
             signature=signature,
             campaign=campaign,
             scope=task.scope,
             settings=task.settings,
-            seed=task.seed,
+            seed=task.options.seed,
             sampled=task.sampled,
             durations={name: given[name] for name in _DURATIONS if name in given},
         )
@@ -126,13 +126,13 @@ def with_retries(
             # If the campaign plans this very run anyway, the repetition takes its place.
             retries.append(replace(retry, retries=index, is_extra=len(others) == len(tasks)))
             tasks = others
-    by_chance = [it for it in retries if it.is_extra and it.live and not it.is_deterministic]
+    by_chance = [it for it in retries if it.is_extra and not it.is_exact]
     every = (*tasks, *retries, *by_chance * (TRIES - 1))
     return [replace(task, number=number) for number, task in enumerate(every)]
 
 
 def _identity(task: Task) -> tuple[object, ...]:
-    return task.seed, task.matrix, task.fixed
+    return task.options.seed, task.matrix, task.fixed
 
 
 def _retry(failure: EarlierFailure, model: Task, choices: Sequence[Choices]) -> Task | None:
@@ -141,13 +141,13 @@ def _retry(failure: EarlierFailure, model: Task, choices: Sequence[Choices]) -> 
         return None
     try:
         if (index := model.choices_index) is None:
-            task = replace(model, seed=failure.seed)
+            task = replace(model, options=replace(model.options, seed=failure.seed))
         elif all(_may_choose(choices[index], *it) for it in failure.sampled.items()):
             task = sampled_task(choices, index, failure.sampled, failure.seed)
         else:
             return None
         durations = {name: it for name, it in failure.durations.items() if name in _DURATIONS}
-        check_task(task := task.with_durations(durations))
+        check_task(task := task.with_options(durations))
     except BadInput:  # The system has changed since.
         return None
     return task

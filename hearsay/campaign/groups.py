@@ -92,13 +92,10 @@ def pending_reruns(
     chosen: list[tuple[TaskResult, int]] = []
     for group in groups:
         completed = {(one.task, one.attempt) for one in group.reruns}
-        live = [
-            result for result in group.members if tasks[result.task].live and group.is_violation
-        ]
+        inexact = [it for it in group.members if not tasks[it.task].is_exact and group.is_violation]
         chosen += [
             (result, attempt)
-            for result in live[:1]
-            if not tasks[result.task].is_deterministic
+            for result in inexact[:1]
             for attempt in range(1, reruns + 1)
             if (result.task, attempt) not in completed and len(completed) < reruns
         ]

@@ -196,7 +196,7 @@ def suggest_entry(
         shared: The kinds of faults that all runs with this failure had.
         needed: The kinds that shrinking could neither drop nor weaken.
     """
-    given = task.given_options
+    given = task.given
     chosen = set(map(setting_key, pairs_in(task.fixed.get("option"))))
     options = given.get("workload_options", {})
     entry = KnownFailure(

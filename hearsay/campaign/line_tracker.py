@@ -12,7 +12,6 @@ from msgspec import Struct
 from hearsay.campaign.changed_lines import CLUSTER, ChangedLines
 from hearsay.campaign.records import TaskResult
 from hearsay.campaign.task import Task
-from hearsay.runs.options import RunOptions
 from hearsay.runs.system_table import BUILT_IN
 from hearsay.system_under_test.processes.line_coverage import Line
 
@@ -86,13 +85,13 @@ def _account(task: Task) -> int | None:
 def _may_measure(task: Task, lines: frozenset[Line]) -> bool:
     if not task.live:
         return True
-    options = RunOptions(seed=task.seed, **task.given_options)
+    options = task.options
     election_ms = options.settings.get("election_timeout_ms", LIVE_ELECTION_MIN_MS)
     return (
-        task.system_name == BUILT_IN
+        task.options.system == BUILT_IN
         # All other code of the cluster runs in the simulator, where slowness does no harm.
         and any(f"{CLUSTER}/runtime/" in path for path, _ in lines)
-        and not task.is_deterministic  # It would differ from its replay.
+        and not options.deterministic  # It would differ from its replay.
         and options.rate_hz * options.nodes <= LIVE_LOAD_MAX_HZ
         and int(election_ms) >= LIVE_ELECTION_MIN_MS
     )

@@ -33,7 +33,7 @@ def durations_for(
     Until it is known how a system reacts to a failure mode, a fault waits for a failover as long as
     the system may take to recover.  That costs a fast system nothing.
     """
-    options = RunOptions(seed=task.seed, **task.given_options)
+    options = task.options
     if options.schedule or options.fault_time or options.nodes == 1:
         return {}
     system = task.system()

@@ -33,7 +33,7 @@ from hearsay.nemesis.kinds import (
     without_variant,
 )
 from hearsay.nemesis.plan import FaultTiming
-from hearsay.planning.faults import FAULT_MARGIN_S, PRESSURE_CLIENTS, parse_fault_time
+from hearsay.planning.faults import FAULT_MARGIN_S, parse_fault_time
 
 OptionValue: TypeAlias = tuple[str, str]
 """The name of something that varies, and one of its values: ("nodes", "5")."""
@@ -144,6 +144,8 @@ class _FaultMix:
     preferred: Mapping[str, str] = field(default_factory=dict)
 
 
+PRESSURE_CLIENTS: Final = 30
+"""A campaign presses on the leader with this many clients; more swamp ZooKeeper with sessions."""
 _SERIAL: Final = {AT_ONCE: "1", AT_EVENTS: "no"}
 _OVERLAPPING: Final = {AT_ONCE: "2", AT_EVENTS: "no"}
 _AT_EVENTS: Final = {AT_ONCE: "2", AT_EVENTS: "yes"}
@@ -270,6 +272,8 @@ def to_raw_options(fixed: Mapping[str, Any], sampled: Mapping[str, str]) -> dict
             scalars[name] = text
         elif (name, text) not in (*_SERIAL.items(), (AT_LEADER, "no")):
             scalars[name] = True if name in (AT_EVENTS, AT_LEADER) else int(text)
+    if CONCURRENCY in sampled:  # A campaign chooses only numbers of clients that press the nodes.
+        scalars["overload"] = True
     if fault_time := fixed.get("fault_time"):
         needed_s = math.ceil(parse_fault_time(fault_time)[1] + FAULT_MARGIN_S)
         scalars[TIME] = max(scalars.get(TIME, 0), needed_s)

@@ -6,7 +6,7 @@ import json
 import math
 import os
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import chain, product
 from pathlib import Path
 from typing import Any, Final, Literal, get_origin
@@ -17,21 +17,22 @@ from msgspec.structs import replace
 from hearsay.base.errors import BadInput, BadOption
 from hearsay.base.names import FieldPath
 from hearsay.base.seeds import derive_rng
-from hearsay.campaign.choices import choices_for, prepare_task
+from hearsay.campaign.choices import choices_for, prepare
 from hearsay.campaign.jobs import CampaignBudget
 from hearsay.campaign.known_failures import KnownFailure, read_known_failures
 from hearsay.campaign.sampling import Choices, pairs_in, sample, startup_probes, to_raw_options
-from hearsay.campaign.simulator import simulator_for
-from hearsay.campaign.task import RANDOM, Task
+from hearsay.campaign.task import Task
+from hearsay.library.world import RANDOM
+from hearsay.library.world_choice import can_simulate, planted_bugs
 from hearsay.planning.defaults import with_defaults
 from hearsay.planning.faults import parse_fault_time
+from hearsay.planning.resolve import LivePlan
 from hearsay.planning.system_file import load_system
 from hearsay.runs.ineffective import without_ineffective
 from hearsay.runs.limits import LIMITS, parse_seeds, unknown_bug_message
 from hearsay.runs.option_types import setting_key
 from hearsay.runs.options import OPTIONS, GivenOptions, RunOption
-from hearsay.runs.parsing import parse_options, parse_system_settings, refuse_ineffective
-from hearsay.runs.system_table import BUILT_IN, bugs_of
+from hearsay.runs.parsing import parse_options, parse_system_settings, refuse_ineffective, system_in
 from hearsay.runs.toml_file import TomlFile
 from hearsay.runs.workload_file import workloads_of
 from hearsay.system_under_test.custom_faults import fault_methods
@@ -97,6 +98,10 @@ class Matrix(_Options, frozen=True, kw_only=True, forbid_unknown_fields=True):  
     explore: str = RANDOM
     seeds: str | FreshSeeds
 
+    @property
+    def is_live(self) -> bool:
+        return self.world == "live"
+
 
 class Spec(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """The contents of a campaign file.
@@ -144,19 +149,16 @@ def read_spec(path: Path, raw_options: Mapping[str, Any] | None = None) -> tuple
     )
     if (first_error := next(_spec_errors(spec), None)) is not None:
         raise file.error_at(*first_error)
-    has_live = any(matrix.world == "live" for matrix in spec.matrix)
+    has_live = any(matrix.is_live for matrix in spec.matrix)
     # Simulated runs lack some options.  Those are an error only if no run would have them.
     shared = {
         name: it for name, it in raw_options.items() if not (has_live and _is_live_only(name))
     }
-    matrices = (
-        _with_options(it, raw_options if it.world == "live" else shared) for it in spec.matrix
-    )
+    matrices = (_with_options(it, raw_options if it.is_live else shared) for it in spec.matrix)
     spec = replace(spec, matrix=tuple(matrices))
-    systems = set[str]()
     for number, matrix in enumerate(spec.matrix):
         try:
-            systems |= check_matrix(matrix)
+            check_matrix(matrix)
             # The file is not to blame for an option that the command line has made ineffective.
             if raw_options.keys().isdisjoint(("faults", "schedule", "workload", "set")):
                 in_file = {it.identifier for it in OPTIONS.values()} - raw_options.keys()
@@ -173,20 +175,22 @@ def read_spec(path: Path, raw_options: Mapping[str, Any] | None = None) -> tuple
         except BadInput as error:
             raise file.error_at(("matrix", number), str(error)) from error
     refuse_ineffective(*chain.from_iterable(map(_typed_options, spec.matrix)), among=raw_options)
-    canary = spec.canary or (DEFAULT_CANARY if BUILT_IN in systems else NO_CANARY)
+    canary = spec.canary or _default_canary(raw_run_options(spec))
     return replace(spec, canary=canary), file.text + json.dumps(raw_options, sort_keys=True)
 
 
-def check_matrix(matrix: Matrix) -> set[str]:
-    """Return the systems that ``matrix`` tests; raise ``BadInput`` if an option is wrong."""
-    if matrix.world == "live" and matrix.explore != RANDOM:
+def _default_canary(runs: Iterable[Mapping[str, Any]]) -> str:
+    """Return the canary for runs with these typed options; only a simulator can try one."""
+    return DEFAULT_CANARY if any(map(can_simulate, map(system_in, runs))) else NO_CANARY
+
+
+def check_matrix(matrix: Matrix) -> None:
+    """Raise ``BadInput`` if an option of ``matrix`` is wrong."""
+    if matrix.is_live and matrix.explore != RANDOM:
         raise BadOption("--explore", "only simulated runs have this setting")
-    if _is_random(matrix):
-        return {choices.fixed.get("system", BUILT_IN) for choices in _choices(matrix)}
-    tasks = list(_listed_tasks(matrix, range(1)))
-    for task in tasks:
-        check_task(task)
-    return {task.given_options.get("system", BUILT_IN) for task in tasks}
+    if not _choices(matrix):
+        for task in _listed_tasks(matrix, range(1)):
+            check_task(task)
 
 
 def default_spec(raw_options: Mapping[str, Any], seconds: float) -> tuple[Spec, str]:
@@ -196,14 +200,14 @@ def default_spec(raw_options: Mapping[str, Any], seconds: float) -> tuple[Spec, 
     """
     chosen = dict(raw_options)
     text = json.dumps(chosen, sort_keys=True)
-    system = chosen.get("system", BUILT_IN)
+    system = system_in(chosen)
     count = min(RANDOM_RUNS_MAX, max(10, round(seconds)))
     seed = chosen.pop("seed", None)
     seeds = FreshSeeds(fresh=count) if seed is None else f"{seed}..{seed + count - 1}"
     spec = Spec(
         matrix=(Matrix(world="live", randomize=True, seeds=seeds, **chosen),),
         name="-".join(_NAME.findall(Path(system).name.replace(".py", ""))) or "system",
-        canary=DEFAULT_CANARY if system == BUILT_IN else NO_CANARY,
+        canary=_default_canary([chosen]),
         # Shrinking repeats a run anyway.
         budget=CampaignBudget(seconds=seconds, reruns=0),
     )
@@ -236,7 +240,7 @@ def known_failures_of(spec: Spec) -> tuple[KnownFailure, ...]:
     if not spec.known:
         return ()
     runs = [given for matrix in spec.matrix for given in combinations(matrix)]
-    names = [given.get("system", BUILT_IN) for given in runs]
+    names = list(map(system_in, runs))
     workloads = [given["workload"] for given in runs if "workload" in given]
     faults = list[str]()
     for name, given in zip(names, runs, strict=True):
@@ -286,10 +290,8 @@ def tasks_of(
 
 def combinations(matrix: Matrix) -> list[GivenOptions]:
     """Return the options of each combination, in order; raise ``BadInput`` if one is wrong."""
-    is_live = matrix.world == "live"
-    return [
-        parse_options(with_defaults(one) if is_live else one) for one in _raw_combinations(matrix)
-    ]
+    typed = _raw_combinations(matrix)
+    return [parse_options(with_defaults(one) if matrix.is_live else one) for one in typed]
 
 
 def _typed_options(matrix: Matrix) -> list[GivenOptions]:
@@ -351,7 +353,7 @@ def _raw_combinations(matrix: Matrix) -> Iterator[dict[str, Any]]:
 
 
 def _is_random(matrix: Matrix) -> bool:
-    return matrix.randomize and matrix.world == "live"
+    return matrix.randomize and matrix.is_live
 
 
 def _choices(matrix: Matrix) -> list[Choices]:
@@ -370,15 +372,14 @@ def _axes(matrix: Matrix) -> Iterator[tuple[RunOption, str, tuple[Any, ...]]]:
 def _listed_tasks(matrix: Matrix, seeds: range) -> Iterator[Task]:
     options = zip(_raw_combinations(matrix), combinations(matrix), strict=True)
     for seed, (fixed, given) in product(seeds, options):
-        yield Task(
-            number=0,
-            live=matrix.world == "live",
-            seed=seed,
-            given_options=without_ineffective(given),
+        yield Task.of(
+            seed,
+            without_ineffective(given),
+            live=matrix.is_live,
             fixed=fixed,
             explore=matrix.explore,
             is_extra=isinstance(matrix.seeds, FreshSeeds)
-            and (seed != seeds[0] or matrix.world == "simulated"),
+            and (seed != seeds[0] or not matrix.is_live),
         )
 
 
@@ -397,12 +398,11 @@ def sampled_task(
 ) -> Task:
     """Return the live run that has these ``sampled`` values of ``choices[index]``."""
     given = parse_options(with_defaults(to_raw_options(choices[index].fixed, sampled)))
-    return Task(
-        number=0,
+    return Task.of(
+        seed,
+        without_ineffective(given),
         matrix=choices[index].matrix,
         live=True,
-        seed=seed,
-        given_options=without_ineffective(given),
         fixed=choices[index].fixed,
         choices_index=index,
         sampled=sampled,
@@ -420,7 +420,7 @@ def _spec_errors(spec: Spec) -> Iterator[tuple[FieldPath, str]]:
     """Yield (field, message) for each error in ``spec``; run options are checked elsewhere."""
     if not _NAME.fullmatch(spec.name):
         yield ("name",), f"{spec.name!r} may contain only letters, digits, '_', '.' and '-'"
-    if spec.canary not in ("", NO_CANARY) and spec.canary not in (bugs := bugs_of(BUILT_IN)):
+    if spec.canary not in ("", NO_CANARY) and spec.canary not in (bugs := planted_bugs()):
         yield ("canary",), unknown_bug_message(spec.canary, bugs)
     if spec.known and not os.path.isfile(spec.known):  # noqa: PTH113  It never raises.
         yield ("known",), f"the file {spec.known} does not exist; create it, even if it is empty"
@@ -479,7 +479,5 @@ def _seed_errors(seeds: str | FreshSeeds) -> Iterator[str]:
 
 def check_task(task: Task) -> None:
     """Raise ``BadInput`` if an option of ``task`` is wrong; the message names it."""
-    if task.live:
-        prepare_task(task)
-    else:
-        simulator_for(task).validate(task)
+    if isinstance(plan := task.plan(), LivePlan):
+        prepare(plan)

@@ -39,7 +39,6 @@ from hearsay.checker.impact import Impact
 from hearsay.checker.verdict import Inconclusive
 from hearsay.histories.formatting import format_count
 from hearsay.nemesis.kinds import without_variant
-from hearsay.runs.options import RunOptions
 from hearsay.runs.run_warnings import WarningKind
 from hearsay.runs.store import CAMPAIGNS
 
@@ -375,7 +374,7 @@ def _missing_failovers(
             task = tasks[result.task]
             # The few runs of one pool may have hit the leader only briefly; pools count together.
             is_pooled = task.choices_index is not None and choices[task.choices_index].has_pool
-            system = task.system_name if is_pooled else task.configuration
+            system = task.options.system if is_pooled else task.configuration
             attempts.setdefault(system, []).extend(result.impact.attempts)
     for system, system_attempts in attempts.items():
         if message := explain_missing_failover(system_attempts):
@@ -392,9 +391,9 @@ def _inapplicable_requests(
     named: dict[str, set[str]] = defaultdict(set)
     for result in results.by_task.values():
         if (task := tasks[result.task]).live:
-            impacts[task.system_name] += result.impact or Impact()
+            impacts[task.options.system] += result.impact or Impact()
             if FAULTS in (task.fixed | task.sampled) and not has_sampled_faults(task, choices):
-                named[task.system_name].update(map(without_variant, task.faults))
+                named[task.options.system].update(map(without_variant, task.faults))
     for system, kinds in named.items():
         for kind, reason in inapplicable(sorted(kinds), impacts[system]).items():
             headline = f"{kind} faults cannot apply"
@@ -431,7 +430,7 @@ def _missed_goals(tasks: Sequence[Task], results: CampaignResults) -> Iterator[I
     is_met: dict[tuple[str, str], bool] = defaultdict(bool)
     for result in results.by_task.values():
         for goal, is_met_here in result.goals.items():
-            is_met[tasks[result.task].system_name, goal] |= is_met_here
+            is_met[tasks[result.task].options.system, goal] |= is_met_here
     for system, goal in (key for key in is_met if not is_met[key]):
         headline = f"no run tested {goal}"
         advice = (
@@ -447,8 +446,8 @@ def _too_few_answers(
 ) -> Iterator[InconclusiveReason]:
     answered, requested = Counter[str](), Counter[str]()
     for result in results.by_task.values():
-        if result.impact is not None and tasks[result.task].live:
-            system = tasks[result.task].system_name
+        if result.impact is not None and result.calls_requested:
+            system = tasks[result.task].options.system
             answered[system] += result.impact.served_during + result.impact.served_between
             requested[system] += result.calls_requested
     for system, count in answered.items():
@@ -652,9 +651,7 @@ def _counts_by_mode(table: Iterable[SummaryRow]) -> dict[str, Counter[str]]:
 
 
 def _row_key(task: Task, result: TaskResult | None) -> tuple[str, ...]:
-    options = task.given_options
-    if task.live:
-        options = structs.asdict(RunOptions(seed=task.seed, **task.given_options))
+    options = structs.asdict(task.options) if task.live else task.given
     workload, nodes = (str(options.get(name) or "random") for name in ("workload", "nodes"))
     workload = (result and result.workload) or options.get("workload_alias") or workload
     faults = options.get("faults")

@@ -2,21 +2,21 @@
 
 from __future__ import annotations
 
-import shlex
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from pathlib import PurePath
 from typing import Any, Final
 
 from msgspec import Struct, structs
 
 from hearsay.campaign.sampling import FAULTS, pairs_in
+from hearsay.library.live_world import LIVE
+from hearsay.library.world import RANDOM, World
+from hearsay.library.world_choice import simulated_system
 from hearsay.planning.faults import options_for_schedule
-from hearsay.planning.repeat_command import command_for
-from hearsay.planning.resolve import live_options
+from hearsay.planning.plan import Plan
 from hearsay.planning.system_file import load_catalogue, load_system
-from hearsay.runs.options import RunOptions, as_arguments, option_strings
+from hearsay.runs.options import GivenOptions, RunOptions, option_strings
 from hearsay.runs.parsing import parse_system_settings
-from hearsay.runs.system_table import BUILT_IN
 from hearsay.system_under_test.definition import with_settings
 from hearsay.system_under_test.system import System
 
@@ -26,24 +26,22 @@ final reads and the checks."""
 
 SIMULATED_RUN_S: Final = 2.0
 
-RANDOM: Final = "random"
-"""The explorer that leaves a simulated run as its seed chose it."""
-
 SETTING_SHORTCUTS: Final = ("bug", "reads")
 """These options are short for settings of the built-in cluster."""
 
 
 class Task(Struct, frozen=True, kw_only=True):
-    """One run of a campaign.
+    """One run of a campaign, with its options as they were typed and as they are resolved.
 
     Attributes:
         number: Its index in the campaign, which identifies its result.
         matrix: The index of the ``[[matrix]]`` that asks for it.
-        given_options: The options that are set (``hearsay.runs.options.GivenOptions``).
-        fixed: The options that the user has set, as they were typed.
+        fixed: The options that the user has typed.
+        sampled: The options that the campaign has chosen, as a user would type them.
+        options: What both resolve to.
+        explicit: The fields of ``options`` that are set.  A simulator samples the others.
         choices_index: If its options were chosen: the index of the campaign's ``Choices`` that gave
             them.
-        sampled: The values that were chosen.
         explore: The explorer of a simulated run.
         is_extra: True if it only fills the time, so that the campaign is complete without it.
         is_probe: True if it is made only to learn whether the system starts with its values.
@@ -53,15 +51,26 @@ class Task(Struct, frozen=True, kw_only=True):
     number: int
     matrix: int = 0
     live: bool
-    seed: int
-    given_options: dict[str, Any]
     fixed: dict[str, Any] = {}
-    choices_index: int | None = None
     sampled: dict[str, str] = {}
+    options: RunOptions
+    explicit: tuple[str, ...]
+    choices_index: int | None = None
     explore: str = RANDOM
     is_extra: bool = False
     is_probe: bool = False
     retries: int | None = None
+
+    @classmethod
+    def of(cls, seed: int, given: GivenOptions, *, number: int = 0, **fields: Any) -> Task:
+        """Return the task whose ``options`` have the ``given`` values, by their fields."""
+        options = RunOptions(seed=seed, **given)
+        return cls(number=number, options=options, explicit=tuple(given), **fields)
+
+    @property
+    def given(self) -> GivenOptions:
+        """Return the ``explicit`` options with their values."""
+        return {name: getattr(self.options, name) for name in self.explicit}
 
     @property
     def mode(self) -> str:
@@ -72,41 +81,40 @@ class Task(Struct, frozen=True, kw_only=True):
         return self.choices_index is not None
 
     @property
-    def is_deterministic(self) -> bool:
-        return bool(self.given_options.get("deterministic"))
-
-    @property
-    def system_name(self) -> str:
-        return str(self.given_options.get("system", BUILT_IN))
+    def is_exact(self) -> bool:
+        """Return whether the run would give the same result if it were repeated."""
+        return self.options.deterministic or not self.live
 
     @property
     def title(self) -> str:
         """Return a one-line label, such as "live register faults=kill,pause nodes=3 seed=7"."""
-        mode = "deterministic" if self.is_deterministic else self.mode
-        name = self.given_options.get("workload_alias") or self.given_options.get("workload")
-        workload = name or ("register" if self.live else "any")
-        formatted = option_strings(self.given_options)
+        mode = "deterministic" if self.options.deterministic else self.mode
+        name = self.options.workload_alias or self.options.workload
+        workload = name if "workload" in self.explicit else "any"
+        formatted = option_strings(self.given)
         shown = ("workload", "deterministic")
         pairs = [f"{option.name}={text}" for option, text in formatted if option.name not in shown]
         pairs += [] if self.explore == RANDOM else [f"explore={self.explore}"]
-        return " ".join((mode, workload, *pairs, f"seed={self.seed}"))
+        return " ".join((mode, workload, *pairs, f"seed={self.options.seed}"))
 
     @property
     def expected_seconds(self) -> float:
         """Return a rough estimate of the run's seconds, for as long as none were measured."""
         if not self.live:
             return SIMULATED_RUN_S
-        options = RunOptions(seed=self.seed, **self.given_options)
-        return (options if options.schedule is None else self.options()).time_s + LIVE_OVERHEAD_S
+        options = self.options
+        if options.schedule is not None:  # The file may need more time.
+            options = options_for_schedule(options, load_catalogue(options))
+        return options.time_s + LIVE_OVERHEAD_S
 
     def system(self) -> System:
         """Load the system, with its settings; raise ``BadInput`` if that fails."""
-        return with_settings(load_system(self.system_name), self.given_options.get("settings", {}))
+        return with_settings(load_system(self.options.system), self.options.settings)
 
     @property
     def settings(self) -> dict[str, str]:
         """Return the settings of the system that the user has chosen."""
-        shortcuts = {it: self.given_options.get(it) for it in SETTING_SHORTCUTS if it in self.fixed}
+        shortcuts = {it: getattr(self.options, it) for it in SETTING_SHORTCUTS if it in self.fixed}
         return {name: it for name, it in shortcuts.items() if it} | parse_system_settings(
             self.fixed
         )
@@ -114,7 +122,7 @@ class Task(Struct, frozen=True, kw_only=True):
     @property
     def configuration(self) -> str:
         """Return the system's name, with the settings that the user has chosen for it."""
-        return " ".join((self.system_name, *pairs_in(self.settings)))
+        return " ".join((self.options.system, *pairs_in(self.settings)))
 
     @property
     def scope(self) -> str:
@@ -122,7 +130,7 @@ class Task(Struct, frozen=True, kw_only=True):
 
         For example: "live store.py nodes=3".
         """
-        parts = [self.mode, PurePath(self.system_name).name]
+        parts = [self.mode, PurePath(self.options.system).name]
         parts += [] if self.explore == RANDOM else [f"explore={self.explore}"]
         for name, value in sorted(self.fixed.items()):
             if name in ("option", "machine"):
@@ -131,40 +139,32 @@ class Task(Struct, frozen=True, kw_only=True):
                 parts.append(f"{name}={PurePath(str(value)).name}")
         return " ".join(parts)
 
-    def with_durations(self, durations: Mapping[str, float]) -> Task:
-        return structs.replace(self, given_options={**self.given_options, **durations})
+    def with_options(self, changes: GivenOptions) -> Task:
+        """Return this run with other values for some fields of its ``options``."""
+        options = structs.replace(self.options, **changes)
+        explicit = (*self.explicit, *(name for name in changes if name not in self.explicit))
+        return structs.replace(self, options=options, explicit=explicit)
 
     @property
     def faults(self) -> tuple[str, ...]:
-        return tuple(self.given_options.get("faults") or ())
+        return self.options.faults if "faults" in self.explicit else ()
 
     def with_faults(self, kinds: Sequence[str]) -> Task:
         """Return this random run with other kinds of faults than those that were sampled."""
-        return structs.replace(
-            self,
-            given_options={**self.given_options, "faults": tuple(kinds)},
-            sampled={**self.sampled, FAULTS: ",".join(kinds)},
-        )
+        changed = self.with_options({"faults": tuple(kinds)})
+        return structs.replace(changed, sampled={**self.sampled, FAULTS: ",".join(kinds)})
 
-    def options(self) -> RunOptions:
-        """Return the options of a live run; raise ``BadInput`` if its schedule file is wrong."""
-        assert self.live, self
-        options = live_options(self.seed, self.given_options)
-        if options.schedule is None:
-            return options
-        return options_for_schedule(options, load_catalogue(options))
+    def world(self) -> World[Any]:
+        return LIVE if self.live else simulated_system().simulator(self.explore)
+
+    def plan(self) -> Plan:
+        """Return the plan of the run; raise ``BadInput`` if an option is wrong."""
+        plan: Plan = self.world().plan(self.options.seed, self.given)
+        return plan
 
     def command(self) -> str:
-        """Return the command line that makes this run outside the campaign.
-
-        Raises:
-            BadInput: The system cannot be loaded with these options.
-        """
-        if self.live:
-            return command_for(self.options(), self.system())
-        seeds = f"{self.seed}..{self.seed}"
-        argv = ("hearsay", "simulate", "--seeds", seeds, *as_arguments(self.given_options))
-        return shlex.join(argv if self.explore == RANDOM else (*argv, "--explore", self.explore))
+        """Return the command that makes this run; raise ``BadInput`` if its system is wrong."""
+        return self.world().command(self.options.seed, self.given)
 
 
 def required_tasks(tasks: Sequence[Task]) -> set[int]:

@@ -13,7 +13,7 @@ from typing import Final
 
 import typer
 
-from hearsay.runs.system_table import BUILT_IN, SYSTEMS, bugs_of
+from hearsay.runs.system_table import SYSTEMS
 
 Completions = list[str] | list[tuple[str, str]]
 
@@ -65,8 +65,15 @@ def complete_faults(incomplete: str) -> Completions:
 
 
 def complete_bug(incomplete: str) -> Completions:
-    bugs = bugs_of(BUILT_IN)
-    return _with_prefix(incomplete, ((name, bug.summary) for name, bug in bugs.items()))
+    from hearsay.library.world_choice import planted_bugs
+
+    return _with_prefix(incomplete, ((name, bug.summary) for name, bug in planted_bugs().items()))
+
+
+def complete_explorer(incomplete: str) -> Completions:
+    from hearsay.library.world_choice import simulated_system
+
+    return [it for it in simulated_system().simulator().explorers if it.startswith(incomplete)]
 
 
 def complete_system(incomplete: str) -> Completions:

@@ -12,7 +12,6 @@ import sys
 import threading
 from contextlib import AbstractContextManager
 from functools import cache
-from pkgutil import resolve_name
 from typing import Annotated, Final, NoReturn
 
 import typer
@@ -24,7 +23,7 @@ from hearsay.cli.command_classes import CommandGroup, install_command_classes
 from hearsay.cli.inspecting import check_commands as checking
 from hearsay.cli.maelstrom_flags import translate_maelstrom_args
 from hearsay.cli.streams import ignore_broken_pipes, redirect_to_devnull
-from hearsay.runs.system_table import SYSTEMS
+from hearsay.runs.system_table import BUILT_IN, SYSTEMS
 
 EXIT_USAGE: Final = 2
 EXIT_INTERRUPTED: Final = 130
@@ -66,8 +65,12 @@ def _other_commands() -> list[typer.Typer]:
     from hearsay.cli.inspecting import commands as inspecting
     from hearsay.cli.running import commands as running
 
-    of_systems = (resolve_name(entry.commands) for entry in SYSTEMS.values() if entry.commands)
-    return [init_ci.app, running.app, inspecting.app, *of_systems]
+    groups = [init_ci.app, running.app, inspecting.app]
+    if BUILT_IN in SYSTEMS:  # Nothing else needs the built-in cluster, so it can be taken out.
+        from hearsay.cli.cluster import commands as cluster
+
+        groups.append(cluster.parent)
+    return groups
 
 
 def _print_version(wanted: bool) -> None:

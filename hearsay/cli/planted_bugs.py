@@ -6,16 +6,16 @@ from rich.console import Console
 
 from hearsay.base.exit_codes import ExitCode
 from hearsay.checker.verdict import Valid, Verdict
+from hearsay.library.world_choice import planted_bugs
 from hearsay.report.text import (
     COLOURS,
 )
-from hearsay.runs.system_table import BUILT_IN, bugs_of
 from hearsay.runs.verdict_file import verdict_name
 
 
 def list_bugs(console: Console) -> ExitCode:
     """Print the name of each bug, and what it does."""
-    for name, bug in bugs_of(BUILT_IN).items():
+    for name, bug in planted_bugs().items():
         console.print(f"{name:20}  {bug.summary}")
     return ExitCode.VALID
 
@@ -36,7 +36,7 @@ def describe_missed_bug(bug: str, where: str = "this run") -> str:
 
     ``where`` names the runs that missed it, such as "any of these runs".
     """
-    needs = bugs_of(BUILT_IN)[bug].docstring_part("Needs")
+    needs = planted_bugs()[bug].docstring_part("Needs")
     return (
         f"The planted bug {bug} was not detected in {where}. It needs {needs};"
         f" 'hearsay simulate --bug {bug}' tries many runs."

@@ -40,7 +40,7 @@ class DriverOptions:
             lack a change, which may yet appear.
         has_final_check: True if the final calls are a check that fails unless the system has
             recovered.  They then do not serve as probes, and may take ``recovery_max``.
-        is_burst: True if ``concurrency`` is a campaign's choice, to overwhelm the nodes.
+        is_burst: True if ``concurrency`` is meant to overwhelm the nodes (``--overload``).
     """
 
     concurrency: int

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from dataclasses import replace
 from functools import partial
 from itertools import takewhile, zip_longest
 from pathlib import Path
@@ -17,14 +18,12 @@ from hearsay.base.files import wrap_os_errors, write_atomically
 from hearsay.histories.cluster.event import FaultBegan, JournalHeader
 from hearsay.histories.formatting import format_seconds
 from hearsay.histories.journal import encode_event, read_journal
-from hearsay.library.run import make_run
+from hearsay.library.make_run import make_run
 from hearsay.library.run_result import RunResult
 from hearsay.library.shrink import scratch_dir
-from hearsay.library.simulator import can_simulate, simulator_of
-from hearsay.live.deterministic import read_machine
+from hearsay.library.world_choice import can_simulate, world_of
 from hearsay.live.replay_diff import journal_lag_ns
-from hearsay.planning.resolve import resolve
-from hearsay.runs.options import RunOptions
+from hearsay.planning.machine_record import read_machine
 from hearsay.runs.pool import Pool
 from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.shrinking.bisection import Bisection, BranchPoint, FutureOutcome, outcome_of
@@ -44,22 +43,18 @@ class Futures:
     def __init__(self, original: RunDirectory) -> None:
         self.original = original
         record = original.read_record()
-        self._options = record.options
-        system = record.options.system
-        interrupt_ns = None
-        if record.options.deterministic and not record.is_simulated:
-            self._make = _deterministic_future
-            self._lag_ns = journal_lag_ns(original)
-            interrupt_ns = read_machine(original).interrupt_ns
-        elif record.is_simulated and can_simulate(system):
-            self._make = simulator_of(system).run_future
-            self._lag_ns = 0
-        else:
+        if not record.is_exact:
             similar = f", or simulate it: {original.command('replay', '--simulated')}"
             raise BadInput(
                 f"{original.path} is a live run, so it cannot be replayed up to a given time;"
-                f" repeat it with --deterministic{similar if can_simulate(system) else ''}"
+                " repeat it with --deterministic"
+                + (similar if can_simulate(record.options.system) else "")
             )
+        self._options, self._world = record.options, world_of(record)
+        self._lag_ns, interrupt_ns = 0, None
+        if record.options.deterministic:
+            self._lag_ns = journal_lag_ns(original)
+            interrupt_ns = read_machine(original).interrupt_ns
         events = read_journal(original.journal).events
         self._events = [it for it in events if not isinstance(it, JournalHeader)]
         self.start_ns = main_phase_start_ns(events)
@@ -82,7 +77,8 @@ class Futures:
         until = exact_seconds(at_ns)
         command = self.original.command("replay", "--until", until, "--then", str(seed))
         store = RunStore(scratch / str(seed))
-        future = self._make(store, self.original, options, command)
+        plan = replace(self._world.plan_again(self.original, options), command=command)
+        future = make_run(store, self._world, plan, keep_valid=False)
         self._require_same_past(future, at_ns)
         yield future
         mounts.remove_tree(store.root)
@@ -148,10 +144,3 @@ def _try_future(
     with futures.run(scratch, *branch, new_faults=False) as future:
         outcome = outcome_of(anomaly, future.verdicts, is_complete=future.incomplete is None)
         return outcome, futures.last_fault_ns(future)
-
-
-def _deterministic_future(
-    store: RunStore, original: RunDirectory, options: RunOptions, command: str
-) -> RunResult:
-    machine = structs.replace(read_machine(original), interrupt_ns=None)
-    return make_run(store, resolve(options, machine.plan), original=machine, command=command)

@@ -23,22 +23,29 @@ from hearsay.base.wall_clock import monotonic_seconds
 from hearsay.histories.errors import HistoryError
 from hearsay.histories.formatting import format_count
 from hearsay.histories.journal import read_journal
+from hearsay.library.make_run import make_run
 from hearsay.library.progress import CHECK_SECONDS, CheckProgress, budget_of
-from hearsay.library.run import RunWatcher, make_run
 from hearsay.library.run_result import RunResult, analyze_run
-from hearsay.live.run import EarlyEnd
+from hearsay.library.world import RunWatcher, ShrinkOptions, Shrunk, World
 from hearsay.machine.settings import machine_settings
 from hearsay.nemesis.errors import MalformedSchedule
 from hearsay.nemesis.kinds import names_in
 from hearsay.nemesis.schedule import check_against_cluster
 from hearsay.planning.faults import node_names, read_run_schedule
-from hearsay.planning.resolve import RunSpec, require_environment, resolve, with_images
+from hearsay.planning.resolve import LivePlan, require_environment, resolve, with_images
+from hearsay.runs.incomplete import EarlyEnd
 from hearsay.runs.options import OPTIONS, RunOptions
 from hearsay.runs.pool import Pool, WorkerDied
 from hearsay.runs.project import repository_root
 from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.shrinking.candidate import Candidate, ViolationTiming, until_violation
-from hearsay.shrinking.reproduction import command_of, options_of, pytest_file, schedule_file
+from hearsay.shrinking.reproduction import (
+    command_of,
+    describe_size,
+    options_of,
+    pytest_file,
+    schedule_file,
+)
 from hearsay.shrinking.search import LiveSearch, LiveTrial, TrialCounts
 from hearsay.shrinking.target_failure import stored_verdicts, target_signature, violation_timing
 from hearsay.system_under_test.definition import has_fixed_size
@@ -97,7 +104,71 @@ def default_jobs() -> int:
     return min(JOBS_MAX, 2 * cpu_count())
 
 
+def simplify_live(
+    world: World[LivePlan], store: RunStore, run: RunDirectory, options: ShrinkOptions
+) -> Shrunk:
+    """Do ``World.simplify`` with ``shrink_live``, and put its progress and result into words."""
+    message = ""
+
+    def on_trial(state: ShrinkResult) -> None:
+        nonlocal message
+        if not (trials := state.total.completed + len(state.errors)):
+            size = describe_size(state.original)
+            options.on_note(f"Shrinking a run with {size}. Ctrl-C keeps the smallest so far.")
+        best = "none has failed" if state.best is None else f"best: {describe_size(state.best)}"
+        message = f"{format_count(trials, 'trial')}, {best}"
+        options.on_progress(message)
+
+    budget_s = DEFAULT_BUDGET_S if options.seconds is None else options.seconds
+    found = shrink_live(
+        world,
+        store,
+        run,
+        anomaly=options.anomaly,
+        seconds=min(budget_s, options.seconds_left()),
+        runs_max=options.runs,
+        jobs=options.jobs,
+        campaign=options.campaign,
+        on_progress=on_trial,
+        on_tick=lambda: options.on_progress(message),
+    )
+    problem, advice = _problem_and_advice(found)
+    lost = f"{format_count(len(found.errors), 'more trial')} reached no verdict"
+    steps = () if found.best is None else found.best.schedule.describe().splitlines()
+    return Shrunk(
+        anomaly=found.anomaly,
+        run=found.run,
+        problem=problem,
+        advice=advice,
+        is_reproduced=found.is_deterministic and found.total.completed > 0,
+        trials=found.total.completed,
+        size=describe_size(found.best or found.original),
+        failure_rate=found.failure_rate,
+        counts=found.best_counts,
+        steps=tuple(steps),
+        fault_kinds=() if found.run is None else tuple(dict.fromkeys(found.run.fault_sequence)),
+        end_reason=found.end_reason,
+        warnings=tuple(f"{lost}; the last: {error}" for error in found.errors[-1:]),
+    )
+
+
+def _problem_and_advice(found: ShrinkResult) -> tuple[str, str]:
+    """Say why there is no smaller run, and what to do about that; if there is one, say nothing."""
+    trials = format_count(found.total.completed, "trial")
+    if not found.total.completed:
+        return "no trial ended in time", "Try a larger --budget."
+    if found.best is None and not found.is_deterministic:
+        return (
+            f"the failure did not happen again in {trials}",
+            "It may be rare, or fixed. Try a larger --budget, or --jobs 1 if it depends on timing.",
+        )
+    if found.best in (None, found.original):
+        return f"no smaller run failed in {trials}", "The original fails in every replay."
+    return "", ""
+
+
 def shrink_live(
+    world: World[LivePlan],
     store: RunStore,
     run: RunDirectory,
     *,
@@ -127,14 +198,14 @@ def shrink_live(
     """
     verdicts = stored_verdicts(run)
     anomaly = target_signature(run, verdicts, anomaly)
-    spec, original = _load_original(run)
-    options = spec.options
+    plan, original = _load_original(run)
+    options = plan.options
     symptom = violation_timing(anomaly, verdicts, read_journal(run.journal).events)
     assert symptom is not None
     seed = machine_settings(options.machine, options.seed).seed if options.deterministic else None
-    search = LiveSearch(original, symptom, partial(_is_supported, spec, original), seed)
+    search = LiveSearch(original, symptom, partial(_is_supported, plan, original), seed)
     jobs = jobs or (cpu_count() if options.deterministic else default_jobs())
-    if overrides(spec.system, "address"):
+    if overrides(plan.system, "address"):
         jobs = 1  # Trials would share nodes that run elsewhere, and a killed worker heals nothing.
     state = ShrinkResult(
         anomaly=anomaly,
@@ -144,7 +215,7 @@ def shrink_live(
         is_deterministic=options.deterministic,
     )
     with scratch_dir(store) as scratch:
-        work = partial(_run_trial, options, anomaly, scratch)
+        work = partial(_run_trial, world, options, anomaly, scratch)
         result = _BestRunStore(store, campaign, state)
         trials = _TrialScheduler(search, seconds, runs_max, jobs)
 
@@ -184,24 +255,24 @@ def portable_test(
     Raises:
         BadInput, HistoryError: The run cannot be read, or its system can no longer be loaded.
     """
-    spec, candidate = _load_original(run)
+    plan, candidate = _load_original(run)
     timing = violation_timing(anomaly, stored_verdicts(run), read_journal(run.journal).events)
     if timing is not None and not is_minimal:
         candidate = until_violation(candidate, timing)
-    options = options_of(spec.options, candidate)
+    options = options_of(plan.options, candidate)
     return pytest_file(options, candidate, anomaly, counts, project_root, is_local=False)
 
 
-def _load_original(run: RunDirectory) -> tuple[RunSpec, Candidate]:
+def _load_original(run: RunDirectory) -> tuple[LivePlan, Candidate]:
     """Return a stored run, resolved, and the candidate that repeats it."""
     record = run.read_record()
     options = structs.replace(record.options, system=record.system_place or record.options.system)
     schedule = read_run_schedule(run, options)
-    spec = resolve(options, schedule)
-    require_environment(spec)
-    spec = with_images(spec)
+    plan = resolve(options, schedule)
+    require_environment(plan)
+    plan = with_images(plan)
     return (
-        spec,
+        plan,
         Candidate(
             steps=schedule.fault_steps,
             time_ns=max(round(options.time_s * 1e9), schedule.steps[-1].at_ns),
@@ -331,7 +402,7 @@ class _UnattendedWatcher(RunWatcher):
 
 
 def _run_trial(
-    original: RunOptions, anomaly: str, scratch: Path, trial: LiveTrial
+    world: World[LivePlan], original: RunOptions, anomaly: str, scratch: Path, trial: LiveTrial
 ) -> _TrialOutcome:
     """Make the run of a trial; its files stay in ``scratch`` only if it shows ``anomaly``."""
     options = options_of(original, trial.candidate)
@@ -341,7 +412,9 @@ def _run_trial(
     store = RunStore(scratch / str(trial.number))
     try:
         # Not with ``stop_on_violation``: its checks hold up the run, and so change the faults.
-        result = make_run(store, resolve(options, trial.candidate.schedule), _UnattendedWatcher())
+        result = make_run(
+            store, world, resolve(options, trial.candidate.schedule), _UnattendedWatcher()
+        )
     except (HearsayError, HistoryError, OSError) as error:
         outcome = _TrialOutcome(error=str(error))
     else:
@@ -369,12 +442,12 @@ def _on_worker_lost(trial: LiveTrial, ended: WorkerDied) -> _TrialOutcome:
     return _TrialOutcome(error=f"trial {trial.number}: {ended.reason}")
 
 
-def _is_supported(spec: RunSpec, original: Candidate, candidate: Candidate) -> bool:
+def _is_supported(plan: LivePlan, original: Candidate, candidate: Candidate) -> bool:
     """Return whether the system declares the size and the faults that ``original`` did not have.
 
     Beyond its guarantee a system may show the same symptom, but for another reason.
     """
-    system = spec.system
+    system = plan.system
     sizes = (system.defaults.nodes or OPTIONS["nodes"].default, *system.campaign.nodes)
     if candidate.node_count != original.node_count and (
         has_fixed_size(system) or candidate.node_count not in sizes
@@ -384,8 +457,8 @@ def _is_supported(spec: RunSpec, original: Candidate, candidate: Candidate) -> b
     if not all(map(system.campaign.allows, new - old)):
         return False
     try:
-        check_against_cluster(candidate.schedule, node_names(options_of(spec.options, candidate)))
-        spec.catalogue.check(candidate.schedule)
+        check_against_cluster(candidate.schedule, node_names(options_of(plan.options, candidate)))
+        plan.catalogue.check(candidate.schedule)
     except (MalformedSchedule, EnvironmentFailure):
         return False
     return True

@@ -11,48 +11,28 @@ from pathlib import Path
 from typing import Any
 
 import msgspec
-from msgspec import Struct, structs
+from msgspec import structs
 
-from hearsay.base.errors import BadInput, BadOption
-from hearsay.base.files import digest_of, read_json, wrap_os_errors, write_atomically
+from hearsay.base.errors import BadOption
+from hearsay.base.files import digest_of, wrap_os_errors, write_atomically
 from hearsay.base.seeds import derive_rng
 from hearsay.base.units import Nanos
 from hearsay.base.wall_clock import RunClock
+from hearsay.driver.watcher import Watcher
 from hearsay.histories.op import FOREVER
-from hearsay.live.executor import Watcher
 from hearsay.live.guest import GuestRequest, describe_attributes, guest_main
 from hearsay.live.isolated import dispatch_update
-from hearsay.live.run import Incomplete
 from hearsay.machine.guest_init import START_NS
 from hearsay.machine.kernel import find_kernel
 from hearsay.machine.machine import Branch, HostContext, MachineJob, run_in_guest
-from hearsay.machine.settings import MachineSettings, machine_settings
+from hearsay.machine.settings import machine_settings
 from hearsay.nemesis import schedule as schedules
 from hearsay.nemesis.schedule import Schedule
-from hearsay.planning.resolve import RunSpec, resolve, with_images
-from hearsay.runs.project import find_relocation
+from hearsay.planning.machine_record import MachineRecord, read_machine
+from hearsay.planning.resolve import LivePlan, resolve, with_images
+from hearsay.runs.incomplete import Incomplete
 from hearsay.runs.store import RunDirectory
 from hearsay.system_under_test.images.image import Image
-
-
-class MachineRecord(Struct, frozen=True, kw_only=True):
-    """The contents of ``machine.json``: what a replay needs, and what it is compared with.
-
-    Attributes:
-        kernel, journal: Their digests.
-        plan: The faults as they were planned; a replay paces them again.
-        interrupt_ns: The virtual time at which Ctrl-C took effect, if it came.
-        files: The digest of each file that the run has read, by its path.
-    """
-
-    kernel: str
-    journal: str
-    settings: MachineSettings
-    inheritance: HostContext
-    plan: Schedule
-    stop_on_violation: bool
-    interrupt_ns: int | None
-    files: dict[str, str]
 
 
 class VirtualClock(RunClock):
@@ -69,47 +49,28 @@ class VirtualClock(RunClock):
         self._now_ns = now_ns
 
 
-def read_machine(run: RunDirectory) -> MachineRecord:
-    """Read ``machine.json``, with the paths of this checkout; raise ``BadInput`` if it is bad."""
-    if not run.machine.exists():
-        raise BadInput(
-            f"{run.path} ended abnormally, so it cannot be replayed; run it again with:"
-            f" {run.read_record().command}"
-        )
-    record = read_json(run.machine, MachineRecord)
-    move = find_relocation(run)
-    if move.old == move.new:
-        return record
-    # The original's search paths would lead to the programs and modules of the other checkout.
-    inheritance = structs.replace(
-        HostContext.current(), folder=move.apply(record.inheritance.folder)
-    )
-    files = {move.apply(path): digest for path, digest in record.files.items()}
-    return structs.replace(record, inheritance=inheritance, files=files)
-
-
 def run_deterministic(
-    spec: RunSpec,
+    plan: LivePlan,
     run: RunDirectory,
     clock: VirtualClock,
     watcher: Watcher,
     *,
     stop_on_violation: bool = False,
-    original: MachineRecord | None = None,
 ) -> Incomplete | None:
     """Do what ``run_live`` does, in a machine, which resolves the stored options again.
 
-    A replay names its ``original``.  Further errors are those of ``run_in_guest``.
+    Further errors are those of ``run_in_guest``.
     """
+    original = plan.original
     stop_on_violation = original.stop_on_violation if original else stop_on_violation
-    request = _guest_request(run, spec.schedule, spec.images, stop_on_violation=stop_on_violation)
+    request = _guest_request(run, plan.schedule, plan.images, stop_on_violation=stop_on_violation)
     job = _job(request, run, original)
     listeners: dict[str, Callable[[Any], None]] = {
         "news": partial(dispatch_update, watcher),
         "time": clock.set,
     }
     if original is None:  # A replay has the original's environment, and not this one.
-        listeners["attributes"] = partial(_require_same_attributes, describe_attributes(spec))
+        listeners["attributes"] = partial(_require_same_attributes, describe_attributes(plan))
     result = run_in_guest(job, run.path, listeners, _branches(run))
     with wrap_os_errors(run.path):
         record = MachineRecord(
@@ -117,7 +78,7 @@ def run_deterministic(
             journal=digest_of(run.journal),
             settings=job.settings,
             inheritance=job.inheritance,
-            plan=spec.schedule,
+            plan=plan.schedule,
             stop_on_violation=stop_on_violation,
             interrupt_ns=None if result.interrupt_ns == FOREVER else result.interrupt_ns,
             files=result.digests,

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable, Collection, Coroutine, Iterable
 from functools import partial
-from typing import Any, Final, Protocol, TypeAlias, assert_never
+from typing import Any, Final, TypeAlias, assert_never
 
 from msgspec.structs import replace
 
@@ -31,6 +31,7 @@ from hearsay.driver.effects import (
     WriteEvent,
 )
 from hearsay.driver.nemesis_runner import NemesisRunner
+from hearsay.driver.watcher import Watcher
 from hearsay.histories.call import Call, Code, Failed, Indeterminate, Ok, Outcome, Txn
 from hearsay.histories.cluster.assertions import Assertion
 from hearsay.histories.cluster.event import (
@@ -70,15 +71,6 @@ _CLIENT_TROUBLES: Final = {
     Code.CLIENT_GONE: "the client program had ended, or was replaced; see nodes/clients.log",
     Code.CLIENT_CRASHED: "your client crashed during the call",
 }
-
-
-class Watcher(Protocol):
-    """An observer of a live run, such as a progress display."""
-
-    def on_event(self, event: Event) -> None: ...
-
-    def enter_phase(self, phase: Phase, deadline: Nanos) -> None:
-        """Note that ``phase`` begins; ``deadline`` is its deadline, if it has a time limit."""
 
 
 class LiveRun:

@@ -20,13 +20,14 @@ from hearsay.base.wall_clock import RunClock
 from hearsay.histories.op import FOREVER
 from hearsay.live.executor import LiveRun
 from hearsay.live.isolated import ForwardingWatcher, run_isolated
-from hearsay.live.run import Incomplete, run_live
+from hearsay.live.run import run_live
 from hearsay.live.run_loop import run_in_loop
 from hearsay.live.system import LiveSystem
 from hearsay.machine.guest_init import GUEST_DIR, START_NS, send_to_host
 from hearsay.machine.machine import Mailbox, await_start
 from hearsay.nemesis import schedule as schedules
-from hearsay.planning.resolve import RunSpec, require_environment, resolve
+from hearsay.planning.resolve import LivePlan, require_environment, resolve
+from hearsay.runs.incomplete import Incomplete
 from hearsay.runs.options import RunOptions
 from hearsay.runs.store import RunDirectory
 from hearsay.system_under_test.addresses import uses_hosts
@@ -60,13 +61,13 @@ class GuestRequest(Struct, frozen=True, kw_only=True):
     command: str = ""
 
 
-def describe_attributes(spec: RunSpec) -> dict[str, str]:
+def describe_attributes(plan: LivePlan) -> dict[str, str]:
     """Describe the user's system and workload, but for what the options set on them."""
-    options = spec.options
+    options = plan.options
     described = {}
     for import_path, owner, base, given in (
-        (options.system, spec.system, System, options.settings),
-        (options.workload, spec.workload, Workload, options.workload_options),
+        (options.system, plan.system, System, options.settings),
+        (options.workload, plan.workload, Workload, options.workload_options),
     ):
         if not is_import_path(import_path):
             continue
@@ -87,9 +88,9 @@ class _ExecFinished(Exception):
 def guest_main(argument: str) -> Incomplete | tuple[str, int | None] | None:
     request = msgspec.json.decode(argument, type=GuestRequest)
     schedule = schedules.decode(request.schedule.encode())
-    spec = replace(resolve(request.options, schedule), images=request.images)
-    require_environment(spec)
-    send_to_host("attributes", describe_attributes(spec))
+    plan = replace(resolve(request.options, schedule), images=request.images)
+    require_environment(plan)
+    send_to_host("attributes", describe_attributes(plan))
     run = RunDirectory(GUEST_DIR)
     clock = RunClock()
     clock.origin_ns = START_NS
@@ -105,7 +106,7 @@ def guest_main(argument: str) -> Incomplete | tuple[str, int | None] | None:
 
     live = partial(
         run_live,
-        spec,
+        plan,
         run,
         clock,
         stop_on_violation=request.stop_on_violation,
@@ -115,7 +116,7 @@ def guest_main(argument: str) -> Incomplete | tuple[str, int | None] | None:
     watcher = ForwardingWatcher(partial(send_to_host, "news"))
     await_start()
     try:
-        if uses_hosts(spec.system):
+        if uses_hosts(plan.system):
             return run_isolated(live, watcher, run.path)
         return run_in_loop(live(watcher))
     except _ExecFinished as finished:

@@ -10,9 +10,9 @@ from typing import Any, Final, TypeVar
 
 from hearsay.base.units import Nanos
 from hearsay.driver.driver import Phase
+from hearsay.driver.watcher import Watcher
 from hearsay.histories.cluster.event import Event
 from hearsay.histories.journal import decode_event, encode_event
-from hearsay.live.executor import Watcher
 from hearsay.live.run_loop import run_in_loop
 from hearsay.system_under_test.hosts.isolation import Notify, call_in_namespaces
 from hearsay.system_under_test.processes import linux

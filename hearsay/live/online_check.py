@@ -15,8 +15,8 @@ from hearsay.checker.linearizability.monitor import LinearizabilityMonitor
 from hearsay.checker.models.preparation import with_watchdog
 from hearsay.checker.verdict import Anomaly
 from hearsay.driver.driver import Phase
+from hearsay.driver.watcher import Watcher
 from hearsay.histories.cluster.event import Completed, Event, Invoked
-from hearsay.live.executor import Watcher
 
 STATES_MAX = 20_000
 """The linearizability check may try at most this many states for each new answer.

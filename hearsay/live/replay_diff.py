@@ -10,8 +10,8 @@ from hearsay.base.files import digest_of
 from hearsay.base.units import MS
 from hearsay.histories.cluster.event import JournalHeader
 from hearsay.histories.journal import read_journal
-from hearsay.live.deterministic import read_machine
 from hearsay.machine.kernel import find_kernel
+from hearsay.planning.machine_record import read_machine
 from hearsay.runs.store import RunDirectory
 
 

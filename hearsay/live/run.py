@@ -10,13 +10,10 @@ import signal
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import AsyncExitStack, ExitStack, contextmanager, suppress
-from dataclasses import dataclass
-from enum import Enum, auto
 from functools import partial
 
 from hearsay.analysis.workload_state import changed_state, state_of
 from hearsay.base.errors import BadOption, EnvironmentFailure
-from hearsay.base.exit_codes import ExitCode
 from hearsay.base.files import write_atomically
 from hearsay.base.loop_errors import LoopErrors
 from hearsay.base.seeds import RandomStreams
@@ -24,9 +21,10 @@ from hearsay.base.units import Nanos
 from hearsay.base.user_errors import call_with_watchdog, user_error_in, wrap_user_errors
 from hearsay.base.wall_clock import RunClock, pause
 from hearsay.driver.driver import Driver
+from hearsay.driver.watcher import Watcher
 from hearsay.histories.cluster.event import Note, WorkloadState
 from hearsay.histories.journal import JournalWriter, append_poll
-from hearsay.live.executor import LiveRun, Watcher
+from hearsay.live.executor import LiveRun
 from hearsay.live.observer import Observer
 from hearsay.live.online_check import StopOnViolation, monitor_for
 from hearsay.live.short_directory import short_directory
@@ -36,11 +34,12 @@ from hearsay.nemesis import schedule as schedules
 from hearsay.nemesis.errors import NeedsHosts, ProxyUnavailable
 from hearsay.nemesis.schedule import Schedule
 from hearsay.planning.driver_setup import actual_schedule, make_driver
-from hearsay.planning.faults import PRESSURE_CLIENTS, describe_omitted_faults, scale_of
+from hearsay.planning.faults import describe_omitted_faults, scale_of
 from hearsay.planning.journal_header import journal_header
-from hearsay.planning.resolve import RunSpec
+from hearsay.planning.resolve import LivePlan
 from hearsay.planning.system_file import system_directory, with_network
-from hearsay.runs.options import OPTIONS, RunOptions
+from hearsay.runs.incomplete import EarlyEnd, Incomplete
+from hearsay.runs.options import RunOptions
 from hearsay.runs.store import RunDirectory
 from hearsay.runs.trace_digests import write_trace_digests
 from hearsay.runs.workload_file import client_options_of
@@ -52,30 +51,8 @@ from hearsay.workloads.base import Workload
 from hearsay.workloads.shapes import shapes_of
 
 
-class EarlyEnd(Enum):
-    INTERRUPTED = auto()
-    """SIGINT or SIGTERM came."""
-    USER_ERROR = auto()
-    """The user's code has a bug."""
-    ABORTED = auto()
-    """Hearsay ended the run: at a violation, or because a fault had a side effect."""
-
-
-@dataclass(frozen=True, slots=True)
-class Incomplete:
-    """Why a run ended early: ``reason`` is for people, and ``kind`` for decisions."""
-
-    reason: str
-    kind: EarlyEnd
-
-    @property
-    def code(self) -> ExitCode:
-        """Return the run's exit code, which applies unless the verdict is worse."""
-        return ExitCode.BAD_INPUT if self.kind is EarlyEnd.USER_ERROR else ExitCode.INCONCLUSIVE
-
-
 async def run_live(
-    spec: RunSpec,
+    plan: LivePlan,
     run: RunDirectory,
     clock: RunClock,
     watcher: Watcher,
@@ -104,9 +81,9 @@ async def run_live(
             the run, or a node could not be killed.
         UnwritableHistory: The journal could not be written.
     """
-    options, workload, schedule = spec.options, spec.workload, spec.schedule
-    system = _call_for_run(spec.system, options)
-    monitor = monitor_for(workload.name, spec.checkers) if stop_on_violation else None
+    options, workload, schedule = plan.options, plan.workload, plan.schedule
+    system = _call_for_run(plan.system, options)
+    monitor = monitor_for(workload.name, plan.checkers) if stop_on_violation else None
     run.schedule.write_bytes(schedules.encode(schedule))
     streams = RandomStreams(options.seed)
     driver = make_driver(
@@ -119,8 +96,6 @@ async def run_live(
         grace_ms=system.clients.grace_ms,
         interleaves_transactions=system.clients.interleaves_transactions,
         serving_nodes_min=system.serving_nodes_min or 0,
-        is_burst=(options.at_leader and options.concurrency == PRESSURE_CLIENTS)
-        or options.concurrency == system.campaign.clients_max > OPTIONS["concurrency"].default,
     )
     header = journal_header(
         options,
@@ -132,7 +107,7 @@ async def run_live(
     resources = ExitStack()
     try:
         live_system = _make_live_system(
-            spec, run, system, clock=clock, rng=streams.get("system"), resources=resources
+            plan, run, system, clock=clock, rng=streams.get("system"), resources=resources
         )
         live_system.polling.next_fault_ns = driver.next_fault_ns
         with (
@@ -143,7 +118,7 @@ async def run_live(
             _journaling_starvation(journal, clock),
             LoopErrors() as errors,
         ):
-            notes = describe_omitted_faults(options, spec.catalogue)
+            notes = describe_omitted_faults(options, plan.catalogue)
             journal.write(*(Note(time=Nanos(0), text=line) for line in notes))
             async with AsyncExitStack() as stack, errors.cancel_on_error():
                 observer = Observer(live_system, run.observations, clock.now)
@@ -179,7 +154,7 @@ async def run_live(
         raise EnvironmentFailure(str(error)) from error
     finally:
         resources.close()
-        _store_actual_schedule(spec, run, driver)
+        _store_actual_schedule(plan, run, driver)
     write_trace_digests(run)
     if user_error := driver.user_error or (stopper and stopper.user_error):
         raise user_error
@@ -257,11 +232,11 @@ def _raise_user_error(live_system: LiveSystem, *, is_complete: bool) -> None:
         live_system.guarded.require_program_answer()
 
 
-def _store_actual_schedule(spec: RunSpec, run: RunDirectory, driver: Driver) -> None:
+def _store_actual_schedule(plan: LivePlan, run: RunDirectory, driver: Driver) -> None:
     """Replace the planned schedule if the driver has chosen the times of its faults."""
-    if spec.schedule.is_paced or spec.options.fault_time is not None:
+    if plan.schedule.is_paced or plan.options.fault_time is not None:
         with suppress(OSError):  # The journal reports a full disk.
-            write_atomically(run.schedule, schedules.encode(actual_schedule(spec.schedule, driver)))
+            write_atomically(run.schedule, schedules.encode(actual_schedule(plan.schedule, driver)))
 
 
 def _wire_callbacks(live: LiveRun, live_system: LiveSystem, schedule: Schedule) -> None:
@@ -308,7 +283,7 @@ def _call_for_run(system: System, options: RunOptions) -> System:
 
 
 def _make_live_system(
-    spec: RunSpec,
+    plan: LivePlan,
     run: RunDirectory,
     system: System,
     *,
@@ -316,7 +291,7 @@ def _make_live_system(
     rng: random.Random,
     resources: ExitStack,
 ) -> LiveSystem:
-    options, workload, schedule = spec.options, spec.workload, spec.schedule
+    options, workload, schedule = plan.options, plan.workload, plan.schedule
     _raise_nofile_limit()
     live_system = LiveSystem(
         system,
@@ -328,7 +303,7 @@ def _make_live_system(
         clock=clock,
         faults=[step.fault for step in schedule.steps],
         messages=run.messages,
-        images=spec.images,
+        images=plan.images,
         system_directory=system_directory(options.system),
     )
     resources.callback(live_system.release_ports)

@@ -24,7 +24,6 @@ from hearsay.histories.cluster.event import Interference, InterferenceKind, Note
 from hearsay.histories.cluster.resources import Resource
 from hearsay.histories.cluster.roles import Roles
 from hearsay.histories.op import FOREVER, ProcessId
-from hearsay.live.full_disk import describe_full_disk
 from hearsay.live.trigger_events import TriggerEventWatcher
 from hearsay.nemesis.clocks.clocks import Clocks
 from hearsay.nemesis.conditions import CLIENTS
@@ -38,6 +37,7 @@ from hearsay.nemesis.links.network import Network, NodeViews, ProxyNetwork
 from hearsay.nemesis.links.switch.hosts import HostNetwork
 from hearsay.nemesis.operator import Operator
 from hearsay.nemesis.supervisor.supervisor import Supervisors
+from hearsay.runs.full_disk import describe_full_disk
 from hearsay.system_under_test.addresses import fixed_addresses, uses_hosts
 from hearsay.system_under_test.definition import nodes_by_role
 from hearsay.system_under_test.hosts.host import HARNESS

@@ -50,13 +50,12 @@ def make_driver(
     grace_ms: int = 0,
     interleaves_transactions: bool = True,
     serving_nodes_min: int = 0,
-    is_burst: bool = False,
 ) -> Driver:
     """Return the driver of a new run; a ``script`` replaces the workload's generator.
 
-    ``grace_ms`` and ``interleaves_transactions`` are those of ``System.clients``; the last two
-    arguments are those of ``DriverOptions``.  A run that may
-    branch passes ``workload_rng``, since ``Driver.reseed`` cannot reach into ``Workload.calls``.
+    ``grace_ms`` and ``interleaves_transactions`` are those of ``System.clients``, and
+    ``serving_nodes_min`` is that of ``DriverOptions``.  A run that may branch passes
+    ``workload_rng``, since ``Driver.reseed`` cannot reach into ``Workload.calls``.
 
     Raises:
         BadInput: An option is wrong.
@@ -90,7 +89,7 @@ def make_driver(
             must_end_with_reads=has_own_checkers,
             lacks_changes=partial(lacks_changes, checkers) if may_lag else None,
             has_final_check=workload.has_final_check,
-            is_burst=is_burst,
+            is_burst=options.overload,
         ),
         TimeLimit(time_limit, Scripted(script.calls))
         if script

@@ -29,9 +29,6 @@ from hearsay.runs.store import RunDirectory
 ALL_FAULTS_CONCURRENCY: Final = 3
 """The default limit on simultaneous faults with ``--faults all``."""
 
-PRESSURE_CLIENTS: Final = 30
-"""A campaign presses on the leader with this many clients; more swamp ZooKeeper with sessions."""
-
 FAULT_MARGIN_S: Final = (
     FaultTiming().first_ns + FaultTiming().recovery_ns + FaultTiming().tail_ns
 ) / 1e9

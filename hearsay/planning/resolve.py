@@ -15,6 +15,7 @@ from hearsay.base.errors import BadInput, BadOption, EnvironmentFailure
 from hearsay.base.operating_system import require_linux
 from hearsay.checker.base import Checker
 from hearsay.histories.formatting import format_count
+from hearsay.library.world import Simulated
 from hearsay.machine.machine import require_machine
 from hearsay.machine.settings import machine_settings
 from hearsay.nemesis.catalogue import Catalogue
@@ -27,6 +28,9 @@ from hearsay.planning.faults import (
     options_for_schedule,
     plan_faults,
 )
+from hearsay.planning.machine_record import MachineRecord
+from hearsay.planning.plan import Plan
+from hearsay.planning.repeat_command import command_for
 from hearsay.planning.system_file import (
     count_nodes,
     inspector_of,
@@ -49,28 +53,26 @@ SINGLE_NODE_FAULTS: Final = ("kill", "pause")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class RunSpec:
-    """Everything that one live run needs, loaded and validated, like the test map of Jepsen.
+class LivePlan(Plan):
+    """The plan of a live run, with the user's code loaded and validated.
+
+    Its ``options`` include what the system declares for the checkers.
 
     Attributes:
-        options: What ``run.json`` stores; it includes what the system declares for the checkers.
         system: The system, with its settings and its network.
         workload: The workload, with its options.
         checkers: The workload's checkers, set to the consistency model of the run.
         catalogue: The faults that the system supports.
-        schedule: The faults of this run.
-        objects: What the user passed as objects; the check of the stored run needs them again.
         images: The images of the system, once ``with_images`` has unpacked them.
+        original: The machine of the deterministic run that this one replays.
     """
 
-    options: RunOptions
     system: System
     workload: Workload
     checkers: tuple[Checker, ...]
     catalogue: Catalogue
-    schedule: Schedule
-    objects: UserObjects
     images: dict[str, Image] = dataclasses.field(default_factory=dict)
+    original: MachineRecord | None = None
 
 
 def live_options(seed: int, given: GivenOptions) -> RunOptions:
@@ -82,7 +84,7 @@ def live_options(seed: int, given: GivenOptions) -> RunOptions:
 
 def resolve(
     options: RunOptions, schedule: Schedule | None = None, objects: UserObjects = NO_OBJECTS
-) -> RunSpec:
+) -> LivePlan:
     """Load what ``options`` name, and check that it fits together.  This runs the user's code.
 
     Args:
@@ -96,7 +98,7 @@ def resolve(
     catalogue = catalogue_of(system)
     if schedule is None:
         options = options_for_schedule(options, catalogue)
-    validate_options(options)
+    validate_options(options, system.planted_bugs if isinstance(system, Simulated) else ())
     workload = workload_of(options, objects)
     if schedule is None:
         schedule = plan_faults(options, catalogue)
@@ -106,7 +108,7 @@ def resolve(
     except MalformedSchedule as error:
         raise BadOption("--system", f"the schedule does not fit: {error}") from error
     options = _with_declarations(options, system, workload)
-    return RunSpec(
+    return LivePlan(
         options=options,
         system=system,
         workload=workload,
@@ -114,38 +116,39 @@ def resolve(
         catalogue=catalogue,
         schedule=schedule,
         objects=objects,
+        command=command_for(options, system),
     )
 
 
-def require_environment(spec: RunSpec) -> None:
+def require_environment(plan: LivePlan) -> None:
     """Raise ``EnvironmentFailure`` if this computer cannot make the run."""
     require_linux()
-    if spec.options.deterministic:
-        require_machine(machine_settings(spec.options.machine, spec.options.seed))
-    elif uses_hosts(spec.system) and (reason := hosts_unsupported_reason()) is not None:
+    if plan.options.deterministic:
+        require_machine(machine_settings(plan.options.machine, plan.options.seed))
+    elif uses_hosts(plan.system) and (reason := hosts_unsupported_reason()) is not None:
         raise EnvironmentFailure(f"--network hosts: {reason}")
 
 
-def with_images(spec: RunSpec) -> RunSpec:
-    """Unpack the images of the system, and add them and their digests to ``spec``.
+def with_images(plan: LivePlan) -> LivePlan:
+    """Unpack the images of the system, and add them and their digests to ``plan``.
 
     Raises:
         BadInput: An image cannot be used, or is not that of the run that is repeated.
         EnvironmentFailure: This computer cannot fetch or run images.
     """
-    sources = spec.system.images
-    directory = system_directory(spec.options.system)
+    sources = plan.system.images
+    directory = system_directory(plan.options.system)
     images = {name: load_image(str(source), directory) for name, source in sources.items()}
     digests = {name: image.digest for name, image in images.items()}
     for name, digest in digests.items():
-        if (recorded := spec.options.images.get(name, digest)) != digest:
+        if (recorded := plan.options.images.get(name, digest)) != digest:
             raise BadInput(
                 f"the image {sources[name]} is {digest:.19}, but the run used {recorded:.19};"
-                f" restore that, or test the new image by adding --system {spec.options.system}"
+                f" restore that, or test the new image by adding --system {plan.options.system}"
             )
-    if images and not spec.options.deterministic:  # A machine has its own kernel.
+    if images and not plan.options.deterministic:  # A machine has its own kernel.
         require_sandbox()
-    return dataclasses.replace(spec, options=replace(spec.options, images=digests), images=images)
+    return dataclasses.replace(plan, options=replace(plan.options, images=digests), images=images)
 
 
 def _check_system_fits(system: System, options: RunOptions, workload: Workload) -> None:

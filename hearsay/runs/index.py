@@ -23,11 +23,10 @@ from hearsay.base.files import confined, read_json
 from hearsay.base.wall_clock import utc_now
 from hearsay.nemesis.kinds import is_default_variant, variants_of, without_variant
 from hearsay.runs.store import CAMPAIGNS, SCHEDULES, RunDirectory
-from hearsay.runs.system_table import BUILT_IN
 from hearsay.workloads.aliases import WORKLOAD_ALIASES
 
 FILE_NAME: Final = ".hearsay-index.sqlite"
-SCHEMA_VERSION: Final = 6
+SCHEMA_VERSION: Final = 7
 """The schema version of the SQLite table of runs. A table of another version is rebuilt."""
 
 UNCHECKED: Final = "not checked"
@@ -55,7 +54,7 @@ class RunSummary:
         sentence: The verdict as a sentence, or why the run cannot be read.
         description: The same without the word for the verdict.
         found: "checker: kind" for each kind of anomaly.
-        system: The system that was tested; empty for the built-in cluster.
+        system: The system that was tested; empty if the run cannot be read.
         bug: The planted bug that its nodes had; empty for correct nodes.
         campaign: The campaign that it belongs to, or empty.
         size: The disk space that its files took when the row was made, in bytes.
@@ -387,7 +386,7 @@ def _read_summary(run: RunDirectory, name: str) -> RunSummary:
         nodes=options.nodes,
         faults=options.faults,
         # The default goes unnamed, or a search for anomalies of "raft" would find all its runs.
-        system="" if options.system == BUILT_IN else options.system,
+        system=options.system,
         bug=options.bug or "",
         simulated=record.is_simulated,
         verdict=result.verdict,
@@ -435,9 +434,7 @@ def _conditions(query: RunFilter) -> Iterator[tuple[str, tuple[str, ...]]]:
     for column in ("verdict", "campaign"):
         if (value := getattr(query, column)) is not None:
             yield f"{column} = ?", (value,)
-    if query.system == BUILT_IN:
-        yield "system = '' and verdict != ?", (UNREADABLE,)
-    elif query.system is not None:
+    if query.system is not None:
         # The slash and the colon mark both ends of the file in "path/FILE.py:NAME".
         name = f"/{query.system.lstrip('./')}"
         has = "instr('/' || system || ':', ?)"

@@ -277,6 +277,15 @@ class RunOptions(Struct, frozen=True, kw_only=True):
             allowed=AllowedRange(1, 1_000),
         ),
     ] = 10
+    overload: Annotated[
+        bool,
+        RunOption(
+            help="Declare that there may be more clients than the nodes accept, so that they are"
+            " not blamed for refusing some. Campaigns set this when they add clients.",
+            group=CLIENTS,
+            only_live=True,
+        ),
+    ] = False
     rate_hz: Annotated[
         float,
         RunOption(

@@ -14,7 +14,7 @@ from hearsay.machine.settings import machine_settings
 from hearsay.runs.ineffective import ineffective_options
 from hearsay.runs.limits import OPERATIONS_MAX, check_number, unknown_bug_message
 from hearsay.runs.options import OPTIONS, GivenOptions, RunOptions
-from hearsay.runs.system_table import BUILT_IN, bugs_of, check_nodes
+from hearsay.runs.system_table import check_nodes
 from hearsay.runs.user_objects import NO_OBJECTS, UserObjects
 from hearsay.runs.workload_file import (
     absolute_import_path,
@@ -122,16 +122,22 @@ def refuse_ineffective(*runs: GivenOptions, among: Collection[str] = _BY_SPELLIN
             raise BadOption(f"--{option.name}", str(reasons[0]))
 
 
+def system_in(raw: Mapping[str, Any]) -> str:
+    """Return the name of the system among options as ``parse_options`` takes them."""
+    return str(raw.get("system", OPTIONS["system"].default))
+
+
 def parse_system_settings(raw: Mapping[str, Any]) -> dict[str, str]:
     """Return the settings of the system among options as ``parse_options`` takes them."""
     settings: dict[str, str] = OPTIONS["set"].parse(raw.get("set") or (), {})
     return settings
 
 
-def validate_options(options: RunOptions) -> None:
+def validate_options(options: RunOptions, bugs: Collection[str] = ()) -> None:
     """Raise ``BadInput`` if an option is out of range or names something unknown.
 
-    The system, the workload and the faults are checked when they are loaded.
+    ``bugs`` are those that can be planted in the system.  The system itself, the workload and the
+    faults are checked when they are loaded.
     """
     for name, option in OPTIONS.items():
         value = getattr(options, option.field)
@@ -147,7 +153,7 @@ def validate_options(options: RunOptions) -> None:
         )
     if options.reads not in READ_MODES:
         raise BadOption("--reads", not_one_of(options.reads, READ_MODES))
-    if options.bug is not None and options.bug not in (bugs := bugs_of(BUILT_IN)):
+    if bugs and options.bug is not None and options.bug not in bugs:
         raise BadOption("--bug", unknown_bug_message(options.bug, bugs))
     machine_settings(options.machine, options.seed)
 

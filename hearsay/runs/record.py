@@ -61,3 +61,8 @@ class RunRecord(Struct, frozen=True, kw_only=True):
     @property
     def is_simulated(self) -> bool:
         return self.world is not None
+
+    @property
+    def is_exact(self) -> bool:
+        """Return whether a replay gives the same journal."""
+        return self.is_simulated or self.options.deterministic

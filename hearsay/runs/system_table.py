@@ -1,14 +1,13 @@
 """The one table of the systems that come with Hearsay.
 
-Only this table knows that ``hearsay.lab`` exists.  It names modules instead of importing them, so
-that nobody who tests one system loads the code, or needs the libraries, of another.
+It names modules instead of importing them, so that nobody who tests one system loads the code, or
+needs the libraries, of another.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping
-from pkgutil import resolve_name
-from typing import Final, Protocol
+from typing import Final
 
 from msgspec import Struct
 
@@ -19,26 +18,18 @@ BUILT_IN: Final = "gossip-raft"
 
 
 class SystemEntry(Struct, frozen=True, kw_only=True):
-    """Where the parts of a system are found.
-
-    Each part has its own import path, because a command that needs one must not wait for the rest.
+    """Where a system is found, and what Hearsay must know before it loads it.
 
     Attributes:
         module: The module whose variable ``system`` is the ``System``.
-        inspector: Its ``System.inspector``, as "MODULE:NAME" like the following ones.
-        simulator: The class of its ``library.simulator.Simulator``.
-        bugs: The bugs that ``--bug`` can plant in it: a ``Bug`` by name.
-        commands: A ``typer.Typer`` with its commands.  ``--help`` loads it, so it must be light.
+        has_inspector: True if it has a ``System.inspector``, and so is loaded to check its runs.
         needs_proxies: True if it cannot run with ``--network hosts``.
         has_one_workload: True if a program that it runs knows only one of its workloads.
         nodes_max: The largest number of its nodes, if that is below the limit for all systems.
     """
 
     module: str
-    inspector: str = ""
-    simulator: str = ""
-    bugs: str = ""
-    commands: str = ""
+    has_inspector: bool = False
     needs_proxies: bool = False
     has_one_workload: bool = False
     nodes_max: int | None = None
@@ -66,24 +57,12 @@ SYSTEMS: Final[Mapping[str, SystemEntry]] = {
     "zookeeper": SystemEntry(module="hearsay.system_under_test.databases.zookeeper"),
     BUILT_IN: SystemEntry(
         module="hearsay.lab.cluster.system",
-        inspector="hearsay.lab.diagnosis.inspector:RaftInspector",
-        simulator="hearsay.lab.simulator:RaftSimulator",
-        bugs="hearsay.system_under_test.gossip_raft.runtime.planted_bugs:BUGS",
-        commands="hearsay.lab.cli.commands:app",
+        has_inspector=True,
         needs_proxies=True,
         nodes_max=9,
     ),
 }
 """The systems by their names for ``--system``."""
-
-
-class Bug(Protocol):
-    """A bug that can be planted in a system: what it does, and what it needs to show."""
-
-    @property
-    def summary(self) -> str: ...
-
-    def docstring_part(self, part: str) -> str: ...
 
 
 def check_nodes(system: str, node_count: int) -> None:
@@ -94,9 +73,3 @@ def check_nodes(system: str, node_count: int) -> None:
             "--nodes",
             f"{node_count} is too many for {system}, which supports at most {entry.nodes_max}",
         )
-
-
-def bugs_of(system: str) -> Mapping[str, Bug]:
-    """Return the bugs that can be planted in ``system``, by name; most systems have none."""
-    entry = SYSTEMS.get(system)
-    return resolve_name(entry.bugs) if entry and entry.bugs else {}

@@ -50,6 +50,7 @@ def options_of(original: RunOptions, candidate: Candidate) -> RunOptions:
         branches={},
         time_s=candidate.time_ns / 1e9,
         concurrency=candidate.client_count,
+        overload=original.overload and candidate.client_count == original.concurrency,
         nodes=candidate.node_count,
     )
 

@@ -24,7 +24,6 @@ from hearsay.nemesis.kinds import FAULT_KINDS
 from hearsay.report.writing import render_run
 from hearsay.runs.index import UNCHECKED, VERDICTS, RunFilter, RunIndex
 from hearsay.runs.store import CAMPAIGNS, RunDirectory
-from hearsay.runs.system_table import BUILT_IN
 from hearsay.web.campaign_page import render_campaign_page
 from hearsay.web.rendering import read_static, render
 from hearsay.web.security import SANDBOX_CSP, SecurityMiddleware
@@ -87,7 +86,7 @@ class _Site:
                 previous=_page_url(run_filter, number - 1) if number > 1 else None,
                 which=run_filter,
                 verdicts=VERDICTS,
-                systems=(BUILT_IN, *index.distinct("system")),
+                systems=index.distinct("system"),
                 workloads=index.distinct("workload"),
                 bugs=index.distinct("bug"),
                 faults=("none", *FAULT_KINDS),

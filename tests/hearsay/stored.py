@@ -6,7 +6,6 @@ from dataclasses import replace
 from pathlib import Path
 
 from hearsay.lab.simulated.run import SimulationResult
-from hearsay.lab.simulated.store import write_run
 from hearsay.runs.provenance import new_record
 from hearsay.runs.store import RunDirectory, RunStore
 
@@ -21,4 +20,4 @@ def store_run(store: Path, simulated: SimulationResult) -> RunDirectory:
     record = new_record(
         plan.options, "hearsay simulate", (), 0, simulation=plan.simulation, script=plan.script
     )
-    return write_run(RunStore(store), record, simulated)
+    return simulated.write(RunStore(store).create(record))

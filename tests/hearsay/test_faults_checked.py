@@ -14,7 +14,7 @@ from hearsay.checker.base import Budget
 from hearsay.checker.causes import Cause
 from hearsay.checker.verdict import Inconclusive, Valid
 from hearsay.histories.cluster.event import FaultEnded
-from hearsay.lab.simulated.plan import Plan
+from hearsay.lab.simulated.plan import SimulatedPlan
 from hearsay.lab.simulated.run import SimulationResult, simulate
 from hearsay.nemesis.fault import Fault
 from hearsay.nemesis.faults.network import Isolate
@@ -36,7 +36,9 @@ def broken_by(*faults: Fault, lasts_ns: int = SECOND) -> SimulationResult:
         for at, fault in enumerate(faults)
     ]
     schedule = Schedule(steps=(*steps, heal_at(5 * SECOND)))
-    return simulate(Plan(options=options, schedule=schedule, simulation=ClusterOptions(nodes=3)))
+    return simulate(
+        SimulatedPlan(options=options, schedule=schedule, simulation=ClusterOptions(nodes=3))
+    )
 
 
 @pytest.mark.cpu_allowance(2)

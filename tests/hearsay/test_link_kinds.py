@@ -10,7 +10,7 @@ from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Valid
 from hearsay.histories.cluster.event import FaultBegan, FaultEnded
 from hearsay.lab.faults import NODES_MIN, SIMULATED_FAULTS
-from hearsay.lab.simulated.plan import Plan
+from hearsay.lab.simulated.plan import SimulatedPlan
 from hearsay.lab.simulated.run import simulate
 from hearsay.nemesis.faults.network import FlappingPartition, LinkConditionFault
 from hearsay.nemesis.kinds import faults_of, is_default_variant
@@ -34,7 +34,7 @@ def test_link_fault_takes_effect_and_the_correct_cluster_is_valid(kind: str) -> 
     options = RunOptions(seed=3, faults=(kind,), nodes=nodes, time_s=16.0, rate_hz=10.0)
     cluster_options = ClusterOptions(nodes=options.nodes)
     simulated = simulate(
-        Plan(
+        SimulatedPlan(
             options=options,
             schedule=plan_faults(options, SIMULATED_FAULTS),
             simulation=cluster_options,

@@ -20,7 +20,7 @@ from hearsay.checker.causes import Cause
 from hearsay.checker.verdict import Inconclusive, Invalid, Valid, Verdict, combine
 from hearsay.histories.cluster.event import FaultBegan
 from hearsay.lab.faults import NODES_MIN, SIMULATED_FAULTS
-from hearsay.lab.simulated.plan import Plan
+from hearsay.lab.simulated.plan import SimulatedPlan
 from hearsay.lab.simulated.run import SimulationResult, simulate
 from hearsay.nemesis.kinds import variants_of
 from hearsay.planning.faults import plan_faults
@@ -102,7 +102,7 @@ def plan_of(
     time_s: float = 4.0,
     bug: str | None = None,
     options: dict[str, Setting] | None = None,
-) -> Plan:
+) -> SimulatedPlan:
     run_options = RunOptions(
         seed=seed,
         workload=workload,
@@ -117,7 +117,7 @@ def plan_of(
     )
     validate_options(run_options)
     schedule = plan_faults(run_options, SIMULATED_FAULTS, leader_first=False)
-    return Plan(
+    return SimulatedPlan(
         options=run_options, schedule=schedule, simulation=ClusterOptions(nodes=run_options.nodes)
     )
 
@@ -218,7 +218,7 @@ def failing_run(workload: str) -> SimulationResult | None:
 @pytest.mark.usefixtures("zoo")
 def test_a_workload_finds_its_bug_by_itself(workload: str, monkeypatch: pytest.MonkeyPatch) -> None:
     # Some bugs keep the cluster from ever settling, so shorten the wait.
-    monkeypatch.setattr("hearsay.lab.simulated.plan.Plan.settle_max", 5 * SECOND)
+    monkeypatch.setattr("hearsay.lab.simulated.plan.SimulatedPlan.settle_max", 5 * SECOND)
     control = CONTROLS[workload]
     assert rule_broken_by(control.seen), (
         f"say in checker/anomalies.py which rule {control.seen} breaks"

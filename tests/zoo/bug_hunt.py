@@ -14,7 +14,7 @@ from typing import Final
 from hearsay.checker.base import Budget
 from hearsay.lab.exploration.explorers import Explorer
 from hearsay.lab.exploration.swarm import sample_plan
-from hearsay.lab.simulated.plan import Plan
+from hearsay.lab.simulated.plan import SimulatedPlan
 from hearsay.lab.simulated.run import simulate
 from hearsay.runs.verdict_file import anomaly_labels
 from hearsay.system_under_test.gossip_raft.runtime.planted_bugs import CORRECT as NO_MUTANT
@@ -59,7 +59,7 @@ class Hunt:
     virtual_ns: int
     seconds: float
     false_alarms: int = 0
-    plan: Plan | None = None
+    plan: SimulatedPlan | None = None
 
     @property
     def caught(self) -> bool:
@@ -135,7 +135,7 @@ def hunt(
     first, began, virtual_ns, runs = number * SEEDS_PER_HUNT, spent(), 0, 0
     found: tuple[str, ...] = ()
     false_alarms = 0
-    plan: Plan | None = None
+    plan: SimulatedPlan | None = None
     for explorer in explorers:
         deadline = spent() + budget.seconds_max
         for seed in range(first, first + budget.runs_max):
@@ -163,7 +163,7 @@ def hunt(
     )
 
 
-def _blames_correct(plan: Plan, checking: Budget) -> bool:
+def _blames_correct(plan: SimulatedPlan, checking: Budget) -> bool:
     return bool(anomaly_labels(simulate(plan, NO_MUTANT).verdicts(checking)))
 
 

@@ -18,10 +18,10 @@ from hearsay.base.errors import BadInput, EnvironmentFailure
 from hearsay.base.exit_codes import ExitCode
 from hearsay.base.files import wrap_os_errors
 from hearsay.base.operating_system import cpu_count
-from hearsay.base.wall_clock import cpu_seconds
+from hearsay.base.wall_clock import cpu_seconds, deadline_after
+from hearsay.checker.base import Budget
 from hearsay.cli.terminal import Terminal
 from hearsay.histories.formatting import format_count
-from hearsay.lab.cli.shrink import trial_budget
 from hearsay.lab.exploration.explorers import explorer_of
 from hearsay.lab.shrinking.regression import (
     read_regression,
@@ -144,7 +144,14 @@ def _spread(
 def _hunt(budget: HuntBudget, explore: str, item: tuple[str, int]) -> Hunt:
     bug, number = item
     explorers = map(explorer_of, explore.split(","))
-    return hunt(bug, number, budget, cpu_seconds, trial_budget, explorers=explorers)
+    return hunt(
+        bug,
+        number,
+        budget,
+        cpu_seconds,
+        lambda: Budget(deadline=deadline_after(30)),
+        explorers=explorers,
+    )
 
 
 def _renew(chosen: ZooOptions, console: Console) -> ExitCode:

@@ -26,7 +26,7 @@ from hearsay.lab.exploration.draft import (
 )
 from hearsay.lab.exploration.explorers import Explorer
 from hearsay.lab.exploration.swarm import sample_plan
-from hearsay.lab.simulated.plan import Plan
+from hearsay.lab.simulated.plan import SimulatedPlan
 from hearsay.nemesis.plan import FaultTiming
 from hearsay.runs.options import GivenOptions
 from hearsay.runs.system_table import BUILT_IN, SYSTEMS
@@ -90,7 +90,7 @@ OPTIONS_FOR: Final[dict[Need, dict[str, Setting]]] = {
 
 def plan_for_mutant(
     seed: int, mutant: Mutant | None, *, guided: bool, explorer: Explorer = sample_plan
-) -> Plan:
+) -> SimulatedPlan:
     """Sample a plan from ``seed`` for nodes with the bug ``mutant`` (``None``: correct nodes).
 
     If ``guided`` is true, the plan favours the circumstances that trigger the bug. For correct
@@ -111,7 +111,7 @@ def plan_for_mutant(
     return explorer(seed, {"bug": bug, "nodes": nodes})
 
 
-def guided_plan(seed: int, given: GivenOptions, needs: Collection[Need]) -> Plan:
+def guided_plan(seed: int, given: GivenOptions, needs: Collection[Need]) -> SimulatedPlan:
     """Sample a plan like ``sample_plan``, but make ``needs`` likely."""
     rng = derive_rng(seed, "suspicion")
     return sample_plan(seed, given, adjust=partial(bias_toward_triggers, rng, needs))

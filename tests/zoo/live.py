@@ -12,7 +12,8 @@ from rich.table import Table
 
 from hearsay.base.exit_codes import ExitCode
 from hearsay.histories.formatting import format_count
-from hearsay.library.run import make_run
+from hearsay.library.live_world import LIVE
+from hearsay.library.make_run import make_run
 from hearsay.planning.resolve import resolve
 from hearsay.runs.store import RunStore
 from hearsay.runs.verdict_file import anomaly_labels
@@ -72,7 +73,7 @@ def _hunted(bug: str, runs_max: int, store: Path) -> LiveRow:
             options = options_for_runtime_bug(bug, number - 1, RUN_SECONDS)
         else:
             options = options_of_live_run(mutant, number - 1, RUN_SECONDS)
-        if found := anomaly_labels(make_run(RunStore(store), resolve(options)).verdicts):
+        if found := anomaly_labels(make_run(RunStore(store), LIVE, resolve(options)).verdicts):
             return LiveRow(bug=bug, runs=number, found=found)
     return LiveRow(bug=bug, runs=runs_max)
 

@@ -5,21 +5,27 @@ from __future__ import annotations
 import subprocess
 import sys
 from collections.abc import Iterable
+from contextlib import suppress
 from enum import Enum
 from pathlib import Path
+from tempfile import TemporaryDirectory
 from typing import Final
 
 from msgspec.structs import replace
 
+from hearsay.base.errors import BadInput
 from hearsay.base.wall_clock import cpu_deadline_after
-from hearsay.lab.cli.shrink import trial_budget
 from hearsay.lab.shrinking.regression import (
+    Regression,
     read_regression,
     regression_of,
-    shrink_to_regression,
     write_regression,
 )
-from hearsay.lab.simulated.plan import Plan
+from hearsay.lab.simulated.plan import SimulatedPlan
+from hearsay.lab.simulator import SimulatedWorld
+from hearsay.library.make_run import make_run
+from hearsay.library.world import ShrinkOptions
+from hearsay.runs.store import RunStore
 from tests.processes import ROOT
 
 SHRUNK: Final = Path(__file__).parent / "shrunk"
@@ -35,7 +41,7 @@ class Renewal(Enum):
     LOST = "does not show its bug, and no hunt found it; try more --hunts or a larger --budget"
 
 
-def failing_plan(bug: str) -> Plan:
+def failing_plan(bug: str) -> SimulatedPlan:
     """Return the first replay of the shrunk run of ``bug`` that shows it."""
     regression = read_regression(SHRUNK / f"{bug}.json")
     plan = next(filter(regression.shows_in, regression.replays()), None)
@@ -43,7 +49,7 @@ def failing_plan(bug: str) -> Plan:
     return plan
 
 
-def renew_shrunk_run(path: Path, caught: Iterable[Plan], seconds: float) -> Renewal:
+def renew_shrunk_run(path: Path, caught: Iterable[SimulatedPlan], seconds: float) -> Renewal:
     """Make the run in ``path`` fail in its first replay, which keeps the tests quick.
 
     If no replay fails, shrink the first plan of ``caught`` that can be shrunk.
@@ -61,11 +67,23 @@ def renew_shrunk_run(path: Path, caught: Iterable[Plan], seconds: float) -> Rene
             if is_out_of_time():
                 break
     for plan in caught:
-        if (shrunk := shrink_to_regression(plan, trial_budget, seconds)) is not None:
-            _, made, _ = shrunk
+        if (made := _shrink(plan, seconds)) is not None:
             write_regression(path, made)
             return Renewal.REPLACED
     return Renewal.LOST
+
+
+def _shrink(plan: SimulatedPlan, seconds: float) -> Regression | None:
+    """Return the regression test that ``hearsay shrink`` makes of a failing plan, if it can."""
+    world = SimulatedWorld()
+    with TemporaryDirectory() as scratch, suppress(BadInput):
+        store = RunStore(Path(scratch))
+        failed = make_run(store, world, plan).directory
+        assert failed is not None
+        shrunk = world.simplify(store, failed, ShrinkOptions(seconds=seconds)).run
+        if shrunk is not None and shrunk.directory is not None:
+            return read_regression(shrunk.directory.shrunk)
+    return None
 
 
 def rewrite_golden_files(jobs: int) -> bool:

@@ -10,7 +10,7 @@ from hearsay.base.units import PPM, Nanos
 from hearsay.checker.base import Budget
 from hearsay.lab.exploration.swarm import sample_plan
 from hearsay.lab.simulated.guarantees import guarantees_of
-from hearsay.lab.simulated.plan import Plan
+from hearsay.lab.simulated.plan import SimulatedPlan
 from hearsay.nemesis.fault import kind_of
 from hearsay.nemesis.faults.clock import ClockRate
 from hearsay.nemesis.schedule import Schedule, TimedFault, encode, heal_at
@@ -32,7 +32,7 @@ pytestmark = pytest.mark.deep
 SEEDS = range(12)
 
 
-def plans(*needs: Need) -> list[Plan]:
+def plans(*needs: Need) -> list[SimulatedPlan]:
     return [guided_plan(seed, {}, needs) for seed in SEEDS]
 
 

@@ -29,7 +29,7 @@ from hearsay.report.text import COLOURS
 from hearsay.runs.index import UNCHECKED, UNREADABLE, VERDICTS, RunFilter, RunIndex, RunSummary
 from hearsay.runs.limits import require_known, unknown_bug_message
 from hearsay.runs.prune import GIB, LARGE_STORE_BYTES, MIB, prune
-from hearsay.runs.system_table import BUILT_IN, SYSTEMS, bugs_of
+from hearsay.runs.system_table import SYSTEMS
 from hearsay.workloads.catalogue import workload_names
 
 _ISO: Final = "%Y-%m-%dT%H:%M:%SZ"
@@ -168,12 +168,11 @@ def _require_names(run_filter: RunFilter, index: RunIndex) -> None:
         raise BadOption("--workload", not_one_of(workload, known))
     if fault and fault not in {*FAULT_KINDS, "none"} and not index.count(RunFilter(fault=fault)):
         raise BadOption("--fault", unknown_kind_message(fault, FAULT_KINDS))
-    if (
-        bug
-        and bug not in {*(bugs := bugs_of(BUILT_IN)), "none", "any"}
-        and not index.count(RunFilter(bug=bug))
-    ):
-        raise BadOption("--bug", unknown_bug_message(bug, bugs))
+    if bug and bug not in ("none", "any") and not index.count(RunFilter(bug=bug)):
+        from hearsay.library.world_choice import planted_bugs  # noqa: PLC0415  It is slow.
+
+        if bug not in planted_bugs():
+            raise BadOption("--bug", unknown_bug_message(bug, planted_bugs()))
     if campaign:
         require_known("--campaign", [campaign], index.distinct("campaign"))
 
@@ -254,7 +253,7 @@ def _print_table(runs: Sequence[RunSummary]) -> None:
 
 def _config_cells(run: RunSummary) -> tuple[str, ...]:
     # ``--json`` has the whole path of a user's file, and the variable even if it is the usual one.
-    system = Path(run.system or BUILT_IN).name.removesuffix(":system")
+    system = Path(run.system).name.removesuffix(":system")
     return (
         system,
         run.workload,
@@ -275,7 +274,7 @@ def _to_json(store: Path, run: RunSummary) -> dict[str, object]:
         "run": str((store / run.name).resolve()),
         "started": run.started,
         "seed": run.seed,
-        "system": run.system or BUILT_IN,
+        "system": run.system,
         "workload": run.workload,
         "nodes": run.nodes,
         "faults": list(run.faults),

@@ -42,6 +42,7 @@ from hearsay.cli.manual import manual_root
 from hearsay.cli.options import with_system_argument
 from hearsay.cli.signals import interrupted_once
 from hearsay.cli.terminal import Terminal
+from hearsay.runs.parsing import system_in
 from hearsay.runs.system_table import BUILT_IN
 from hearsay.web.campaign_page import render_campaign_page
 
@@ -149,8 +150,8 @@ def execute_campaign(
         BadInput: An option, the file of known failures or the user's code is wrong.
         EnvironmentFailure: The store cannot be written, or no run can be made.
     """
-    systems = {it.get("system", BUILT_IN) for it in raw_run_options(spec)}
-    if BUILT_IN not in systems and options.base not in (None, NO_BASE):
+    has_built_in = BUILT_IN in map(system_in, raw_run_options(spec))
+    if not has_built_in and options.base not in (None, NO_BASE):
         raise BadOption("--base", "only the lines of the built-in cluster can be measured")
     try:
         earlier = read_failures(memory) if memory else ()
@@ -164,7 +165,7 @@ def execute_campaign(
         text,
         resume=options.resume,
         seed=options.given.get("seed"),
-        changes=changed_lines(options.base) if BUILT_IN in systems else None,
+        changes=changed_lines(options.base) if has_built_in else None,
         earlier=earlier,
     )
     if options.resume and not directory.records.exists():

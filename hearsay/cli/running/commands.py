@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
-import sys
 from pathlib import Path
-from typing import Annotated, Any
+from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
 from hearsay.base.errors import BadOption
+from hearsay.cli.completion import complete_explorer
 from hearsay.cli.help import (
+    BUILT_IN_CLUSTER,
     CAMPAIGN,
     WORKERS,
     YOUR_SYSTEM,
@@ -17,6 +18,7 @@ from hearsay.cli.help import (
 from hearsay.cli.options import (
     EPILOG,
     KEEP_HELP,
+    JobsOption,
     RunArgument,
     StoreOption,
     SystemOption,
@@ -26,7 +28,9 @@ from hearsay.cli.options import (
     with_system_argument,
 )
 from hearsay.runs.options import DEFAULT_STORE, ONLY_BUILT_IN, RUN
-from hearsay.runs.system_table import BUILT_IN
+
+if TYPE_CHECKING:
+    from hearsay.runs.store import RunDirectory
 
 app = typer.Typer(rich_markup_mode=None)
 
@@ -127,10 +131,10 @@ def shrink(
     which is much faster, provided that the failure also happens there.
     """
     from hearsay.cli.running.shrink import shrink_run
-    from hearsay.shrinking.options import ShrinkOptions
+    from hearsay.library.world import ShrinkOptions
 
-    options = ShrinkOptions(run=run, anomaly=anomaly, seconds=budget, runs=runs, jobs=jobs)
-    raise typer.Exit(shrink_run(options, store, system))
+    options = ShrinkOptions(anomaly=anomaly, seconds=budget, runs=runs, attempts=runs, jobs=jobs)
+    raise typer.Exit(shrink_run(_find_for_rerun(run, store, system), store, options))
 
 
 @app.command(epilog=EPILOG, rich_help_panel=YOUR_SYSTEM)
@@ -278,9 +282,13 @@ def kernel(
     This takes a few minutes the first time, and needs no root. The kernel is kept in
     ~/.cache/hearsay. See 'hearsay docs deterministic'.
     """
-    from hearsay.cli.running.deterministic import make_kernel
+    from hearsay.cli.printing import print_text
+    from hearsay.cli.progress_bar import stage_bar
+    from hearsay.machine.kernel import build_kernel, version_of
 
-    raise typer.Exit(make_kernel(source))
+    with stage_bar() as show:
+        built = build_kernel(source, show)
+    print_text(f"Linux {version_of(built)} is ready for --deterministic: {built}")
 
 
 @app.command(epilog=EPILOG, rich_help_panel=YOUR_SYSTEM)
@@ -348,20 +356,12 @@ def replay(
     continuation has the same planned faults, but different calls, timing and fault targets. That
     shows how close a valid run came to failing.
     """
-    from hearsay.cli.running.deterministic import replay_and_compare, replay_and_inspect
     from hearsay.cli.running.futures import run_futures
-    from hearsay.cli.running.run import replay_live
-    from hearsay.library.simulator import simulator_of
-    from hearsay.planning.system_file import code_overrides
-    from hearsay.runs.project import resolve_for_rerun
-    from hearsay.runs.store import RunStore
+    from hearsay.cli.running.replay import debug_run, replay_and_inspect, replay_run
 
-    arguments = tuple(sys.argv[1:])
-    first = RunStore(store).find(run)
-    first = resolve_for_rerun(first, code_overrides(system, first))
-    record = first.read_record()
-    is_exact = record.options.deterministic and not simulated
-    has_futures = then is not None or (until is not None and not is_exact)
+    first = _find_for_rerun(run, store, system)
+    in_machine = first.read_record().options.deterministic and not simulated
+    has_futures = then is not None or (until is not None and not in_machine)
     if jobs and not has_futures:
         raise BadOption(
             "--jobs", "a replay is a single run; leave it out, or add --until and --then"
@@ -371,26 +371,18 @@ def replay(
             raise BadOption(
                 "--pdb", "it cannot be combined with --simulated, --until, --exec or --then"
             )
-        if record.options.system != BUILT_IN:
-            raise BadOption("--pdb", "it needs a simulated run of the built-in cluster")
-        raise typer.Exit(simulator_of(BUILT_IN).debug(first))
+        raise typer.Exit(debug_run(first))
     if simulated and until is not None:
         raise BadOption("--simulated", "it cannot be combined with --until")
     if command is not None and then is not None:
         raise BadOption("--exec", "it stops the run, so it cannot be combined with --then")
-    if command is not None and (until is None or not is_exact):
+    if command is not None and (until is None or not in_machine):
         raise BadOption("--exec", "it needs --until, and a run made with --deterministic")
     if has_futures:
         raise typer.Exit(run_futures(first, store, until=until, then=then, jobs=jobs))
     if until is not None:
         raise typer.Exit(replay_and_inspect(first, store, until, command or ""))
-    if is_exact:
-        raise typer.Exit(replay_and_compare(first, store))
-    if not simulated and not record.is_simulated:
-        raise typer.Exit(replay_live(first, store).exit_code)
-    raise typer.Exit(
-        simulator_of(BUILT_IN).replay(first, store, arguments, simulated_flag=simulated)
-    )
+    raise typer.Exit(replay_run(first, store, in_simulator=simulated))
 
 
 @app.command(epilog=EPILOG, rich_help_panel=YOUR_SYSTEM)
@@ -416,10 +408,73 @@ def bisect(
     continuations fail. This takes 20 runs or more. If you press Ctrl-C, the counts so far are kept.
     """
     from hearsay.cli.running.futures import bisect_run
+
+    failed = _find_for_rerun(run, store, system)
+    raise typer.Exit(bisect_run(failed, store, anomaly=anomaly, jobs=jobs))
+
+
+@app.command(epilog=EPILOG, rich_help_panel=BUILT_IN_CLUSTER)
+@takes_run_options(live=False)
+def simulate(
+    options: dict[str, Any],
+    *,
+    seeds: Annotated[
+        str,
+        typer.Option(
+            help="Range of seeds, A..B, or one seed. Options that you omit vary with the seed.",
+            metavar="A..B",
+            rich_help_panel=RUN,
+        ),
+    ] = "0..99",
+    jobs: JobsOption = 0,
+    explore: Annotated[
+        str,
+        typer.Option(
+            help="How to choose the runs: random; alone, pairs or long, which try the faults"
+            " systematically; or aged, branches or resizes, for long logs, diverged logs and"
+            " changing voters.",
+            autocompletion=complete_explorer,
+            metavar="STRATEGY",
+        ),
+    ] = "random",
+    failures: Annotated[
+        int,
+        typer.Option(
+            help="Stop after this many seeds have failed.", metavar="N", rich_help_panel=RUN
+        ),
+    ] = 10,
+    keep: Annotated[bool, typer.Option("--keep", help=KEEP_HELP, rich_help_panel=RUN)] = False,
+    resume: Annotated[
+        bool, typer.Option("--resume", help="Resume after an interruption.", rich_help_panel=RUN)
+    ] = False,
+    verbose: VerboseOption = False,
+    store: StoreOption = DEFAULT_STORE,
+) -> None:
+    """Test the built-in cluster in virtual time, with many seeds.
+
+    Each seed is one run in virtual time, with the same code for nodes, clients and faults as a live
+    run. The same seed gives the same run again. As in a campaign, an HTML page summarizes the
+    results.
+    """
+    from hearsay.cli.planted_bugs import list_bugs
+    from hearsay.cli.running.campaign import CampaignOptions
+    from hearsay.cli.running.simulate import run_seeds
+    from hearsay.cli.terminal import Terminal
+
+    if options.get("bug") == "list":
+        raise typer.Exit(list_bugs(Terminal()))
+    campaign_options = CampaignOptions(
+        typed=options, jobs=jobs, resume=resume, keep=keep, verbose=verbose
+    )
+    code = run_seeds(campaign_options, store, seeds=seeds, explore=explore, failures=failures)
+    raise typer.Exit(code)
+
+
+def _find_for_rerun(run: str, store: Path, system: str | None) -> RunDirectory:
+    """Return a stored run whose code may be run again; ``system`` replaces the one it tested."""
     from hearsay.planning.system_file import code_overrides
     from hearsay.runs.project import resolve_for_rerun
     from hearsay.runs.store import RunStore
 
-    failed = RunStore(store).find(run)
-    failed = resolve_for_rerun(failed, code_overrides(system, failed))
-    raise typer.Exit(bisect_run(failed, store, anomaly=anomaly, jobs=jobs))
+    found = RunStore(store).find(run)
+    return resolve_for_rerun(found, code_overrides(system, found))

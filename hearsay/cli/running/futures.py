@@ -16,8 +16,8 @@ from hearsay.base.operating_system import cpu_count
 from hearsay.base.wall_clock import monotonic_seconds
 from hearsay.checker.anomalies import name_of_kind
 from hearsay.checker.verdict import Invalid, Verdict
-from hearsay.cli.running.deterministic import parse_until_ns
 from hearsay.cli.running.progress_line import ProgressLine
+from hearsay.cli.running.replay import parse_until_ns
 from hearsay.cli.signals import interrupted_once
 from hearsay.cli.terminal import Terminal
 from hearsay.library.futures import Futures, bisect, exact_seconds

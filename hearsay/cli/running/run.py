@@ -1,4 +1,4 @@
-"""``hearsay run`` and the ``replay`` of a live run: call ``hearsay.run``, and show its progress."""
+"""``hearsay run``: call ``hearsay.run``, and show its progress."""
 
 from __future__ import annotations
 
@@ -23,13 +23,11 @@ from hearsay.cli.run_summary import print_run_summary, summary_of
 from hearsay.cli.running.status_line import StatusLine
 from hearsay.cli.terminal import Terminal
 from hearsay.library.progress import CheckProgress
-from hearsay.library.run import RunWatcher, make_run, run
+from hearsay.library.run import run
 from hearsay.library.run_result import RunResult
-from hearsay.live.deterministic import MachineRecord
-from hearsay.planning.faults import describe_omitted_faults, read_run_schedule
-from hearsay.planning.resolve import RunSpec, resolve
+from hearsay.library.world import RunWatcher
 from hearsay.runs.options import RunOptions, as_arguments
-from hearsay.runs.store import RunDirectory, RunStore
+from hearsay.runs.store import RunDirectory
 from hearsay.runs.system_table import BUILT_IN, SYSTEMS
 from hearsay.system_under_test.processes import tree
 
@@ -108,12 +106,13 @@ class TerminalWatcher(RunWatcher):
     as_json: bool = False
     report: Path | None = None
 
-    def running(self, spec: RunSpec, run: RunDirectory, now: Callable[[], Nanos]) -> StatusLine:
+    def running(
+        self, options: RunOptions, run: RunDirectory, now: Callable[[], Nanos], notes: list[str]
+    ) -> StatusLine:
         console = Terminal(quiet=True) if self.quiet else self.console
-        console.print(f"Starting run {run.name} with seed {spec.options.seed}.", style="dim")
-        for line in describe_omitted_faults(spec.options, spec.catalogue):
+        for line in (f"Starting run {run.name} with seed {options.seed}.", *notes):
             console.print(line, style="dim")
-        return StatusLine(console, spec.options, now, verbose=self.verbose)
+        return StatusLine(console, options, now, verbose=self.verbose)
 
     def checking(self) -> AbstractContextManager[CheckProgress]:
         return nullcontext(CheckProgress()) if self.quiet else show_progress()
@@ -127,16 +126,3 @@ class TerminalWatcher(RunWatcher):
         self.report = run.report
         if self.as_json:
             print(json.dumps(summary_of(run), indent=2))
-
-
-def replay_live(
-    original: RunDirectory, store: Path, machine: MachineRecord | None = None
-) -> RunResult:
-    """Make a new run with the calls and faults of ``original``, and with its ``machine`` if any."""
-    record = original.read_record()
-    options = record.options
-    schedule = machine.plan if machine else read_run_schedule(original, options)
-    watcher = TerminalWatcher(Terminal())
-    spec = resolve(options, schedule)
-    command = record.command if options.branches else ""
-    return make_run(RunStore(store), spec, watcher, original=machine, command=command)

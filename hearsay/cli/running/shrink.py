@@ -1,8 +1,8 @@
-"""``hearsay shrink``: reduce a failing run, in a simulator if there is one, or by live trials."""
+"""``hearsay shrink``: reduce a failing run, and print the smallest one that still fails."""
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import replace
 from pathlib import Path
 
 from rich.console import Console
@@ -16,112 +16,54 @@ from hearsay.cli.running.progress_line import ProgressLine
 from hearsay.cli.signals import interrupted_once
 from hearsay.cli.terminal import Terminal
 from hearsay.histories.formatting import format_count
-from hearsay.library.shrink import DEFAULT_BUDGET_S, ShrinkResult, shrink_live
-from hearsay.library.simulator import can_simulate, simulator_of
-from hearsay.planning.system_file import code_overrides
-from hearsay.runs.project import resolve_for_rerun
-from hearsay.runs.store import RunStore
-from hearsay.shrinking.options import ShrinkOptions
-from hearsay.shrinking.reproduction import describe_size
+from hearsay.library.shrink import DEFAULT_BUDGET_S
+from hearsay.library.world import ShrinkOptions, Shrunk
+from hearsay.library.world_choice import shrink
+from hearsay.runs.store import RunDirectory, RunStore
 
 
-def shrink_run(shrink_options: ShrinkOptions, store: Path, system: str | None) -> ExitCode:
+def shrink_run(run: RunDirectory, store: Path, options: ShrinkOptions) -> ExitCode:
     """Shrink a failing run and store the result; return the exit code of ``hearsay shrink``."""
-    console = Terminal()
-    runs = RunStore(store)
-    started_s = monotonic_seconds()
-    original = runs.find(shrink_options.run)
-    original = resolve_for_rerun(original, code_overrides(system, original))
-    options = original.read_record().options
-    if shrink_options.jobs > 1 and original.read_record().is_simulated:
+    if options.jobs > 1 and run.read_record().is_simulated:
         raise BadOption("--jobs", "a simulated run is shrunk in one process; leave it out")
+    console = Terminal()
+    started_s, budget_s = monotonic_seconds(), options.seconds or DEFAULT_BUDGET_S
     with interrupted_once():
-        if can_simulate(options.system) and not options.deterministic:
-            code = simulator_of(options.system).shrink_run(runs, original, shrink_options)
-            if code is not None:
-                return code
-        seconds = shrink_options.seconds or DEFAULT_BUDGET_S
         with ProgressLine(console) as line:
-            progress = _Progress(console, line, started_s)
-            shrunk = shrink_live(
-                runs,
-                original,
-                anomaly=shrink_options.anomaly,
-                seconds=max(seconds / 2, seconds - (monotonic_seconds() - started_s)),
-                runs_max=shrink_options.runs,
-                jobs=shrink_options.jobs,
-                on_progress=progress.on_trial,
-                on_tick=progress.refresh,
+            options = replace(
+                options,
+                # If a simulator has used up the time in vain, live trials still get half of it.
+                seconds_left=lambda: max(budget_s / 2, started_s + budget_s - monotonic_seconds()),
+                on_note=lambda note: console.print(note, style="dim"),
+                on_progress=lambda message: line.show(monotonic_seconds() - started_s, message),
             )
+            shrunk = shrink(RunStore(store), run, options)
         return _print_result(shrunk, console)
 
 
-@dataclass(slots=True)
-class _Progress:
-    """Shows the number of trials, and the size of the smallest run that has failed."""
-
-    console: Console
-    line: ProgressLine
-    started_s: float
-    message: str = ""
-
-    def on_trial(self, state: ShrinkResult) -> None:
-        trials = state.total.completed + len(state.errors)
-        if not trials:
-            size = describe_size(state.original)
-            self.console.print(
-                f"Shrinking a run with {size}. Ctrl-C keeps the smallest so far.", style="dim"
-            )
-        best = "none has failed" if state.best is None else f"best: {describe_size(state.best)}"
-        self.message = f"{format_count(trials, 'trial')}, {best}"
-        self.refresh()
-
-    def refresh(self) -> None:
-        self.line.show(monotonic_seconds() - self.started_s, self.message)
-
-
-def _print_result(shrunk: ShrinkResult, console: Console) -> ExitCode:
-    trials = format_count(shrunk.total.completed, "trial")
-    if shrunk.best is None or shrunk.run is None or shrunk.run.directory is None:
-        if not shrunk.total.completed:
-            problem = "no trial ended in time. Try a larger --budget."
-        elif shrunk.is_deterministic:
-            problem = f"no smaller run failed in {trials}. The original fails in every replay."
-        else:
-            problem = (
-                f"the failure ({shrunk.anomaly}) did not happen again in {trials}. It may be rare,"
-                " or fixed. Try a larger --budget, or --jobs 1 if it depends on timing."
-            )
-        console.print(f"Nothing was shrunk: {problem}", style="bold yellow")
-        _print_limits(shrunk, console)
-        is_certain = shrunk.is_deterministic and shrunk.total.completed
-        return ExitCode.INVALID if is_certain else ExitCode.INCONCLUSIVE
-    console.print(
-        f"Shrunk in {trials} to {describe_size(shrunk.best)}. It {shrunk.failure_rate}.",
-        style="bold",
-    )
-    for line in shrunk.best.schedule.describe().splitlines():
-        console.print(f"  {line}")
-    _print_limits(shrunk, console)
-    console.print()
-    files = shrunk.run.directory
-    paths = [
-        f"faults  {short_path(files.schedule_toml)}",
-        f"test    {short_path(files.regression_test)}",
-    ]
-    if shrunk.end_reason:
-        options = (
-            () if shrunk.run.signatures[0] == shrunk.anomaly else ("--anomaly", shrunk.anomaly)
+def _print_result(shrunk: Shrunk, console: Console) -> ExitCode:
+    if shrunk.run is None:
+        message = f"Nothing was shrunk, because {shrunk.problem}. {shrunk.advice}"
+        console.print(message.strip(), style="bold yellow")
+    else:
+        trials = format_count(shrunk.trials, "trial")
+        console.print(
+            f"Shrunk in {trials} to {shrunk.size}. It {shrunk.failure_rate}.", style="bold"
         )
-        paths.append(f"shrink  {files.command('shrink', *options)}")
-    print_run_summary(shrunk.run, console, paths)
-    return ExitCode.INVALID
-
-
-def _print_limits(shrunk: ShrinkResult, console: Console) -> None:
-    """Say what has kept the search from trying everything."""
+    for line in shrunk.steps:
+        console.print(f"  {line}")
     if shrunk.end_reason:
         console.print(f"The search stopped early, because {shrunk.end_reason}.", style="yellow")
-    if shrunk.errors:
-        trials = format_count(len(shrunk.errors), "more trial")
-        console.print(f"{trials} reached no verdict; the last: {shrunk.errors[-1]}", style="yellow")
+    for warning in shrunk.warnings:
+        console.print(warning, style="yellow")
+    if shrunk.run is None or (files := shrunk.run.directory) is None:
+        return ExitCode.INVALID if shrunk.is_reproduced else ExitCode.INCONCLUSIVE
+    console.print()
+    written = {"faults": files.schedule_toml, "test": files.regression_test}
+    lines = [f"{name:8}{short_path(path)}" for name, path in written.items() if path.exists()]
+    if shrunk.end_reason:
+        is_headline = shrunk.run.signatures[:1] == (shrunk.anomaly,)
+        kept = () if is_headline else ("--anomaly", shrunk.anomaly)
+        lines.append(f"shrink  {files.command('shrink', *kept)}")
+    print_run_summary(shrunk.run, console, lines)
+    return ExitCode.INVALID

@@ -5,7 +5,6 @@ from __future__ import annotations
 from typing import Final
 
 from hearsay.base.units import MS, Nanos
-from hearsay.runs.options import RunOptions
 from hearsay.system_under_test.gossip_raft.core.client_session import (
     ClientPolicy,
     Retries,
@@ -30,9 +29,9 @@ So the client times out first, and its more informative error goes into the hist
 """
 
 
-def session_timeouts(options: RunOptions) -> SessionTimeouts:
+def session_timeouts(timeout_ms: int) -> SessionTimeouts:
     """Return the clients' timeouts; one attempt may use half of a call's time, to allow a retry."""
     return SessionTimeouts(
-        attempt=Nanos(options.operation_timeout_ms * MS // 2),
-        operation=Nanos(options.operation_timeout_ms * MS),
+        attempt=Nanos(timeout_ms * MS // 2),
+        operation=Nanos(timeout_ms * MS),
     )

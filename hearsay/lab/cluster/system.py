@@ -7,11 +7,11 @@ More options configure its nodes; 'hearsay docs cluster' lists them.
 from __future__ import annotations
 
 import math
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import AsyncExitStack
 from dataclasses import replace
 from pathlib import Path
-from typing import Final, Literal, Self
+from typing import Any, Final, Literal, Self
 
 from hearsay.base.names import NodeId
 from hearsay.base.wall_clock import deadline_after, pause
@@ -36,9 +36,9 @@ from hearsay.lab.faults import (
     PULL_CUT,
     TRANSFER_CUT,
 )
+from hearsay.library.world import RANDOM, Bug, Simulated, Simulator
 from hearsay.nemesis.evidence import Evidence
 from hearsay.runs.options import RunOptions
-from hearsay.runs.system_table import BUILT_IN, SYSTEMS
 from hearsay.runs.workload_file import client_options_of
 from hearsay.system_under_test.gossip_raft.core.client_session import Retries
 from hearsay.system_under_test.gossip_raft.core.messages import (
@@ -58,6 +58,7 @@ from hearsay.system_under_test.gossip_raft.runtime.disk.snapshot_file import is_
 from hearsay.system_under_test.gossip_raft.runtime.disk.write_ahead_log import (
     last_record_offset,
 )
+from hearsay.system_under_test.gossip_raft.runtime.planted_bugs import BUGS
 from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections, GrpcClient
 from hearsay.system_under_test.gossip_raft.runtime.wire.redirect_cache import RedirectCache
 from hearsay.system_under_test.node import Node
@@ -86,11 +87,11 @@ def _last_record_offset(file: Path) -> int:
     return len(data) if is_snapshot(file) else last_record_offset(data)
 
 
-class GossipRaft(Tuning, Replicated, Reconfigurable):
+class GossipRaft(Tuning, Replicated, Reconfigurable, Simulated):
     """The built-in cluster: Raft in which followers pull entries, over gRPC."""
 
     messages = "grpc"
-    inspector = SYSTEMS[BUILT_IN].inspector
+    inspector = "hearsay.lab.diagnosis.inspector:RaftInspector"
     outlives_removal = True
     files = Files(
         durable=("wal.log*", "snapshot-*", "identity*"),
@@ -164,6 +165,15 @@ class GossipRaft(Tuning, Replicated, Reconfigurable):
             # Leases rely on the rate of monotonic clocks, but not on wall clocks.
             tolerates=lambda kind: self.reads != "lease" or kind != "clock:rate",
         )
+
+    @property
+    def planted_bugs(self) -> Mapping[str, Bug]:
+        return BUGS
+
+    def simulator(self, explore: str = RANDOM) -> Simulator[Any]:
+        from hearsay.lab.simulator import SimulatedWorld  # noqa: PLC0415  Live runs need none.
+
+        return SimulatedWorld(explore)
 
     def for_run(self, options: RunOptions) -> Self:
         self._options = options
@@ -251,7 +261,7 @@ class GossipRaft(Tuning, Replicated, Reconfigurable):
             ClientId(f"p{node.process}"),
             self._connections,
             NodeId(node.name),
-            session_timeouts(self._options),
+            session_timeouts(self._options.operation_timeout_ms),
             policy=self._policy,
             on_attempt=self._client_log.record_attempt,
             redirects=self._redirects,

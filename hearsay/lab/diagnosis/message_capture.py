@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from hearsay.analysis.messages import CLIENTS, Arrow
 from hearsay.lab.cluster.client_log import Attempt, describe_reply
-from hearsay.lab.simulated.plan import Plan
+from hearsay.lab.simulated.plan import SimulatedPlan
 from hearsay.lab.simulated.run import SimulationResult, simulate
 from hearsay.system_under_test.gossip_raft.core.describe import body
 from hearsay.system_under_test.gossip_raft.core.messages import (
@@ -108,7 +108,9 @@ class _CapturingNetwork(SimulatedNetwork):
         return arrive
 
 
-def capture(plan: Plan, moments: Sequence[int]) -> tuple[SimulationResult, CapturedMessages]:
+def capture(
+    plan: SimulatedPlan, moments: Sequence[int]
+) -> tuple[SimulationResult, CapturedMessages]:
     """Simulate ``plan``, recording the messages sent near ``moments``; the run is unaffected."""
     captured = CapturedMessages(moments)
     network = partial(_CapturingNetwork, captured=captured)

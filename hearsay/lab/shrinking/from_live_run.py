@@ -13,13 +13,12 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from hearsay.base.errors import BadInput
 from hearsay.base.units import SECOND, Nanos
 from hearsay.histories.cluster.event import Event, FaultBegan, Invoked
 from hearsay.histories.journal import read_journal
 from hearsay.lab.cluster.tuning import Tuning
 from hearsay.lab.shrinking.simpler_plans import with_seed
-from hearsay.lab.simulated.plan import Plan
+from hearsay.lab.simulated.plan import SimulatedPlan
 from hearsay.nemesis.fault import Fault
 from hearsay.nemesis.faults.clock import ClockSkew
 from hearsay.nemesis.faults.damage import FileFault, FlipBit
@@ -29,7 +28,6 @@ from hearsay.planning.faults import read_run_schedule
 from hearsay.runs.options import RunOptions
 from hearsay.runs.record import RunRecord, Script
 from hearsay.runs.store import RunDirectory
-from hearsay.runs.system_table import BUILT_IN
 from hearsay.shrinking.simplification import without_triggers
 from hearsay.shrinking.target_failure import main_phase_start_ns
 from hearsay.system_under_test.gossip_raft.runtime.configuration import in_nanoseconds
@@ -40,22 +38,17 @@ from hearsay.workloads.options import with_settings
 _SKEW_MAX_NS: Final = 3 * SECOND
 
 
-def plan_from_live_run(run: RunDirectory, record: RunRecord) -> Plan:
+def plan_from_live_run(run: RunDirectory, record: RunRecord) -> SimulatedPlan:
     """Return the plan of a simulated run with the same calls and faults as the live ``run``.
 
     Raises:
-        BadInput: The run cannot be simulated, or one of its files is malformed.
+        BadInput: One of the run's files is malformed.
         HistoryError: Its journal is malformed.
     """
-    options = record.options
-    if options.system != BUILT_IN:
-        raise BadInput(
-            f"{run.path}: this run tested {options.system},"
-            " but only the built-in cluster can be simulated"
-        )
+    options = replace(record.options, deterministic=False, machine={})
     events = read_journal(run.journal).events
     main_phase = _main_phase(events, options.time_s)
-    return Plan(
+    return SimulatedPlan(
         options=options,
         schedule=_resolve_triggers(read_run_schedule(run, options), events),
         simulation=ClusterOptions(nodes=options.nodes, node=_node_settings(options)),
@@ -64,6 +57,7 @@ def plan_from_live_run(run: RunDirectory, record: RunRecord) -> Plan:
             final_reads=True,
             settle_max_ns=SETTLE_MAX_NS,
         ),
+        command=run.command("replay", "--simulated"),
     )
 
 
@@ -109,7 +103,7 @@ def _main_phase(events: Sequence[Event], time_s: float) -> list[Invoked]:
     ]
 
 
-def reseeded_plans(plan: Plan) -> Iterator[Plan]:
+def reseeded_plans(plan: SimulatedPlan) -> Iterator[SimulatedPlan]:
     """Yield ``plan``, then an endless series of copies that differ only in their seeds."""
     yield plan
     for seed in count(plan.options.seed + 1):

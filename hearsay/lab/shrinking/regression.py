@@ -7,9 +7,7 @@ the run, so the test replays it under several seeds (see ``variations``).
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import suppress
 from itertools import islice, pairwise
 from pathlib import Path
 from typing import Any, Final, NoReturn
@@ -18,9 +16,8 @@ import msgspec
 from msgspec import Struct
 from msgspec.structs import astuple, replace
 
-from hearsay.base.errors import BadField, BadInput
+from hearsay.base.errors import BadField
 from hearsay.base.files import read_json, wrap_os_errors
-from hearsay.base.wall_clock import cpu_deadline_after
 from hearsay.checker.base import Budget
 from hearsay.checker.causes import RULES, Cause, Tolerance
 from hearsay.checker.signature import Signature, by_signature
@@ -30,7 +27,6 @@ from hearsay.histories.cluster.event import FaultBegan
 from hearsay.histories.final_reads import steps_of
 from hearsay.histories.history import History
 from hearsay.lab.shrinking.shrink import (
-    BudgetExhausted,
     Shrinker,
     count_steps,
     describe_steps,
@@ -46,16 +42,13 @@ from hearsay.lab.shrinking.simpler_plans import (
 )
 from hearsay.lab.shrinking.variations import ELECTION_MAX_NS, Election, first_election, variations
 from hearsay.lab.simulated.audits import AUDITS
-from hearsay.lab.simulated.plan import Plan
+from hearsay.lab.simulated.execution import InMemory
+from hearsay.lab.simulated.plan import SimulatedPlan
 from hearsay.lab.simulated.run import SimulationResult, simulate
-from hearsay.lab.simulated.store import analyze_simulated, write_run
-from hearsay.library.progress import CHECK_SECONDS
-from hearsay.library.run_result import RunResult, analyze_run
+from hearsay.library.make_run import make_run
 from hearsay.nemesis.schedule import TIME_MAX_NS, Schedule, TimedFault, heal_at
 from hearsay.nemesis.target import Leader
-from hearsay.report.text import failure_lines
 from hearsay.runs.options import RunOptions
-from hearsay.runs.provenance import new_record
 from hearsay.runs.record import SCHEMA_VERSION, Script
 from hearsay.runs.store import RunStore
 from hearsay.shrinking.reproduction import runs_needed
@@ -68,8 +61,6 @@ SEEDS_MAX: Final = 200
 TRIALS_MAX: Final = 40
 FAILURES_WANTED: Final = 4
 """To measure how often a plan fails, it gets ``TRIALS_MAX`` seeds, or until this many fail."""
-MEASURING_SHARE: Final = 0.25
-"""The share of the budget for shrinking that is kept for this measurement."""
 
 
 class Regression(Struct, frozen=True, kw_only=True):
@@ -115,19 +106,21 @@ class Regression(Struct, frozen=True, kw_only=True):
         return len(self.faults) + len(self.calls)
 
     @property
-    def plan(self) -> Plan:
+    def plan(self) -> SimulatedPlan:
         script = Script(
             calls=self.calls, final_reads=self.final_reads, settle_max_ns=self.settle_max_ns
         )
         no_faults = Schedule(steps=(heal_at(0),))
-        plan = Plan(options=self.options, schedule=no_faults, simulation=self.world, script=script)
+        plan = SimulatedPlan(
+            options=self.options, schedule=no_faults, simulation=self.world, script=script
+        )
         return with_faults(plan, self.faults)
 
-    def replays(self) -> Iterator[Plan]:
+    def replays(self) -> Iterator[SimulatedPlan]:
         """Yield one plan for each of the seeds."""
         return islice(variations(self.plan, self.election), self.seeds)
 
-    def shows_in(self, plan: Plan) -> bool:
+    def shows_in(self, plan: SimulatedPlan) -> bool:
         """Run ``plan``, and return whether it shows the failure."""
         simulated = simulate(plan, audit_until_ns=TIME_MAX_NS if self.checker == AUDITS else None)
         verdict = simulated.verdict_of(self.checker, Budget())
@@ -155,9 +148,9 @@ class Regression(Struct, frozen=True, kw_only=True):
             if not self._has_tested(verdicts.get(self.checker), history):
                 untested += 1
             if not all(map(_is_tolerable, verdicts.values())):
-                self._fail("did not pass", simulated, store)
+                self._fail("did not pass", plan, store)
             if 2 * untested > self.seeds:
-                self._fail("tested nothing with most seeds", simulated, store)
+                self._fail("tested nothing with most seeds", plan, store)
         if missed:
             number, role = min(missed)
             problem = (
@@ -165,14 +158,12 @@ class Regression(Struct, frozen=True, kw_only=True):
                 " put the bug back, and shrink a new failure. If only the bug made that leader,"
                 " delete the entry from leader_hits in the test's JSON file"
             )
-            self._fail(problem, simulate(without_bug(next(self.replays()))), store)
+            self._fail(problem, without_bug(next(self.replays())), store)
         if unserved:  # The faults may explain that, so the calls get a chance without them.
             calm = without_bug(replace(self, faults=(), leader_hits=(), final_reads=True).plan)
-            simulated = simulate(retime(calm, lambda time_ns: time_ns + ELECTION_MAX_NS))
-            if unserved := unserved - _served(simulated.history()):
-                self._fail(
-                    f"has no successful {min(unserved)}, even without faults", simulated, store
-                )
+            calm = retime(calm, lambda time_ns: time_ns + ELECTION_MAX_NS)
+            if unserved := unserved - _served(simulate(calm).history()):
+                self._fail(f"has no successful {min(unserved)}, even without faults", calm, store)
 
     def _has_tested(self, verdict: Verdict | None, history: History) -> bool:
         """Return whether the check that once failed, whose ``verdict`` this is, had its chance."""
@@ -189,10 +180,8 @@ class Regression(Struct, frozen=True, kw_only=True):
         )
         return is_expected and bool(_served(history))
 
-    def _fail(self, problem: str, simulated: SimulationResult, store: Path) -> NoReturn:
-        run = analyze_simulated(
-            RunStore(store), simulated, "", check_seconds=CHECK_SECONDS, keep_valid=True
-        )
+    def _fail(self, problem: str, plan: SimulatedPlan, store: Path) -> NoReturn:
+        run = make_run(RunStore(store), InMemory(), plan)
         raise AssertionError(f"The replay of '{self.failure}' {problem}.\n{run}")
 
 
@@ -225,7 +214,7 @@ def _is_tolerable(verdict: Verdict) -> bool:
     return isinstance(verdict, Valid)
 
 
-def regression_of(plan: Plan, failure: Signature) -> Regression:
+def regression_of(plan: SimulatedPlan, failure: Signature) -> Regression:
     """Return the regression test of a plan that was shrunk."""
     script = script_of(plan)
     aimed = {
@@ -277,67 +266,6 @@ def _seeds_needed(regression: Regression, is_out_of_time: Callable[[], bool]) ->
     counts = TrialCounts(failures=sum(outcomes), passes=outcomes.count(False))
     # Twice as many, because so few trials give only a rough rate, which a change may lower, too.
     return max(SEEDS_MIN, 2 * runs_needed(counts)) if counts.failures else SEEDS_MAX
-
-
-def shrink_to_regression(
-    plan: Plan,
-    make_budget: Callable[[], Budget],
-    seconds: float,
-    is_late: Callable[[], bool] = lambda: False,
-    signature: str = "",
-) -> tuple[Plan, Regression, bool] | None:
-    """Shrink a failing ``plan``; return the smallest one found, its test, and if time ran out.
-
-    Shrinking first replaces the workload by a fixed list of the calls that it made. If the plan
-    then no longer fails, return ``None``. ``make_budget()`` returns the checkers' budget for one
-    run. Shrinking stops after ``seconds`` of CPU time, or once ``is_late()`` is true. It keeps
-    ``signature``, by default that of the headline.
-    """
-    is_spent = cpu_deadline_after(seconds)
-    must_measure = cpu_deadline_after(seconds * (1 - MEASURING_SHARE))
-    shrinker = Shrinker(
-        plan,
-        simulate(plan).verdicts(make_budget()),
-        signature,
-        make_budget=make_budget,
-        should_continue=lambda _: not (must_measure() or is_late()),
-    )
-    with suppress(BudgetExhausted, BadInput):
-        shrinker.search()
-    if shrinker.best.script is None:
-        return None
-    is_unfinished = must_measure() or is_late()
-    regression = lasting_regression(shrinker, lambda: is_spent() or is_late())
-    return shrinker.best, regression, is_unfinished
-
-
-def store_regression(
-    runs: RunStore,
-    plan: Plan,
-    regression: Regression,
-    command: str,
-    budget: Budget,
-    *,
-    campaign: str = "",
-) -> RunResult:
-    """Store the shrunk run with its regression test, and check it; ``command`` has shrunk it."""
-    arguments = () if campaign else tuple(sys.argv[1:])
-    record = new_record(
-        plan.options,
-        command,
-        arguments,
-        0,
-        simulation=plan.simulation,
-        script=plan.script,
-        campaign=campaign,
-    )
-    run = write_run(runs, record, simulate(plan))
-    write_regression(run.shrunk, regression)
-    result = analyze_run(runs, run, budget)
-    failure = (result.message, *failure_lines(result.verdicts, result.history))
-    with wrap_os_errors(run.path):
-        run.write_test(pytest_file(regression, run.shrunk.name, failure))
-    return result
 
 
 def encode(regression: Regression) -> bytes:

@@ -33,7 +33,7 @@ from hearsay.histories.history import History
 from hearsay.histories.notation import describe_call
 from hearsay.lab.shrinking import simpler_plans as simpler
 from hearsay.lab.simulated.audits import AUDITS
-from hearsay.lab.simulated.plan import Plan
+from hearsay.lab.simulated.plan import SimulatedPlan
 from hearsay.lab.simulated.run import SimulationResult, simulate
 from hearsay.nemesis.schedule import TIME_MAX_NS, TimedFault
 from hearsay.shrinking.simplification import (
@@ -119,7 +119,7 @@ class Shrinker:
 
     def __init__(
         self,
-        plan: Plan,
+        plan: SimulatedPlan,
         verdicts: Mapping[str, Verdict],
         signature: str = "",
         *,
@@ -139,7 +139,7 @@ class Shrinker:
             on_run: Called after each run.
         """
         self.best = plan
-        self.trail: list[Plan] = []
+        self.trail: list[SimulatedPlan] = []
         self._ignored = tuple(
             takewhile(lambda it: signature not in ("", str(it)), by_signature(verdicts))
         )
@@ -157,7 +157,7 @@ class Shrinker:
 
     # --- trials ------------------------------------------------------------------------
 
-    def fails(self, plan: Plan) -> bool:
+    def fails(self, plan: SimulatedPlan) -> bool:
         """Return whether ``plan`` shows the failure; if so, it becomes ``best``."""
         key = _cache_key(plan)
         if key not in self._cache:
@@ -167,12 +167,12 @@ class Shrinker:
             self.trail.append(plan)
         return self._cache[key]
 
-    def fails_with_some_seed(self, plan: Plan) -> bool:
+    def fails_with_some_seed(self, plan: SimulatedPlan) -> bool:
         """Return whether ``plan`` fails with its own seed, or with one of a few others."""
         seeds = (plan.options.seed, *range(EXTRA_SEEDS))
         return any(self.fails(simpler.with_seed(plan, seed)) for seed in seeds)
 
-    def _reproduces(self, plan: Plan) -> bool:
+    def _reproduces(self, plan: SimulatedPlan) -> bool:
         if not simpler.has_valid_settings(plan):
             return False
         try:
@@ -195,10 +195,10 @@ class Shrinker:
         outline = _outline(simulated.verdicts(self._make_budget()), self._ignored)
         return outline is not None and self._wanted.is_kept_in(outline)
 
-    def _fails_on_correct_nodes(self, plan: Plan) -> bool:
+    def _fails_on_correct_nodes(self, plan: SimulatedPlan) -> bool:
         return isinstance(simulate(plan, CORRECT).verdict(self._make_budget()), Invalid)
 
-    def _run(self, plan: Plan) -> SimulationResult:
+    def _run(self, plan: SimulatedPlan) -> SimulationResult:
         # A plan without a script cannot be stored, so the budget applies only once there is one.
         if self.best.script is not None and not self._should_continue(self):
             raise BudgetExhausted
@@ -207,7 +207,7 @@ class Shrinker:
         self._on_run(self)
         return simulated
 
-    def _simulate(self, plan: Plan) -> SimulationResult:
+    def _simulate(self, plan: SimulatedPlan) -> SimulationResult:
         if self.failure.checker != AUDITS:
             return simulate(plan)
         simulated = simulate(plan, audit_until_ns=self._audit_until_ns)
@@ -272,7 +272,7 @@ class Shrinker:
         listed = (plan for plan in self._scripts() if not simpler.script_of(plan).final_reads)
         return simpler.script_of(self.best).final_reads and any(map(self.fails, listed))
 
-    def _scripts(self) -> Iterator[Plan]:
+    def _scripts(self) -> Iterator[SimulatedPlan]:
         """Yield the variants of ``best`` that list the calls which its clients made."""
         simulated, concurrency = self._simulate(self.best), self.best.options.concurrency
         violation = simulated.audits.violation if self.failure.checker == AUDITS else None
@@ -283,7 +283,7 @@ class Shrinker:
             yield plan
 
     def _end_early(self) -> None:
-        def earlier(plan: Plan) -> Iterator[Plan]:
+        def earlier(plan: SimulatedPlan) -> Iterator[SimulatedPlan]:
             times = simpler.event_times_ns(plan)
             last = times[-1]
             for share in (1, 2, 4, 6, 7):  # In eighths of the run.
@@ -357,8 +357,8 @@ class Shrinker:
 
     def _ddmin(
         self,
-        items: Callable[[Plan], tuple[Item, ...]],
-        with_items: Callable[[Plan, Iterable[Item]], Plan],
+        items: Callable[[SimulatedPlan], tuple[Item, ...]],
+        with_items: Callable[[SimulatedPlan, Iterable[Item]], SimulatedPlan],
     ) -> None:
         def fails(chosen: tuple[Item, ...]) -> bool:
             # A candidate that drops at least half of the items is worth trying with other seeds.
@@ -379,7 +379,7 @@ class Shrinker:
     def _drop_steps(self) -> None:
         """Try to drop one fault or call at a time; try each smaller plan with other seeds, too."""
 
-        def shorter(plan: Plan) -> Iterator[Plan]:
+        def shorter(plan: SimulatedPlan) -> Iterator[SimulatedPlan]:
             calls = simpler.calls_of(plan)
             faults = simpler.faults_of(plan)
             for index in reversed(range(len(faults))):
@@ -407,7 +407,7 @@ class Shrinker:
                     return
 
     def _simplify_faults(self) -> None:
-        def variants(plan: Plan) -> Iterator[Plan]:
+        def variants(plan: SimulatedPlan) -> Iterator[SimulatedPlan]:
             faults = simpler.faults_of(plan)
             for index, step in enumerate(faults):
                 for fault in simpler_faults(step.fault):
@@ -417,7 +417,7 @@ class Shrinker:
         self._shrink_greedily(variants, self.fails)
 
     def _simplify_calls(self) -> None:
-        def variants(plan: Plan) -> Iterator[Plan]:
+        def variants(plan: SimulatedPlan) -> Iterator[SimulatedPlan]:
             calls = simpler.calls_of(plan)
             for index, scripted in enumerate(calls):
                 for call in simpler_calls(scripted.call):
@@ -453,7 +453,9 @@ class Shrinker:
             index += 1
 
     def _shrink_greedily(
-        self, variants: Callable[[Plan], Iterator[Plan]], fails: Callable[[Plan], bool]
+        self,
+        variants: Callable[[SimulatedPlan], Iterator[SimulatedPlan]],
+        fails: Callable[[SimulatedPlan], bool],
     ) -> None:
         """Replace ``self.best`` by its first variant that fails, and repeat until none fails.
 
@@ -463,16 +465,16 @@ class Shrinker:
         while any(fails(plan) for plan in variants(self.best)):
             pass
 
-    def _differs_and_fails(self, plan: Plan) -> bool:
+    def _differs_and_fails(self, plan: SimulatedPlan) -> bool:
         return _cache_key(plan) != _cache_key(self.best) and self.fails(plan)
 
 
-def count_steps(plan: Plan) -> int:
+def count_steps(plan: SimulatedPlan) -> int:
     """Return the number of faults and operations."""
     return len(simpler.faults_of(plan)) + len(simpler.calls_of(plan))
 
 
-def describe_steps(plan: Plan, history: History) -> tuple[str, ...]:
+def describe_steps(plan: SimulatedPlan, history: History) -> tuple[str, ...]:
     """Describe the faults and calls of ``plan`` in words, one per line, in order of time.
 
     The calls name their processes as in ``history``, which ``plan`` must have made: a worker gets
@@ -498,5 +500,5 @@ def _seconds(time_ns: int) -> str:
     return f"{time_ns / 1e9:g}"
 
 
-def _cache_key(plan: Plan) -> bytes:
+def _cache_key(plan: SimulatedPlan) -> bytes:
     return msgspec.json.encode((plan.options, plan.schedule, plan.simulation, plan.script))

@@ -13,7 +13,7 @@ from msgspec.structs import asdict, replace
 from hearsay.base import names
 from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.histories.call import Txn
-from hearsay.lab.simulated.plan import Plan
+from hearsay.lab.simulated.plan import SimulatedPlan
 from hearsay.nemesis.fault import (
     kind_of,
 )
@@ -40,21 +40,21 @@ VALUE_FIELDS: Final = ("value", "expected", "replacement", "element")
 """The fields of calls that hold stored values."""
 
 
-def faults_of(plan: Plan) -> tuple[TimedFault, ...]:
+def faults_of(plan: SimulatedPlan) -> tuple[TimedFault, ...]:
     """Return the faults, without the healing at the end."""
     return plan.schedule.fault_steps
 
 
-def script_of(plan: Plan) -> Script:
+def script_of(plan: SimulatedPlan) -> Script:
     assert plan.script is not None, "a plan needs a script of calls before it can be shrunk"
     return plan.script
 
 
-def calls_of(plan: Plan) -> tuple[ScriptedCall, ...]:
+def calls_of(plan: SimulatedPlan) -> tuple[ScriptedCall, ...]:
     return script_of(plan).calls
 
 
-def end_time_ns(plan: Plan) -> int:
+def end_time_ns(plan: SimulatedPlan) -> int:
     """Return when the run's main phase ends and healing begins, in nanoseconds."""
     return round(plan.options.time_s * 1e9)
 
@@ -62,7 +62,9 @@ def end_time_ns(plan: Plan) -> int:
 # --- scripts -------------------------------------------------------------------------------
 
 
-def scripted_variants(plan: Plan, calls: tuple[ScriptedCall, ...]) -> Iterator[Plan]:
+def scripted_variants(
+    plan: SimulatedPlan, calls: tuple[ScriptedCall, ...]
+) -> Iterator[SimulatedPlan]:
     """Yield variants of ``plan`` in which clients make a fixed list of calls, the simplest first.
 
     The argument ``calls`` lists what the clients did when ``plan`` ran. The variants differ in how
@@ -80,12 +82,12 @@ def scripted_variants(plan: Plan, calls: tuple[ScriptedCall, ...]) -> Iterator[P
             yield dataclasses.replace(plan, options=options, script=script)
 
 
-def with_calls(plan: Plan, calls: Iterable[ScriptedCall]) -> Plan:
+def with_calls(plan: SimulatedPlan, calls: Iterable[ScriptedCall]) -> SimulatedPlan:
     script = replace(script_of(plan), calls=tuple(calls))
     return dataclasses.replace(plan, script=script)
 
 
-def with_faults(plan: Plan, faults: Iterable[TimedFault]) -> Plan:
+def with_faults(plan: SimulatedPlan, faults: Iterable[TimedFault]) -> SimulatedPlan:
     """Replace the plan's faults; healing follows once the run time and all faults are over."""
     chosen = tuple(faults)
     last = max((step.end_ns for step in chosen), default=0)
@@ -97,20 +99,20 @@ def with_faults(plan: Plan, faults: Iterable[TimedFault]) -> Plan:
     )
 
 
-def with_seed(plan: Plan, seed: int) -> Plan:
+def with_seed(plan: SimulatedPlan, seed: int) -> SimulatedPlan:
     """Return the plan with every random choice sampled from ``seed``, and so without branches."""
     return dataclasses.replace(plan, options=replace(plan.options, seed=seed, branches={}))
 
 
-def without_bug(plan: Plan) -> Plan:
+def without_bug(plan: SimulatedPlan) -> SimulatedPlan:
     return dataclasses.replace(plan, options=replace(plan.options, bug=None))
 
 
-def _with_simulation(plan: Plan, **changes: Any) -> Plan:
+def _with_simulation(plan: SimulatedPlan, **changes: Any) -> SimulatedPlan:
     return dataclasses.replace(plan, simulation=dataclasses.replace(plan.simulation, **changes))
 
 
-def has_valid_settings(plan: Plan) -> bool:
+def has_valid_settings(plan: SimulatedPlan) -> bool:
     """Return whether the plan's node settings form a valid ``NodeConfig``."""
     try:
         plan.simulation.node_config(plan.simulation.node_names[0])
@@ -119,12 +121,14 @@ def has_valid_settings(plan: Plan) -> bool:
     return True
 
 
-def with_settings(plan: Plan, settings: Iterable[tuple[str, int | str | None]]) -> Plan:
+def with_settings(
+    plan: SimulatedPlan, settings: Iterable[tuple[str, int | str | None]]
+) -> SimulatedPlan:
     """Return the plan with only these node settings; every other setting has its default."""
     return _with_simulation(plan, node=dict(settings))
 
 
-def with_options(plan: Plan, options: Iterable[tuple[str, Setting]]) -> Plan:
+def with_options(plan: SimulatedPlan, options: Iterable[tuple[str, Setting]]) -> SimulatedPlan:
     """Return the plan with these options of the workload; all others have their defaults."""
     return dataclasses.replace(plan, options=replace(plan.options, workload_options=dict(options)))
 
@@ -132,7 +136,7 @@ def with_options(plan: Plan, options: Iterable[tuple[str, Setting]]) -> Plan:
 # --- time ----------------------------------------------------------------------------------
 
 
-def end_at(plan: Plan, end_ns: int) -> Plan:
+def end_at(plan: SimulatedPlan, end_ns: int) -> SimulatedPlan:
     """End the plan at ``end_ns`` ns: drop later calls and faults, and cut active faults short."""
     faults = [
         replace(step, duration_ns=Nanos(min(step.duration_ns, end_ns - step.at_ns)))
@@ -144,7 +148,7 @@ def end_at(plan: Plan, end_ns: int) -> Plan:
     return with_faults(with_calls(dataclasses.replace(plan, options=options), calls), faults)
 
 
-def event_times_ns(plan: Plan) -> tuple[int, ...]:
+def event_times_ns(plan: SimulatedPlan) -> tuple[int, ...]:
     """Return the sorted, distinct times at which a call starts, or a fault starts or ends.
 
     The end of the plan's run time is added as the last item; later times are left out.
@@ -156,7 +160,7 @@ def event_times_ns(plan: Plan) -> tuple[int, ...]:
     return tuple(sorted({time for time in times if time < end_ns} | {end_ns}))
 
 
-def retime(plan: Plan, move: Callable[[int], int]) -> Plan:
+def retime(plan: SimulatedPlan, move: Callable[[int], int]) -> SimulatedPlan:
     """Return the plan with each time t replaced by ``move(t)``, which must preserve order."""
     calls = [dataclasses.replace(call, at_ns=Nanos(move(call.at_ns))) for call in calls_of(plan)]
     faults = []
@@ -167,19 +171,19 @@ def retime(plan: Plan, move: Callable[[int], int]) -> Plan:
     return with_faults(with_calls(dataclasses.replace(plan, options=options), calls), faults)
 
 
-def round_times(plan: Plan, unit_ns: int) -> Plan:
+def round_times(plan: SimulatedPlan, unit_ns: int) -> SimulatedPlan:
     """Round all times in the plan to a multiple of ``unit_ns`` nanoseconds."""
     return retime(plan, lambda time: (time + unit_ns // 2) // unit_ns * unit_ns)
 
 
-def shift_faults(plan: Plan, shift_ns: int) -> Plan:
+def shift_faults(plan: SimulatedPlan, shift_ns: int) -> SimulatedPlan:
     """Move all faults ``shift_ns`` nanoseconds later (earlier if negative); calls stay in place."""
     faults = faults_of(plan)
     by = max(shift_ns, -faults[0].at_ns) if faults else 0
     return with_faults(plan, (replace(step, at_ns=Nanos(step.at_ns + by)) for step in faults))
 
 
-def postpone(plan: Plan, index: int, unit_ns: int) -> Plan:
+def postpone(plan: SimulatedPlan, index: int, unit_ns: int) -> SimulatedPlan:
     """Return the plan with one of its times rounded up to a multiple of ``unit_ns``.
 
     That time is ``event_times_ns(plan)[index]``. Everything after it is delayed by the same amount.
@@ -189,7 +193,7 @@ def postpone(plan: Plan, index: int, unit_ns: int) -> Plan:
     return retime(plan, lambda time: time + delay_ns if time >= old_ns else time)
 
 
-def shorten_gap(plan: Plan, index: int, gap_ns: int) -> Plan:
+def shorten_gap(plan: SimulatedPlan, index: int, gap_ns: int) -> SimulatedPlan:
     """Return the plan with the idle time before one of its events shortened to ``gap_ns``.
 
     That event is at ``event_times_ns(plan)[index]``. It and all later events move earlier
@@ -204,14 +208,14 @@ def shorten_gap(plan: Plan, index: int, gap_ns: int) -> Plan:
 # --- nodes and clients ---------------------------------------------------------------------
 
 
-def with_nodes(plan: Plan, node_count: int) -> Plan:
+def with_nodes(plan: SimulatedPlan, node_count: int) -> SimulatedPlan:
     """Return the plan with fewer nodes.  Faults aimed at a node that is gone hit another one."""
     options = replace(plan.options, nodes=node_count)
     fewer = dataclasses.replace(_with_simulation(plan, nodes=node_count), options=options)
     return _renumber_targets(fewer, lambda node: node % node_count)
 
 
-def rotate_nodes(plan: Plan, offset: int) -> Plan:
+def rotate_nodes(plan: SimulatedPlan, offset: int) -> SimulatedPlan:
     """Give the faults and the calls of each node to the node whose number is ``offset`` higher."""
     node_count = plan.options.nodes
 
@@ -225,7 +229,7 @@ def rotate_nodes(plan: Plan, offset: int) -> Plan:
     return _renumber_targets(with_calls(wider, calls), rotated)
 
 
-def _renumber_targets(plan: Plan, new_number: Callable[[int], int]) -> Plan:
+def _renumber_targets(plan: SimulatedPlan, new_number: Callable[[int], int]) -> SimulatedPlan:
     def renamed(nodes: Iterable[str]) -> tuple[names.NodeId, ...]:
         return tuple(dict.fromkeys(names.NodeId(f"n{new_number(int(it[1:]))}") for it in nodes))
 
@@ -239,7 +243,7 @@ def _renumber_targets(plan: Plan, new_number: Callable[[int], int]) -> Plan:
     return with_faults(plan, map(moved, faults_of(plan)))
 
 
-def fewer_workers(plan: Plan) -> Iterator[Plan]:
+def fewer_workers(plan: SimulatedPlan) -> Iterator[SimulatedPlan]:
     """Yield up to three plans with fewer workers, the fewest first.
 
     1. One worker makes all calls.
@@ -261,7 +265,7 @@ def fewer_workers(plan: Plan) -> Iterator[Plan]:
             yield fewer
 
 
-def normalize_names(plan: Plan) -> Plan:
+def normalize_names(plan: SimulatedPlan) -> SimulatedPlan:
     """Rename keys to k0, k1 ... and integer values to 1, 2 ... in the order of their first use."""
     if script_of(plan).final_reads:
         return plan  # They would keep the workload's names, and seem to read what nobody wrote.
@@ -287,7 +291,7 @@ CONSTANT_NETWORK: Final = NetworkOptions(latency_min_ns=MS, latency_max_ns=MS, j
 """A network without randomness, in which every message takes one millisecond."""
 
 
-def less_random_variants(plan: Plan) -> Iterator[Plan]:
+def less_random_variants(plan: SimulatedPlan) -> Iterator[SimulatedPlan]:
     """Yield plans with less randomness in links, disks or clocks, or with default client options.
 
     The first plan combines several such changes; each later plan has just one.

@@ -25,7 +25,7 @@ from hearsay.base.names import NodeId
 from hearsay.base.seeds import derive_rng
 from hearsay.base.units import MS, SECOND
 from hearsay.lab.shrinking.simpler_plans import event_times_ns, retime, rotate_nodes, with_seed
-from hearsay.lab.simulated.plan import Plan
+from hearsay.lab.simulated.plan import SimulatedPlan
 from hearsay.system_under_test.gossip_raft.simulation.cluster import SimulatedCluster
 
 ELECTION_MAX_NS: Final = 5 * SECOND
@@ -45,7 +45,7 @@ class Election(Struct, frozen=True):
     at_ns: int
 
 
-def first_election(plan: Plan) -> Election | None:
+def first_election(plan: SimulatedPlan) -> Election | None:
     """Return the election that the plan's cluster holds if it is left alone; ``None`` if none."""
     cluster = SimulatedCluster(plan.simulation, lambda name: plan.options.rng("world", name))
     try:
@@ -59,7 +59,7 @@ def first_election(plan: Plan) -> Election | None:
         cluster.close()
 
 
-def variations(plan: Plan, election: Election | None) -> Iterator[Plan]:
+def variations(plan: SimulatedPlan, election: Election | None) -> Iterator[SimulatedPlan]:
     """Yield ``plan``, which was made for ``election``, for its own seed and for all later ones.
 
     The first is ``plan`` itself, unless the code has changed. Every other one has a new pace, too.
@@ -71,7 +71,7 @@ def variations(plan: Plan, election: Election | None) -> Iterator[Plan]:
         yield _fit(with_seed(paced, seed), election)
 
 
-def _fit(plan: Plan, old: Election | None) -> Plan:
+def _fit(plan: SimulatedPlan, old: Election | None) -> SimulatedPlan:
     """Move the steps of ``plan`` from the ``old`` first election to the one that it has now."""
     if old is None or (new := first_election(plan)) is None or new == old:
         return plan
@@ -80,7 +80,7 @@ def _fit(plan: Plan, old: Election | None) -> Plan:
     return retime(rotated, lambda time_ns: max(0, time_ns + new.at_ns - old.at_ns))
 
 
-def _stretch(plan: Plan, election: Election | None, rng: random.Random) -> Plan:
+def _stretch(plan: SimulatedPlan, election: Election | None, rng: random.Random) -> SimulatedPlan:
     """Multiply each wait after ``election`` by one of the ``STRETCHES``."""
     start_ns = 0 if election is None else election.at_ns
     times = (start_ns, *(time_ns for time_ns in event_times_ns(plan) if time_ns > start_ns))

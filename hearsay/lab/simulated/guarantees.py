@@ -12,7 +12,7 @@ from typing import Final
 from hearsay.base.units import SECOND
 from hearsay.checker.availability import AvailabilityLimits
 from hearsay.checker.fault_timeline import is_clock_jump
-from hearsay.lab.simulated.plan import Plan
+from hearsay.lab.simulated.plan import SimulatedPlan
 from hearsay.nemesis.fault import kind_of
 from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
 from hearsay.system_under_test.gossip_raft.simulation.cluster import ClusterOptions
@@ -65,7 +65,7 @@ def guarantees_of(simulation: ClusterOptions | None) -> Guarantees:
     return Guarantees(time_limits=_time_limits(simulation, node), backlog_max=backlog_max)
 
 
-def stall_max_s(plan: Plan) -> float | None:
+def stall_max_s(plan: SimulatedPlan) -> float | None:
     """Return the longest stall that a correct cluster may have in this run; ``None`` if unbounded.
 
     In the worst case a leader steps down, the others elect a new one, and that commits an entry.

@@ -8,53 +8,37 @@ from msgspec import ValidationError, convert
 
 from hearsay.base.errors import BadInput
 from hearsay.base.units import Nanos
-from hearsay.nemesis.schedule import Schedule
 from hearsay.planning.faults import read_run_schedule
-from hearsay.runs.options import RunOptions
-from hearsay.runs.record import RunRecord, Script
+from hearsay.planning.plan import Plan
+from hearsay.runs.record import RunRecord
 from hearsay.runs.store import RunDirectory
-from hearsay.runs.user_objects import NO_OBJECTS, UserObjects
 from hearsay.system_under_test.gossip_raft.simulation.cluster import (
     ClusterOptions,
 )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Plan:
-    """Everything that determines a simulated run: equal plans give equal runs.
+class SimulatedPlan(Plan):
+    """Everything that determines a simulated run: equal plans give equal runs."""
 
-    ``script`` fixes the calls that clients make. If it is ``None``, the workload generates the
-    calls from the seed.
-    """
-
-    options: RunOptions
-    schedule: Schedule
     simulation: ClusterOptions
-    script: Script | None = None
-    objects: UserObjects = NO_OBJECTS
 
     @property
     def settle_max(self) -> Nanos:
         return Nanos((self.simulation if self.script is None else self.script).settle_max_ns)
 
 
-def read_plan(run: RunDirectory) -> Plan:
-    """Return the plan of a stored simulated run.
-
-    Raises:
-        BadInput: ``run.json`` or ``schedule.json`` is broken, or the run was a live one.
-    """
+def read_plan(run: RunDirectory) -> SimulatedPlan:
+    """Return the plan of a stored simulated run; raise ``BadInput`` if its files are broken."""
     record = run.read_record()
-    if (simulation := simulation_options_of(run, record)) is None:
-        raise BadInput(
-            f"{run.path}: a live run cannot be repeated exactly; to run the same test again:"
-            f" {record.command}"
-        )
-    return Plan(
+    simulation = simulation_options_of(run, record)
+    assert simulation is not None, "a live run has no plan of a simulation"
+    return SimulatedPlan(
         options=record.options,
         schedule=read_run_schedule(run, record.options),
         simulation=simulation,
         script=record.script,
+        command=record.command,
     )
 
 

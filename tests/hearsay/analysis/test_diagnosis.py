@@ -9,9 +9,9 @@ import pytest
 
 from hearsay.analysis.diagnosis import Diagnosis, add_diagnoses, diagnose_by_faults
 from hearsay.base.units import Nanos
-from hearsay.campaign.simulator import simulator_for
 from hearsay.campaign.task import Task
 from hearsay.checker.anomalies import headline_of
+from hearsay.checker.base import Budget
 from hearsay.checker.failure import failure_of, rule_of
 from hearsay.checker.linearizability.check import check
 from hearsay.checker.models.register import CasRegister
@@ -26,12 +26,13 @@ from hearsay.lab.diagnosis.blame import RULE_REPORT_MISMATCH
 from hearsay.lab.diagnosis.stalls import RULE_SEND_ENTRIES
 from hearsay.lab.diagnosis.wrong_answers import RULE_DEFINITE_FAILURE, TraceDiagnoser
 from hearsay.lab.simulated.run import simulate
-from hearsay.lab.simulated.store import analyze_simulated
+from hearsay.library.make_run import make_run
+from hearsay.library.run_result import analyze_run
 from hearsay.report.data import span_of
 from hearsay.runs.store import RunStore
 from tests.fake_system import cuts_in
 from tests.golden_files import GoldenFiles
-from tests.hearsay.stored import without_audits
+from tests.hearsay.stored import store_run, without_audits
 from tests.tiers import full_after
 from tests.zoo.renewal import SHRUNK, failing_plan
 
@@ -314,7 +315,7 @@ def test_each_bug_of_the_zoo_keeps_its_headline_and_diagnosis(
     lines = []
     for path in sorted(SHRUNK.glob("*.json")):
         simulated = simulate(failing_plan(path.stem))
-        verdict = analyze_simulated(RunStore(tmp_path), simulated, "", check_seconds=600).overall
+        verdict = analyze_run(RunStore(tmp_path), store_run(tmp_path, simulated), Budget()).overall
         assert isinstance(verdict, Invalid), path.stem
         failure = failure_of(verdict)
         first, rule = failure.headline, rule_of(failure.broken)
@@ -345,9 +346,9 @@ def test_planted_bugs_are_diagnosed(
     tmp_path: Path, bug: str, seed: int, time_s: float, message: str
 ) -> None:
     given = {"bug": bug, "workload": "register", "time_s": time_s, "nodes": 3}
-    task = Task(number=0, live=False, seed=seed, given_options=given)
+    task = Task.of(seed, given, live=False)
     store = RunStore(tmp_path)
-    done = simulator_for(task).run(task, store, check_seconds=60)
+    done = make_run(store, task.world(), task.plan())
     assert isinstance(done.overall, Invalid)
     assert any(message in anomaly.diagnosis for anomaly in done.overall.anomalies)
 
@@ -361,6 +362,6 @@ def test_planted_bugs_are_diagnosed(
 @pytest.mark.usefixtures("zoo")
 def test_nodes_record_what_it_takes_to_blame_a_source(tmp_path: Path, bug: str, rule: str) -> None:
     simulated = without_audits(simulate(failing_plan(bug)))
-    verdict = analyze_simulated(RunStore(tmp_path), simulated, "", check_seconds=60).overall
+    verdict = analyze_run(RunStore(tmp_path), store_run(tmp_path, simulated), Budget()).overall
     assert isinstance(verdict, Invalid)
     assert verdict.anomalies[0].rule == rule

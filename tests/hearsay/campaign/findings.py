@@ -14,9 +14,7 @@ from hearsay.campaign.task import Task
 
 def task(number: int, *, live: bool = False, seed: int | None = None) -> Task:
     given = {"workload": "register", "faults": ("kill",)}
-    return Task(
-        number=number, live=live, seed=number if seed is None else seed, given_options=given
-    )
+    return Task.of(number if seed is None else seed, given, number=number, live=live)
 
 
 def task_result(

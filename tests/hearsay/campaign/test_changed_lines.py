@@ -130,13 +130,11 @@ def test_measuring_costs_less_than_a_fifth_of_the_runs() -> None:
     ],
 )
 def test_a_live_run_is_not_measured_if_that_could_only_harm(given: dict[str, Any]) -> None:
-    live = replace(task(0, live=True), given_options={"nodes": 3, "rate_hz": 50})
+    live = task(0, live=True).with_options({"nodes": 3, "rate_hz": 50})
     runtime = replace(CHANGES, lines=frozenset({(f"/top/{CLUSTER}/runtime/a.py", 1)}))
     assert LineTracker(runtime).on_start(live)
     assert not LineTracker(CHANGES).on_start(live)
-    assert not LineTracker(runtime).on_start(
-        replace(live, given_options=live.given_options | given)
-    )
+    assert not LineTracker(runtime).on_start(live.with_options(given))
 
 
 @pytest.mark.deep

@@ -14,6 +14,7 @@ from hearsay.campaign.code_under_test import CodeUnderTest
 from hearsay.campaign.groups import group_findings
 from hearsay.campaign.regression_tests import write_tests
 from hearsay.campaign.spec import tasks_of
+from hearsay.library.live_world import LIVE
 from hearsay.planning.resolve import resolve
 from hearsay.runs.store import RunStore
 from tests.hearsay.campaign.findings import findings, task_result
@@ -100,8 +101,8 @@ def test_paths_and_commit_do_not_depend_on_the_current_directory(
 
 def test_a_failure_that_was_not_shrunk_gives_a_test_for_any_checkout(project: Path) -> None:
     directory, record = opened(FILE)
-    options, store = tasks_of(record.spec, 0)[0].options(), Path("runs")
-    run = steps_of(RunStore(store), resolve(options)).directory
+    options, store = tasks_of(record.spec, 0)[0].options, Path("runs")
+    run = steps_of(RunStore(store), LIVE, resolve(options)).directory
     assert run is not None
     failure = task_result(
         0, "invalid", ("set: lost",), run=str(run.path.relative_to(store.resolve()))

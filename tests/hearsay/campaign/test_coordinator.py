@@ -218,7 +218,7 @@ def test_the_shortest_campaign_still_injects_faults(file: Path) -> None:
         coordinator = Coordinator(directory, record, workers, Nobody())
         coordinator.run()
     (made,) = (item.task for item in workers.did if isinstance(item, RunJob))
-    assert made.given_options["faults"]
+    assert made.given["faults"]
     assert planned_tasks(coordinator.tasks, coordinator.results) == [made]
 
 
@@ -339,7 +339,7 @@ def test_a_run_that_outlasts_the_budget_still_counts(
 @pytest.mark.parametrize(("seconds", "shrink_s"), [(None, 60), (90, 60), (1800, 600), (7200, 2400)])
 def test_the_time_for_shrinking_grows_with_the_budget(seconds: int | None, shrink_s: int) -> None:
     budget = CampaignBudget(seconds=seconds)
-    job = ShrinkJob(task=Task(number=0, live=True, seed=0, given_options={}), signature="", run="")
+    job = ShrinkJob(task=Task.of(0, {}, live=True), signature="", run="")
     assert budget.timeout_s(job) > budget.shrink_s == shrink_s
     assert replace(budget, shrink_seconds=5).shrink_s == 5
 

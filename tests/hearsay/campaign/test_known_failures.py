@@ -188,7 +188,7 @@ def test_a_suggested_entry_has_what_the_user_set_and_nothing_that_varies(tmp_pat
         "workload_options": {"max-keys": 2, "clients": "leader"},
     }
     fixed = {"system": "db/store.py", "set": ["sync=no"], "option": {"max_keys": 2}}
-    failed = replace(task(0), given_options=given, fixed=fixed)
+    failed = replace(task(0).with_options(given), fixed=fixed)
     result = replace(failing(0, "kill", found="a: b"), signatures={"a: b": "any: lost-write"})
     (entry,) = pasted(tmp_path, [failed], result)
     assert entry.signature == "any: lost-write"

@@ -75,12 +75,10 @@ def test_an_hour_has_every_workload_and_fault_live(seed: int) -> None:
     spec = spec_of("nightly")
     tasks = [task for task in tasks_of(spec, seed, choices_of(spec)) if not task.is_probe]
     live = [task for task in tasks if task.live][:300]
-    assert {task.given_options["workload"] for task in live} == set(WORKLOADS)
+    assert {task.given["workload"] for task in live} == set(WORKLOADS)
     # A pool's runs name variants instead of their kinds, so compare what the names stand for.
     supported = catalogue_of(system).supported()
-    tried = {
-        form for task in live for kind in task.given_options["faults"] for form in supported[kind]
-    }
+    tried = {form for task in live for kind in task.given["faults"] for form in supported[kind]}
     untried = {kind for kind, forms in supported.items() if not tried.issuperset(forms)}
     assert untried == {"damage:truncate", "damage:restore"}  # No Raft node survives these.
 
@@ -101,15 +99,18 @@ def test_the_default_campaign_tries_every_variant_alone_and_strikes_at_events_at
     spec = spec_of("campaign")
     tasks = [task for task in tasks_of(spec, 1234, choices_of(spec)) if not task.is_probe]
     alone_faults = [
-        kind for it in tasks if it.explore == "alone" for kind in alone(it.seed, {}).options.faults
+        kind
+        for it in tasks
+        if it.explore == "alone"
+        for kind in alone(it.options.seed, {}).options.faults
     ]
     assert sorted(alone_faults) == sorted(VARIANTS)
-    (fixed,) = (it.given_options["faults"] for it in tasks if it.live and not it.is_random)
+    (fixed,) = (it.given["faults"] for it in tasks if it.live and not it.is_random)
     pooled = {
         kind for it in choices_of(spec) for kind in it.values["faults"] if not variants_of(kind)
     }
     assert pooled - {"none"} <= {*VARIANTS, *fixed}
-    assert next(task for task in tasks if task.is_random).given_options["at_events"]
+    assert next(task for task in tasks if task.is_random).given["at_events"]
 
 
 @pytest.mark.full

@@ -34,7 +34,7 @@ UNKNOWN = {"failover_time_s": GossipRaft.recovery_timeout_s}
 def test_runs_are_sized_by_the_failovers_of_their_failure_modes(
     faults: str, seen: list[tuple[str, bool, int]], sizes: dict[str, float]
 ) -> None:
-    task = Task(number=0, live=True, seed=0, given_options={"faults": (faults,), "time_s": 18})
+    task = Task.of(0, {"faults": (faults,), "time_s": 18}, live=True)
     attempts = [
         FailoverAttempt(kind=kind, has_failed_over=has_failed_over, duration_ns=seconds * SECOND)
         for kind, has_failed_over, seconds in seen
@@ -57,7 +57,7 @@ def test_a_fast_system_gets_its_faults_faster(
     failover_ms: int, given: dict[str, int], wait_s: int | None
 ) -> None:
     options = {"faults": ("kill",), **given}
-    task = Task(number=0, live=True, seed=0, given_options=options, choices_index=0)
+    task = Task.of(0, options, live=True, choices_index=0)
     seen = [FailoverAttempt(kind="kill", has_failed_over=True, duration_ns=failover_ms * MS)]
     sizes = durations_for(task, seen, seconds_left=300, may_lengthen=True)
     assert sizes.get("failover_time_s") == wait_s
@@ -82,7 +82,7 @@ def test_a_campaign_makes_room_for_its_fault_time_or_refuses_it() -> None:
     typed = {"faults": "kill", "workload": "register", "fault_time": "30s"}
     spec, _ = default_spec(typed, 45)
     for task in tasks_of(spec, 1, choices_of(spec)):
-        assert {it.duration_ns for it in resolve(task.options()).schedule.fault_steps} == {
+        assert {it.duration_ns for it in resolve(task.options).schedule.fault_steps} == {
             30 * SECOND
         }
     with pytest.raises(BadOption, match="--budget"):

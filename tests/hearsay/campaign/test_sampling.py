@@ -27,6 +27,7 @@ from hearsay.campaign.task import Task
 from hearsay.histories.cluster.event import FaultBegan, FaultEnded
 from hearsay.histories.notation_parser import parse_history
 from hearsay.lab.cluster.tuning import LIVE_VALUES
+from hearsay.library.live_world import LIVE
 from hearsay.nemesis.kinds import FAULT_KINDS, KINDS, without_variant
 from hearsay.planning.resolve import resolve
 from hearsay.runs.store import RunStore
@@ -72,11 +73,11 @@ def random_tasks(system: str, runs: int = 40, **typed: Any) -> tuple[Task, ...]:
 
 
 def values(tasks: Iterable[Task], field: str) -> set[Any]:
-    return {task.given_options.get(field) for task in tasks}
+    return {task.given.get(field) for task in tasks}
 
 
 def kinds(tasks: Iterable[Task]) -> set[str]:
-    return {kind for task in tasks for kind in task.given_options["faults"]}
+    return {kind for task in tasks for kind in task.given["faults"]}
 
 
 @pytest.mark.deep
@@ -89,12 +90,10 @@ def test_the_first_runs_cover_what_matters_and_all_can_be_made(tmp_path: Path) -
     assert values(first, "at_events") == {None, True}
     assert values(first, "operation_timeout_ms") == {1000, 8000}
     assert values(first, "nodes") >= {1, 3}
-    assert "roaming" in [
-        it.given_options.get("workload_options", {}).get("clients") for it in first
-    ]
+    assert "roaming" in [it.given.get("workload_options", {}).get("clients") for it in first]
     assert kinds(first[:2]) == {"partition", "power"}
-    assert any("batch_size" not in task.given_options.get("settings", {}) for task in first)
-    assert any("weak" in task.given_options.get("settings", {}) for task in tasks)
+    assert any("batch_size" not in task.given.get("settings", {}) for task in first)
+    assert any("weak" in task.given.get("settings", {}) for task in tasks)
     assert 5 in values(tasks, "nodes")
     assert kinds(tasks).isdisjoint({"damage", "crash:torn", "lossy", "membership"})
     spec, _ = default_spec({"system": system_in(tmp_path), "seed": 7}, 50)
@@ -165,7 +164,7 @@ def test_a_system_with_versions_is_upgraded_early_and_often(tmp_path: Path) -> N
 def test_the_operations_of_a_system_come_early_and_then_meet_other_faults() -> None:
     tasks = random_tasks("etcd", 45, workload="register")
     assert kinds(tasks[:16]) >= {"membership", "compact", "defragment", "snapshot"}
-    overlapping = [task for task in tasks if task.given_options.get("at_once")]
+    overlapping = [task for task in tasks if task.given.get("at_once")]
     assert kinds(overlapping) >= {"membership:transfer", "compact", "defragment", "snapshot"}
 
 
@@ -202,8 +201,8 @@ def test_what_the_user_gives_is_not_varied(tmp_path: Path) -> None:
     for field, value in (("faults", ("partition",)), ("time_s", 5), ("rate_hz", 7)):
         assert values(tasks, field) == {value}
     for task in tasks:
-        assert task.given_options["settings"] == {"batch-size": "3", "weak": "no"}
-        assert task.given_options["workload_options"] == {"clients": "pinned"}
+        assert task.given["settings"] == {"batch-size": "3", "weak": "no"}
+        assert task.given["workload_options"] == {"clients": "pinned"}
     assert values(tasks, "nodes") == {3, 5}, "a single node has no partitions"
 
 
@@ -215,7 +214,7 @@ def test_a_fault_that_needs_more_nodes_than_usual_gets_them(tmp_path: Path) -> N
         ),
         10,
     )
-    assert values((it for it in tasks if "partition" in it.given_options["faults"]), "nodes") == {2}
+    assert values((it for it in tasks if "partition" in it.given["faults"]), "nodes") == {2}
 
 
 @pytest.mark.parametrize(("nodes", "is_tried"), [(5, True), (3, False)])
@@ -238,7 +237,7 @@ def test_nothing_beyond_the_promise_is_random_tasks(tmp_path: Path) -> None:
     tasks = random_tasks(system_in(tmp_path, more))
     assert kinds(tasks) == {"pause"}
     assert values(tasks, "workload") == {"register"}
-    assert not any("clients" in task.given_options.get("workload_options", {}) for task in tasks)
+    assert not any("clients" in task.given.get("workload_options", {}) for task in tasks)
     tasks = random_tasks("maelstrom", set=["bin=true"], workload="echo")
     assert "kill" not in kinds(tasks)
     assert values(tasks, "operation_timeout_ms") == {5000}, "a time-out would count against it"
@@ -384,7 +383,7 @@ def test_a_run_is_kept_unless_valid(
     directory, record = open_campaign(store.root, None, spec, text)
     directory.close()
     task = tasks_of(spec, 0, record.choices)[0]
-    made = steps_of(store, resolve(task.options()))
+    made = steps_of(store, LIVE, resolve(task.options))
     began = (event for event in made.events if isinstance(event, FaultBegan))
     ended = (FaultEnded(time=it.time, fault=it.fault, evidence="", effect=effect) for it in began)
     recovered = {**made.verdicts, "liveness": valid()}
@@ -466,7 +465,7 @@ def test_a_pool_is_tried_in_mixes_with_its_first_kind_and_variant_by_variant(
     tmp_path: Path,
 ) -> None:
     tasks = pooled(tmp_path, '["pause", "disk", "crash:torn"]', system=system_in(tmp_path))
-    mixes = [task.given_options["faults"] for task in tasks]
+    mixes = [task.given["faults"] for task in tasks]
     variants = {"disk:full", "disk:quota", "disk:slow", "disk:read-only", "disk:fail-sync"}
     assert kinds(tasks[:2]) == kinds(tasks) == {"pause", *variants}  # It tolerates no damage.
     assert {first for first, *others in mixes if others} == {"pause"}
@@ -479,7 +478,7 @@ def test_the_first_runs_of_a_pool_try_every_value_of_every_setting(tmp_path: Pat
     first = pooled(tmp_path, '["partition", "kill"]')[:8]
     for name, texts in LIVE_VALUES.items():
         assert {getattr(task.system(), name) for task in first} >= set(texts)
-    assert all(f"--set {it}=" in first[0].command() for it in first[0].given_options["settings"])
+    assert all(f"--set {it}=" in first[0].command() for it in first[0].given["settings"])
 
 
 @pytest.mark.deep
@@ -512,7 +511,7 @@ def test_a_wrong_setting_is_blamed_on_where_it_was_given(tmp_path: Path, setting
 @pytest.mark.parametrize("typed", [{}, {"faults": "clock"}, {"reads": "lease"}])
 def test_leases_never_meet_clocks_of_the_wrong_rate(tmp_path: Path, typed: dict[str, str]) -> None:
     tasks = pooled(tmp_path, '["kill", "clock"]', **typed)
-    leased = [task for task in tasks if task.given_options.get("reads") == "lease"]
+    leased = [task for task in tasks if task.given.get("reads") == "lease"]
     assert kinds(leased).isdisjoint({"clock", "clock:rate"})
     assert bool(leased) != ("faults" in typed)
     assert (leased == tasks) == ("reads" in typed)

@@ -57,10 +57,7 @@ def test_a_matrix_takes_maelstroms_spellings(tmp_path: Path) -> None:
 def test_an_option_that_simulated_runs_lack_goes_to_the_live_ones(tmp_path: Path) -> None:
     typed = {"set": ["log_keep=1"], "rate": 50}
     made = tasks_of(read_spec(written(tmp_path, GOOD), typed)[0], 1000)
-    seen = {
-        (task.live, "settings" in task.given_options, task.given_options["rate_hz"])
-        for task in made
-    }
+    seen = {(task.live, "settings" in task.given, task.given["rate_hz"]) for task in made}
     assert seen == {(True, True, 50), (False, False, 50)}
     with pytest.raises(BadInput, match="--set: simulated runs do not have this option"):
         read_spec(written(tmp_path, GOOD.rpartition("[[matrix]]")[0]), typed)
@@ -69,8 +66,8 @@ def test_an_option_that_simulated_runs_lack_goes_to_the_live_ones(tmp_path: Path
 def test_a_given_length_of_faults_replaces_the_pace_of_the_file(tmp_path: Path) -> None:
     file = written(tmp_path, '[[matrix]]\nworld = "live"\nfailover_time = 4\nseeds = "1"\n')
     (task,) = tasks_of(read_spec(file, {"fault_time": "1s"})[0], 0)
-    assert task.given_options["fault_time"] == "1s"
-    assert "failover_time_s" not in task.given_options
+    assert task.given["fault_time"] == "1s"
+    assert "failover_time_s" not in task.given
 
 
 def test_a_matrix_is_every_combination_with_every_seed(tmp_path: Path) -> None:
@@ -78,17 +75,17 @@ def test_a_matrix_is_every_combination_with_every_seed(tmp_path: Path) -> None:
     assert [task.number for task in made] == list(range(82))
     simulated = [task for task in made if not task.live]
     assert len({task.title for task in simulated}) == 2 * 2 * 2 * 10
-    assert {task.given_options["faults"] for task in simulated} == {("partition", "kill"), ()}
-    assert [task.seed for task in made if task.live] == [1000, 1001]
+    assert {task.given["faults"] for task in simulated} == {("partition", "kill"), ()}
+    assert [task.options.seed for task in made if task.live] == [1000, 1001]
     assert tasks(tmp_path) == made
 
 
 def test_whenever_time_is_up_everything_was_looked_at_alike(tmp_path: Path) -> None:
     made = tasks(tmp_path)
     for end in range(8, len(made)):
-        counts = Counter(str(task.given_options) for task in made[:end] if not task.live).values()
+        counts = Counter(str(task.given) for task in made[:end] if not task.live).values()
         assert max(counts) - min(counts) <= 1
-    seeds = [task.seed for task in made if not task.live]
+    seeds = [task.options.seed for task in made if not task.live]
     assert all(a <= b for a, b in pairwise(seeds))
 
 
@@ -105,14 +102,14 @@ def test_the_commands_of_tasks_make_the_same_runs(tmp_path: Path) -> None:
     )
     assert made[0].title == "simulated register nodes=3 faults=partition,kill seed=0"
     live = next(task for task in made if task.live)
-    assert live.command() == live.options().command()
+    assert live.command() == live.options.command()
     assert live.title == "live register faults=kill time=5 option=deletes-percent=20 seed=1000"
 
 
 def test_all_faults_can_be_requested_and_several_at_once(tmp_path: Path) -> None:
     text = '[[matrix]]\nworld = "live"\nseeds = "1"\nfaults = ["all"]\nat_once = 3\nnodes = [5]'
     (task,) = tasks(tmp_path, text)
-    steps = resolve(task.options()).schedule.steps
+    steps = resolve(task.options).schedule.steps
     assert len({kind_of(step.fault) for step in steps}) > 10
     assert "at-once=3" in task.title
 
@@ -231,11 +228,9 @@ def test_options_of_the_command_hold_in_every_matrix(tmp_path: Path) -> None:
     typed = {"workload": "append", "nodes": 5, "option": ["retries=exactly-once"], "seed": 7}
     spec, text = read_spec(file, typed)
     tasks = tasks_of(spec, 7)
-    assert [(it.live, it.seed) for it in tasks] == [(False, 7), (False, 8), (True, 7)]
-    assert {(it.given_options["workload"], it.given_options["nodes"]) for it in tasks} == {
-        ("append", 5)
-    }
-    assert tasks[2].given_options["workload_options"] == {
+    assert [(it.live, it.options.seed) for it in tasks] == [(False, 7), (False, 8), (True, 7)]
+    assert {(it.given["workload"], it.given["nodes"]) for it in tasks} == {("append", 5)}
+    assert tasks[2].given["workload_options"] == {
         "clients": "roaming",
         "retries": "exactly-once",
         "refused-percent": 10,  # The cluster's default.

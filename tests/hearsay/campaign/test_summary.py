@@ -145,7 +145,7 @@ def test_a_campaign_that_made_no_live_run_is_inconclusive() -> None:
 
 
 def test_a_campaign_that_checked_no_run_with_faults_is_inconclusive() -> None:
-    without_faults = [Task(number=2, live=True, seed=2, given_options={"faults": ()})]
+    without_faults = [Task.of(2, {"faults": ()}, number=2, live=True)]
     made = summary(task_result(0), task_result(2), CAUGHT, tasks=2, more_tasks=without_faults)
     assert made.exit_code == 3
     assert describe_results(made).endswith(", but no live run with faults reached a verdict.")
@@ -389,7 +389,7 @@ def test_a_campaign_needs_answers(answered: int, requested: int, code: int) -> N
 
 
 def test_the_failover_of_one_system_says_nothing_of_another() -> None:
-    other = Task(number=2, live=True, seed=2, given_options={"system": "etcd"})
+    other = Task.of(2, {"system": "etcd"}, number=2, live=True)
     runs = task_result(0), attempted(1, fails_over=True), attempted(2, fails_over=False)
     assert summary(*runs, CAUGHT, tasks=2, more_tasks=[other]).exit_code == 3
 

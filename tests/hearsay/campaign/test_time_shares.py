@@ -21,7 +21,7 @@ def spent_s(matrices: list[Matrix], runs: list[tuple[int, float]], count: int) -
     shares, spent = TimeShares(matrices), [0.0] * len(matrices)
     owners = [number for number, (available, _) in enumerate(runs) for _ in range(available)]
     tasks = (
-        Task(number=number, matrix=owner, live=False, seed=0, given_options={})
+        Task.of(0, {}, number=number, matrix=owner, live=False)
         for number, owner in enumerate(owners)
     )
     for task in islice(shares.in_turn(tasks), count):
@@ -51,8 +51,7 @@ def test_a_small_share_does_not_come_before_the_first_runs_of_a_large_one() -> N
 def test_a_run_under_way_keeps_its_matrix_from_taking_every_worker() -> None:
     shares = TimeShares([matrix("live", 1), matrix("simulated", 1)])
     tasks = [
-        Task(number=number, matrix=number // 3, live=number < 3, seed=0, given_options={})
-        for number in range(6)
+        Task.of(0, {}, number=number, matrix=number // 3, live=number < 3) for number in range(6)
     ]
     began = []
     for task in islice(shares.in_turn(tasks), 3):

@@ -629,12 +629,9 @@ def test_a_swap_that_can_never_succeed_again_is_not_demanded() -> None:
 
 
 def test_a_campaigns_burst_spoils_the_final_reads_but_hides_no_hang() -> None:
-    burst = {"is_burst": True}
+    burst = {"overload": True}
     for what, result in (("all nodes", NEVER + "reads"), ("changes", NEVER + "changes")):
-        assert (
-            FakeStore(broken(what, "hangs"), concurrency=12, driver_options=burst).result()
-            == result
-        )
+        assert FakeStore(broken(what, "hangs"), concurrency=12, options=burst).result() == result
 
     def accepts_two_clients(request: Request) -> Reply:
         connected.intersection_update(store.run.open)
@@ -643,7 +640,7 @@ def test_a_campaigns_burst_spoils_the_final_reads_but_hides_no_hang() -> None:
         return SERVES if request.process in connected else HANGS
 
     connected = set[ProcessId]()
-    store = FakeStore(accepts_two_clients, concurrency=12, driver_options=burst)
+    store = FakeStore(accepts_two_clients, concurrency=12, options=burst)
     assert store.result() == "valid"
 
 

@@ -20,7 +20,7 @@ from hearsay.checker.verdict import Invalid, Valid, Verdict
 from hearsay.lab.exploration.draft import NodeSettings, PlanDraft
 from hearsay.lab.exploration.swarm import sample_plan
 from hearsay.lab.simulated.guarantees import stall_max_s
-from hearsay.lab.simulated.plan import Plan
+from hearsay.lab.simulated.plan import SimulatedPlan
 from hearsay.lab.simulated.run import simulate
 from hearsay.nemesis.plan import FaultTiming
 from hearsay.system_under_test.gossip_raft.simulation.disk import DiskOptions
@@ -34,7 +34,7 @@ FAULTS = (("partition:hub",), ("partition:hub",), ("partition:sieve",), ("partit
 SEEDS = [*deep_after(0, range(4)), *full_after(0, range(4, 24)), *soak_after(0, range(24, 200))]
 
 
-def long_partition(seed: int) -> Plan:
+def long_partition(seed: int) -> SimulatedPlan:
     """Return a run whose partition outlasts the stall that its cluster is allowed."""
     rng = derive_rng(seed, "partial")
     election_ns = rng.choice((600, 800, 1000)) * MS
@@ -71,7 +71,7 @@ def long_partition(seed: int) -> Plan:
     return sample_plan(seed, given, adjust=partial(adjust, round(allowed_s) + 3))
 
 
-def is_constrained_election(plan: Plan) -> bool:
+def is_constrained_election(plan: SimulatedPlan) -> bool:
     return any(getattr(step.fault, "isolates_leader", False) for step in plan.schedule.steps)
 
 

@@ -14,13 +14,15 @@ import pytest
 import hearsay
 from hearsay import BadInput
 from hearsay.base.units import SECOND, Nanos
-from hearsay.library import run as library
+from hearsay.library import live_world
+from hearsay.library.live_world import LIVE
 from hearsay.library.progress import CheckProgress
 from hearsay.library.run import live_options_of, user_objects
+from hearsay.library.world import RunWatcher
 from hearsay.nemesis.faults.process import Kill
 from hearsay.nemesis.schedule import Schedule, TimedFault, heal_at
 from hearsay.nemesis.target import All
-from hearsay.planning.resolve import RunSpec, resolve
+from hearsay.planning.resolve import LivePlan
 from hearsay.planning.system_file import load_system
 from hearsay.runs.store import RunDirectory
 from tests.commands import hearsay_here
@@ -108,13 +110,13 @@ def test_object_of_a_script_is_named_so_that_an_import_finds_it(tmp_path: Path) 
 def stale_with_seed_2(monkeypatch: pytest.MonkeyPatch) -> None:
     """Replace live runs by journals; only that of seed 2 has a stale read."""
 
-    async def run_live(spec: RunSpec, run: RunDirectory, *_: object, **__: object) -> None:
+    async def run_live(spec: LivePlan, run: RunDirectory, *_: object, **__: object) -> None:
         signal.signal(signal.SIGTERM, signal.SIG_DFL)
         writes = [(0, hearsay.Write("x", value), hearsay.Ok()) for value in (1, 2)]
         seen = hearsay.Ok(1 if spec.options.seed == 2 else 2)
         journal(run.journal, *writes, (1, hearsay.Read("x"), seen))
 
-    monkeypatch.setattr(library, "run_live", run_live)
+    monkeypatch.setattr(live_world, "run_live", run_live)
 
 
 def run(store: Path, **options: Any) -> hearsay.RunResult:
@@ -137,7 +139,7 @@ def test_invalid_is_announced_before_the_search_for_evidence(
 ) -> None:
     announced: list[bool] = []
 
-    class Watcher(library.RunWatcher, CheckProgress):
+    class Watcher(RunWatcher, CheckProgress):
         def checking(self) -> nullcontext[CheckProgress]:
             return nullcontext(self)
 
@@ -228,4 +230,4 @@ def test_a_workload_of_another_system_is_not_looked_up_in_the_object() -> None:
     workload = f"{ROOT}/examples/workload.py:system.workloads[shelves]"
     objects = user_objects(system, workload)
     options = live_options_of(system, {"workload": workload}, objects)
-    assert resolve(options, objects=objects).workload.name == "shelves"
+    assert LIVE.plan(1, options, objects).workload.name == "shelves"

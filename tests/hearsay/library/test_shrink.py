@@ -24,8 +24,8 @@ from hearsay.histories.cluster.event import Completed, FaultBegan, Invoked
 from hearsay.histories.journal import JournalWriter
 from hearsay.histories.op import ProcessId
 from hearsay.library import shrink
+from hearsay.library.live_world import LIVE
 from hearsay.library.run_result import RunResult, analyze_run
-from hearsay.live.run import EarlyEnd, Incomplete
 from hearsay.nemesis import schedule as schedules
 from hearsay.nemesis.fault import Fault, kind_of
 from hearsay.nemesis.faults.damage import FlipBit
@@ -33,7 +33,8 @@ from hearsay.nemesis.faults.disk import PowerLoss
 from hearsay.nemesis.schedule import Schedule, heal_at
 from hearsay.nemesis.target import All, AnyNode
 from hearsay.planning.journal_header import journal_header
-from hearsay.planning.resolve import RunSpec, live_options, resolve
+from hearsay.planning.resolve import LivePlan, live_options, resolve
+from hearsay.runs.incomplete import EarlyEnd, Incomplete
 from hearsay.runs.provenance import new_record
 from hearsay.runs.store import RunStore
 from hearsay.shrinking.candidate import reductions
@@ -54,7 +55,9 @@ system = Store()
 """
 
 
-def steps_of(store: RunStore, spec: RunSpec, *_: object, **__: object) -> RunResult:
+def steps_of(
+    store: RunStore, _world: object, spec: LivePlan, *_: object, **__: object
+) -> RunResult:
     """Store a run whose last read finds a value that nobody wrote, if the store was tidied."""
     options, schedule = spec.options, spec.schedule
     run = store.create(new_record(options, options.command(), (), 0))
@@ -80,12 +83,12 @@ def store(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> RunStore:
     given = {"system": "tidied.py", "nodes": 1, "faults": ("tidy", "pause"), "concurrency": 1}
     options = live_options(1, {**given, "settings": {"colour": "blue"}})
     runs = RunStore(tmp_path / "runs")
-    steps_of(runs, resolve(options))
+    steps_of(runs, LIVE, resolve(options))
     return runs
 
 
 def shrunk(store: RunStore, runs_max: int = 8, **more: Any) -> shrink.ShrinkResult:
-    return shrink.shrink_live(store, store.find("latest"), runs_max=runs_max, jobs=1, **more)
+    return shrink.shrink_live(LIVE, store, store.find("latest"), runs_max=runs_max, jobs=1, **more)
 
 
 def visible(store: RunStore) -> list[str]:
@@ -200,7 +203,7 @@ def test_trials_have_only_faults_and_sizes_that_the_system_declares(
 ) -> None:
     Path("declaring.py").write_text(SYSTEM.replace("    colour", f"    {declared}\n    colour"))
     options = live_options(1, {"system": "declaring.py", "nodes": 3, "faults": ()})
-    steps_of(store, resolve(options, Schedule(steps=(step(1, 1, fault), heal_at(ns(3))))))
+    steps_of(store, LIVE, resolve(options, Schedule(steps=(step(1, 1, fault), heal_at(ns(3))))))
     spec, failed = shrink._load_original(store.find("latest"))
     forms = chain(*reductions(failed, symptom(failed, ns(3))).values())
     possible = [form for form in forms if shrink._is_supported(spec, failed, form)]
@@ -214,11 +217,11 @@ def test_the_last_trial_repeats_the_original_if_nothing_smaller_failed(
 ) -> None:
     original = store.find("latest").read_schedule()
 
-    def make_run(runs: RunStore, spec: RunSpec, *_: object) -> RunResult:
+    def make_run(runs: RunStore, _world: object, spec: LivePlan, *_: object) -> RunResult:
         schedule = spec.schedule
         if schedule.fault_steps != original.steps[:-1]:
             schedule = Schedule(steps=schedule.steps[-1:])
-        return steps_of(runs, replace(spec, schedule=schedule))
+        return steps_of(runs, LIVE, replace(spec, schedule=schedule))
 
     monkeypatch.setattr(shrink, "make_run", make_run)
     found = shrunk(store, runs_max=2)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import dataclasses
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -19,11 +20,12 @@ from hearsay.histories.cluster.event import Note
 from hearsay.histories.journal import JournalWriter
 from hearsay.histories.op import FOREVER
 from hearsay.live import deterministic, replay_diff
-from hearsay.live.deterministic import VirtualClock, read_machine, run_deterministic
+from hearsay.live.deterministic import VirtualClock, run_deterministic
 from hearsay.live.guest import GuestRequest, _node_env_vars, describe_attributes
 from hearsay.live.replay_diff import changes_since, first_difference
 from hearsay.machine.machine import Branch, JobResult, MachineJob
-from hearsay.planning.resolve import RunSpec
+from hearsay.planning.machine_record import MachineRecord, read_machine
+from hearsay.planning.resolve import LivePlan
 from hearsay.runs.provenance import new_record
 from hearsay.runs.store import RunDirectory
 from tests.hearsay.live.virtual_cluster import Store, VirtualCluster, kill
@@ -39,7 +41,7 @@ class FakeMachine:
     """Records its jobs, and writes a journal with one note for each of the ``seconds``."""
 
     cluster: VirtualCluster
-    spec: RunSpec
+    spec: LivePlan
     seconds: Sequence[float] = (1, 2, 3)
     interrupt_ns: int = FOREVER
     attributes: dict[str, str] = field(default_factory=dict)
@@ -60,10 +62,16 @@ class FakeMachine:
             journal.write(*(Note(time=Nanos(round(it * SECOND)), text="") for it in self.seconds))
         return JobResult(value=None, interrupt_ns=self.interrupt_ns, digests=self.digests)
 
-    def run(self, changes: Mapping[str, Any] = {}, **arguments: Any) -> RunDirectory:
+    def run(
+        self,
+        changes: Mapping[str, Any] = {},
+        original: MachineRecord | None = None,
+        **arguments: Any,
+    ) -> RunDirectory:
         options = msgspec.structs.replace(self.spec.options, **changes)
         run = self.cluster.store.create(new_record(options, "hearsay run", (), 0))
-        run_deterministic(self.spec, run, VirtualClock(), MagicMock(), **arguments)
+        plan = dataclasses.replace(self.spec, original=original)
+        run_deterministic(plan, run, VirtualClock(), MagicMock(), **arguments)
         return run
 
 

@@ -265,10 +265,8 @@ def test_a_campaign_does_not_count_a_crash_among_its_inconclusive_runs(
     settings = jobs.WorkerSettings(
         store=str(tmp_path), campaign="c", keep="failures", budget=CampaignBudget()
     )
-    monkeypatch.setattr("hearsay.library.run.run_live", broken)
-    result = job_runner.run_job(
-        settings, jobs.RunJob(task=Task(number=0, live=True, seed=1, given_options={}))
-    )
+    monkeypatch.setattr("hearsay.library.live_world.run_live", broken)
+    result = job_runner.run_job(settings, jobs.RunJob(task=Task.of(1, {}, live=True)))
     assert isinstance(result, TaskResult)
     assert result.verdict == "environment"
     assert "a bug in Hearsay: AttributeError: it is broken" in result.sentence

@@ -16,9 +16,9 @@ from hearsay import Call, Clients, Node, Outcome, Replicated, Status
 from hearsay.base.units import SECOND
 from hearsay.base.user_errors import UserCodeFailed
 from hearsay.histories.cluster.event import Completed, Note, Settled
-from hearsay.live.full_disk import describe_full_disk
 from hearsay.live.system import DEGRADED_SETTLING_S, REBOOTSTRAP_AFTER_S, LiveSystem
 from hearsay.nemesis.supervisor.supervisor import Supervisors
+from hearsay.runs.full_disk import describe_full_disk
 from tests.hearsay.live.virtual_cluster import Store, VirtualCluster, events_of
 
 

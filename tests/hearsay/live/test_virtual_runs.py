@@ -43,14 +43,15 @@ from hearsay.histories.cluster.event import (
 from hearsay.histories.cluster.observation import Down, Leading, LogSize, ProxyPort, Up
 from hearsay.histories.cluster.resources import Resource
 from hearsay.histories.journal import read_observations
-from hearsay.library.run import make_run
+from hearsay.library.live_world import LIVE, LiveWorld
+from hearsay.library.make_run import make_run
 from hearsay.library.run_result import RunResult
 from hearsay.live.executor import EARLY_CRASHES_MAX
-from hearsay.live.run import EarlyEnd
 from hearsay.live.run_loop import paused_ns, run_in_loop
 from hearsay.nemesis.disks.disks import Disks
 from hearsay.nemesis.supervisor.supervisor import Supervisors
 from hearsay.nemesis.trigger import BecomesLeader, ChangesFile, LogsLine, Restarts, Trigger
+from hearsay.runs.incomplete import EarlyEnd
 from hearsay.runs.run_warnings import WarningKind
 from hearsay.runs.store import CAMPAIGNS, RunStore
 from hearsay.system_under_test.nodes.nodes import Nodes
@@ -81,7 +82,7 @@ def violate_assertion(cluster: VirtualCluster) -> None:
 def test_a_correct_store_is_valid_and_its_run_is_recorded(virtual: VirtualCluster) -> None:
     watcher = MagicMock()
     virtual.at(0.1, lambda: virtual.processes["n0"].write("hello"))
-    run = make_run(virtual.store, virtual.spec(Led, kill("n1", 300, 400), rate=70), watcher)
+    run = make_run(virtual.store, LIVE, virtual.spec(Led, kill("n1", 300, 400), rate=70), watcher)
     assert (run.exit_code, run.warnings) == (0, ())
     assert not events_of(run, Interference)
     assert [(it.settled, it.leader) for it in events_of(run, Settled)] == [(True, "n1")]
@@ -273,7 +274,7 @@ def test_a_nodes_directory_has_room_for_a_unix_socket(
             return super().command(node)
 
     virtual.at(0.2, partial(virtual.crash, "n0"))  # A failed run keeps the nodes' files.
-    run = make_run(RunStore(tmp_path / ("deep" * 30)), virtual.spec(Listening))
+    run = make_run(RunStore(tmp_path / ("deep" * 30)), LIVE, virtual.spec(Listening))
     assert run.directory is not None
     assert (run.directory.nodes / "n0" / ("s" * 50)).is_socket()
     assert not virtual.system.nodes.all[0].directory.parents[1].exists()
@@ -368,7 +369,7 @@ def test_an_error_in_the_users_code_is_the_headline_and_is_shown_once(
     virtual: VirtualCluster, kind: type[Store], error: str
 ) -> None:
     console = Console(record=True, width=1000)
-    run = make_run(virtual.store, virtual.spec(kind), TerminalWatcher(console, quiet=True))
+    run = make_run(virtual.store, LIVE, virtual.spec(kind), TerminalWatcher(console, quiet=True))
     assert run.exit_code == 2
     for text in (console.export_text(), str(run)):
         assert text.startswith("Error in your code: ")
@@ -382,11 +383,11 @@ def test_a_campaign_takes_a_crashing_client_for_bad_input(
 ) -> None:
     (campaign := virtual.store.root / CAMPAIGNS / "c").mkdir(parents=True)
     (campaign / "campaign.json").touch()
-    monkeypatch.setattr(job_runner, "resolve", lambda _: virtual.spec(kind, rate=70))
+    monkeypatch.setattr(Task, "plan", lambda _: virtual.spec(kind, rate=70))
     settings = WorkerSettings(
         store=str(virtual.store.root), campaign="c", keep="failures", budget=CampaignBudget()
     )
-    task = Task(number=0, live=True, seed=1, given_options={})
+    task = Task.of(1, {}, live=True)
     result = job_runner.run_job(settings, RunJob(task=task))
     assert isinstance(result, TaskResult)
     assert result.is_bad_input == ("client crashed in" in result.sentence) == (kind is Crashing)
@@ -457,7 +458,7 @@ def test_the_journal_says_which_nodes_are_still_starting(virtual: VirtualCluster
 
 def test_a_signal_ends_the_calls_and_heals(virtual: VirtualCluster) -> None:
     virtual.at(0.5, lambda: virtual.live.interrupt_by_signal())  # noqa: PLW0108  No ``live`` yet.
-    run = make_run(virtual.store, virtual.spec(Store, kill("n0", 100, 800)), MagicMock())
+    run = make_run(virtual.store, LIVE, virtual.spec(Store, kill("n0", 100, 800)), MagicMock())
     assert run.incomplete is not None
     assert (run.incomplete.kind, run.exit_code) == (EarlyEnd.INTERRUPTED, 3)
     assert max(it.time for it in events_of(run, Invoked)) < 520 * MS
@@ -470,7 +471,7 @@ def test_the_first_violation_can_stop_the_run(virtual: VirtualCluster) -> None:
             outcome = await super().answer(node, call)
             return Ok(-1) if isinstance(call, Read) and self.data.get(call.key) else outcome
 
-    run = make_run(virtual.store, virtual.spec(Lying), stop_on_violation=True)
+    run = make_run(virtual.store, LiveWorld(stop_on_violation=True), virtual.spec(Lying))
     assert run.incomplete is not None
     assert (run.incomplete.kind, run.exit_code) == (EarlyEnd.ABORTED, 1)
     lie = next(it for it in events_of(run, Completed) if it.outcome == Ok(-1))

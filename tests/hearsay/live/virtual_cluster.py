@@ -23,7 +23,9 @@ from hearsay import Call, Clients, Defaults, Logs, Node, Outcome, System, Write,
 from hearsay.base.names import NodeId
 from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.base.wall_clock import pause
-from hearsay.library.run import live_options_of, make_run, user_objects
+from hearsay.library.live_world import LIVE
+from hearsay.library.make_run import make_run
+from hearsay.library.run import live_options_of, user_objects
 from hearsay.library.run_result import RunResult, analyze_run
 from hearsay.live.executor import LiveRun
 from hearsay.live.run import run_live
@@ -32,7 +34,7 @@ from hearsay.nemesis.faults.process import Kill
 from hearsay.nemesis.schedule import Schedule, TimedFault, heal_at
 from hearsay.nemesis.target import Named
 from hearsay.nemesis.trigger import Trigger
-from hearsay.planning.resolve import RunSpec, resolve
+from hearsay.planning.resolve import LivePlan, live_options, resolve
 from hearsay.runs.store import RunStore
 from hearsay.system_under_test.nodes.nodes import Nodes
 from hearsay.system_under_test.processes.child import UnexpectedExit
@@ -103,7 +105,9 @@ class VirtualCluster:
         patch.setattr(Nodes, "_not_listening_reason", not_listening_reason)
         patch.setattr("hearsay.system_under_test.user_code.guarded.UserLoop", _NoUserLoop)
         patch.setattr("hearsay.nemesis.links.links.Links.detect_bypasses", _do_nothing)
-        patch.setattr("hearsay.library.run.run_live", partial(run_live, on_begin=self._on_begin))
+        patch.setattr(
+            "hearsay.library.live_world.run_live", partial(run_live, on_begin=self._on_begin)
+        )
         # A real port may get the retries of another test's client, whose server had it before.
         ports = itertools.count(1)
         for module in ("proxy_layer", "tcp"):
@@ -115,7 +119,7 @@ class VirtualCluster:
         patch.setattr("hearsay.live.observer.POLL_INTERVAL_S", 0.1)
         patch.setattr("hearsay.runs.provenance.git_commit", lambda: None)
         patch.setattr("hearsay.runs.provenance._PACKAGES", ())
-        patch.setattr("hearsay.library.run.analyze_run", partial(analyze_run, save=False))
+        patch.setattr("hearsay.library.make_run.analyze_run", partial(analyze_run, save=False))
 
     def at(self, seconds: float, *actions: Callable[[], object]) -> None:
         """Call ``actions`` this long after the main phase of the next run has begun."""
@@ -127,7 +131,7 @@ class VirtualCluster:
             process.running, process.is_broken = False, for_good
             process.on_death(UnexpectedExit(process.name, 1, ("out of luck",)))
 
-    def spec(self, kind: type[Store], *faults: TimedFault, **options: Any) -> RunSpec:
+    def spec(self, kind: type[Store], *faults: TimedFault, **options: Any) -> LivePlan:
         """Return a run of one second with ``faults``; ``options`` are those of ``hearsay.run``.
 
         It has too few calls to be valid, which saves time, unless you raise its ``rate`` to 70.
@@ -136,10 +140,11 @@ class VirtualCluster:
         options["options"] = {"keys_active": 1, **options.get("options", {})}
         objects = user_objects(system := kind(self), None)
         schedule = Schedule(steps=(*faults, heal_at(options["time"] * SECOND)))
-        return resolve(live_options_of(system, options, objects), schedule, objects)
+        given = live_options_of(system, options, objects)
+        return resolve(live_options(given.pop("seed"), given), schedule, objects)
 
     def run(self, kind: type[Store], *faults: TimedFault, **options: Any) -> RunResult:
-        return make_run(self.store, self.spec(kind, *faults, **options))
+        return make_run(self.store, LIVE, self.spec(kind, *faults, **options))
 
     def _on_begin(self, live: LiveRun, system: LiveSystem) -> None:
         self.live, self.system = live, system

@@ -122,7 +122,7 @@ def test_a_row_says_what_the_files_say(store: Path) -> None:
         seed=2,
         nodes=3,
         faults=("kill",),
-        system="",
+        system="gossip-raft",
         bug="stale-read",
         simulated=False,
         verdict="invalid",

@@ -34,6 +34,7 @@ EVERY = RunOptions(
     at_once=2,
     at_events=True,
     at_leader=True,
+    overload=True,
     failover_time_s=40.0,
     fault_time="2s..3s",
     schedule="faults.toml",

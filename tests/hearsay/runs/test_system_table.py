@@ -5,7 +5,6 @@ from __future__ import annotations
 import subprocess
 import sys
 from pathlib import Path
-from pkgutil import resolve_name
 
 import pytest
 
@@ -84,10 +83,11 @@ def test_import_of_the_built_in_cluster_is_noticed(tmp_path: Path) -> None:
 
 
 def test_table_names_every_bundled_system_and_only_what_exists() -> None:
-    bundled = (ROOT / "system_under_test" / "databases").glob("[!_]*.py")
+    bundled = list((ROOT / "system_under_test" / "databases").glob("[!_]*.py"))
     assert set(SYSTEMS) == {BUILT_IN, *(path.stem for path in bundled)}
-    entry = SYSTEMS[BUILT_IN]
-    assert all(map(resolve_name, (entry.inspector, entry.simulator, entry.bugs, entry.commands)))
+    inspected = {name for name, entry in SYSTEMS.items() if entry.has_inspector}
+    assert inspected == {BUILT_IN}
+    assert not any("inspector =" in path.read_text() for path in bundled)
 
 
 def test_reads_that_can_be_requested_are_those_of_the_built_in_cluster() -> None:

@@ -13,9 +13,11 @@ import pytest
 from hearsay.base.exit_codes import ExitCode
 from hearsay.cli.running import run as command
 from hearsay.cli.terminal import Terminal
-from hearsay.library import run as library
-from hearsay.live.run import EarlyEnd, Incomplete
+from hearsay.library import live_world
+from hearsay.library.live_world import LIVE
+from hearsay.library.make_run import make_run
 from hearsay.planning.resolve import live_options, resolve
+from hearsay.runs.incomplete import EarlyEnd, Incomplete
 from hearsay.runs.store import RunDirectory, RunStore
 from tests.commands import hearsay_here
 from tests.processes import ROOT
@@ -41,7 +43,7 @@ def test_only_the_last_report_is_opened_and_only_if_requested(
         os.write(1, b"a remark of the browser")
         return False
 
-    monkeypatch.setattr(library, "run_live", run_live)
+    monkeypatch.setattr(live_world, "run_live", run_live)
     monkeypatch.setattr(webbrowser, "open", browser)
     code = command.make_runs({"seed": 1}, tmp_path, repeat=2, open_report=open_report)
     assert code is ExitCode.INCONCLUSIVE
@@ -75,11 +77,11 @@ def test_an_interrupted_run_keeps_no_data_of_its_nodes(
             raise ending
         return ending
 
-    monkeypatch.setattr(library, "run_live", run_live)
+    monkeypatch.setattr(live_world, "run_live", run_live)
     options = live_options(1, {"system": str(ROOT / "docs/store/system.py")})
     is_killed = isinstance(ending, KeyboardInterrupt)
     with pytest.raises(KeyboardInterrupt) if is_killed else nullcontext():
-        library.make_run(RunStore(tmp_path), resolve(options), command.TerminalWatcher(Terminal()))
+        make_run(RunStore(tmp_path), LIVE, resolve(options), command.TerminalWatcher(Terminal()))
     (node,) = tmp_path.glob("register/*/nodes/n0")
     assert sorted(path.name for path in node.iterdir()) == left
     message = f"not checked. To check it: hearsay check {node.parents[1]}"
@@ -95,10 +97,10 @@ def test_an_interrupted_run_interrupts_the_program_that_made_it(
         run.journal.write_text("")
         return Incomplete("interrupted", EarlyEnd.INTERRUPTED)
 
-    monkeypatch.setattr(library, "run_live", run_live)
+    monkeypatch.setattr(live_world, "run_live", run_live)
     options = live_options(1, {"system": str(ROOT / "docs/store/system.py")})
     with pytest.raises(KeyboardInterrupt):
-        library.make_run(RunStore(tmp_path), resolve(options))
+        make_run(RunStore(tmp_path), LIVE, resolve(options))
     (node,) = tmp_path.glob("register/*/nodes/n0")
     assert [path.name for path in node.iterdir()] == ["server.log"]
 

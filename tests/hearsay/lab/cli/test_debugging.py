@@ -13,9 +13,9 @@ from msgspec.structs import replace
 from hearsay.base.units import SECOND
 from hearsay.lab.exploration.swarm import sample_plan
 from hearsay.lab.shrinking.simpler_plans import calls_of, faults_of, with_faults, without_bug
-from hearsay.lab.simulated.plan import Plan
-from hearsay.lab.simulated.run import simulate
-from hearsay.lab.simulated.store import analyze_simulated
+from hearsay.lab.simulated.execution import InMemory
+from hearsay.lab.simulated.plan import SimulatedPlan
+from hearsay.library.make_run import make_run
 from hearsay.library.run_result import RunResult
 from hearsay.nemesis.faults.network import Isolate
 from hearsay.nemesis.target import Leader
@@ -31,8 +31,8 @@ from tests.processes import ROOT
 from tests.zoo.renewal import failing_plan
 
 
-def stored(store: Path, plan: Plan) -> RunResult:
-    return analyze_simulated(RunStore(store), simulate(plan), "", check_seconds=60, keep_valid=True)
+def stored(store: Path, plan: SimulatedPlan) -> RunResult:
+    return make_run(RunStore(store), InMemory(), plan)
 
 
 def debugged(store: Path, *commands: str) -> str:

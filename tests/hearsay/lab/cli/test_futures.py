@@ -50,7 +50,7 @@ def test_futures_that_fail_are_counted_and_can_be_repeated(tmp_path: Path) -> No
     assert repeated.journal.read_bytes() == failed.journal.read_bytes()
 
     exactly = hearsay_here("replay", failed.path.name, "--store", tmp_path)
-    assert f"The journal is identical to that of {failed.path.name}." in exactly.stdout
+    assert f"The replay is identical to {failed.path.name} (journal " in exactly.stdout
 
 
 @pytest.mark.deep

@@ -37,7 +37,7 @@ def test_a_failing_run_becomes_a_small_one_with_a_test_that_passes(tmp_path: Pat
     assert shlex.split(run.read_record().command) == ["hearsay", "shrink", str(first.path)]
     assert "1 passed" in python("-m", "pytest", "-q", run.regression_test)
     again = hearsay_here("replay", run.path, "--store", tmp_path)
-    assert "The journal is identical" in again.stdout, again
+    assert "The replay is identical" in again.stdout, again
 
 
 @pytest.mark.deep

@@ -11,10 +11,13 @@ from msgspec.structs import replace
 from hearsay.base.errors import BadInput
 from hearsay.base.exit_codes import ExitCode
 from hearsay.base.units import Nanos
+from hearsay.cli.running.replay import replay_run
 from hearsay.histories.cluster.event import Invoked, JournalHeader
 from hearsay.histories.journal import JournalWriter, read_journal
 from hearsay.lab.shrinking.from_live_run import plan_from_live_run, reseeded_plans
 from hearsay.lab.simulated.run import simulate
+from hearsay.runs.options import RunOptions
+from hearsay.runs.provenance import new_record
 from hearsay.runs.store import RunDirectory, RunStore
 from tests.commands import caught_live, hearsay, hearsay_here
 
@@ -96,7 +99,7 @@ def test_a_live_run_is_replayed_live_and_simulated_and_shrunk(
     exact = RunStore(store).find("latest")
     assert exact.read_record().world is not None
     repeated = hearsay("replay", exact.path, "--store", store)
-    assert "The journal is identical" in repeated.stdout
+    assert "The replay is identical" in repeated.stdout
 
     shrunk = hearsay("shrink", live.path, "--store", store)
     assert shrunk.returncode == ExitCode.INVALID, shrunk
@@ -106,7 +109,7 @@ def test_a_live_run_is_replayed_live_and_simulated_and_shrunk(
 def test_live_trials_take_over_if_no_simulated_run_fails(
     live: RunDirectory, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("hearsay.lab.cli.shrink.reseeded_plans", lambda _: iter(()))
+    monkeypatch.setattr("hearsay.lab.shrinking.simplify.reseeded_plans", lambda _: iter(()))
     done = hearsay_here("shrink", live.path, "--runs", "1", "--jobs", "1", "--store", tmp_path)
     assert " in 1 trial" in done.stdout, done
 
@@ -120,8 +123,7 @@ def test_a_simulated_run_is_simulated_already(tmp_path: Path) -> None:
     assert "is already a simulated run" in done.stderr
 
 
-def test_run_that_cannot_be_simulated_is_refused_with_the_reason(live: RunDirectory) -> None:
-    record = live.read_record()
-    own = replace(record, options=replace(record.options, system="store.py"))
-    with pytest.raises(BadInput, match=r"tested store\.py, but only the built-in cluster"):
-        plan_from_live_run(live, own)
+def test_run_that_cannot_be_simulated_is_refused_with_the_reason(tmp_path: Path) -> None:
+    run = RunStore(tmp_path).create(new_record(RunOptions(seed=1, system="etcd"), "", (), 17))
+    with pytest.raises(BadInput, match="tested etcd, but only the built-in cluster"):
+        replay_run(run, tmp_path, in_simulator=True)

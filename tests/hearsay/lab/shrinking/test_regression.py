@@ -33,7 +33,7 @@ from hearsay.lab.shrinking.simpler_plans import (
     without_bug,
 )
 from hearsay.lab.shrinking.variations import first_election
-from hearsay.lab.simulated.plan import Plan
+from hearsay.lab.simulated.plan import SimulatedPlan
 from hearsay.lab.simulated.run import simulate
 from hearsay.nemesis.faults.process import Kill, Pause
 from hearsay.nemesis.schedule import Schedule, TimedFault, heal_at
@@ -50,9 +50,9 @@ from hearsay.workloads.generators.scripted import ScriptedCall
 STALE_READ = Signature("linearizable", "nonlinearizable", "stale-read")
 
 
-def killed_leader() -> Plan:
+def killed_leader() -> SimulatedPlan:
     """Return a plan that calls the first leader right after its election, and kills it by name."""
-    idle = Plan(
+    idle = SimulatedPlan(
         options=RunOptions(seed=1, nodes=3, concurrency=3, time_s=2.0),
         schedule=Schedule(steps=(heal_at(0),)),
         simulation=ClusterOptions(),
@@ -67,7 +67,7 @@ def killed_leader() -> Plan:
     return with_faults(with_calls(idle, calls), [step])
 
 
-def saved(plan: Plan, seeds: int = 1) -> Regression:
+def saved(plan: SimulatedPlan, seeds: int = 1) -> Regression:
     return structs.replace(regression_of(plan, STALE_READ), seeds=seeds)
 
 

@@ -46,7 +46,7 @@ from hearsay.lab.shrinking.simpler_plans import (
     with_faults,
     with_nodes,
 )
-from hearsay.lab.simulated.plan import Plan, read_plan
+from hearsay.lab.simulated.plan import SimulatedPlan, read_plan
 from hearsay.lab.simulated.run import SimulationResult, simulate
 from hearsay.nemesis.faults.disk import PowerLoss
 from hearsay.nemesis.faults.network import DropReplies, Isolate
@@ -77,7 +77,9 @@ def planted() -> SimulationResult:
         recovery_ns=300 * MS, interval_ns=1_900 * MS, tail_ns=SECOND,
     )  # fmt: skip
     schedule = plan_faults(options, SIMULATED_FAULTS, timing=timing)
-    return simulate(Plan(options=options, schedule=schedule, simulation=ClusterOptions(nodes=5)))
+    return simulate(
+        SimulatedPlan(options=options, schedule=schedule, simulation=ClusterOptions(nodes=5))
+    )
 
 
 @cache
@@ -103,14 +105,14 @@ def shrunk() -> Shrinker:
     return search_from(padded())
 
 
-def written_down() -> Plan:
+def written_down() -> SimulatedPlan:
     plan = planted().plan
     return next(scripted_variants(plan, script_of(planted().events, plan.options.concurrency)))
 
 
-def with_final_reads(options: RunOptions) -> Plan:
+def with_final_reads(options: RunOptions) -> SimulatedPlan:
     """Return a plan like that of a live run: a script, and then the workload's final reads."""
-    sampled = Plan(
+    sampled = SimulatedPlan(
         options=options,
         schedule=plan_faults(options, SIMULATED_FAULTS),
         simulation=ClusterOptions(nodes=3),
@@ -119,7 +121,7 @@ def with_final_reads(options: RunOptions) -> Plan:
     return next(plan for plan in listed if plan.script and plan.script.final_reads)
 
 
-def small(*calls: ScriptedCall, faults: tuple[TimedFault, ...] = ()) -> Plan:
+def small(*calls: ScriptedCall, faults: tuple[TimedFault, ...] = ()) -> SimulatedPlan:
     return with_faults(with_calls(written_down(), calls), faults)
 
 
@@ -165,7 +167,7 @@ def test_simulated_faults_at_events_can_be_replaced_by_faults_at_their_times() -
     waiting = [replace(first, fault=Pause(TriggerNode()), when=when) for when in triggers]
     waiting[0] = replace(waiting[0], fault=Isolate(TriggerNode()), duration_ns=Nanos(MS))
     options = RunOptions(seed=1, time_s=5.0, rate_hz=5.0)
-    plan = Plan(
+    plan = SimulatedPlan(
         options=options,
         schedule=plan_faults(options, SIMULATED_FAULTS),
         simulation=ClusterOptions(nodes=3),

@@ -13,7 +13,7 @@ from hearsay.checker.verdict import Invalid, Valid, Verdict
 from hearsay.histories.cluster.event import JournalHeader
 from hearsay.histories.journal import encode_event
 from hearsay.lab.exploration.swarm import sample_plan
-from hearsay.lab.simulated.plan import Plan
+from hearsay.lab.simulated.plan import SimulatedPlan
 from hearsay.lab.simulated.run import SimulationResult, simulate
 from tests.hearsay.lab.simulated.determinism import lines
 
@@ -27,7 +27,7 @@ SMALL: Final = {
 }
 
 
-def branch(plan: Plan, at_ns: int, seed: int) -> Plan:
+def branch(plan: SimulatedPlan, at_ns: int, seed: int) -> SimulatedPlan:
     return replace(plan, options=plan.options.with_branch(at_ns, seed))
 
 

@@ -8,21 +8,18 @@ from pathlib import Path
 import pytest
 
 from hearsay.analysis.stored_run import analyze
-from hearsay.base.errors import BadInput
 from hearsay.checker.base import Budget
 from hearsay.checker.verdict import Invalid, Valid
 from hearsay.histories.call import Ok
 from hearsay.histories.cluster.event import Completed, FaultBegan, FaultEnded, Settled
 from hearsay.lab.exploration.swarm import FAULT_FREE_CALLS_MIN, sample_plan
 from hearsay.lab.faults import SIMULATED_FAULTS
-from hearsay.lab.simulated.plan import Plan, read_plan
+from hearsay.lab.simulated.plan import SimulatedPlan, read_plan
 from hearsay.lab.simulated.run import simulate
 from hearsay.nemesis.faults.membership import MembershipFault
 from hearsay.nemesis.kinds import variants_of
 from hearsay.nemesis.schedule import Schedule, heal_at
 from hearsay.runs.options import RunOptions
-from hearsay.runs.provenance import new_record
-from hearsay.runs.store import RunStore
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
 from hearsay.system_under_test.gossip_raft.runtime.planted_bugs import PlantedBug
 from hearsay.system_under_test.gossip_raft.simulation.cluster import ClusterOptions
@@ -74,18 +71,11 @@ def test_a_run_that_is_stored_says_the_same_and_can_be_run_again(tmp_path: Path)
 )
 def test_the_background_noise_ends_with_the_healing(noisy: ClusterOptions) -> None:
     options = RunOptions(seed=1, faults=(), time_s=4.0, rate_hz=5.0)
-    plan = Plan(options=options, schedule=Schedule(steps=(heal_at(0),)), simulation=noisy)
+    plan = SimulatedPlan(options=options, schedule=Schedule(steps=(heal_at(0),)), simulation=noisy)
     events = simulate(plan).events
     successes = [isinstance(it.outcome, Ok) for it in events if isinstance(it, Completed)]
     assert not any(successes[:10])
     assert all(successes[-10:])
-
-
-def test_a_live_run_has_no_plan_that_decides_it(tmp_path: Path) -> None:
-    plan = sample_plan(3, {"time_s": 5.0})
-    record = new_record(plan.options, "hearsay run --seed 3", (), 17)
-    with pytest.raises(BadInput, match="hearsay run --seed 3"):
-        read_plan(RunStore(tmp_path).create(record))
 
 
 @pytest.mark.deep

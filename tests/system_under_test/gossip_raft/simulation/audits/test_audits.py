@@ -17,8 +17,9 @@ from hearsay.checker.verdict import Inconclusive, Invalid
 from hearsay.histories.cluster.event import NodeDied
 from hearsay.lab.exploration.ordered import PAIRED, alone, long_faults, pairs
 from hearsay.lab.simulated.audits import AUDITS
+from hearsay.lab.simulated.execution import InMemory
 from hearsay.lab.simulated.run import simulate
-from hearsay.lab.simulated.store import analyze_simulated
+from hearsay.library.make_run import make_run
 from hearsay.library.run_result import analyze_run
 from hearsay.runs.store import RunStore
 from hearsay.system_under_test.gossip_raft.core.client_session import ClientSession
@@ -197,7 +198,7 @@ def test_a_stored_run_names_the_rule_and_the_node_and_no_node_dies_of_an_audit(
         alone(0, {"faults": ("slow:uniform",), "workload": "register"}),
     )
     with MISTAKES[Audit.FILES_HOLD_WRITES].planted():
-        result = analyze_simulated(store, simulate(plan), "", check_seconds=60)
+        result = make_run(store, InMemory(), plan)
     (anomaly,) = result.anomalies
     assert (anomaly.kind, anomaly.rule) == (
         Audit.FILES_HOLD_WRITES.title,

@@ -14,9 +14,9 @@ from hearsay.base.exit_codes import ExitCode
 from hearsay.base.files import wrap_os_errors, write_atomically
 from hearsay.base.names import NodeId
 from hearsay.base.operating_system import require_linux
+from hearsay.cli.cluster.discovery import as_command_errors, find_configuration
+from hearsay.cli.cluster.status import has_held_an_election
 from hearsay.cli.terminal import Terminal
-from hearsay.lab.cli.cluster.discovery import as_command_errors, find_configuration
-from hearsay.lab.cli.cluster.status import has_held_an_election
 from hearsay.runs.limits import unknown_bug_message
 from hearsay.system_under_test.gossip_raft.runtime.cluster import (
     ClusterProcesses,

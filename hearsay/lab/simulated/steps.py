@@ -27,7 +27,7 @@ from hearsay.checker.verdict import Anomaly
 from hearsay.histories.cluster.event import NodeDied
 from hearsay.histories.cluster.trace import UNSTAMPED, NodeEvent
 from hearsay.histories.op import FOREVER
-from hearsay.lab.simulated.plan import Plan
+from hearsay.lab.simulated.plan import SimulatedPlan
 from hearsay.lab.simulated.run import SimulationResult, simulate
 from hearsay.system_under_test import gossip_raft
 from hearsay.system_under_test.gossip_raft import simulation
@@ -77,14 +77,14 @@ class Step:
     is_helper: bool = False
 
 
-def find_step(plan: Plan, anomaly: Anomaly) -> tuple[StepId, str] | None:
+def find_step(plan: SimulatedPlan, anomaly: Anomaly) -> tuple[StepId, str] | None:
     """Return the step to blame for ``anomaly``, and words that say why; ``None`` if none is."""
     recorder = _Tracer(anomaly.until or anomaly.at or 0)
     simulated = recorder.simulate(plan)
     return next(_suspects(recorder.steps[::-1], anomaly, simulated), None)
 
 
-def debug(plan: Plan, step: StepId) -> None:
+def debug(plan: SimulatedPlan, step: StepId) -> None:
     """Simulate ``plan``, and enter pdb at the first line of ``step``."""
     with suppress(BdbQuit):
         _Tracer(step.at_ns, stop_at=step).simulate(plan)
@@ -133,7 +133,7 @@ class _Tracer:
         self._seen: dict[int, object] = {}
         """The results of earlier steps by ``id``, which is not reused while they are here."""
 
-    def simulate(self, plan: Plan) -> SimulationResult:
+    def simulate(self, plan: SimulatedPlan) -> SimulationResult:
         def observe(cluster: SimulatedCluster) -> None:
             self._scheduler = cluster.scheduler
 

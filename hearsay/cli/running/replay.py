@@ -1,8 +1,9 @@
-"""``hearsay kernel``, and the ``replay`` of a deterministic run."""
+"""``hearsay replay``: repeat a stored run; compare the two, stop it early, or debug it."""
 
 from __future__ import annotations
 
 from pathlib import Path
+from tempfile import TemporaryDirectory
 from typing import Final
 
 from rich.console import Console
@@ -10,21 +11,23 @@ from rich.console import Console
 from hearsay.base import files, mounts
 from hearsay.base.errors import BadOption
 from hearsay.base.exit_codes import ExitCode
-from hearsay.base.files import short_path
+from hearsay.base.files import digest_of, short_path
+from hearsay.checker.failure import failure_of
 from hearsay.checker.verdict import Invalid, by_time
 from hearsay.cli.printing import print_text
-from hearsay.cli.progress_bar import stage_bar
-from hearsay.cli.running.run import replay_live
+from hearsay.cli.running.run import TerminalWatcher
 from hearsay.cli.terminal import Terminal
 from hearsay.histories.cluster.event import JournalHeader
 from hearsay.histories.formatting import format_count, format_seconds
 from hearsay.histories.journal import read_journal
+from hearsay.library.make_run import make_run
 from hearsay.library.progress import CHECK_SECONDS, CheckProgress, budget_of
 from hearsay.library.run_result import analyze_run
-from hearsay.live.deterministic import read_machine, replay_until
+from hearsay.library.world_choice import can_simulate, simulated_system, world_of
+from hearsay.live.deterministic import replay_until
 from hearsay.live.guest import EXEC_TIMEOUT_S
 from hearsay.live.replay_diff import changes_since, first_difference
-from hearsay.machine.kernel import build_kernel, version_of
+from hearsay.planning.machine_record import read_machine
 from hearsay.report.data import span_of
 from hearsay.report.wording import shorten
 from hearsay.runs.limits import check_number, read_duration
@@ -35,26 +38,71 @@ from hearsay.system_under_test.processes.child import describe_exit
 _CHANGES_MAX: Final = 5
 
 
-def make_kernel(source: Path | None) -> ExitCode:
-    """Build the kernel unless it is there, and say what is there."""
-    with stage_bar() as show:
-        kernel = build_kernel(source, show)
-    print_text(f"Linux {version_of(kernel)} is ready for --deterministic: {kernel}")
-    return ExitCode.VALID
+def replay_run(original: RunDirectory, store: Path, *, in_simulator: bool) -> ExitCode:
+    """Make a run again, check it, and return its exit code; compare the two if they should agree.
 
+    Args:
+        in_simulator: If true, approximate a live run by a simulated one.
 
-def replay_and_compare(original: RunDirectory, store: Path) -> ExitCode:
-    """Make a deterministic run again, and compare the two runs."""
-    replay = replay_live(original, store, read_machine(original))
-    assert replay.directory is not None
-    console = Terminal()
-    machine = read_machine(replay.directory)
-    if _compare_runs(original, replay.directory, machine.files, console):
-        message = (
-            f"The replay is identical to {original.path.name} (journal {machine.journal[:12]})."
+    Raises:
+        BadInput: The run cannot be read, or ``in_simulator`` does not apply.
+    """
+    record = original.read_record()
+    if in_simulator and record.is_simulated:
+        raise BadOption(
+            "--simulated", f"{original.path} is already a simulated run; leave out the option"
         )
-        console.print(message, style="bold")
-    return replay.exit_code
+    world = (
+        simulated_system(record.options.system).simulator() if in_simulator else world_of(record)
+    )
+    console = Terminal()
+    result = make_run(RunStore(store), world, world.plan_again(original), TerminalWatcher(console))
+    replay, name = result.directory, original.path.name
+    assert replay is not None
+    if in_simulator:
+        console.print(
+            f"This simulation only approximates the live run {name}."
+            f" To repeat the simulation exactly: {replay.command('replay')}"
+        )
+    elif record.is_exact:
+        files_read = read_machine(replay).files if record.options.deterministic else None
+        if _compare_runs(original, replay, files_read, console):
+            digest = digest_of(replay.journal)[:12]
+            console.print(f"The replay is identical to {name} (journal {digest}).", style="bold")
+    return result.exit_code
+
+
+def debug_run(run: RunDirectory) -> ExitCode:
+    """Repeat an invalid simulated run, and enter pdb before the step that caused its violation.
+
+    Raises:
+        BadInput: The run cannot be read, is of another kind, or has no such step.
+    """
+    record = run.read_record()
+    if not can_simulate(record.options.system):
+        raise BadOption("--pdb", "it needs a simulated run of the built-in cluster")
+    if not record.is_simulated:
+        command = run.command("shrink")
+        raise BadOption(
+            "--pdb", f"{run.path} is a live run; to look for a simulated one: {command}"
+        )
+    simulator = simulated_system(record.options.system).simulator()
+    plan = simulator.plan_again(run)
+    # The stored verdict will not do, because the code may have changed since.
+    with TemporaryDirectory() as scratch:
+        result = make_run(RunStore(Path(scratch)), simulator, plan, keep_valid=False)
+    if not isinstance(verdict := result.overall, Invalid):
+        raise BadOption(
+            "--pdb", f"the replay of {run.path} is {result.word}: no step breaks a rule"
+        )
+    if (step := simulator.step_to_blame(plan, failure_of(verdict).leading[-1])) is None:
+        raise BadOption("--pdb", f"no step of a node is to blame; see {run.command('log')}")
+    console = Terminal()
+    console.print(result.message, style="bold red")
+    console.print(f"Stopping at {step.at_ns / 1e9:.6f} s, before {step.description}.")
+    console.print("Type 'a' for its arguments, 's' to step into it, or 'q' to quit.", style="dim")
+    step.debug()
+    return result.exit_code
 
 
 def replay_and_inspect(original: RunDirectory, store: Path, until: str, command: str) -> ExitCode:
@@ -116,19 +164,22 @@ def _check_until(run: RunDirectory, at_ns: int, *, has_command: bool) -> None:
 def _compare_runs(
     original: RunDirectory,
     replay: RunDirectory,
-    files_read: dict[str, str],
+    files_read: dict[str, str] | None,
     console: Console,
     *,
     until_ns: int | None = None,
 ) -> bool:
-    """Return whether two runs agree; if they do not, say where and why."""
+    """Return whether two runs agree; if they do not, say where and why.
+
+    ``files_read`` has the digests of what the machine of a deterministic replay has read.
+    """
     if (difference := first_difference(original, replay, until_ns)) is None:
         return True
     file, line, original_line, replay_line = difference
     message = f"The replay differs from {original.path.name}, first in line {line:,} of {file}:"
     console.print(message, style="bold yellow")
     console.print(f"  original  {shorten(original_line)}\n  replay    {shorten(replay_line)}")
-    changes = list(changes_since(original, files_read))
+    changes = ["the code"] if files_read is None else list(changes_since(original, files_read))
     for change in changes[:_CHANGES_MAX]:
         console.print(f"  changed   {change}")
     if more := changes[_CHANGES_MAX:]:

@@ -9,10 +9,13 @@ import typer
 
 from hearsay.base.errors import BadOption
 from hearsay.cli.completion import complete_bug
+from hearsay.cli.help import BUILT_IN_CLUSTER
 from hearsay.cli.options import JsonOption, typed_options
 from hearsay.runs.system_table import BUILT_IN, check_nodes
 
 app = typer.Typer(help="Run a cluster by hand.", rich_markup_mode=None)
+parent = typer.Typer(rich_markup_mode=None)
+parent.add_typer(app, name="cluster", rich_help_panel=BUILT_IN_CLUSTER)
 
 ClusterConfiguration = Annotated[
     Path | None,
@@ -58,7 +61,7 @@ def cluster_up(
     rebuild: Rebuild = False,
 ) -> None:
     """Start a cluster and its HTTP gateway; Ctrl-C stops both."""
-    from hearsay.lab.cli.cluster.up import up
+    from hearsay.cli.cluster.up import up
 
     for flag in ("--nodes", "--gateway-port"):
         if configuration is not None and flag in typed_options(context):
@@ -77,7 +80,7 @@ def cluster_node(
     rebuild: Rebuild = False,
 ) -> None:
     """Start one node of a cluster; Ctrl-C stops it."""
-    from hearsay.lab.cli.cluster.up import run_node
+    from hearsay.cli.cluster.up import run_node
 
     raise typer.Exit(run_node(name, configuration, data, rebuild=rebuild))
 
@@ -87,7 +90,7 @@ def cluster_gateway(
     configuration: ClusterConfiguration = None, data: ClusterData = CLUSTER_DATA
 ) -> None:
     """Start the HTTP gateway of a cluster; Ctrl-C stops it."""
-    from hearsay.lab.cli.cluster.up import run_gateway
+    from hearsay.cli.cluster.up import run_gateway
 
     raise typer.Exit(run_gateway(configuration, data))
 
@@ -103,6 +106,6 @@ def cluster_status(
 
     Exit code 4 means that no node answered.
     """
-    from hearsay.lab.cli.cluster.status import status
+    from hearsay.cli.cluster.status import status
 
     raise typer.Exit(status(data, configuration, watch=watch, as_json=json))

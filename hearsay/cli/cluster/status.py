@@ -16,9 +16,9 @@ from rich.table import Table
 
 from hearsay.base.exit_codes import ExitCode
 from hearsay.base.names import NodeId
+from hearsay.cli.cluster.discovery import as_command_errors, find_configuration
 from hearsay.cli.streams import is_stdout_broken
 from hearsay.cli.terminal import Terminal
-from hearsay.lab.cli.cluster.discovery import as_command_errors, find_configuration
 from hearsay.system_under_test.gossip_raft.core.messages import GetStatus, Message, Status
 from hearsay.system_under_test.gossip_raft.core.types import Membership, Position, RequestId, Term
 from hearsay.system_under_test.gossip_raft.runtime.configuration import (

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from pathlib import Path
+from typing import Final
 
 from hearsay.base.errors import BadInput, BadOption
 from hearsay.base.exit_codes import ExitCode
@@ -13,10 +14,12 @@ from hearsay.cli.planted_bugs import describe_missed_bug
 from hearsay.cli.running.campaign import CampaignOptions, execute_campaign
 from hearsay.cli.running.campaign_output import print_summary
 from hearsay.cli.terminal import Terminal
-from hearsay.lab.simulated.store import CHECK_SECONDS
 from hearsay.report.text import COLOURS
 from hearsay.runs.limits import LIMITS, parse_seeds
 from hearsay.runs.parsing import refuse_ineffective
+
+CHECK_SECONDS: Final = 60.0
+"""The time for the check of one simulated run."""
 
 
 def run_seeds(

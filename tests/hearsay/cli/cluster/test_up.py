@@ -16,7 +16,7 @@ import httpx
 import pytest
 
 from hearsay.base.names import NodeId
-from hearsay.lab.cli.cluster.status import status_table
+from hearsay.cli.cluster.status import status_table
 from hearsay.system_under_test.gossip_raft.core.messages import Status
 from hearsay.system_under_test.gossip_raft.core.types import LogIndex, Membership, Position, Term
 from hearsay.system_under_test.gossip_raft.runtime.configuration import LOOPBACK, Configuration
