@@ -18,8 +18,8 @@ import nox
 
 from hearsay.base.operating_system import cpu_count
 from hearsay.base.wall_clock import fresh_seed
-from hearsay.machine.kernel import TOOLS, build_kernel
-from hearsay.runs.system_table import SYSTEMS
+from hearsay.options.system_table import SYSTEMS
+from hearsay.worlds.live.deterministic.kernel import TOOLS, build_kernel
 
 nox.options.sessions = ["lint", "tests"]
 nox.options.default_venv_backend = "none"
@@ -41,7 +41,7 @@ EVERY_WORKLOAD = "tests/hearsay/test_every_workload.py"
 PROPERTIES = (
     "tests/nemesis",
     "tests/histories",
-    "tests/hearsay/lab/simulated",
+    "tests/hearsay/worlds/simulated",
     "tests/system_under_test/gossip_raft/core",
     "tests/workloads",
     EVERY_WORKLOAD,
@@ -189,7 +189,12 @@ def deterministic(session: nox.Session) -> None:
     _apt_install(session, *TEST_PACKAGES, *DEEP_PACKAGES, *TOOLS.values())
     build_kernel(None, lambda *_: None)
     session.run(
-        *PYTEST, "-m", "deterministic", "tests/hearsay/machine", "tests/docs", *session.posargs
+        *PYTEST,
+        "-m",
+        "deterministic",
+        "tests/hearsay/worlds/live/deterministic",
+        "tests/docs",
+        *session.posargs,
     )
 
 
@@ -201,7 +206,7 @@ def browser(session: nox.Session) -> None:
         _apt_install(session, "chromium")
     if not shutil.which("npm"):
         _apt_install(session, "npm")
-    session.run(PYTHON, "-m", "tests.hearsay.report.bundle", "--check")
+    session.run(PYTHON, "-m", "tests.hearsay.report.html.bundle", "--check")
     session.run(*PYTEST, "-m", "browser", "tests/hearsay", *session.posargs)
 
 

@@ -19,7 +19,7 @@ from benchmarks.commands import HEARSAY, execute
 from benchmarks.linearizability import CHECKED, NEAR_LINEAR
 from benchmarks.object_histories import Case, Fault, object_history
 from benchmarks.transactions import BLIND_MODELS, blind, ops_of, stale, synthetic, write_journal
-from hearsay.histories.call import Write
+from hearsay.histories.calls.call import Write
 from hearsay.histories.op import Op
 
 LARGE: Final = 100_000

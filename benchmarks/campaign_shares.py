@@ -19,9 +19,9 @@ import typer
 
 from hearsay.campaign.records import CampaignDirectory
 from hearsay.histories.cluster.event import Event, FaultBegan, FaultEnded, Note
-from hearsay.histories.journal import read_journal
-from hearsay.runs.store import RunDirectory
-from hearsay.system_under_test.processes import tree
+from hearsay.histories.journal.journal import read_journal
+from hearsay.store.store import RunDirectory
+from hearsay.system_under_test.programs.processes import tree
 from tests.commands import command
 from tests.databases.servers import environment_for
 from tests.databases.trial import new_store

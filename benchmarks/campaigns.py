@@ -21,8 +21,8 @@ import typer
 
 from hearsay.base.operating_system import cpu_count, idle_seconds
 from hearsay.base.wall_clock import monotonic_seconds
-from hearsay.runs.limits import parse_seeds
-from hearsay.runs.system_table import BUILT_IN
+from hearsay.options.limits import parse_seeds
+from hearsay.options.system_table import BUILT_IN
 from hearsay.system_under_test.gossip_raft.runtime.planted_bugs import BUGS
 from tests.commands import command
 from tests.databases import record

@@ -28,9 +28,9 @@ from benchmarks.switch import NODES, DirectEtcd
 from benchmarks.transactions import SKEWED_TXNS, skewed
 from hearsay import Call, History, Node
 from hearsay.base.exit_codes import ExitCode
-from hearsay.histories.journal import read_journal
-from hearsay.histories.pairing import history_of
-from hearsay.live.system import LiveSystem
+from hearsay.histories.journal.journal import read_journal
+from hearsay.histories.journal.pairing import history_of
+from hearsay.worlds.live.system import LiveSystem
 from tests.ops import jepsen_edn
 
 ROOT: Final = Path(__file__).resolve().parents[1]

@@ -48,7 +48,7 @@ from hearsay.system_under_test.gossip_raft.runtime.wire.admin_client import (
     AdminClient,
 )
 from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections, GrpcClient
-from hearsay.system_under_test.processes.ports import ReservedPort
+from hearsay.system_under_test.programs.processes.ports import ReservedPort
 
 CLUSTER: Final = "compaction"
 KEYS: Final = 500

@@ -43,13 +43,13 @@ from msgspec import Struct, json
 from benchmarks.object_histories import Case, Fault, object_history
 from benchmarks.objects import OBJECTS
 from benchmarks.porcupine.rival import Timed, build, porcupine
-from hearsay.checker.base import Budget
+from hearsay.checker.interface.base import Budget
 from hearsay.checker.linearizability import check as checking
 from hearsay.checker.linearizability.engines import search_with_numba
 from hearsay.checker.linearizability.explanation import violations
 from hearsay.checker.linearizability.explanation.explain import KIND, SOURCE
 from hearsay.checker.models.catalogue import CODECS, MODELS
-from hearsay.checker.verdict import Anomaly, Invalid, Valid, Verdict
+from hearsay.checker.verdicts.verdict import Anomaly, Invalid, Valid, Verdict
 from hearsay.histories.formats.read import read_history
 from hearsay.histories.history import History
 

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final, Protocol
 
-from hearsay.system_under_test.processes import tree
+from hearsay.system_under_test.programs.processes import tree
 
 _TICKS_PER_S: Final = os.sysconf("SC_CLK_TCK")
 

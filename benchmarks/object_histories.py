@@ -16,7 +16,7 @@ from msgspec.structs import replace
 
 from benchmarks.objects import OBJECTS, Turn
 from hearsay.base.units import Nanos
-from hearsay.histories.call import (
+from hearsay.histories.calls.call import (
     Call,
     Failed,
     Indeterminate,

@@ -10,7 +10,7 @@ from heapq import heappop, heappush
 from types import MappingProxyType
 from typing import Any, Final, TypeAlias
 
-from hearsay.histories.call import (
+from hearsay.histories.calls.call import (
     Acquire,
     Add,
     Append,

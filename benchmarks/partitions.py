@@ -22,18 +22,18 @@ from rich.table import Table
 import hearsay
 from hearsay.analysis.stored_run import analyze
 from hearsay.base.units import MS, SECOND, Nanos
-from hearsay.checker.base import Budget
-from hearsay.histories.call import Ok, Write
+from hearsay.built_in_cluster.system import GossipRaft
+from hearsay.checker.interface.base import Budget
+from hearsay.histories.calls.call import Ok, Write
 from hearsay.histories.cluster.poll import StatusPoll
 from hearsay.histories.cluster.trace import Committed
 from hearsay.histories.history import FaultWindow, History
-from hearsay.histories.journal import read_polls
-from hearsay.lab.cluster.system import GossipRaft
-from hearsay.nemesis.fault import Fault
+from hearsay.histories.journal.journal import read_polls
+from hearsay.nemesis.faults.fault import Fault
 from hearsay.nemesis.faults.network import Hub, Isolate, Shun
-from hearsay.nemesis.schedule import Schedule, TimedFault, heal_at
-from hearsay.nemesis.target import Follower, Held
-from hearsay.runs.store import RunDirectory
+from hearsay.nemesis.faults.target import Follower, Held
+from hearsay.nemesis.schedules.schedule import Schedule, TimedFault, heal_at
+from hearsay.store.store import RunDirectory
 from hearsay.system_under_test.databases.etcd import Etcd
 
 Outages: TypeAlias = Mapping[tuple[str, str], Sequence[float]]

@@ -25,11 +25,11 @@ from benchmarks.object_histories import Case, object_history
 from hearsay.base.units import Nanos
 from hearsay.base.wall_clock import cpu_seconds
 from hearsay.checker.raft.timeline import Boot, ClusterTimeline, Leadership, Point
-from hearsay.checker.verdict import Observations, Valid
+from hearsay.checker.verdicts.verdict import Observations, Valid
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.op import FOREVER
 from hearsay.report.data import ReportData
-from hearsay.report.page import render
+from hearsay.report.html.page import render
 
 OPERATIONS: Final = (10_000, 50_000, 100_000)
 NODES: Final = ("n0", "n1", "n2")

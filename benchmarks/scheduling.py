@@ -22,14 +22,14 @@ from rich.table import Table
 from hearsay.base.units import Nanos
 from hearsay.base.wall_clock import cpu_seconds
 from hearsay.driver.effects import Dispatch, Effect, WriteEvent
-from hearsay.histories.call import Call, Ok, Outcome, is_valid_answer_count
+from hearsay.histories.calls.call import Call, Ok, Outcome, is_valid_answer_count
 from hearsay.histories.cluster.event import Event
-from hearsay.histories.journal import JournalWriter
+from hearsay.histories.journal.journal import JournalWriter
 from hearsay.histories.op import ProcessId
-from hearsay.nemesis.schedule import Schedule, heal_at
+from hearsay.nemesis.schedules.schedule import Schedule, heal_at
+from hearsay.options.options import RunOptions
+from hearsay.options.workload_file import workload_of
 from hearsay.planning.driver_setup import make_driver
-from hearsay.runs.options import RunOptions
-from hearsay.runs.workload_file import workload_of
 from hearsay.workloads.generators.base import Completion, Context, Invoke
 
 OPS: Final = 100_000

@@ -14,8 +14,8 @@ from coverage import Coverage
 
 from hearsay.base.garbage_collection import relax_gc
 from hearsay.base.wall_clock import cpu_seconds, fresh_seed
+from hearsay.campaign.sampling.time_shares import TimeShares
 from hearsay.campaign.spec import read_spec, tasks_of
-from hearsay.campaign.time_shares import TimeShares
 
 MEASURED = ("*/gossip_raft/core/*", "*/gossip_raft/runtime/*", "*/gossip_raft/host.py")
 
@@ -30,8 +30,8 @@ def main() -> None:
     coverage = Coverage(data_file=None, branch=True, include=MEASURED, config_file=False)
     coverage.start()
     # Imported only now, or the lines that define things would count as missed.
-    from hearsay.lab.exploration.explorers import explorer_of  # noqa: PLC0415
-    from hearsay.lab.simulated.run import simulate  # noqa: PLC0415
+    from hearsay.worlds.simulated.exploration.explorers import explorer_of  # noqa: PLC0415
+    from hearsay.worlds.simulated.run import simulate  # noqa: PLC0415
 
     relax_gc()
     spec, _ = read_spec(arguments.file)

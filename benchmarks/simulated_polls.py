@@ -10,7 +10,7 @@ from msgspec import structs
 
 from hearsay.base.names import NodeId
 from hearsay.base.units import MS, Nanos
-from hearsay.checker.raft.polls import FINAL_POLLING_MAX_NS, SuspectedViolations
+from hearsay.checker.raft.polls.polls import FINAL_POLLING_MAX_NS, SuspectedViolations
 from hearsay.histories.cluster.poll import (
     LogEntry,
     LogPoll,

@@ -21,12 +21,12 @@ from rich.table import Table
 
 from benchmarks.cluster.etcd import EtcdCluster
 from benchmarks.measure import Limit
-from hearsay.live.system import LiveSystem
-from hearsay.nemesis.fault import Fault
 from hearsay.nemesis.faults.disk import DiskFailSync, DiskFull, PowerLoss
-from hearsay.nemesis.target import All
+from hearsay.nemesis.faults.fault import Fault
+from hearsay.nemesis.faults.target import All
 from hearsay.system_under_test.databases.etcd import Etcd
-from hearsay.system_under_test.node import Node
+from hearsay.system_under_test.interface.node_handle import Node
+from hearsay.worlds.live.system import LiveSystem
 
 PLANS: Final[Mapping[str, Sequence[Fault]]] = {
     "no supervisor": (),

@@ -21,7 +21,7 @@ from rich.table import Table
 from benchmarks.measure import now_ns
 from hearsay import Node
 from hearsay.system_under_test.databases.etcd import Client, Etcd
-from hearsay.system_under_test.processes.ports import ReservedPort
+from hearsay.system_under_test.programs.processes.ports import ReservedPort
 
 WAYS: Final = {
     "direct": ("--system", "benchmarks.switch:DirectEtcd"),

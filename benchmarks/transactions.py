@@ -32,16 +32,16 @@ from rich.table import Table
 
 from hearsay.base.garbage_collection import suspend_gc
 from hearsay.base.units import Nanos
-from hearsay.checker.base import Budget
+from hearsay.checker.interface.base import Budget
 from hearsay.checker.transactions.check import TransactionResult, analyze, check, columns_of
 from hearsay.checker.transactions.options import DEFAULT_MODELS
-from hearsay.histories.call import Append, Ok, Read, Txn, Write
+from hearsay.histories.calls.call import Append, Ok, Read, Txn, Write
 from hearsay.histories.cluster.event import Completed, Event, Invoked, JournalHeader
+from hearsay.histories.columns.txn_columns import READ, WRITE, TxnColumns
 from hearsay.histories.formats.codecs.transactions import LIST_TXNS, REGISTER_TXNS
 from hearsay.histories.formats.read import read_history
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER, Op, ProcessId
-from hearsay.histories.txn_columns import READ, WRITE, TxnColumns
 from tests.ops import jepsen_edn
 
 KEYS_ACTIVE: Final = 5

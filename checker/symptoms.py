@@ -14,9 +14,9 @@ from heapq import nsmallest
 from itertools import accumulate, chain
 from typing import Any, Final, NamedTuple
 
-from hearsay.checker.model import Model, ValueModel
+from hearsay.checker.interface.model import Model, ValueModel
 from hearsay.checker.models.register import CasRegister
-from hearsay.histories.call import (
+from hearsay.histories.calls.call import (
     Add,
     Append,
     Failed,
@@ -24,10 +24,10 @@ from hearsay.histories.call import (
     Read,
     function_of,
 )
+from hearsay.histories.calls.values import value_key
 from hearsay.histories.cluster.fault_effects import Effect, effects_of
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER, Op, answer_of
-from hearsay.histories.values import value_key
 
 LOST_WRITE: Final = "lost-write"
 """An answer misses a write that had taken effect, and that write seems to be gone."""

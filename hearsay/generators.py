@@ -24,7 +24,7 @@ from collections.abc import Iterable
 from typing import TypeAlias, cast
 
 from hearsay.base.units import SECOND, Nanos
-from hearsay.histories.call import Call
+from hearsay.histories.calls.call import Call
 from hearsay.workloads.generators.base import (
     Calls,
     Completion,

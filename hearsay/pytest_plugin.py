@@ -118,7 +118,7 @@ def hearsay_live(request: pytest.FixtureRequest, tmp_path: Path) -> AssertValid:
     The arguments of ``hearsay_live(...)`` override the options of the marker.
     ``hearsay_live.judge(...)`` does the same, but returns the run whatever its verdict.
     """
-    from hearsay.runs.store import RunStore
+    from hearsay.store.store import RunStore
 
     defaults = {"time": DEFAULT_TIME_S, "store": tmp_path / "hearsay", **_marker_options(request)}
 
@@ -160,7 +160,7 @@ def _results_in_assertion(error: AssertionError) -> list[Result]:
     comparisons.  But it keeps the value of each subexpression in a variable named "@py_assert...".
     """
     # Tests that do not use Hearsay must not pay for importing it.
-    if isinstance(error, NotValid) or "hearsay.library.result" not in sys.modules:
+    if isinstance(error, NotValid) or "hearsay.report.result" not in sys.modules:
         return []
     entry = pytest.ExceptionInfo.from_exception(error).traceback[-1]
     identifiers = re.findall(r"\w+", str(entry.statement)) if entry.frame.code.fullsource else []

@@ -26,21 +26,21 @@ from typing import Any, Final
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
+from hearsay.api.run import live_options_of, simulated_options_of, user_objects
 from hearsay.base.errors import BadOption
 from hearsay.base.units import MS, SECOND, Nanos
-from hearsay.library.run import live_options_of, simulated_options_of, user_objects
-from hearsay.library.world_choice import simulated_system
 from hearsay.nemesis.errors import ImpossiblePlan
 from hearsay.nemesis.faults.process import Kill
-from hearsay.nemesis.kinds import FaultSeries, FaultTemplate, steps_of
-from hearsay.nemesis.plan import FaultTiming
-from hearsay.nemesis.schedule import Schedule, heal_at
+from hearsay.nemesis.kinds.kinds import FaultSeries, FaultTemplate, steps_of
+from hearsay.nemesis.planning.plan import FaultTiming
+from hearsay.nemesis.schedules.schedule import Schedule, heal_at
+from hearsay.options.options import RunOptions
+from hearsay.options.parsing import validate_options
 from hearsay.planning.faults import fault_kinds, node_names, options_for_schedule
-from hearsay.planning.resolve import live_options
 from hearsay.planning.system_file import load_catalogue
-from hearsay.runs.options import RunOptions
-from hearsay.runs.parsing import validate_options
-from hearsay.system_under_test.system import System
+from hearsay.system_under_test.interface.system import System
+from hearsay.worlds.live.plan import live_options
+from hearsay.worlds.world_choice import simulated_system
 
 __all__ = ["schedules"]
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from hearsay.histories.call import (
+from hearsay.histories.calls.call import (
     Call,
     Dequeue,
     MicroOp,

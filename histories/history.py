@@ -10,7 +10,7 @@ from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any, Final
 
 from hearsay.base.units import Nanos
-from hearsay.histories.call import (
+from hearsay.histories.calls.call import (
     Call,
     Failed,
     Indeterminate,
@@ -21,20 +21,20 @@ from hearsay.histories.call import (
     key_of,
     observes,
 )
-from hearsay.histories.errors import MalformedHistory, UnsupportedValue
-from hearsay.histories.op import FOREVER, Op, ProcessId, first_of_each_function, replace_fields
-from hearsay.histories.table import to_frame
-from hearsay.histories.time_units import guess_unit, to_nanos
-from hearsay.histories.values import (
+from hearsay.histories.calls.values import (
     freeze_call,
     freeze_outcome,
     unpack_answers,
     unpacking_hint,
     value_key,
 )
+from hearsay.histories.columns.table import to_frame
+from hearsay.histories.errors import MalformedHistory, UnsupportedValue
+from hearsay.histories.op import FOREVER, Op, ProcessId, first_of_each_function, replace_fields
+from hearsay.histories.time_units import guess_unit, to_nanos
 
 if TYPE_CHECKING:
-    from hearsay.histories.columns import Columns
+    from hearsay.histories.columns.columns import Columns
 
 _PROCESS_MAX: Final = 2**63 - 1
 
@@ -234,7 +234,7 @@ class History:
 
     def columns(self) -> Columns:
         """Return the history as arrays, for statistics.  Cost: O(n), once."""
-        from hearsay.histories.columns import to_columns  # noqa: PLC0415  Slow to import.
+        from hearsay.histories.columns.columns import to_columns  # noqa: PLC0415  Slow to import.
 
         if (columns := self._columns) is None:
             columns = to_columns(self.ops)

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from itertools import chain, islice, permutations, product
 from typing import Any, Final, Generic, NamedTuple, TypeVar
 
-from hearsay.histories.call import (
+from hearsay.histories.calls.call import (
     UNREPORTED,
     Add,
     Append,
@@ -31,10 +31,10 @@ from hearsay.histories.call import (
     Value,
     Write,
 )
+from hearsay.histories.calls.values import strict_equal, value_key
 from hearsay.histories.history import History
 from hearsay.histories.initial_state import VERSIONS_MAX, external_steps, infer_initial_values
 from hearsay.histories.op import FOREVER, Op
-from hearsay.histories.values import strict_equal, value_key
 
 _VALUES_MAX: Final = 256
 """The most values that are listed for one object."""

@@ -13,7 +13,7 @@ from typing import Final
 
 from msgspec import Struct, field
 
-from hearsay.histories.call import (
+from hearsay.histories.calls.call import (
     UNREPORTED,
     WRITTEN_FIELDS,
     Acquire,
@@ -47,12 +47,12 @@ from hearsay.histories.call import (
     rows_of,
     written_value,
 )
+from hearsay.histories.calls.keys import keys_of
+from hearsay.histories.calls.op_classes import did_not_swap
+from hearsay.histories.calls.values import value_key
 from hearsay.histories.history import History, InitialState
-from hearsay.histories.keys import keys_of
-from hearsay.histories.notation import describe_key, describe_value
 from hearsay.histories.op import Op, replace_fields
-from hearsay.histories.op_classes import did_not_swap
-from hearsay.histories.values import value_key
+from hearsay.histories.text.notation import describe_key, describe_value
 
 VERSIONS_MAX: Final = 100_000
 """The highest initial version of a key. To start a key at version n, we make up n ``Put`` calls."""

@@ -9,7 +9,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from hearsay.base.units import Nanos
-from hearsay.histories.call import Call, Ok, Outcome, StoredCall, Txn, functions_of
+from hearsay.histories.calls.call import Call, Ok, Outcome, StoredCall, Txn, functions_of
 
 ProcessId = NewType("ProcessId", int)
 """A logical, single-threaded client (Jepsen's process)."""

@@ -16,7 +16,7 @@ from tests.processes import ROOT
 LITTER: Final = (
     "checker/__pycache__/base.cpython-311.pyc",
     "examples/__pycache__/client.cpython-311.pyc",
-    "hearsay/report/script/node_modules/tool/index.js",
+    "hearsay/report/html/script/node_modules/tool/index.js",
     "runs/register/run.json",
 )
 """Files such as a used checkout has, which no archive may hold."""

@@ -16,7 +16,7 @@ from typing import Final, NamedTuple, assert_never
 from hypothesis import strategies as st
 
 from hearsay.base.units import Nanos
-from hearsay.histories.call import (
+from hearsay.histories.calls.call import (
     Acquire,
     Add,
     Append,

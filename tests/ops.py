@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from hearsay.base.units import Nanos
-from hearsay.histories.call import Call, Indeterminate, Ok, Outcome, Read
-from hearsay.histories.formats.jepsen_writer import lines_of
+from hearsay.histories.calls.call import Call, Indeterminate, Ok, Outcome, Read
+from hearsay.histories.formats.tools.jepsen_writer import lines_of
 from hearsay.histories.history import History
-from hearsay.histories.notation import describe_op
 from hearsay.histories.op import FOREVER, Op, ProcessId
+from hearsay.histories.text.notation import describe_op
 
 
 def op_of(index: int, process: int, call: Call, outcome: Outcome, during: tuple[int, int]) -> Op:

@@ -10,7 +10,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from hearsay.base.wall_clock import deadline_after
-from hearsay.system_under_test.processes.linux import pidfd_open
+from hearsay.system_under_test.programs.processes.linux import pidfd_open
 
 ROOT = Path(__file__).parents[1]
 TIMEOUT_S = 300

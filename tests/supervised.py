@@ -18,7 +18,7 @@ _PROGRAM = """
 import ctypes, errno, mmap, os, subprocess, sys, threading
 sys.dont_write_bytecode = True
 sys.path.insert(0, sys.argv[1])
-from hearsay.system_under_test.processes import seccomp
+from hearsay.system_under_test.programs.processes import seccomp
 exec(sys.argv[4])
 seccomp.install_filter(int(sys.argv[2]), bytes.fromhex(sys.argv[3]))
 for line in sys.stdin:

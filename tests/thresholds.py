@@ -35,10 +35,10 @@ THRESHOLDS: Final[dict[str, tuple[int, int]]] = {
     "checker.transactions.polygraph.refuter.REFUTER_TXNS_MAX": (0, _NEVER),
     "checker.transactions.polygraph.solve._CONFLICTS_PER_TXN": (0, _NEVER),
     "checker.transactions.polygraph.visibility.VECTOR_CLOCK_TXNS_MIN": (0, _NEVER),
-    "histories.formats.jepsen_log._BATCH_LINES": (1, _NEVER),
-    "histories.formats.text_file.BLOCK_BYTES": (64, 2**24),
-    "histories.formats.edn._CACHE_ENTRIES_MAX": (0, _NEVER),
-    "histories.journal._BLOCK_BYTES": (1, 2**24),
+    "histories.formats.tools.jepsen_log._BATCH_LINES": (1, _NEVER),
+    "histories.formats.syntax.text_file.BLOCK_BYTES": (64, 2**24),
+    "histories.formats.syntax.edn._CACHE_ENTRIES_MAX": (0, _NEVER),
+    "histories.journal.journal._BLOCK_BYTES": (1, 2**24),
 }
 """The low and the high value of each threshold."""
 

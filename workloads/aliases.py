@@ -13,7 +13,7 @@ from typing import Final
 
 from msgspec import Struct, field
 
-from hearsay.histories.call import Value
+from hearsay.histories.calls.call import Value
 from hearsay.workloads.options import Setting
 
 

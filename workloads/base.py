@@ -8,11 +8,11 @@ from itertools import islice
 from types import MappingProxyType
 from typing import TYPE_CHECKING, Any, Final
 
-from hearsay.checker.base import Checker
-from hearsay.checker.function_checker import CheckerFunction
-from hearsay.checker.metrics import Metric
-from hearsay.checker.model import Model
-from hearsay.histories.call import Call, function_name, functions_of
+from hearsay.checker.interface.base import Checker
+from hearsay.checker.interface.function_checker import CheckerFunction
+from hearsay.checker.interface.model import Model
+from hearsay.checker.metrics.metrics import Metric
+from hearsay.histories.calls.call import Call, function_name, functions_of
 from hearsay.histories.formats.codec import Codec
 from hearsay.histories.formats.codecs.user_calls import UserCallCodec
 from hearsay.histories.history import History

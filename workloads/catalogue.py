@@ -9,12 +9,12 @@ from importlib import import_module
 from types import MappingProxyType, ModuleType
 from typing import Final, cast
 
-from hearsay.checker.base import Checker
-from hearsay.checker.final_answers import FinalAnswersChecker
-from hearsay.checker.function_checker import as_checkers
+from hearsay.checker.inconclusive.vacuity import VacuityChecker
+from hearsay.checker.interface.base import Checker
+from hearsay.checker.interface.function_checker import as_checkers
 from hearsay.checker.linearizability.check import LinearizabilityChecker
+from hearsay.checker.liveness.final_answers import FinalAnswersChecker
 from hearsay.checker.models.catalogue import MODELS
-from hearsay.checker.vacuity import VacuityChecker
 from hearsay.workloads.aliases import WORKLOAD_ALIASES
 from hearsay.workloads.base import Workload
 from hearsay.workloads.client_options import CLIENTS, ClientOptions
@@ -97,7 +97,7 @@ def workload_names() -> dict[str, str]:
 
 
 def _module(name: str) -> ModuleType:
-    return import_module(f"hearsay.workloads.{_MODULES[name]}")
+    return import_module(f"hearsay.workloads.stock.{_MODULES[name]}")
 
 
 def workload(which: str | Workload, settings: Mapping[str, Setting] | None = None) -> Workload:

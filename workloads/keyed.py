@@ -9,7 +9,7 @@ from typing import Final, assert_never
 
 from msgspec import Struct
 
-from hearsay.histories.call import (
+from hearsay.histories.calls.call import (
     Call,
     CompareAndSet,
     Failed,

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from typing import Final
 
-from hearsay.checker.metrics import AVAILABILITY, MSGS_PER_OP, MetricLimit
+from hearsay.checker.metrics.metrics import AVAILABILITY, MSGS_PER_OP, MetricLimit
 from hearsay.workloads.base import Workload
 from hearsay.workloads.errors import BadSetting
 from hearsay.workloads.options import NUMBER_MAX, Option, Setting

@@ -13,7 +13,7 @@ from typing import Any, Final, TypeAlias
 
 import msgspec
 
-from hearsay.histories.call import (
+from hearsay.histories.calls.call import (
     UNREPORTED,
     Call,
     Ok,
@@ -23,8 +23,8 @@ from hearsay.histories.call import (
     fields_of,
     is_valid_answer_count,
 )
+from hearsay.histories.calls.values import unpack_answers
 from hearsay.histories.final_reads import steps_of
-from hearsay.histories.values import unpack_answers
 
 Answers: TypeAlias = Mapping[type[Call], Any]
 """Maps each class of calls to a ``Shape``, a type, or ``None`` for ``Ok()``.

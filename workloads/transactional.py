@@ -12,10 +12,10 @@ from dataclasses import dataclass
 from enum import Enum
 from typing import Final, Literal
 
-from hearsay.checker.base import Checker
 from hearsay.checker.by_workload.own_writes import OwnWritesChecker
 from hearsay.checker.by_workload.replication import ReplicationChecker
-from hearsay.histories.call import ABORT_KEY, Append, Call, Failed, MicroOp, Read, Txn, Write
+from hearsay.checker.interface.base import Checker
+from hearsay.histories.calls.call import ABORT_KEY, Append, Call, Failed, MicroOp, Read, Txn, Write
 from hearsay.histories.final_reads import steps_of
 from hearsay.workloads.base import Workload
 from hearsay.workloads.generators.base import PENDING, Completion, Context, Generator, Invoke, Step

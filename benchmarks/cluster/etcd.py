@@ -15,7 +15,7 @@ from google.protobuf.message_factory import GetMessageClass
 
 from benchmarks.measure import Limit, Round, closed_loop
 from hearsay.system_under_test.gossip_raft.runtime.wire.rpc import CHANNEL_OPTIONS
-from hearsay.system_under_test.processes.ports import ReservedPort
+from hearsay.system_under_test.programs.processes.ports import ReservedPort
 
 START_TIMEOUT_S: Final = 20.0
 WRITE_TIMEOUT_S: Final = 10.0

@@ -16,8 +16,8 @@ from hearsay.base.wall_clock import pause
 from hearsay.protos.generated import gossip_raft_pb2 as wire
 from hearsay.system_under_test.gossip_raft.runtime.cluster import ClusterProcesses, NodeSpec
 from hearsay.system_under_test.gossip_raft.runtime.wire.rpc import Peer
-from hearsay.system_under_test.processes.child import UnexpectedExit
-from hearsay.system_under_test.processes.ports import ReservedPort
+from hearsay.system_under_test.programs.processes.child import UnexpectedExit
+from hearsay.system_under_test.programs.processes.ports import ReservedPort
 
 CLUSTER: Final = "benchmark"
 START_TIMEOUT_S: Final = 20.0

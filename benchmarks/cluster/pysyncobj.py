@@ -15,7 +15,7 @@ from typing import Any, Final
 from benchmarks.cluster.hearsay import WriteFailed
 from benchmarks.measure import Limit, Round
 from hearsay.base.wall_clock import pause
-from hearsay.system_under_test.processes.ports import ReservedPort
+from hearsay.system_under_test.programs.processes.ports import ReservedPort
 
 START_TIMEOUT_S: Final = 30.0
 _LINE_BYTES_MAX: Final = 64 * 1024 * 1024

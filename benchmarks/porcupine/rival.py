@@ -16,7 +16,7 @@ from urllib.parse import quote
 
 from msgspec import Struct
 
-from hearsay.histories.call import (
+from hearsay.histories.calls.call import (
     Add,
     Append,
     Call,

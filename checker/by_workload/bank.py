@@ -11,16 +11,16 @@ from dataclasses import dataclass, replace
 from fractions import Fraction
 from math import isfinite
 
-from hearsay.checker.base import Budget, Checker
 from hearsay.checker.by_workload.common import ReadPairs, Tally, anomaly, snapshots
-from hearsay.checker.verdict import Anomaly, Verdict, conclude
-from hearsay.histories.abridging import UNABRIDGED_MAX
-from hearsay.histories.call import Failed, Ok, Transfer, Txn, Value, observes
+from hearsay.checker.interface.base import Budget, Checker
+from hearsay.checker.verdicts.verdict import Anomaly, Verdict, conclude
+from hearsay.histories.calls.call import Failed, Ok, Transfer, Txn, Value, observes
 from hearsay.histories.final_reads import final_indices
-from hearsay.histories.formatting import format_count
 from hearsay.histories.history import History
-from hearsay.histories.notation import describe_key, describe_value, time_formatter_for
 from hearsay.histories.op import Op, precedes
+from hearsay.histories.text.abridging import UNABRIDGED_MAX
+from hearsay.histories.text.formatting import format_count
+from hearsay.histories.text.notation import describe_key, describe_value, time_formatter_for
 
 _SOURCE = "Jepsen, bank"
 

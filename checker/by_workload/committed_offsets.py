@@ -32,12 +32,12 @@ from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
 from hearsay.checker.by_workload.common import anomaly
-from hearsay.checker.verdict import Anomaly
-from hearsay.histories.call import Commit, ListCommitted, Ok, Value, answered_steps
+from hearsay.checker.verdicts.verdict import Anomaly
+from hearsay.histories.calls.call import Commit, ListCommitted, Ok, Value, answered_steps
 from hearsay.histories.final_reads import final_reads
 from hearsay.histories.history import History
-from hearsay.histories.notation import describe_key, describe_value
 from hearsay.histories.op import Op, precedes
+from hearsay.histories.text.notation import describe_key, describe_value
 
 _SOURCE: Final = "Maelstrom, kafka"
 

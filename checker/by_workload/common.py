@@ -8,15 +8,15 @@ from typing import Final, TypeAlias
 
 from msgspec import Struct, field
 
-from hearsay.checker.base import count_by_outcome
-from hearsay.checker.severity import Severity
-from hearsay.checker.verdict import Anomaly, Observations
-from hearsay.histories.call import Ok, Read, Value
+from hearsay.checker.interface.base import count_by_outcome
+from hearsay.checker.verdicts.severity import Severity
+from hearsay.checker.verdicts.verdict import Anomaly, Observations
+from hearsay.histories.calls.call import Ok, Read, Value
+from hearsay.histories.calls.values import are_ints, fast_value_key, strict_equal
 from hearsay.histories.final_reads import steps_of
 from hearsay.histories.history import History
-from hearsay.histories.notation import describe_value
 from hearsay.histories.op import Op
-from hearsay.histories.values import are_ints, fast_value_key, strict_equal
+from hearsay.histories.text.notation import describe_value
 
 _LOSSES: Final = ("lost-element", "lost-entry", "lost-write", "lost-commit", "lasting-loss")
 

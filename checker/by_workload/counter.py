@@ -8,16 +8,16 @@ from dataclasses import dataclass, field, replace
 from operator import attrgetter
 from typing import Final
 
-from hearsay.checker.base import Budget, Checker
 from hearsay.checker.by_workload.common import Tally, anomaly
 from hearsay.checker.by_workload.losses import with_losses
-from hearsay.checker.causes import Cause
-from hearsay.checker.verdict import Anomaly, Inconclusive, Verdict, conclude
-from hearsay.histories.call import Failed, Increment, Ok, Read, Txn, Value, observes
+from hearsay.checker.interface.base import Budget, Checker
+from hearsay.checker.verdicts.causes import Cause
+from hearsay.checker.verdicts.verdict import Anomaly, Inconclusive, Verdict, conclude
+from hearsay.histories.calls.call import Failed, Increment, Ok, Read, Txn, Value, observes
 from hearsay.histories.final_reads import final_reads, marks_final_reads
 from hearsay.histories.history import History
-from hearsay.histories.notation import describe_key, describe_op, describe_value
 from hearsay.histories.op import FOREVER, Op, precedes
+from hearsay.histories.text.notation import describe_key, describe_op, describe_value
 
 _BITS_MAX: Final = 2**20
 """``_is_subset_sum`` uses a bitmask for target sums below this limit, and otherwise a set."""

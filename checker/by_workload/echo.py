@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from hearsay.checker.base import Budget, Checker
 from hearsay.checker.by_workload.common import anomaly
-from hearsay.checker.verdict import Observations, Verdict, conclude
-from hearsay.histories.call import Failed, Indeterminate, Ok, Read, Txn, Write
+from hearsay.checker.interface.base import Budget, Checker
+from hearsay.checker.verdicts.verdict import Observations, Verdict, conclude
+from hearsay.histories.calls.call import Failed, Indeterminate, Ok, Read, Txn, Write
+from hearsay.histories.calls.values import strict_equal
 from hearsay.histories.history import History
-from hearsay.histories.notation import describe_op, describe_value
 from hearsay.histories.op import FOREVER
-from hearsay.histories.values import strict_equal
+from hearsay.histories.text.notation import describe_op, describe_value
 
 
 @dataclass(frozen=True, slots=True)

@@ -11,11 +11,11 @@ from collections.abc import Hashable, Iterator
 from typing import NamedTuple
 
 from hearsay.checker.by_workload.common import anomaly
-from hearsay.checker.verdict import Anomaly
-from hearsay.histories.call import Ok, Poll, answered_steps
+from hearsay.checker.verdicts.verdict import Anomaly
+from hearsay.histories.calls.call import Ok, Poll, answered_steps
 from hearsay.histories.history import History
-from hearsay.histories.notation import describe_key
 from hearsay.histories.op import Op, precedes
+from hearsay.histories.text.notation import describe_key
 
 
 class _Place(NamedTuple):

@@ -13,15 +13,15 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import Final
 
-from hearsay.checker.base import Budget, Checker
 from hearsay.checker.by_workload.common import anomaly
 from hearsay.checker.by_workload.losses import with_losses
+from hearsay.checker.interface.base import Budget, Checker
 from hearsay.checker.transactions.checker import TransactionChecker
-from hearsay.checker.verdict import Inconclusive, Invalid, Observations, Verdict, conclude
-from hearsay.histories.call import EMPTY_VALUES, Failed, Ok, Read, Txn
+from hearsay.checker.verdicts.verdict import Inconclusive, Invalid, Observations, Verdict, conclude
+from hearsay.histories.calls.call import EMPTY_VALUES, Failed, Ok, Read, Txn
 from hearsay.histories.history import History
-from hearsay.histories.notation import describe_key, describe_op
 from hearsay.histories.op import Op
+from hearsay.histories.text.notation import describe_key, describe_op
 
 _SHOWN_MAX: Final = 5
 _SERIALIZABLE: Final = TransactionChecker("append", models=("serializable",))

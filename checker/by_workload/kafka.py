@@ -17,18 +17,18 @@ from dataclasses import dataclass, field
 from itertools import pairwise
 from typing import Final, Literal, NamedTuple
 
-from hearsay.checker.base import Budget, Checker
 from hearsay.checker.by_workload.committed_offsets import CommittedOffsets
 from hearsay.checker.by_workload.common import anomaly
 from hearsay.checker.by_workload.final_polls import FinalPolls
 from hearsay.checker.by_workload.kafka_cycles import LogDependency, cycle_anomalies
 from hearsay.checker.by_workload.origins import OriginLabels, check_origin
-from hearsay.checker.verdict import Anomaly, Observations, Verdict, conclude, with_loss
-from hearsay.histories.call import Failed, Ok, Poll, Scalar, Send, Txn, answered_steps
+from hearsay.checker.interface.base import Budget, Checker
+from hearsay.checker.verdicts.verdict import Anomaly, Observations, Verdict, conclude, with_loss
+from hearsay.histories.calls.call import Failed, Ok, Poll, Scalar, Send, Txn, answered_steps
+from hearsay.histories.calls.values import value_key
 from hearsay.histories.history import History
-from hearsay.histories.notation import describe_key, describe_value
 from hearsay.histories.op import Op, ProcessId, precedes
-from hearsay.histories.values import value_key
+from hearsay.histories.text.notation import describe_key, describe_value
 
 _SOURCE: Final = "Jepsen, kafka"
 _LABELS: Final = OriginLabels(_SOURCE, "sent", "unexpected-message", "G1a", "G1c-realtime")

@@ -10,9 +10,9 @@ from dataclasses import dataclass
 from typing import Literal
 
 from hearsay.checker.by_workload.cycles import Edge, cyclic_components, shortest_cycle
-from hearsay.checker.verdict import Anomaly, Dependency
-from hearsay.histories.notation import describe_key, describe_op
+from hearsay.checker.verdicts.verdict import Anomaly, Dependency
 from hearsay.histories.op import Op
+from hearsay.histories.text.notation import describe_key, describe_op
 
 
 @dataclass(frozen=True, slots=True)

@@ -13,18 +13,18 @@ from collections.abc import Hashable, Iterator
 from dataclasses import dataclass, field
 from typing import Final
 
-from hearsay.checker.base import Budget, Checker
 from hearsay.checker.by_workload.common import Tally, anomaly
 from hearsay.checker.by_workload.kafka import KafkaChecker
 from hearsay.checker.by_workload.origins import OriginLabels, check_origin
-from hearsay.checker.causes import Cause
-from hearsay.checker.verdict import Anomaly, Inconclusive, Verdict, conclude, with_loss
-from hearsay.histories.call import Append, Failed, Ok, Poll, Read, Send, Txn, Value
+from hearsay.checker.interface.base import Budget, Checker
+from hearsay.checker.verdicts.causes import Cause
+from hearsay.checker.verdicts.verdict import Anomaly, Inconclusive, Verdict, conclude, with_loss
+from hearsay.histories.calls.call import Append, Failed, Ok, Poll, Read, Send, Txn, Value
+from hearsay.histories.calls.values import value_from_key, value_key
 from hearsay.histories.final_reads import final_reads, steps_of
 from hearsay.histories.history import History
-from hearsay.histories.notation import describe_key, describe_value
 from hearsay.histories.op import Op, precedes
-from hearsay.histories.values import value_from_key, value_key
+from hearsay.histories.text.notation import describe_key, describe_value
 
 _SOURCE = "Herlihy & Wing 1990, for a log"
 _LABELS: Final = OriginLabels.with_one_kind(_SOURCE, "appended", "unexpected-entry")

@@ -15,8 +15,8 @@ from msgspec import Struct, field
 
 from hearsay.checker.by_workload.common import anomaly, elements_of, identities_of
 from hearsay.checker.by_workload.missed_writes import Access, Miss, with_short_proof
-from hearsay.checker.verdict import SHOWN_MAX, Anomaly, Invalid, Verdict, with_loss
-from hearsay.histories.call import (
+from hearsay.checker.verdicts.verdict import SHOWN_MAX, Anomaly, Invalid, Verdict, with_loss
+from hearsay.histories.calls.call import (
     Add,
     Append,
     Call,
@@ -32,6 +32,8 @@ from hearsay.histories.call import (
     item_steps,
     written_value,
 )
+from hearsay.histories.calls.op_classes import did_not_swap
+from hearsay.histories.calls.values import fast_value_key, strict_equal, value_key
 from hearsay.histories.final_reads import (
     final_reads,
     full_key,
@@ -39,10 +41,8 @@ from hearsay.histories.final_reads import (
     values_read,
 )
 from hearsay.histories.history import History
-from hearsay.histories.notation import describe_key, describe_value
 from hearsay.histories.op import Op, precedes
-from hearsay.histories.op_classes import did_not_swap
-from hearsay.histories.values import fast_value_key, strict_equal, value_key
+from hearsay.histories.text.notation import describe_key, describe_value
 
 WriteOrder: TypeAlias = Literal["reads", "session", "real time"]
 """What shows that one write to a register is later than another.

@@ -16,13 +16,12 @@ from typing import Final, NamedTuple
 
 from msgspec import Struct
 
-from hearsay.checker.anomaly_times import visible_at
 from hearsay.checker.by_workload.common import elements_of, identities_of
-from hearsay.checker.severity import Severity
 from hearsay.checker.symptoms import IMPOSSIBLE, LOST_WRITE
-from hearsay.checker.verdict import Anomaly, AnomalySpan, Invalid, by_importance
-from hearsay.histories.abridging import abridge
-from hearsay.histories.call import (
+from hearsay.checker.verdicts.anomaly_times import visible_at
+from hearsay.checker.verdicts.severity import Severity
+from hearsay.checker.verdicts.verdict import Anomaly, AnomalySpan, Invalid, by_importance
+from hearsay.histories.calls.call import (
     UNREPORTED,
     Add,
     Append,
@@ -35,11 +34,12 @@ from hearsay.histories.call import (
     Write,
     written_value,
 )
+from hearsay.histories.calls.values import fast_value_key, strict_equal
 from hearsay.histories.final_reads import full_key, steps_of
 from hearsay.histories.history import History
-from hearsay.histories.notation import describe_key, describe_value, time_formatter_for
 from hearsay.histories.op import Op, precedes
-from hearsay.histories.values import fast_value_key, strict_equal
+from hearsay.histories.text.abridging import abridge
+from hearsay.histories.text.notation import describe_key, describe_value, time_formatter_for
 
 LASTING_LOSS: Final = "lasting-loss"
 MISSED_WRITE: Final = "missed-write"

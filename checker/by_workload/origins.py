@@ -7,13 +7,13 @@ from collections.abc import Hashable, Iterator, Sequence
 from typing import Final, NamedTuple
 
 from hearsay.checker.by_workload.common import anomaly, elements_of, identities_of
-from hearsay.checker.verdict import Anomaly
-from hearsay.histories.call import Add, Append, Failed, Ok, Read, Value, Write
+from hearsay.checker.verdicts.verdict import Anomaly
+from hearsay.histories.calls.call import Add, Append, Failed, Ok, Read, Value, Write
+from hearsay.histories.calls.values import fast_value_key
 from hearsay.histories.final_reads import steps_of
 from hearsay.histories.history import History
-from hearsay.histories.notation import describe_key, describe_value
 from hearsay.histories.op import Op, precedes
-from hearsay.histories.values import fast_value_key
+from hearsay.histories.text.notation import describe_key, describe_value
 
 
 class OriginLabels(NamedTuple):

@@ -6,13 +6,13 @@ from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from hearsay.checker.base import Budget, Checker, count_observations
 from hearsay.checker.by_workload.common import anomaly, elements_of
-from hearsay.checker.verdict import Anomaly, Verdict, conclude
-from hearsay.histories.call import Append, Ok, Read, Txn, Value, Write, item_steps
+from hearsay.checker.interface.base import Budget, Checker, count_observations
+from hearsay.checker.verdicts.verdict import Anomaly, Verdict, conclude
+from hearsay.histories.calls.call import Append, Ok, Read, Txn, Value, Write, item_steps
 from hearsay.histories.history import History
-from hearsay.histories.notation import describe_key, describe_op, describe_value
 from hearsay.histories.op import Op
+from hearsay.histories.text.notation import describe_key, describe_op, describe_value
 
 
 @dataclass(frozen=True, slots=True)

@@ -10,15 +10,22 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
-from hearsay.checker.base import Budget, Checker
-from hearsay.checker.causes import Cause
-from hearsay.checker.reasons import reasons_of
-from hearsay.checker.verdict import Anomaly, Inconclusive, Observations, Valid, Verdict, conclude
-from hearsay.histories.call import Ok
-from hearsay.histories.formatting import format_count, format_seconds
+from hearsay.checker.interface.base import Budget, Checker
+from hearsay.checker.verdicts.causes import Cause
+from hearsay.checker.verdicts.reasons import reasons_of
+from hearsay.checker.verdicts.verdict import (
+    Anomaly,
+    Inconclusive,
+    Observations,
+    Valid,
+    Verdict,
+    conclude,
+)
+from hearsay.histories.calls.call import Ok
+from hearsay.histories.calls.program_runs import ProgramResult, RunFinalProgram, is_call_of
 from hearsay.histories.history import History
 from hearsay.histories.op import Op
-from hearsay.histories.program_runs import ProgramResult, RunFinalProgram, is_call_of
+from hearsay.histories.text.formatting import format_count, format_seconds
 
 _FINAL: Final = "the final test program"
 

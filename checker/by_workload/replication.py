@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from hearsay.checker.base import Budget, Checker, count_observations
 from hearsay.checker.by_workload.common import elements_of
-from hearsay.checker.verdict import Anomaly, Verdict, conclude
-from hearsay.histories.call import Append, Ok, Value, Write, item_steps, written_value
+from hearsay.checker.interface.base import Budget, Checker, count_observations
+from hearsay.checker.verdicts.verdict import Anomaly, Verdict, conclude
+from hearsay.histories.calls.call import Append, Ok, Value, Write, item_steps, written_value
 from hearsay.histories.final_reads import steps_of, values_read
 from hearsay.histories.history import History
-from hearsay.histories.notation import describe_key
 from hearsay.histories.op import Op
+from hearsay.histories.text.notation import describe_key
 
 
 @dataclass(frozen=True, slots=True)

@@ -10,18 +10,18 @@ from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from hearsay.base.units import Nanos
-from hearsay.checker.base import Budget, Checker
 from hearsay.checker.by_workload.common import Tally, anomaly
+from hearsay.checker.by_workload.failed_sources import with_failed_sources
 from hearsay.checker.by_workload.losses import with_losses
-from hearsay.checker.causes import Cause
-from hearsay.checker.failed_sources import with_failed_sources
-from hearsay.checker.verdict import Anomaly, Inconclusive, Verdict, conclude
-from hearsay.histories.call import Append, Failed, Ok, Read, Value, observes
-from hearsay.histories.formatting import format_count
+from hearsay.checker.interface.base import Budget, Checker
+from hearsay.checker.verdicts.causes import Cause
+from hearsay.checker.verdicts.verdict import Anomaly, Inconclusive, Verdict, conclude
+from hearsay.histories.calls.call import Append, Failed, Ok, Read, Value, observes
+from hearsay.histories.calls.values import value_key
 from hearsay.histories.history import History
-from hearsay.histories.notation import describe_key, describe_op
 from hearsay.histories.op import FOREVER, Op
-from hearsay.histories.values import value_key
+from hearsay.histories.text.formatting import format_count
+from hearsay.histories.text.notation import describe_key, describe_op
 
 _SOURCE = "Terry et al. 1994"
 

@@ -8,19 +8,19 @@ from dataclasses import dataclass, field, replace
 from operator import attrgetter
 from typing import Final
 
-from hearsay.checker.base import Budget, Checker
 from hearsay.checker.by_workload.common import Tally, anomaly, elements_of, identities_of
 from hearsay.checker.by_workload.losses import with_losses
 from hearsay.checker.by_workload.origins import OriginLabels, reads_without_origin
-from hearsay.checker.severity import Severity
-from hearsay.checker.verdict import Anomaly, Invalid, Verdict, conclude, with_loss
-from hearsay.histories.call import Add, Contains, Failed, Ok, Read, Remove, Value
+from hearsay.checker.interface.base import Budget, Checker
+from hearsay.checker.verdicts.severity import Severity
+from hearsay.checker.verdicts.verdict import Anomaly, Invalid, Verdict, conclude, with_loss
+from hearsay.histories.calls.call import Add, Contains, Failed, Ok, Read, Remove, Value
+from hearsay.histories.calls.values import fast_value_key
 from hearsay.histories.final_reads import final_reads, marks_final_reads
-from hearsay.histories.formatting import format_count, list_names, natural_key
 from hearsay.histories.history import History
-from hearsay.histories.notation import describe_key, describe_value, time_formatter_for
 from hearsay.histories.op import FOREVER, Op, precedes
-from hearsay.histories.values import fast_value_key
+from hearsay.histories.text.formatting import format_count, list_names, natural_key
+from hearsay.histories.text.notation import describe_key, describe_value, time_formatter_for
 
 _SOURCE: Final = "Jepsen, set-full"
 _LABELS: Final = OriginLabels.with_one_kind(_SOURCE, "added", "unexpected-element")

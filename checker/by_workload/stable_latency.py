@@ -6,11 +6,11 @@ from collections.abc import Hashable, Iterator, Mapping
 from typing import Final
 
 from hearsay.checker.by_workload.common import elements_of, identities_of
-from hearsay.checker.metrics import STABLE_LATENCY_MAX, STABLE_LATENCY_MEDIAN, Metric
-from hearsay.histories.call import Add, Ok, Read
+from hearsay.checker.metrics.metrics import STABLE_LATENCY_MAX, STABLE_LATENCY_MEDIAN, Metric
+from hearsay.histories.calls.call import Add, Ok, Read
+from hearsay.histories.calls.values import fast_value_key
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER, Op
-from hearsay.histories.values import fast_value_key
 
 METRIC_DESCRIPTIONS: Final[Mapping[str, str]] = {
     STABLE_LATENCY_MEDIAN: "the median time in ms until every read finds an added element",

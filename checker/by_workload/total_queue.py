@@ -13,12 +13,12 @@ from typing import Final
 
 from msgspec import Struct, field
 
-from hearsay.checker.base import Budget, Checker
 from hearsay.checker.by_workload.common import Tally, anomaly
 from hearsay.checker.by_workload.missed_writes import with_proof
 from hearsay.checker.by_workload.origins import OriginLabels, check_origin
-from hearsay.checker.causes import Cause
-from hearsay.checker.verdict import (
+from hearsay.checker.interface.base import Budget, Checker
+from hearsay.checker.verdicts.causes import Cause
+from hearsay.checker.verdicts.verdict import (
     Anomaly,
     Inconclusive,
     Invalid,
@@ -27,12 +27,12 @@ from hearsay.checker.verdict import (
     conclude,
     with_loss,
 )
-from hearsay.histories.call import Dequeue, Enqueue, Failed, Indeterminate, Ok, Value
-from hearsay.histories.formatting import format_count, format_times
+from hearsay.histories.calls.call import Dequeue, Enqueue, Failed, Indeterminate, Ok, Value
+from hearsay.histories.calls.values import value_key
 from hearsay.histories.history import History
-from hearsay.histories.notation import describe_key, describe_value
 from hearsay.histories.op import Op
-from hearsay.histories.values import value_key
+from hearsay.histories.text.formatting import format_count, format_times
+from hearsay.histories.text.notation import describe_key, describe_value
 
 _LABELS: Final = OriginLabels.with_one_kind("Jepsen, total-queue", "enqueued", "unexpected-element")
 _UNDRAINED: Final = "elements whose queue was not drained"

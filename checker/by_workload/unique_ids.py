@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Hashable
 from dataclasses import dataclass
 
-from hearsay.checker.base import Budget, Checker
 from hearsay.checker.by_workload.common import Tally, anomaly
-from hearsay.checker.verdict import Verdict, conclude
-from hearsay.histories.call import GenerateId, Ok, observes
+from hearsay.checker.interface.base import Budget, Checker
+from hearsay.checker.verdicts.verdict import Verdict, conclude
+from hearsay.histories.calls.call import GenerateId, Ok, observes
+from hearsay.histories.calls.values import value_key
 from hearsay.histories.history import History
-from hearsay.histories.notation import describe_op, describe_value
 from hearsay.histories.op import Op
-from hearsay.histories.values import value_key
+from hearsay.histories.text.notation import describe_op, describe_value
 
 
 @dataclass(frozen=True, slots=True)

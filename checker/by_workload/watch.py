@@ -20,15 +20,15 @@ from operator import itemgetter
 from typing import Final, TypeAlias
 
 from hearsay.base.units import Nanos
-from hearsay.checker.base import Budget, Checker
 from hearsay.checker.by_workload.common import anomaly
 from hearsay.checker.by_workload.final_polls import FinalPolls
-from hearsay.checker.verdict import Anomaly, Observations, Verdict, conclude, with_loss
-from hearsay.histories.call import Failed, Ok, Poll, Scalar, Send, answered_steps
+from hearsay.checker.interface.base import Budget, Checker
+from hearsay.checker.verdicts.verdict import Anomaly, Observations, Verdict, conclude, with_loss
+from hearsay.histories.calls.call import Failed, Ok, Poll, Scalar, Send, answered_steps
+from hearsay.histories.calls.values import value_key
 from hearsay.histories.history import History
-from hearsay.histories.notation import describe_key, describe_value
 from hearsay.histories.op import Op, precedes
-from hearsay.histories.values import value_key
+from hearsay.histories.text.notation import describe_key, describe_value
 
 _SOURCE: Final = "etcd API guarantees, watch"
 

@@ -7,18 +7,18 @@ from dataclasses import dataclass
 from itertools import pairwise
 from typing import NamedTuple, TypeAlias
 
-from hearsay.checker.base import Budget, Checker
 from hearsay.checker.by_workload.common import Tally, anomaly, snapshots, values_by_key
 from hearsay.checker.by_workload.losses import with_losses
 from hearsay.checker.by_workload.origins import reads_without_origin
-from hearsay.checker.causes import Cause
-from hearsay.checker.verdict import Anomaly, Inconclusive, Verdict, conclude
-from hearsay.histories.call import Add, Append, Call, Failed, Ok, Txn, Value, Write, observes
-from hearsay.histories.formatting import format_count
+from hearsay.checker.interface.base import Budget, Checker
+from hearsay.checker.verdicts.causes import Cause
+from hearsay.checker.verdicts.verdict import Anomaly, Inconclusive, Verdict, conclude
+from hearsay.histories.calls.call import Add, Append, Call, Failed, Ok, Txn, Value, Write, observes
+from hearsay.histories.calls.values import strict_equal, value_key
 from hearsay.histories.history import History
-from hearsay.histories.notation import describe_key, describe_op
 from hearsay.histories.op import Op, precedes
-from hearsay.histories.values import strict_equal, value_key
+from hearsay.histories.text.formatting import format_count
+from hearsay.histories.text.notation import describe_key, describe_op
 
 
 @dataclass(frozen=True, slots=True)

@@ -6,8 +6,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Protocol, TypeAlias, TypeVar
 
-from hearsay.checker.base import Budget
-from hearsay.checker.causes import Cause
+from hearsay.checker.interface.base import Budget
+from hearsay.checker.verdicts.causes import Cause
 from hearsay.histories.op import Op
 
 

@@ -14,12 +14,12 @@ from functools import partial
 from typing import Final, Generic, TypeAlias, assert_never
 
 from hearsay.base.user_errors import UserCodeFailed
-from hearsay.checker.base import Budget, Checker, count_observations
 from hearsay.checker.by_workload.losses import with_losses
 from hearsay.checker.by_workload.total_queue import with_lost_enqueues
-from hearsay.checker.causes import Cause
-from hearsay.checker.errors import CheckerError
-from hearsay.checker.initial_state import check_with_initial_calls, with_initial_calls
+from hearsay.checker.initial_state.known import check_with_initial_calls, with_initial_calls
+from hearsay.checker.interface.base import Budget, Checker, count_observations
+from hearsay.checker.interface.errors import CheckerError
+from hearsay.checker.interface.model import Model, State, by_object
 from hearsay.checker.linearizability.answer import (
     Linearizable,
     NotLinearizable,
@@ -35,15 +35,15 @@ from hearsay.checker.linearizability.engines import (
     search_with_numba,
 )
 from hearsay.checker.linearizability.near_linear.base import PatternCounterexample
-from hearsay.checker.model import Model, State, by_object
 from hearsay.checker.models.guarded import GuardedModel
 from hearsay.checker.models.preparation import check_with_model, is_stock, model_for, prepare_model
-from hearsay.checker.unread_keys import with_unread_keys
-from hearsay.checker.verdict import Anomaly, Inconclusive, Verdict, conclude
-from hearsay.histories.call import Ok
-from hearsay.histories.formatting import format_count
+from hearsay.checker.verdicts.causes import Cause
+from hearsay.checker.verdicts.unread_keys import with_unread_keys
+from hearsay.checker.verdicts.verdict import Anomaly, Inconclusive, Verdict, conclude
+from hearsay.histories.calls.call import Ok
 from hearsay.histories.history import History
-from hearsay.histories.notation import describe_key, describe_op
+from hearsay.histories.text.formatting import format_count
+from hearsay.histories.text.notation import describe_key, describe_op
 
 _ADVICE: Final = (
     "; the calls can lead the model to too many states: use fewer clients, keep queues and lists"
@@ -116,7 +116,7 @@ def check(
         ``Invalid`` with one anomaly for each key that is not linearizable; its evidence is a
         minimal sub-history that is itself not linearizable.  ``Inconclusive`` if some key could
         not be decided within the budget and no other is invalid, or if no answer is an
-        observation (``hearsay.histories.call.observes``).
+        observation (``hearsay.histories.calls.call.observes``).
 
     Raises:
         UnknownCall: The model does not know some call.

@@ -13,8 +13,8 @@ from dataclasses import replace
 from heapq import merge
 from typing import Any, Final, TypeAlias
 
-from hearsay.checker.base import Budget
-from hearsay.checker.causes import Cause
+from hearsay.checker.interface.base import Budget
+from hearsay.checker.interface.model import Model
 from hearsay.checker.linearizability.answer import (
     Answer,
     Linearizable,
@@ -27,12 +27,12 @@ from hearsay.checker.linearizability.search.breadth_first import search_breadth_
 from hearsay.checker.linearizability.search.depth_first import DepthFirstSearch
 from hearsay.checker.linearizability.search.look_ahead import with_look_ahead
 from hearsay.checker.linearizability.witness import verify
-from hearsay.checker.model import Model
 from hearsay.checker.models.sets import SetModel
-from hearsay.checker.verdict import Inconclusive
-from hearsay.histories.call import Add, Contains, Remove
+from hearsay.checker.verdicts.causes import Cause
+from hearsay.checker.verdicts.verdict import Inconclusive
+from hearsay.histories.calls.call import Add, Contains, Remove
+from hearsay.histories.calls.values import value_key
 from hearsay.histories.op import Op
-from hearsay.histories.values import value_key
 
 Search: TypeAlias = Callable[[Sequence[Op], Model[Any], Budget], Answer[SearchCounterexample]]
 

@@ -9,17 +9,17 @@ from typing import Generic, TypeAlias
 
 from hearsay.base.units import Nanos
 from hearsay.checker import symptoms
-from hearsay.checker.base import Budget
+from hearsay.checker.interface.base import Budget
+from hearsay.checker.interface.model import Model, State, object_key
 from hearsay.checker.linearizability.answer import SearchCounterexample
 from hearsay.checker.linearizability.explanation.explain import KIND, SOURCE
 from hearsay.checker.linearizability.search.breadth_first import IncrementalSearch
-from hearsay.checker.model import Model, State, object_key
 from hearsay.checker.models.preparation import prepare_model
-from hearsay.checker.verdict import Anomaly
-from hearsay.histories.abridging import abridge
-from hearsay.histories.call import Call, Failed, Indeterminate, Outcome
-from hearsay.histories.notation import describe_key, describe_op, time_formatter_for
+from hearsay.checker.verdicts.verdict import Anomaly
+from hearsay.histories.calls.call import Call, Failed, Indeterminate, Outcome
 from hearsay.histories.op import FOREVER, Op, ProcessId
+from hearsay.histories.text.abridging import abridge
+from hearsay.histories.text.notation import describe_key, describe_op, time_formatter_for
 
 _Event: TypeAlias = tuple[Nanos, bool, int]
 """A triple (time, is a completion, op's index); at equal times, invocations (False) sort first."""

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from hearsay.checker.model import Inconsistent, Model
-from hearsay.histories.call import Failed, Ok
-from hearsay.histories.notation import describe_op
+from hearsay.checker.interface.model import Inconsistent, Model
+from hearsay.histories.calls.call import Failed, Ok
 from hearsay.histories.op import FOREVER, Op, ProcessId, answer_of
+from hearsay.histories.text.notation import describe_op
 
 
 class WrongWitness(Exception):

@@ -6,7 +6,7 @@ from collections.abc import Callable, Mapping
 from types import MappingProxyType
 from typing import Any, Final
 
-from hearsay.checker.model import Model
+from hearsay.checker.interface.model import Model
 from hearsay.checker.models.counter import Counter
 from hearsay.checker.models.locks import FencedMutex, Mutex, OwnedMutex, ReentrantMutex, Semaphore
 from hearsay.checker.models.preparation import prepare_model
@@ -18,15 +18,15 @@ from hearsay.checker.models.sets import SetModel, UniqueIds
 from hearsay.checker.models.store import KeyValueStore, MultiRegister
 from hearsay.checker.models.text import Text
 from hearsay.checker.models.versioned_register import VersionedRegister
-from hearsay.histories.call import Scalar
+from hearsay.histories.calls.call import Scalar
+from hearsay.histories.calls.values import value_from_key
 from hearsay.histories.formats.codec import Codec
 from hearsay.histories.formats.codecs.containers import ListCodec, QueueCodec, SetCodec
 from hearsay.histories.formats.codecs.counters import CounterCodec, LockCodec, UniqueIdCodec
 from hearsay.histories.formats.codecs.registers import RegisterCodec, StringCodec
 from hearsay.histories.formats.codecs.transactions import MIXED_TXNS, REGISTER_TXNS
 from hearsay.histories.formats.codecs.versions import VersionedRegisterCodec
-from hearsay.histories.notation import describe_value
-from hearsay.histories.values import value_from_key
+from hearsay.histories.text.notation import describe_value
 
 
 def _without_initial(make: Callable[[], Model[Any]]) -> Callable[[Scalar], Model[Any]]:

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from hearsay.checker.errors import UnknownCall
-from hearsay.checker.model import Inconsistent, Model
-from hearsay.histories.call import Call, Increment, Ok, Read, Scalar, Value
-from hearsay.histories.notation import describe_value
+from hearsay.checker.interface.errors import UnknownCall
+from hearsay.checker.interface.model import Inconsistent, Model
+from hearsay.histories.calls.call import Call, Increment, Ok, Read, Scalar, Value
+from hearsay.histories.text.notation import describe_value
 
 
 class Counter(Model[int]):

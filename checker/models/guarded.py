@@ -9,15 +9,15 @@ from dataclasses import replace
 from typing import Any, Final
 
 from hearsay.base.user_errors import UserCodeFailed, user_error_in, wrap_user_errors
-from hearsay.checker.errors import CheckerError, UnknownCall
-from hearsay.checker.model import Choice, Inconsistent, Model, compare_answer
+from hearsay.checker.interface.errors import CheckerError, UnknownCall
+from hearsay.checker.interface.model import Choice, Inconsistent, Model, compare_answer
 from hearsay.checker.models.proxy import ModelProxy
 from hearsay.checker.models.snapshot import Snapshot
-from hearsay.histories.call import STOCK_FUNCTIONS, Call, Ok, StoredCall, Value
+from hearsay.histories.calls.call import STOCK_FUNCTIONS, Call, Ok, StoredCall, Value
+from hearsay.histories.calls.values import freeze, unpack_answers, unpacking_hint
 from hearsay.histories.errors import UnsupportedValue
 from hearsay.histories.history import History, InitialState
-from hearsay.histories.notation import describe_call
-from hearsay.histories.values import freeze, unpack_answers, unpacking_hint
+from hearsay.histories.text.notation import describe_call
 
 _CACHED_STEPS_MAX: Final = 200_000
 _PURITY_STEPS_MAX: Final = 200

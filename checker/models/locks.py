@@ -9,12 +9,12 @@ from __future__ import annotations
 from collections.abc import Hashable
 from typing import Final, TypeAlias
 
-from hearsay.checker.errors import UnknownCall
-from hearsay.checker.model import Inconsistent, Model, State
+from hearsay.checker.interface.errors import UnknownCall
+from hearsay.checker.interface.model import Inconsistent, Model, State
 from hearsay.checker.models.store import describe_value_key
-from hearsay.histories.call import Acquire, Call, Ok, Release, Scalar
-from hearsay.histories.notation import describe_value
-from hearsay.histories.values import value_key
+from hearsay.histories.calls.call import Acquire, Call, Ok, Release, Scalar
+from hearsay.histories.calls.values import value_key
+from hearsay.histories.text.notation import describe_value
 
 LockState: TypeAlias = tuple[Hashable, ...]
 """The identity of the owner, or an empty tuple while the lock is free."""

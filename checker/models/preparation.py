@@ -11,15 +11,15 @@ from collections.abc import Callable, Mapping
 from typing import Any, Final
 
 from hearsay.base.user_errors import T, UserCodeFailed, call_with_watchdog
-from hearsay.checker.model import Model
+from hearsay.checker.interface.model import Model
 from hearsay.checker.models.guarded import DictOrderDependence, GuardedModel, wrapped_calls
 from hearsay.checker.models.proxy import ModelProxy
 from hearsay.checker.models.queues import UnorderedQueue
 from hearsay.checker.models.text import Text
-from hearsay.checker.verdict import Verdict
-from hearsay.histories.call import UNREPORTED, CompareAndSet, Ok, fields_of, function_of
+from hearsay.checker.verdicts.verdict import Verdict
+from hearsay.histories.calls.call import UNREPORTED, CompareAndSet, Ok, fields_of, function_of
+from hearsay.histories.calls.user_calls import restore_calls
 from hearsay.histories.history import History
-from hearsay.histories.user_calls import restore_calls
 
 STEP_MAX_S: Final = 10.0
 """A user's model hangs if one call of it takes this many seconds."""

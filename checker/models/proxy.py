@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from hearsay.checker.model import Choice, Inconsistent, Model
-from hearsay.histories.call import Call, Ok
+from hearsay.checker.interface.model import Choice, Inconsistent, Model
+from hearsay.histories.calls.call import Call, Ok
 
 
 class ModelProxy(Model[Any]):

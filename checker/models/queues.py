@@ -9,13 +9,13 @@ from bisect import bisect_left
 from collections.abc import Hashable, Iterable
 from typing import Any, Final, TypeAlias, TypeVar
 
-from hearsay.checker.errors import UnknownCall
-from hearsay.checker.model import Choice, Inconsistent, Model
+from hearsay.checker.interface.errors import UnknownCall
+from hearsay.checker.interface.model import Choice, Inconsistent, Model
 from hearsay.checker.models.store import describe_value_key
-from hearsay.histories.abridging import excerpt
-from hearsay.histories.call import Call, Dequeue, Enqueue, Ok
-from hearsay.histories.notation import describe_value
-from hearsay.histories.values import value_from_key, value_key
+from hearsay.histories.calls.call import Call, Dequeue, Enqueue, Ok
+from hearsay.histories.calls.values import value_from_key, value_key
+from hearsay.histories.text.abridging import excerpt
+from hearsay.histories.text.notation import describe_value
 
 QueueState: TypeAlias = tuple[Hashable, ...]
 """The elements as (type, value) pairs, in the order in which they come out, if there is one."""

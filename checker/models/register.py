@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Hashable
 from typing import TypeAlias
 
-from hearsay.checker.errors import UnknownCall
-from hearsay.checker.model import Inconsistent, Model
-from hearsay.histories.call import (
+from hearsay.checker.interface.errors import UnknownCall
+from hearsay.checker.interface.model import Inconsistent, Model
+from hearsay.histories.calls.call import (
     UNREPORTED,
     Call,
     CompareAndSet,
@@ -18,8 +18,8 @@ from hearsay.histories.call import (
     Write,
     written_value,
 )
-from hearsay.histories.notation import describe_value
-from hearsay.histories.values import strict_equal, value_from_key, value_key
+from hearsay.histories.calls.values import strict_equal, value_from_key, value_key
+from hearsay.histories.text.notation import describe_value
 
 RegisterState: TypeAlias = Hashable
 """The ``value_key`` of the value that the register holds."""

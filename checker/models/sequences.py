@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Hashable, Iterable
 from typing import TypeAlias
 
-from hearsay.checker.errors import UnknownCall
-from hearsay.checker.model import Inconsistent, Model
+from hearsay.checker.interface.errors import UnknownCall
+from hearsay.checker.interface.model import Inconsistent, Model
 from hearsay.checker.models.store import describe_value_key, read_mismatch
-from hearsay.histories.abridging import excerpt
-from hearsay.histories.call import Append, Call, Ok, Read
-from hearsay.histories.values import value_key
+from hearsay.histories.calls.call import Append, Call, Ok, Read
+from hearsay.histories.calls.values import value_key
+from hearsay.histories.text.abridging import excerpt
 
 ListState: TypeAlias = tuple[Hashable, ...]
 """The elements as hashable keys (see ``value_key``), oldest first."""

@@ -5,11 +5,10 @@ from __future__ import annotations
 from collections.abc import Hashable, Iterable
 from typing import TypeAlias
 
-from hearsay.checker.errors import UnknownCall
-from hearsay.checker.model import Inconsistent, Model
+from hearsay.checker.interface.errors import UnknownCall
+from hearsay.checker.interface.model import Inconsistent, Model
 from hearsay.checker.models.store import describe_value_key, read_mismatch
-from hearsay.histories.abridging import excerpt
-from hearsay.histories.call import (
+from hearsay.histories.calls.call import (
     UNREPORTED,
     Add,
     Call,
@@ -21,8 +20,9 @@ from hearsay.histories.call import (
     Scalar,
     Value,
 )
-from hearsay.histories.notation import describe_value
-from hearsay.histories.values import value_key
+from hearsay.histories.calls.values import value_key
+from hearsay.histories.text.abridging import excerpt
+from hearsay.histories.text.notation import describe_value
 
 SetState: TypeAlias = frozenset[Hashable]
 """The elements as (type, value) pairs, so that 1 differs from True."""

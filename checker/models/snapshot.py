@@ -9,7 +9,7 @@ from copy import copy, deepcopy
 from enum import Enum
 from typing import Any, Final, cast
 
-from hearsay.histories.values import FrozenDict, value_key
+from hearsay.histories.calls.values import FrozenDict, value_key
 
 _ATOMS: Final = frozenset({int, str, bytes, type(None), type})
 _CONTAINERS: Final = frozenset({tuple, list, frozenset, set, dict})

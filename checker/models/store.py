@@ -5,10 +5,9 @@ from __future__ import annotations
 from collections.abc import Hashable, Iterable
 from typing import TypeAlias, assert_never
 
-from hearsay.checker.errors import UnknownCall
-from hearsay.checker.model import Inconsistent, Model
-from hearsay.histories.abridging import describe_difference
-from hearsay.histories.call import (
+from hearsay.checker.interface.errors import UnknownCall
+from hearsay.checker.interface.model import Inconsistent, Model
+from hearsay.histories.calls.call import (
     Append,
     Call,
     Commit,
@@ -22,8 +21,9 @@ from hearsay.histories.call import (
     Write,
     written_value,
 )
-from hearsay.histories.notation import describe_key, describe_value
-from hearsay.histories.values import value_from_key, value_key
+from hearsay.histories.calls.values import value_from_key, value_key
+from hearsay.histories.text.abridging import describe_difference
+from hearsay.histories.text.notation import describe_key, describe_value
 
 StoreState: TypeAlias = tuple[tuple[str, Hashable], ...]
 """Pairs of a key and its value, sorted by key.  Absent keys are left out.

@@ -2,10 +2,19 @@
 
 from __future__ import annotations
 
-from hearsay.checker.errors import UnknownCall
-from hearsay.checker.model import Inconsistent, Model
-from hearsay.histories.call import UNREPORTED, Append, Call, CompareAndSet, Ok, Read, Scalar, Write
-from hearsay.histories.notation import describe_value
+from hearsay.checker.interface.errors import UnknownCall
+from hearsay.checker.interface.model import Inconsistent, Model
+from hearsay.histories.calls.call import (
+    UNREPORTED,
+    Append,
+    Call,
+    CompareAndSet,
+    Ok,
+    Read,
+    Scalar,
+    Write,
+)
+from hearsay.histories.text.notation import describe_value
 
 
 class Text(Model[str]):

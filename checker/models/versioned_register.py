@@ -6,18 +6,18 @@ from collections.abc import Hashable
 from typing import TypeAlias
 
 from hearsay.checker.by_workload.common import elements_of
-from hearsay.checker.errors import UnknownCall
-from hearsay.checker.model import Inconsistent, Model
-from hearsay.histories.call import (
+from hearsay.checker.interface.errors import UnknownCall
+from hearsay.checker.interface.model import Inconsistent, Model
+from hearsay.histories.calls.call import (
     Call,
     Ok,
     Put,
     Read,
     Write,
 )
+from hearsay.histories.calls.values import value_from_key, value_key
 from hearsay.histories.history import History
-from hearsay.histories.notation import describe_value
-from hearsay.histories.values import value_from_key, value_key
+from hearsay.histories.text.notation import describe_value
 
 VersionedState: TypeAlias = tuple[Hashable, int]
 """The pair (value tagged with its type, version); the version is 0 before the first put."""

@@ -7,14 +7,14 @@ from heapq import merge
 from itertools import repeat
 from typing import Final, TypeAlias
 
-from hearsay.checker.base import Budget
-from hearsay.checker.causes import Cause
+from hearsay.checker.interface.base import Budget
+from hearsay.checker.raft.complete_traces.monitor import MalformedTrace, RaftMonitor
 from hearsay.checker.raft.ledger import Ledger
-from hearsay.checker.raft.monitor import MalformedTrace, RaftMonitor
 from hearsay.checker.raft.violations import Invariant, Violations, Witness
-from hearsay.checker.verdict import Inconclusive, Invalid, Observations, Verdict
+from hearsay.checker.verdicts.causes import Cause
+from hearsay.checker.verdicts.verdict import Inconclusive, Invalid, Observations, Verdict
 from hearsay.histories.cluster.trace import NodeEvent
-from hearsay.histories.formatting import format_count_phrase
+from hearsay.histories.text.formatting import format_count_phrase
 
 EVENTS_PER_DEADLINE_CHECK: Final = 4_096
 """A check of traces looks at its deadline once in this many events."""

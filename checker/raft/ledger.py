@@ -9,8 +9,14 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 
-from hearsay.checker.log_diff import CONTEXT_ENTRIES, LabelledLog, LogDiff, diff_logs, excerpt_entry
 from hearsay.checker.raft.violations import Invariant, Violations, Witness, describe_nodes
+from hearsay.checker.verdicts.log_diff import (
+    CONTEXT_ENTRIES,
+    LabelledLog,
+    LogDiff,
+    diff_logs,
+    excerpt_entry,
+)
 
 
 @dataclass(frozen=True, slots=True)

@@ -6,9 +6,15 @@ whichever nodes they belong to and whenever they existed.
 
 from __future__ import annotations
 
-from hearsay.checker.log_diff import ExcerptEntry, LabelledLog, LogDiff, diff_logs, excerpt_entry
 from hearsay.checker.raft.log_digest import EMPTY_DIGEST, chain_digest
 from hearsay.checker.raft.violations import TraceRef
+from hearsay.checker.verdicts.log_diff import (
+    ExcerptEntry,
+    LabelledLog,
+    LogDiff,
+    diff_logs,
+    excerpt_entry,
+)
 from hearsay.histories.cluster.trace import Appended
 
 

@@ -8,9 +8,9 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 
-from hearsay.checker.log_diff import LogDiff
 from hearsay.checker.raft.ledger import KnownEntry
 from hearsay.checker.raft.violations import Invariant, Violations, Witness
+from hearsay.checker.verdicts.log_diff import LogDiff
 
 
 def check_vote(

@@ -20,7 +20,7 @@ from hearsay.histories.cluster.trace import (
     TermAdopted,
     Voted,
 )
-from hearsay.histories.formatting import natural_key
+from hearsay.histories.text.formatting import natural_key
 
 POINTS_MAX: Final = 4_000
 

@@ -7,9 +7,9 @@ from dataclasses import dataclass, replace
 from enum import Enum
 from typing import Final, Protocol
 
-from hearsay.checker.log_diff import LogDiff
-from hearsay.checker.severity import Severity
-from hearsay.checker.verdict import Anomaly, InvariantScope, Observations, Valid
+from hearsay.checker.verdicts.log_diff import LogDiff
+from hearsay.checker.verdicts.severity import Severity
+from hearsay.checker.verdicts.verdict import Anomaly, InvariantScope, Observations, Valid
 from hearsay.histories.cluster.trace import (
     Answered,
     Appended,

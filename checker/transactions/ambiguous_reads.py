@@ -26,8 +26,8 @@ import numpy as np
 
 from hearsay.checker.transactions.common_jit import INTERNAL
 from hearsay.checker.transactions.inference.base import Inferred
-from hearsay.histories.columns import Int32s, Int64s
-from hearsay.histories.txn_columns import FAILED, NO_VERSION, OK, READ, WRITE, TxnColumns
+from hearsay.histories.columns.columns import Int32s, Int64s
+from hearsay.histories.columns.txn_columns import FAILED, NO_VERSION, OK, READ, WRITE, TxnColumns
 
 _CANDIDATES_PER_SIDE_MAX: Final = 64
 """A limit on the candidate writes of a read, when many writes wrote the same value.

@@ -12,7 +12,6 @@ from typing import Final
 
 import numpy as np
 
-from hearsay.checker.consistency_models import implied_by, ruled_out_by, weakest_of
 from hearsay.checker.transactions.common_jit import (
     ABORTED,
     FUTURE,
@@ -26,18 +25,19 @@ from hearsay.checker.transactions.common_jit import (
     RW,
     WR,
 )
+from hearsay.checker.transactions.consistency_models import implied_by, ruled_out_by, weakest_of
 from hearsay.checker.transactions.cycles.classes import EDGE_NAMES, Step
 from hearsay.checker.transactions.cycles.find import EXAMPLES_MAX, Cycle
 from hearsay.checker.transactions.describer import TxnDescriber
 from hearsay.checker.transactions.inference.base import Inferred
 from hearsay.checker.transactions.scans import known_rows_missed
-from hearsay.checker.verdict import Anomaly, Dependency
-from hearsay.histories.call import Ok, Scan, answered_steps, rows_of
+from hearsay.checker.verdicts.verdict import Anomaly, Dependency
+from hearsay.histories.calls.call import Ok, Scan, answered_steps, rows_of
+from hearsay.histories.columns.txn_columns import FAILED, READ, TxnColumns
 from hearsay.histories.final_reads import steps_of
-from hearsay.histories.formatting import join_names
 from hearsay.histories.history import History
-from hearsay.histories.notation import describe_key, describe_value
-from hearsay.histories.txn_columns import FAILED, READ, TxnColumns
+from hearsay.histories.text.formatting import join_names
+from hearsay.histories.text.notation import describe_key, describe_value
 
 _ADYA: Final = "Adya 1999"
 _ELLE: Final = "Kingsbury & Alvaro 2020"
@@ -110,7 +110,7 @@ class Finding:
     """An anomaly whose transactions are given as rows of ``TxnColumns``, not as operations.
 
     Attributes:
-        kind: A key of ``hearsay.checker.consistency_models.RULES_OUT``.
+        kind: A key of ``hearsay.checker.transactions.consistency_models.RULES_OUT``.
         txns: The rows of the transactions that show the anomaly.
         description: The explanation, in one sentence.
         headline: A summary that names processes instead of using the labels T1, T2 and so on.

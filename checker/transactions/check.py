@@ -12,19 +12,7 @@ from typing import Final
 
 import numpy as np
 
-from hearsay.checker.base import Budget
-from hearsay.checker.causes import Cause
-from hearsay.checker.consistency_models import (
-    ALLOW_PHANTOMS,
-    IMPLIES,
-    PHANTOM_NAMES,
-    RULES_OUT,
-    canonical_model_name,
-    implied_by,
-    ruled_out_by,
-    strongest_without,
-    weakest_of,
-)
+from hearsay.checker.interface.base import Budget
 from hearsay.checker.transactions.ambiguous_reads import (
     EFFECTIVE,
     INITIAL_WRITER,
@@ -41,6 +29,17 @@ from hearsay.checker.transactions.anomalies import (
     wrong_rows,
 )
 from hearsay.checker.transactions.common_jit import GARBAGE
+from hearsay.checker.transactions.consistency_models import (
+    ALLOW_PHANTOMS,
+    IMPLIES,
+    PHANTOM_NAMES,
+    RULES_OUT,
+    canonical_model_name,
+    implied_by,
+    ruled_out_by,
+    strongest_without,
+    weakest_of,
+)
 from hearsay.checker.transactions.cycles.find import EXAMPLES_MAX, find_cycles
 from hearsay.checker.transactions.cycles.graph import cyclic_edge_mask
 from hearsay.checker.transactions.cycles.simplification import simplify_cycles
@@ -73,12 +72,10 @@ from hearsay.checker.transactions.polygraph.open_reads import OpenReadSolver
 from hearsay.checker.transactions.polygraph.solve import Solution
 from hearsay.checker.transactions.scans import ScannedKeys, has_scans, item_reads
 from hearsay.checker.transactions.sessions import session_violations
-from hearsay.checker.verdict import Inconclusive, Invalid, Observations, Verdict, conclude
-from hearsay.histories.call import EMPTY_VALUES
-from hearsay.histories.formatting import format_count
-from hearsay.histories.history import History
-from hearsay.histories.notation import describe_key
-from hearsay.histories.txn_columns import (
+from hearsay.checker.verdicts.causes import Cause
+from hearsay.checker.verdicts.verdict import Inconclusive, Invalid, Observations, Verdict, conclude
+from hearsay.histories.calls.call import EMPTY_VALUES
+from hearsay.histories.columns.txn_columns import (
     FAILED,
     OK,
     READ,
@@ -87,6 +84,9 @@ from hearsay.histories.txn_columns import (
     TxnColumns,
     to_txn_columns,
 )
+from hearsay.histories.history import History
+from hearsay.histories.text.formatting import format_count
+from hearsay.histories.text.notation import describe_key
 
 _ALL_MODELS_TXNS_MAX: Final = 5_000
 """An invalid history of up to this many transactions is checked against every consistency model.
@@ -150,7 +150,7 @@ def check(
     Args:
         history: Transactions, or single reads, writes and appends.
         workload: A key of ``WORKLOADS``.
-        models: Names of ``hearsay.checker.consistency_models``, or aliases.
+        models: Names of ``hearsay.checker.transactions.consistency_models``, or aliases.
         budget: Only its deadline is used; if a search times out, the verdict is Inconclusive.
         assumed: The consistency that each register by itself may be assumed to have: sequential or
             linearizable.

@@ -11,13 +11,17 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from hearsay.base.errors import BadInput
-from hearsay.checker.base import Budget, Checker
 from hearsay.checker.by_workload.losses import WriteOrder, with_losses
-from hearsay.checker.consistency_models import canonical_model_name, implied_by, implied_by_all
+from hearsay.checker.interface.base import Budget, Checker
+from hearsay.checker.transactions.consistency_models import (
+    canonical_model_name,
+    implied_by,
+    implied_by_all,
+)
 from hearsay.checker.transactions.options import DEFAULT_MODELS, WORKLOADS, KeyAssumptions
 from hearsay.checker.transactions.scans import with_final_scans_as_reads
-from hearsay.checker.unread_keys import with_unread_keys
-from hearsay.checker.verdict import Valid, Verdict
+from hearsay.checker.verdicts.unread_keys import with_unread_keys
+from hearsay.checker.verdicts.verdict import Valid, Verdict
 from hearsay.histories.final_reads import final_reads_by_key
 from hearsay.histories.history import History
 

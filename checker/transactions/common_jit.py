@@ -27,8 +27,8 @@ from typing import Final, NamedTuple
 import numpy as np
 
 from hearsay.checker.transactions.jit_dispatch import jit_helper
-from hearsay.histories.columns import Int32s, Int64s, UInt8s
-from hearsay.histories.txn_columns import FAILED, READ, WRITE
+from hearsay.histories.columns.columns import Int32s, Int64s, UInt8s
+from hearsay.histories.columns.txn_columns import FAILED, READ, WRITE
 
 GARBAGE: Final = 1
 ABORTED: Final = 2

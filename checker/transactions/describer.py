@@ -13,17 +13,17 @@ from hearsay.base.units import Nanos
 from hearsay.checker.transactions.common_jit import PROCESS, RW, WR, WW, WW_INFERRED
 from hearsay.checker.transactions.cycles.classes import Step
 from hearsay.checker.transactions.inference.base import Inferred
-from hearsay.histories.abridging import excerpt
-from hearsay.histories.call import Ok, Read, Scan, answered_steps, as_txn, rows_of
+from hearsay.histories.calls.call import Ok, Read, Scan, answered_steps, as_txn, rows_of
+from hearsay.histories.columns.txn_columns import FAILED, OK, READ, TxnColumns
 from hearsay.histories.final_reads import full_key, steps_of
-from hearsay.histories.formatting import join_names
-from hearsay.histories.notation import (
+from hearsay.histories.text.abridging import excerpt
+from hearsay.histories.text.formatting import join_names
+from hearsay.histories.text.notation import (
     describe_call,
     describe_key,
     describe_value,
     formatter_for_times,
 )
-from hearsay.histories.txn_columns import FAILED, OK, READ, TxnColumns
 
 _ELEMENTS_SHOWN: Final = 12
 """At most this many elements of a list are shown; earlier ones are cut off."""

@@ -16,7 +16,7 @@ from collections.abc import Hashable, Sequence
 from dataclasses import replace
 from itertools import islice, takewhile
 
-from hearsay.histories.call import (
+from hearsay.histories.calls.call import (
     Failed,
     Ok,
     Read,
@@ -27,10 +27,10 @@ from hearsay.histories.call import (
     answered_steps,
     rows_of,
 )
+from hearsay.histories.calls.values import value_key
 from hearsay.histories.final_reads import steps_of
 from hearsay.histories.history import History
 from hearsay.histories.op import Op, replace_fields
-from hearsay.histories.values import value_key
 
 
 def has_scans(history: History) -> bool:

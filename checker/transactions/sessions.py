@@ -18,7 +18,7 @@ from dataclasses import dataclass, field
 from hearsay.checker.transactions.anomalies import Finding
 from hearsay.checker.transactions.describer import TxnDescriber
 from hearsay.checker.transactions.inference.base import Inferred
-from hearsay.histories.txn_columns import OK
+from hearsay.histories.columns.txn_columns import OK
 
 _NO_TXN = -1
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from hearsay.base.files import open_input, wrap_os_errors
 from hearsay.histories.cluster.assertions import parse_assertion
-from hearsay.histories.formatting import format_count
-from hearsay.runs.store import RunDirectory
+from hearsay.histories.text.formatting import format_count
+from hearsay.store.store import RunDirectory
 
 
 def read_assertions(run: RunDirectory) -> tuple[dict[str, bool], list[str]]:

@@ -11,35 +11,35 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
 from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias, TypeVar
 
+from hearsay.analysis.diagnosis.refusals import with_refusals
 from hearsay.analysis.metrics import metrics_of
-from hearsay.analysis.refusals import with_refusals
 from hearsay.base.errors import BadInput
 from hearsay.base.installation import installation_problem
-from hearsay.checker.anomaly_times import with_anomaly_times
-from hearsay.checker.answers import check_answers, check_user_code
-from hearsay.checker.base import Budget, Checker
-from hearsay.checker.blame import Blame
-from hearsay.checker.causes import Cause
-from hearsay.checker.errors import UnknownCall
-from hearsay.checker.failover import (
+from hearsay.checker.by_workload.lock_holders import check_with_killed_holders
+from hearsay.checker.by_workload.store_versions import check_store_versions
+from hearsay.checker.inconclusive.answers import check_answers, check_user_code
+from hearsay.checker.inconclusive.failover import (
     check_blind_attempts,
     check_failover,
     check_leader_elected,
     check_leader_named,
     failover_attempts,
 )
-from hearsay.checker.fault_outcomes import check_faults, check_upgraded
-from hearsay.checker.function_checker import FunctionChecker
-from hearsay.checker.hangs import with_onsets
-from hearsay.checker.initial_state import check_from_initial_state
+from hearsay.checker.inconclusive.fault_outcomes import check_faults, check_upgraded
+from hearsay.checker.initial_state.known import check_from_initial_state
+from hearsay.checker.interface.base import Budget, Checker
+from hearsay.checker.interface.errors import UnknownCall
+from hearsay.checker.interface.function_checker import FunctionChecker
 from hearsay.checker.linearizability.check import BRIEF_STATES_MAX
 from hearsay.checker.linearizability.engines import is_hard
-from hearsay.checker.liveness import check_liveness
-from hearsay.checker.lock_holders import check_with_killed_holders
-from hearsay.checker.metrics import Metric, MetricLimit, check_limits
-from hearsay.checker.stalls import STALLS, check_stalls, stalls_of
-from hearsay.checker.store_versions import check_store_versions
-from hearsay.checker.verdict import Inconclusive, Invalid, Verdict, combine, with_guarantee
+from hearsay.checker.liveness.hangs import with_onsets
+from hearsay.checker.liveness.liveness import check_liveness
+from hearsay.checker.liveness.stalls import STALLS, check_stalls, stalls_of
+from hearsay.checker.metrics.metrics import Metric, MetricLimit, check_limits
+from hearsay.checker.verdicts.anomaly_times import with_anomaly_times
+from hearsay.checker.verdicts.blame import Blame
+from hearsay.checker.verdicts.causes import Cause
+from hearsay.checker.verdicts.verdict import Inconclusive, Invalid, Verdict, combine, with_guarantee
 from hearsay.histories.cluster.event import (
     Event,
     Interference,
@@ -47,10 +47,10 @@ from hearsay.histories.cluster.event import (
     JournalHeader,
     without_calls,
 )
-from hearsay.histories.cluster.messages import MessageCounts
 from hearsay.histories.cluster.roles import Roles
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.history import History
+from hearsay.histories.journal.messages import MessageCounts
 from hearsay.histories.op import FOREVER
 
 if TYPE_CHECKING:

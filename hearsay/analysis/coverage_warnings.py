@@ -15,10 +15,11 @@ from typing import Final, NamedTuple
 
 from hearsay.base.units import SECOND
 from hearsay.checker.by_workload.total_queue import failed_dequeue_warnings
-from hearsay.checker.fault_outcomes import fault_outcomes
-from hearsay.checker.fault_timeline import UndisturbedPeriods
-from hearsay.checker.reasons import reasons_of
-from hearsay.histories.call import Code, Ok, lacks_answer
+from hearsay.checker.inconclusive.fault_outcomes import fault_outcomes
+from hearsay.checker.liveness.fault_timeline import UndisturbedPeriods
+from hearsay.checker.verdicts.reasons import reasons_of
+from hearsay.histories.calls.call import Code, Ok, lacks_answer
+from hearsay.histories.calls.program_runs import RunProgram, is_call_of
 from hearsay.histories.cluster.event import (
     Event,
     Interference,
@@ -27,16 +28,15 @@ from hearsay.histories.cluster.event import (
     without_calls,
 )
 from hearsay.histories.cluster.roles import Roles
-from hearsay.histories.formatting import format_count, list_names
 from hearsay.histories.history import FaultWindow, History
-from hearsay.histories.notation import describe_call
+from hearsay.histories.journal.pairing import UNFINISHED
 from hearsay.histories.op import Op
-from hearsay.histories.pairing import UNFINISHED
-from hearsay.histories.program_runs import RunProgram, is_call_of
-from hearsay.runs.options import RunOptions
-from hearsay.runs.record import RunRecord
-from hearsay.runs.run_warnings import RunWarning, WarningKind
-from hearsay.runs.workload_file import client_options_of
+from hearsay.histories.text.formatting import format_count, list_names
+from hearsay.histories.text.notation import describe_call
+from hearsay.options.options import RunOptions
+from hearsay.options.workload_file import client_options_of
+from hearsay.store.record import RunRecord
+from hearsay.store.run_warnings import RunWarning, WarningKind
 from hearsay.workloads.client_options import Contact
 
 HEAL_MARGIN_NS: Final = SECOND // 4

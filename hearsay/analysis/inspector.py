@@ -10,34 +10,34 @@ from pathlib import Path
 from pkgutil import resolve_name
 from typing import Any, Final, TypeVar
 
-from hearsay.analysis.diagnosis import (
+from hearsay.analysis.diagnosis.diagnosis import (
     Diagnosis,
     diagnose_by_faults,
     diagnose_by_messages,
 )
-from hearsay.analysis.messages import NO_MESSAGES, Messages, recorded_messages
-from hearsay.analysis.node_states import NodeStates
+from hearsay.analysis.diagnosis.messages import NO_MESSAGES, Messages, recorded_messages
+from hearsay.analysis.diagnosis.node_states import NodeStates
 from hearsay.analysis.traces import read_run_traces
 from hearsay.base.errors import BadInput
 from hearsay.base.loading import load
 from hearsay.base.user_errors import call_with_watchdog, user_error_in, wrap_user_errors
-from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.missed_writes import lost_addition
+from hearsay.checker.interface.base import Budget
 from hearsay.checker.raft.timeline import cluster_timeline
-from hearsay.checker.verdict import Anomaly, Verdict
+from hearsay.checker.verdicts.verdict import Anomaly, Verdict
 from hearsay.histories.cluster.event import Event
-from hearsay.histories.cluster.messages import FILE_BYTES_MAX, read_counts, read_messages
 from hearsay.histories.cluster.observation import Leading
 from hearsay.histories.cluster.poll import StatusPoll
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.history import History
-from hearsay.histories.journal import Journal, read_observations, read_polls
-from hearsay.histories.pairing import history_of
-from hearsay.runs.options import RunOptions
-from hearsay.runs.project import resolve_for_looking
-from hearsay.runs.record import RunRecord
-from hearsay.runs.store import RunDirectory
-from hearsay.runs.system_table import SYSTEMS
+from hearsay.histories.journal.journal import Journal, read_observations, read_polls
+from hearsay.histories.journal.messages import FILE_BYTES_MAX, read_counts, read_messages
+from hearsay.histories.journal.pairing import history_of
+from hearsay.options.options import RunOptions
+from hearsay.options.system_table import SYSTEMS
+from hearsay.store.project import resolve_for_looking
+from hearsay.store.record import RunRecord
+from hearsay.store.store import RunDirectory
 
 T = TypeVar("T")
 

@@ -8,18 +8,18 @@ from itertools import islice
 from typing import TYPE_CHECKING, Final
 
 from hearsay.base.user_errors import call_with_watchdog, user_error_in, wrap_user_errors
-from hearsay.checker.base import TIMEOUT_PER_OP_S, TIMEOUT_S
-from hearsay.checker.metrics import (
+from hearsay.checker.interface.base import TIMEOUT_PER_OP_S, TIMEOUT_S
+from hearsay.checker.metrics.metrics import (
     ALL_MSGS_PER_OP,
     AVAILABILITY,
     MSGS_PER_OP,
     Metric,
     MetricLimit,
 )
-from hearsay.histories.call import Ok
-from hearsay.histories.cluster.messages import MessageCounts
+from hearsay.histories.calls.call import Ok
+from hearsay.histories.calls.user_calls import restore_calls
 from hearsay.histories.history import History
-from hearsay.histories.user_calls import restore_calls
+from hearsay.histories.journal.messages import MessageCounts
 
 if TYPE_CHECKING:
     from hearsay.workloads.base import Workload

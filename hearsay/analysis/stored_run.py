@@ -10,35 +10,35 @@ from functools import partial
 from msgspec import structs
 
 from hearsay.analysis.assertions import read_assertions
+from hearsay.analysis.checker_choice.requested_checkers import checkers_of
 from hearsay.analysis.checks import Evidence, run_checks
 from hearsay.analysis.coverage_warnings import coverage_warnings
+from hearsay.analysis.diagnosis.logged_errors import stack_trace_warnings
 from hearsay.analysis.inspector import Inspector, call_inspector, load_inspector
-from hearsay.analysis.logged_errors import stack_trace_warnings
-from hearsay.analysis.requested_checkers import checkers_of
 from hearsay.analysis.traces import NO_INVARIANT_WARNING, invariant_verdicts, read_run_traces
 from hearsay.analysis.workload_state import with_recorded_state
 from hearsay.base.errors import BadInput
-from hearsay.checker.base import Budget, Checker
-from hearsay.checker.failover import UNSEEN_FAILOVER, blind_attempts
-from hearsay.checker.impact import Impact, impact_of, no_failover_warning
-from hearsay.checker.metrics import Metric
+from hearsay.checker.inconclusive.failover import UNSEEN_FAILOVER, blind_attempts
+from hearsay.checker.interface.base import Budget, Checker
+from hearsay.checker.liveness.stalls import stalls_of
+from hearsay.checker.metrics.impact import Impact, impact_of, no_failover_warning
+from hearsay.checker.metrics.metrics import Metric
 from hearsay.checker.raft.timeline import ClusterTimeline, cluster_timeline
-from hearsay.checker.stalls import stalls_of
-from hearsay.checker.verdict import Verdict, combine
+from hearsay.checker.verdicts.verdict import Verdict, combine
 from hearsay.histories.cluster.event import Event, without_calls
-from hearsay.histories.cluster.messages import read_counts
 from hearsay.histories.cluster.roles import Roles
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.history import History
-from hearsay.histories.journal import read_journal
-from hearsay.histories.pairing import history_of
-from hearsay.runs.project import resolve_for_looking
-from hearsay.runs.record import RunRecord
-from hearsay.runs.run_warnings import RunWarning, WarningKind
-from hearsay.runs.store import RunDirectory
-from hearsay.runs.system_table import SYSTEMS
-from hearsay.runs.user_objects import NO_OBJECTS, UserObjects
-from hearsay.runs.workload_file import workload_of
+from hearsay.histories.journal.journal import read_journal
+from hearsay.histories.journal.messages import read_counts
+from hearsay.histories.journal.pairing import history_of
+from hearsay.options.system_table import SYSTEMS
+from hearsay.options.user_objects import NO_OBJECTS, UserObjects
+from hearsay.options.workload_file import workload_of
+from hearsay.store.project import resolve_for_looking
+from hearsay.store.record import RunRecord
+from hearsay.store.run_warnings import RunWarning, WarningKind
+from hearsay.store.store import RunDirectory
 from hearsay.workloads.base import Workload
 from hearsay.workloads.limits import limits_of
 

@@ -12,22 +12,22 @@ from msgspec.structs import replace
 
 from hearsay.analysis.checks import run_guarded
 from hearsay.base.units import SECOND
-from hearsay.checker.base import Budget, Deadline
+from hearsay.checker.interface.base import Budget, Deadline
 from hearsay.checker.raft.invariants import FactSource, check_invariants
 from hearsay.checker.raft.ledger import Ledger
-from hearsay.checker.raft.partial_traces import record_partial_traces
-from hearsay.checker.raft.polls import record_polls
-from hearsay.checker.verdict import Observations, Verdict
+from hearsay.checker.raft.partial_traces.partial_traces import record_partial_traces
+from hearsay.checker.raft.polls.polls import record_polls
+from hearsay.checker.verdicts.verdict import Observations, Verdict
 from hearsay.histories.cluster.event import Event, FaultBegan, JournalHeader, without_calls
 from hearsay.histories.cluster.fault_effects import Effect, effects_of, may_lose_data
 from hearsay.histories.cluster.partial_trace import PartialEvent, PartialTrace, to_node_event
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.formats.traces import read_partial_trace
-from hearsay.histories.formatting import join_names, natural_key
-from hearsay.histories.journal import read_polls
-from hearsay.runs.record import RunRecord
-from hearsay.runs.store import RunDirectory
-from hearsay.runs.trace_digests import modified_traces
+from hearsay.histories.journal.journal import read_polls
+from hearsay.histories.text.formatting import join_names, natural_key
+from hearsay.store.record import RunRecord
+from hearsay.store.store import RunDirectory
+from hearsay.store.trace_digests import modified_traces
 
 NO_INVARIANT_WARNING: Final = (
     "no invariant could be checked, because the nodes reported too little for any of them to fail"

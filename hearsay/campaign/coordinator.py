@@ -21,13 +21,11 @@ import msgspec
 
 from hearsay.base.errors import BadInput, EnvironmentFailure
 from hearsay.base.wall_clock import RunClock, fresh_seed, utc_now
-from hearsay.campaign.applicability import adapted, has_sampled_faults, is_wasted
-from hearsay.campaign.changed_lines import ChangedLines
-from hearsay.campaign.code_under_test import code_under_test
-from hearsay.campaign.earlier_failures import EarlierFailure, with_retries
-from hearsay.campaign.groups import Group, group_findings, pending_reruns, pending_shrinks
-from hearsay.campaign.jobs import RESERVED_SHARE, CanaryJob, Job, RerunJob, RunJob, ShrinkJob
-from hearsay.campaign.line_tracker import LineTracker
+from hearsay.campaign.code_changes.changed_lines import ChangedLines
+from hearsay.campaign.code_changes.code_under_test import code_under_test
+from hearsay.campaign.code_changes.line_tracker import LineTracker
+from hearsay.campaign.failures.earlier_failures import EarlierFailure, with_retries
+from hearsay.campaign.failures.groups import Group, group_findings, pending_reruns, pending_shrinks
 from hearsay.campaign.records import (
     KNOWN,
     CampaignDirectory,
@@ -40,8 +38,11 @@ from hearsay.campaign.records import (
     pending_tasks,
     read_campaign,
 )
-from hearsay.campaign.run_durations import durations_for
-from hearsay.campaign.sampling import TIME
+from hearsay.campaign.sampling.applicability import adapted, has_sampled_faults, is_wasted
+from hearsay.campaign.sampling.run_durations import durations_for
+from hearsay.campaign.sampling.sampling import TIME
+from hearsay.campaign.sampling.startup import StartupTracker
+from hearsay.campaign.sampling.time_shares import TimeShares
 from hearsay.campaign.spec import (
     NO_CANARY,
     Spec,
@@ -50,16 +51,22 @@ from hearsay.campaign.spec import (
     raw_run_options,
     tasks_of,
 )
-from hearsay.campaign.startup import StartupTracker
-from hearsay.campaign.summary import EndReason, is_finished, planned_tasks
+from hearsay.campaign.summary.summary import EndReason, is_finished, planned_tasks
 from hearsay.campaign.task import Task, required_tasks
-from hearsay.campaign.time_shares import TimeShares
-from hearsay.checker.impact import Impact
-from hearsay.library.shrink import default_jobs
-from hearsay.library.world_choice import shrinks_in_simulator
-from hearsay.runs.index import RunFilter, RunIndex
-from hearsay.runs.provenance import git_commit
-from hearsay.runs.store import CAMPAIGNS, RunDirectory, RunStore, make_unique_dir
+from hearsay.campaign.workers.jobs import (
+    RESERVED_SHARE,
+    CanaryJob,
+    Job,
+    RerunJob,
+    RunJob,
+    ShrinkJob,
+)
+from hearsay.checker.metrics.impact import Impact
+from hearsay.store.index import RunFilter, RunIndex
+from hearsay.store.provenance import git_commit
+from hearsay.store.store import CAMPAIGNS, RunDirectory, RunStore, make_unique_dir
+from hearsay.worlds.live.shrink import default_jobs
+from hearsay.worlds.world_choice import shrinks_in_simulator
 
 RETRY_SHARE: Final = 1 / 3
 """Earlier failures are repeated only in this first part of the time, so that the search goes on."""

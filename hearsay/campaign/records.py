@@ -25,18 +25,18 @@ from msgspec import Struct
 from hearsay.base.errors import BadInput, EnvironmentFailure
 from hearsay.base.exit_codes import ExitCode
 from hearsay.base.files import read_input, read_json, wrap_os_errors, write_atomically
-from hearsay.campaign.changed_lines import ChangedLines
-from hearsay.campaign.code_under_test import CodeUnderTest
-from hearsay.campaign.earlier_failures import EarlierFailure
-from hearsay.campaign.known_failures import KnownFailure
-from hearsay.campaign.sampling import Choices
+from hearsay.campaign.code_changes.changed_lines import ChangedLines
+from hearsay.campaign.code_changes.code_under_test import CodeUnderTest
+from hearsay.campaign.failures.earlier_failures import EarlierFailure
+from hearsay.campaign.failures.known_failures import KnownFailure
+from hearsay.campaign.sampling.sampling import Choices
 from hearsay.campaign.spec import Spec
 from hearsay.campaign.task import Task
-from hearsay.checker.causes import RULES, Cause
-from hearsay.checker.impact import Impact
-from hearsay.checker.severity import Severity
-from hearsay.runs.run_warnings import RunWarning
-from hearsay.system_under_test.processes.line_coverage import Line
+from hearsay.checker.metrics.impact import Impact
+from hearsay.checker.verdicts.causes import RULES, Cause
+from hearsay.checker.verdicts.severity import Severity
+from hearsay.store.run_warnings import RunWarning
+from hearsay.system_under_test.programs.processes.line_coverage import Line
 
 SCHEMA_VERSION: Final = 2
 
@@ -48,7 +48,7 @@ apart, and only too many of them make the campaign inconclusive.
 """
 
 TOLERATED: Final = "inconclusive (tolerated)"
-"""The verdict of any other run whose cause ``checker.causes.RULES`` tolerates.  It is kept."""
+"""The verdict of any other run whose cause ``verdicts.causes.RULES`` tolerates.  It is kept."""
 
 KNOWN: Final = "known"
 """The verdict of an invalid run, whose signatures are all known, and whose checks all ended."""

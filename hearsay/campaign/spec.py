@@ -17,26 +17,37 @@ from msgspec.structs import replace
 from hearsay.base.errors import BadInput, BadOption
 from hearsay.base.names import FieldPath
 from hearsay.base.seeds import derive_rng
-from hearsay.campaign.choices import choices_for, prepare
-from hearsay.campaign.jobs import CampaignBudget
-from hearsay.campaign.known_failures import KnownFailure, read_known_failures
-from hearsay.campaign.sampling import Choices, pairs_in, sample, startup_probes, to_raw_options
+from hearsay.campaign.failures.known_failures import KnownFailure, read_known_failures
+from hearsay.campaign.sampling.choices import choices_for, prepare
+from hearsay.campaign.sampling.sampling import (
+    Choices,
+    pairs_in,
+    sample,
+    startup_probes,
+    to_raw_options,
+)
 from hearsay.campaign.task import Task
-from hearsay.library.world import RANDOM
-from hearsay.library.world_choice import can_simulate, planted_bugs
+from hearsay.campaign.workers.jobs import CampaignBudget
+from hearsay.options.ineffective import without_ineffective
+from hearsay.options.limits import LIMITS, parse_seeds, unknown_bug_message
+from hearsay.options.option_types import setting_key
+from hearsay.options.options import OPTIONS, GivenOptions, RunOption
+from hearsay.options.parsing import (
+    parse_options,
+    parse_system_settings,
+    refuse_ineffective,
+    system_in,
+)
+from hearsay.options.toml_file import TomlFile
+from hearsay.options.workload_file import workloads_of
 from hearsay.planning.defaults import with_defaults
 from hearsay.planning.faults import parse_fault_time
-from hearsay.planning.resolve import LivePlan
 from hearsay.planning.system_file import load_system
-from hearsay.runs.ineffective import without_ineffective
-from hearsay.runs.limits import LIMITS, parse_seeds, unknown_bug_message
-from hearsay.runs.option_types import setting_key
-from hearsay.runs.options import OPTIONS, GivenOptions, RunOption
-from hearsay.runs.parsing import parse_options, parse_system_settings, refuse_ineffective, system_in
-from hearsay.runs.toml_file import TomlFile
-from hearsay.runs.workload_file import workloads_of
-from hearsay.system_under_test.custom_faults import fault_methods
-from hearsay.system_under_test.definition import with_settings
+from hearsay.system_under_test.interface.custom_faults import fault_methods
+from hearsay.system_under_test.interface.definition import with_settings
+from hearsay.worlds.live.plan import LivePlan
+from hearsay.worlds.world import RANDOM
+from hearsay.worlds.world_choice import can_simulate, planted_bugs
 
 DEFAULT_CANARY: Final = "stale-read"
 NO_CANARY: Final = "none"

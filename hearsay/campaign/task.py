@@ -8,17 +8,17 @@ from typing import Any, Final
 
 from msgspec import Struct, structs
 
-from hearsay.campaign.sampling import FAULTS, pairs_in
-from hearsay.library.live_world import LIVE
-from hearsay.library.world import RANDOM, World
-from hearsay.library.world_choice import simulated_system
+from hearsay.campaign.sampling.sampling import FAULTS, pairs_in
+from hearsay.options.options import GivenOptions, RunOptions, option_strings
+from hearsay.options.parsing import parse_system_settings
 from hearsay.planning.faults import options_for_schedule
 from hearsay.planning.plan import Plan
 from hearsay.planning.system_file import load_catalogue, load_system
-from hearsay.runs.options import GivenOptions, RunOptions, option_strings
-from hearsay.runs.parsing import parse_system_settings
-from hearsay.system_under_test.definition import with_settings
-from hearsay.system_under_test.system import System
+from hearsay.system_under_test.interface.definition import with_settings
+from hearsay.system_under_test.interface.system import System
+from hearsay.worlds.live.world import LIVE
+from hearsay.worlds.world import RANDOM, World
+from hearsay.worlds.world_choice import simulated_system
 
 LIVE_OVERHEAD_S: Final = 12.0
 """Seconds that a live run takes in addition to its time under load: for starting, healing, the

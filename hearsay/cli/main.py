@@ -19,11 +19,11 @@ import typer
 from hearsay.base import progress
 from hearsay.base.garbage_collection import relax_gc
 from hearsay.base.web_proxy import exempt_loopback
-from hearsay.cli.command_classes import CommandGroup, install_command_classes
+from hearsay.cli.arguments.command_classes import CommandGroup, install_command_classes
+from hearsay.cli.arguments.maelstrom_flags import translate_maelstrom_args
 from hearsay.cli.inspecting import check_commands as checking
-from hearsay.cli.maelstrom_flags import translate_maelstrom_args
-from hearsay.cli.streams import ignore_broken_pipes, redirect_to_devnull
-from hearsay.runs.system_table import BUILT_IN, SYSTEMS
+from hearsay.cli.output.streams import ignore_broken_pipes, redirect_to_devnull
+from hearsay.options.system_table import BUILT_IN, SYSTEMS
 
 EXIT_USAGE: Final = 2
 EXIT_INTERRUPTED: Final = 130
@@ -129,13 +129,13 @@ def main(commands: typer.Typer | None = None) -> None:
 
 
 def _stage_bar() -> AbstractContextManager[progress.Progress]:
-    from hearsay.cli.progress_bar import stage_bar
+    from hearsay.cli.output.progress_bar import stage_bar
 
     return stage_bar()
 
 
 def _print_errors(*lines: str) -> None:
-    from hearsay.cli.printing import print_error
+    from hearsay.cli.output.printing import print_error
 
     for line in lines:
         print_error(line)

@@ -13,9 +13,9 @@ from typing import Final
 from hearsay.base.errors import BadInput
 from hearsay.base.exit_codes import ExitCode
 from hearsay.base.spelling import did_you_mean
-from hearsay.cli.markdown import MarkdownPage
-from hearsay.cli.printing import print_text
-from hearsay.cli.terminal import Terminal, print_columns
+from hearsay.cli.output.markdown import MarkdownPage
+from hearsay.cli.output.printing import print_text
+from hearsay.cli.output.terminal import Terminal, print_columns
 
 _PACKAGE: Final = Path(__file__).parents[1]
 _EXAMPLE_GLOBS: Final = (

@@ -11,7 +11,7 @@ from typing import TypeAlias
 from msgspec import Struct
 
 from hearsay.base.units import Nanos
-from hearsay.histories.call import Call
+from hearsay.histories.calls.call import Call
 from hearsay.histories.cluster.event import Event
 from hearsay.histories.op import ProcessId
 

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from msgspec import Struct
 
 from hearsay.base.units import Nanos
-from hearsay.histories.call import Call
+from hearsay.histories.calls.call import Call
 from hearsay.histories.op import ProcessId
 
 

@@ -8,7 +8,7 @@ from typing import Final
 
 from hearsay.base.units import SECOND, Nanos
 from hearsay.histories.history import History
-from hearsay.system_under_test.system import System
+from hearsay.system_under_test.interface.system import System
 
 RECOVERY_MAX: Final = Nanos(round(System.recovery_timeout_s * SECOND))
 FINAL_MAX: Final = Nanos(20 * SECOND)

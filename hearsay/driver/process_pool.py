@@ -10,7 +10,7 @@ from hearsay.driver.effects import CloseClient, Dispatch, OpenClient
 from hearsay.driver.in_flight import CallInFlight, CallsInFlight
 from hearsay.driver.options import DriverOptions
 from hearsay.driver.outbox import Outbox
-from hearsay.histories.call import Call, Code, Failed, Indeterminate, Outcome
+from hearsay.histories.calls.call import Call, Code, Failed, Indeterminate, Outcome
 from hearsay.histories.cluster.event import Completed, Invoked
 from hearsay.histories.op import ProcessId
 from hearsay.workloads.generators.base import Invoke

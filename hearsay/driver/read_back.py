@@ -18,7 +18,7 @@ from itertools import chain
 from typing import Final
 
 from hearsay.base.units import MS, Nanos
-from hearsay.histories.call import (
+from hearsay.histories.calls.call import (
     Call,
     Failed,
     Indeterminate,
@@ -27,9 +27,9 @@ from hearsay.histories.call import (
     functions_of,
     key_of,
 )
+from hearsay.histories.calls.op_classes import class_of
 from hearsay.histories.final_reads import steps_of
 from hearsay.histories.op import ProcessId
-from hearsay.histories.op_classes import class_of
 from hearsay.workloads.generators.base import Invoke
 from hearsay.workloads.generators.final_reads import reads_of
 

@@ -8,20 +8,20 @@ from typing import Any
 from hearsay.base.errors import BadOption
 from hearsay.base.loading import is_import_path
 from hearsay.base.spelling import suggest_choices
+from hearsay.options.options import OPTIONS
+from hearsay.options.parsing import normalize_options, parse_options, parse_system_settings
+from hearsay.options.system_table import BUILT_IN, SYSTEMS
+from hearsay.options.user_objects import NO_OBJECTS, UserObjects
+from hearsay.options.workload_file import stock_name, workload_import_path, workloads_of
 from hearsay.planning.system_file import (
     count_nodes,
     load_system,
 )
-from hearsay.runs.options import OPTIONS
-from hearsay.runs.parsing import normalize_options, parse_options, parse_system_settings
-from hearsay.runs.system_table import BUILT_IN, SYSTEMS
-from hearsay.runs.user_objects import NO_OBJECTS, UserObjects
-from hearsay.runs.workload_file import stock_name, workload_import_path, workloads_of
-from hearsay.system_under_test.definition import (
+from hearsay.system_under_test.interface.definition import (
     validate_system,
     with_settings,
 )
-from hearsay.system_under_test.system import System
+from hearsay.system_under_test.interface.system import System
 from hearsay.workloads.base import Workload
 
 

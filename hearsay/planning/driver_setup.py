@@ -8,19 +8,19 @@ from itertools import pairwise
 
 from msgspec.structs import replace
 
+from hearsay.analysis.checker_choice.requested_checkers import checkers_of
 from hearsay.analysis.lag import lacks_changes
-from hearsay.analysis.requested_checkers import checkers_of
 from hearsay.base.units import MS, Nanos
 from hearsay.driver.driver import Driver
-from hearsay.driver.fault_queue import FaultTime
+from hearsay.driver.faults.fault_queue import FaultTime
 from hearsay.driver.options import RECOVERY_MAX, DriverOptions
 from hearsay.driver.read_back import ReadBack
-from hearsay.histories.call import Call
-from hearsay.nemesis.schedule import Schedule, heal_at
-from hearsay.runs.options import RunOptions
-from hearsay.runs.record import Script
-from hearsay.runs.workload_file import client_options_of
-from hearsay.system_under_test.user_code.generator import final_calls_of, generator_of
+from hearsay.histories.calls.call import Call
+from hearsay.nemesis.schedules.schedule import Schedule, heal_at
+from hearsay.options.options import RunOptions
+from hearsay.options.workload_file import client_options_of
+from hearsay.store.record import Script
+from hearsay.system_under_test.nodes.user_code.generator import final_calls_of, generator_of
 from hearsay.workloads.base import Workload
 from hearsay.workloads.catalogue import is_stock
 from hearsay.workloads.client_options import TXN_BURST

@@ -13,18 +13,18 @@ from hearsay.base.errors import BadInput, BadOption, EnvironmentFailure
 from hearsay.base.names import NodeId
 from hearsay.base.seeds import derive_rng
 from hearsay.base.units import MS, SECOND, Nanos
-from hearsay.checker.metrics import AVAILABILITY
-from hearsay.driver.pacing import pace_scale
-from hearsay.nemesis.catalogue import Catalogue
+from hearsay.checker.metrics.metrics import AVAILABILITY
+from hearsay.driver.faults.pacing import pace_scale
 from hearsay.nemesis.errors import ImpossiblePlan, MalformedSchedule, NemesisError
-from hearsay.nemesis.fault import kind_of
-from hearsay.nemesis.kinds import ALL
-from hearsay.nemesis.plan import FaultTiming, plan
-from hearsay.nemesis.schedule import Schedule, check_against_cluster
+from hearsay.nemesis.faults.fault import kind_of
+from hearsay.nemesis.kinds.catalogue import Catalogue
+from hearsay.nemesis.kinds.kinds import ALL
+from hearsay.nemesis.planning.plan import FaultTiming, plan
+from hearsay.nemesis.schedules.schedule import Schedule, check_against_cluster
+from hearsay.options.limits import read_duration
+from hearsay.options.options import RunOptions
 from hearsay.planning.schedule_file import load_schedule
-from hearsay.runs.limits import read_duration
-from hearsay.runs.options import RunOptions
-from hearsay.runs.store import RunDirectory
+from hearsay.store.store import RunDirectory
 
 ALL_FAULTS_CONCURRENCY: Final = 3
 """The default limit on simultaneous faults with ``--faults all``."""

@@ -6,9 +6,9 @@ from msgspec import UNSET
 
 from hearsay.histories.cluster.event import JournalHeader
 from hearsay.nemesis.faults.upgrade import Upgrade
-from hearsay.nemesis.kinds import without_variant
-from hearsay.nemesis.schedule import Schedule
-from hearsay.runs.options import RunOptions
+from hearsay.nemesis.kinds.kinds import without_variant
+from hearsay.nemesis.schedules.schedule import Schedule
+from hearsay.options.options import RunOptions
 
 
 def journal_header(

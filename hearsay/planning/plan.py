@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from hearsay.nemesis.schedule import Schedule
-from hearsay.runs.options import RunOptions
-from hearsay.runs.record import Script
-from hearsay.runs.user_objects import NO_OBJECTS, UserObjects
+from hearsay.nemesis.schedules.schedule import Schedule
+from hearsay.options.options import RunOptions
+from hearsay.options.user_objects import NO_OBJECTS, UserObjects
+from hearsay.store.record import Script
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
+from hearsay.options.options import RunOptions
 from hearsay.planning.defaults import defaults_of
-from hearsay.runs.options import RunOptions
-from hearsay.system_under_test.system import System
+from hearsay.system_under_test.interface.system import System
 
 
 def command_for(options: RunOptions, system: System) -> str:

@@ -8,10 +8,11 @@ from pathlib import Path
 from hearsay.base.errors import BadOption
 from hearsay.base.files import read_input
 from hearsay.base.names import NodeId
-from hearsay.nemesis import schedule, toml_schedule
-from hearsay.nemesis.catalogue import Catalogue
 from hearsay.nemesis.errors import MalformedSchedule
-from hearsay.nemesis.schedule import Schedule, check_against_cluster
+from hearsay.nemesis.kinds.catalogue import Catalogue
+from hearsay.nemesis.planning import toml_schedule
+from hearsay.nemesis.schedules import schedule
+from hearsay.nemesis.schedules.schedule import Schedule, check_against_cluster
 
 
 def load_schedule(name: str, nodes: Sequence[NodeId], catalogue: Catalogue) -> Schedule:

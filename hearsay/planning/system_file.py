@@ -19,25 +19,25 @@ from pathlib import Path
 from hearsay.base.errors import BadInput, BadOption
 from hearsay.base.loading import files_of, load
 from hearsay.base.spelling import not_one_of
-from hearsay.nemesis.catalogue import Catalogue
-from hearsay.nemesis.supported import catalogue_of
-from hearsay.runs.options import OPTIONS, RunOptions
-from hearsay.runs.parsing import refuse_message_limit
-from hearsay.runs.project import source_file
-from hearsay.runs.store import RunDirectory
-from hearsay.runs.system_table import SYSTEMS
-from hearsay.runs.user_objects import NO_OBJECTS, UserObjects
-from hearsay.runs.workload_file import absolute_import_path
-from hearsay.system_under_test.addresses import uses_hosts
-from hearsay.system_under_test.definition import (
+from hearsay.nemesis.kinds.catalogue import Catalogue
+from hearsay.nemesis.kinds.supported import catalogue_of
+from hearsay.options.options import OPTIONS, RunOptions
+from hearsay.options.parsing import refuse_message_limit
+from hearsay.options.system_table import SYSTEMS
+from hearsay.options.user_objects import NO_OBJECTS, UserObjects
+from hearsay.options.workload_file import absolute_import_path
+from hearsay.store.project import source_file
+from hearsay.store.store import RunDirectory
+from hearsay.system_under_test.interface.addresses import uses_hosts
+from hearsay.system_under_test.interface.definition import (
     NETWORKS,
     nodes_by_role,
     options_of,
     validate_system,
     with_settings,
 )
-from hearsay.system_under_test.maelstrom_network import MaelstromNetwork
-from hearsay.system_under_test.system import System, overrides
+from hearsay.system_under_test.interface.maelstrom_network import MaelstromNetwork
+from hearsay.system_under_test.interface.system import System, overrides
 
 
 def load_catalogue(options: RunOptions, objects: UserObjects = NO_OBJECTS) -> Catalogue:
@@ -73,7 +73,7 @@ def system_directory(import_path: str) -> Path:
 
 
 def code_overrides(system: str | None, run: RunDirectory) -> dict[str, object]:
-    """Return the options of ``run`` that ``--system`` replaces, as ``runs.project`` takes them.
+    """Return the options of ``run`` that ``--system`` replaces, as ``store.project`` takes them.
 
     Raises:
         BadInput: The system cannot be loaded, or the run was simulated.

@@ -5,18 +5,18 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
-from hearsay.analysis.messages import NO_MESSAGES, Messages
-from hearsay.checker.anomaly_times import visible_at
-from hearsay.checker.metrics import Metric
+from hearsay.analysis.diagnosis.messages import NO_MESSAGES, Messages
+from hearsay.checker.metrics.metrics import Metric
 from hearsay.checker.raft.timeline import ClusterTimeline
-from hearsay.checker.verdict import Anomaly, AnomalySpan, Verdict
-from hearsay.histories.call import Call, Txn, key_of
+from hearsay.checker.verdicts.anomaly_times import visible_at
+from hearsay.checker.verdicts.verdict import Anomaly, AnomalySpan, Verdict
+from hearsay.histories.calls.call import Call, Txn, key_of
+from hearsay.histories.calls.keys import keys_of
 from hearsay.histories.cluster.event import Note
 from hearsay.histories.history import FaultWindow, History
-from hearsay.histories.keys import keys_of
-from hearsay.histories.notation import describe_key
 from hearsay.histories.op import FOREVER
-from hearsay.report.node_logs import Excerpt, LogLine
+from hearsay.histories.text.notation import describe_key
+from hearsay.report.logs.node_logs import Excerpt, LogLine
 from hearsay.shrinking.bisection import Bisection
 
 

@@ -4,17 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from hearsay.checker.metrics import NO_METRICS, Metric
+from hearsay.checker.metrics.metrics import NO_METRICS, Metric
 from hearsay.checker.raft.timeline import (
     cluster_timeline,
 )
-from hearsay.checker.verdict import Verdict, combine
+from hearsay.checker.verdicts.verdict import Verdict, combine
 from hearsay.histories.cluster.event import Event, Note
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.history import History
-from hearsay.histories.notation import event_number, time_formatter_for
+from hearsay.histories.text.notation import event_number, time_formatter_for
 from hearsay.report.data import ReportData
-from hearsay.report.page import render
+from hearsay.report.html.page import render
 
 
 def render_history(

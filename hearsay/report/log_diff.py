@@ -8,7 +8,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from hearsay.checker.log_diff import ExcerptEntry, LogDiff
+from hearsay.checker.verdicts.log_diff import ExcerptEntry, LogDiff
 
 _DIGEST_MAX: Final = 8
 _CONTENTS_MAX: Final = 28

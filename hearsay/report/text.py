@@ -7,13 +7,13 @@ from itertools import groupby
 from string import digits
 from typing import Final, assert_never
 
-from hearsay.checker.anomalies import headline_of, name_of_kind
-from hearsay.checker.failure import diagnosis_of, failure_of, rule_of
-from hearsay.checker.fault_outcomes import fault_outcomes
-from hearsay.checker.metrics import Metric
-from hearsay.checker.reasons import Reason
-from hearsay.checker.signature import by_signature, signature_of
-from hearsay.checker.verdict import (
+from hearsay.checker.inconclusive.fault_outcomes import fault_outcomes
+from hearsay.checker.metrics.metrics import Metric
+from hearsay.checker.verdicts.anomalies import headline_of, name_of_kind
+from hearsay.checker.verdicts.failure import diagnosis_of, failure_of, rule_of
+from hearsay.checker.verdicts.reasons import Reason
+from hearsay.checker.verdicts.signature import by_signature, signature_of
+from hearsay.checker.verdicts.verdict import (
     SHOWN_MAX,
     Anomaly,
     Inconclusive,
@@ -26,9 +26,9 @@ from hearsay.checker.verdict import (
 )
 from hearsay.histories.cluster.event import Event
 from hearsay.histories.cluster.log_lines import fatal_line
-from hearsay.histories.formatting import format_count
 from hearsay.histories.history import History
-from hearsay.histories.notation import describe_op, time_formatter_for
+from hearsay.histories.text.formatting import format_count
+from hearsay.histories.text.notation import describe_op, time_formatter_for
 from hearsay.report.log_diff import log_diff_lines
 from hearsay.report.wording import (
     as_sentence,

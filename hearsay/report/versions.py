@@ -7,10 +7,10 @@ from collections.abc import Iterable, Iterator
 from typing import Final
 
 from hearsay.histories.cluster.event import Event, FaultBegan
-from hearsay.histories.formatting import format_seconds
+from hearsay.histories.text.formatting import format_seconds
 from hearsay.nemesis.faults.upgrade import Downgrade, Upgrade
+from hearsay.options.options import RunOptions
 from hearsay.planning.faults import node_names
-from hearsay.runs.options import RunOptions
 
 _DIRECTIONS: Final = {it.__struct_config__.tag: it.direction for it in (Upgrade, Downgrade)}
 

@@ -11,14 +11,14 @@ from functools import partial
 from typing import Final
 
 from hearsay.base.units import SECOND
-from hearsay.checker.verdict import Anomaly
-from hearsay.histories import notation
-from hearsay.histories.abridging import NAMED_MAX, abridge
-from hearsay.histories.call import Call, MicroOp, Outcome, Txn
-from hearsay.histories.formatting import capitalize, describe_duration
+from hearsay.checker.verdicts.verdict import Anomaly
+from hearsay.histories.calls.call import Call, MicroOp, Outcome, Txn
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER, Op
-from hearsay.histories.printed_steps import changed_elements
+from hearsay.histories.text import notation
+from hearsay.histories.text.abridging import NAMED_MAX, abridge
+from hearsay.histories.text.formatting import capitalize, describe_duration
+from hearsay.histories.text.printed_steps import changed_elements
 
 TEXT_MAX: Final = 200
 """Values and reasons are cut to this many characters; the history file has the full text."""

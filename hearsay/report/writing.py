@@ -8,34 +8,34 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Final
 
-from hearsay.analysis.diagnosis import Diagnosis, add_diagnoses
+from hearsay.analysis.diagnosis.diagnosis import Diagnosis, add_diagnoses
+from hearsay.analysis.diagnosis.messages import Messages
 from hearsay.analysis.inspector import call_inspector
-from hearsay.analysis.messages import Messages
 from hearsay.analysis.stored_run import Analysis
 from hearsay.base.errors import BadInput, ReportError
 from hearsay.base.files import read_json, wrap_os_errors, write_atomically
 from hearsay.base.units import SECOND
 from hearsay.base.user_errors import UserCodeFailed
-from hearsay.checker.failure import failure_of
-from hearsay.checker.signature import by_signature
-from hearsay.checker.stalls import STALLS
-from hearsay.checker.verdict import Anomaly, Invalid
+from hearsay.checker.liveness.stalls import STALLS
+from hearsay.checker.verdicts.failure import failure_of
+from hearsay.checker.verdicts.signature import by_signature
+from hearsay.checker.verdicts.verdict import Anomaly, Invalid
 from hearsay.histories.cluster.event import NodeDied, Note, without_calls
 from hearsay.histories.errors import HistoryError
-from hearsay.histories.formatting import format_seconds
-from hearsay.histories.journal import read_observations, read_polls
+from hearsay.histories.journal.journal import read_observations, read_polls
+from hearsay.histories.text.formatting import format_seconds
+from hearsay.options.options import format_options
 from hearsay.report.cluster_timeline import build_timeline
 from hearsay.report.data import Narrative, ReportData, span_of
-from hearsay.report.narrative import narrative_between, narrative_of, without_traffic
-from hearsay.report.node_logs import NodeLogs
-from hearsay.report.page import render
+from hearsay.report.html.page import render
+from hearsay.report.logs.narrative import narrative_between, narrative_of, without_traffic
+from hearsay.report.logs.node_logs import NodeLogs
 from hearsay.report.versions import version_lines
 from hearsay.report.wording import printable
-from hearsay.runs.options import format_options
-from hearsay.runs.record import RunRecord
-from hearsay.runs.store import RunDirectory, RunStore
-from hearsay.runs.verdict_file import write_verdicts
 from hearsay.shrinking.bisection import Bisection
+from hearsay.store.record import RunRecord
+from hearsay.store.store import RunDirectory, RunStore
+from hearsay.store.verdict_file import write_verdicts
 
 FOCUS_TIMES_MAX: Final = 8
 """The report shows network messages only near certain moments, and picks at most this many.

@@ -18,10 +18,10 @@ from typing import Annotated, Final, Literal, NamedTuple, Self, TypeAlias
 from msgspec import Meta, Struct, structs
 
 from hearsay.base.units import MS
-from hearsay.checker.causes import Cause
-from hearsay.checker.signature import signatures
-from hearsay.checker.verdict import Inconclusive, Verdict
-from hearsay.histories.formatting import format_seconds
+from hearsay.checker.verdicts.causes import Cause
+from hearsay.checker.verdicts.signature import signatures
+from hearsay.checker.verdicts.verdict import Inconclusive, Verdict
+from hearsay.histories.text.formatting import format_seconds
 
 RESOLUTION_NS: Final = 50 * MS
 FUTURES_AT_BEGIN: Final = 4

@@ -11,13 +11,13 @@ from msgspec import structs
 from hearsay.base.names import NodeId
 from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.histories.cluster.event import FaultBegan
-from hearsay.nemesis.fault import Fault
+from hearsay.nemesis.faults.fault import Fault
 from hearsay.nemesis.faults.network import (
     Partition,
 )
 from hearsay.nemesis.faults.process import Pause
-from hearsay.nemesis.schedule import Schedule, TimedFault, heal_at
-from hearsay.nemesis.target import All, Named, Target
+from hearsay.nemesis.faults.target import All, Named, Target
+from hearsay.nemesis.schedules.schedule import Schedule, TimedFault, heal_at
 from hearsay.shrinking.simplification import (
     as_kill,
     has_random_target,

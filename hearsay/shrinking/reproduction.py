@@ -15,17 +15,17 @@ from msgspec import structs
 from msgspec.structs import asdict, replace
 
 from hearsay.base.loading import is_import_path
-from hearsay.histories.formatting import format_count
-from hearsay.machine.settings import machine_settings
-from hearsay.nemesis import toml_schedule
-from hearsay.nemesis.fault import kind_of
+from hearsay.histories.text.formatting import format_count
+from hearsay.nemesis.faults.fault import kind_of
+from hearsay.nemesis.planning import toml_schedule
+from hearsay.options.ineffective import without_ineffective
+from hearsay.options.machine_settings import machine_settings
+from hearsay.options.options import OPTIONS, RunOptions
 from hearsay.planning.repeat_command import command_for, explicit_options
 from hearsay.planning.system_file import system_for
-from hearsay.runs.ineffective import without_ineffective
-from hearsay.runs.options import OPTIONS, RunOptions
-from hearsay.runs.project import source_file
 from hearsay.shrinking.candidate import Candidate
 from hearsay.shrinking.search import TrialCounts
+from hearsay.store.project import source_file
 
 RUNS_MAX: Final = 30
 """The test asks for at most this many valid runs."""

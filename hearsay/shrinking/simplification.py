@@ -10,10 +10,10 @@ from hearsay.base.names import NodeId
 from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.histories.cluster.event import FaultBegan
 from hearsay.nemesis.conditions import CrashMoment
-from hearsay.nemesis.fault import Fault
 from hearsay.nemesis.faults.clock import ClockBump, ClockRate, ClockSkew, ClockStrobe
 from hearsay.nemesis.faults.damage import DamageFault
 from hearsay.nemesis.faults.disk import CrashTorn, DiskSlow, PowerLoss
+from hearsay.nemesis.faults.fault import Fault
 from hearsay.nemesis.faults.membership import RemoveNode, ReplaceNode
 from hearsay.nemesis.faults.network import (
     Halves,
@@ -25,8 +25,8 @@ from hearsay.nemesis.faults.network import (
     SlowLinks,
 )
 from hearsay.nemesis.faults.process import CrashAt, Kill
-from hearsay.nemesis.schedule import TimedFault
-from hearsay.nemesis.target import AnyNode, Follower, Leader, Minority, Named, Target, Victim
+from hearsay.nemesis.faults.target import AnyNode, Follower, Leader, Minority, Named, Target, Victim
+from hearsay.nemesis.schedules.schedule import TimedFault
 
 
 def pin_targets(

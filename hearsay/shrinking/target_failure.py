@@ -9,13 +9,13 @@ from msgspec.structs import replace
 from hearsay.base.errors import BadInput, BadOption
 from hearsay.base.spelling import not_one_of
 from hearsay.base.units import MS, Nanos
-from hearsay.checker.signature import by_signature, signatures
-from hearsay.checker.verdict import Verdict
+from hearsay.checker.verdicts.signature import by_signature, signatures
+from hearsay.checker.verdicts.verdict import Verdict
 from hearsay.histories.cluster.event import Event, FaultBegan, Invoked, Note
 from hearsay.histories.op import FOREVER
-from hearsay.runs.store import RunDirectory
-from hearsay.runs.verdict_file import read_verdicts
 from hearsay.shrinking.candidate import ViolationTiming
+from hearsay.store.store import RunDirectory
+from hearsay.store.verdict_file import read_verdicts
 
 
 def stored_verdicts(run: RunDirectory) -> dict[str, Verdict]:

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import Final, NamedTuple, TypeAlias
 
 from hearsay.base.units import Nanos
-from hearsay.histories.call import Indeterminate, Ok, Txn, Write
+from hearsay.histories.calls.call import Indeterminate, Ok, Txn, Write
 from hearsay.histories.formats.codec import (
     AmbiguousCodec,
     Codec,

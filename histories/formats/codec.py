@@ -11,7 +11,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple, Protocol, TypeAlias, runtime_checkable
 
-from hearsay.histories.call import Call, Outcome, StockCall, Txn, functions_of
+from hearsay.histories.calls.call import Call, Outcome, StockCall, Txn, functions_of
 from hearsay.histories.formats.entry import HistoryEntry
 
 

@@ -6,7 +6,7 @@ from typing import Any, Final, TypeAlias
 
 from msgspec import Struct
 
-from hearsay.histories.values import freeze
+from hearsay.histories.calls.values import freeze
 
 Data: TypeAlias = "bool | int | float | str | list[Data] | dict[Data, Data] | None"
 """A value that EDN and JSON have in common.

@@ -11,18 +11,18 @@ from typing import Final
 from msgspec import Struct, field
 
 from hearsay.histories.cluster.event import Event
-from hearsay.histories.formats import dbcop, plume, porcupine
 from hearsay.histories.formats.assembly import Assembled, assemble
 from hearsay.histories.formats.codec import Codec, CodecError
-from hearsay.histories.formats.edn import parse_values
-from hearsay.histories.formats.edn_export import parse_events
 from hearsay.histories.formats.entry import HistoryEntry
-from hearsay.histories.formats.jepsen import JepsenReader, MalformedRecord, assign_process_ids
-from hearsay.histories.formats.jepsen_log import LogFile
-from hearsay.histories.formats.record_file import RecordFile
-from hearsay.histories.formats.text_file import Location, Progress, TextFile
+from hearsay.histories.formats.syntax.edn import parse_values
+from hearsay.histories.formats.syntax.record_file import RecordFile
+from hearsay.histories.formats.syntax.text_file import Location, Progress, TextFile
+from hearsay.histories.formats.tools import dbcop, plume, porcupine
+from hearsay.histories.formats.tools.edn_export import parse_events
+from hearsay.histories.formats.tools.jepsen import JepsenReader, MalformedRecord, assign_process_ids
+from hearsay.histories.formats.tools.jepsen_log import LogFile
 from hearsay.histories.history import History
-from hearsay.histories.pairing import pair_events
+from hearsay.histories.journal.pairing import pair_events
 
 _LOG_FORMATS: Final = ("jepsen-text", "jepsen-log", "porcupine-log")
 _UNORDERED_FORMATS: Final = ("porcupine-json", "porcupine-page", "etcd-report")
@@ -117,7 +117,7 @@ def _parse(
         case "porcupine-page":
             parsed.entries = porcupine.entries_of(_porcupine_page_ops(source, renames, progress))
         case "etcd-report":
-            from hearsay.histories.formats import etcd  # noqa: PLC0415  Few files need its types.
+            from hearsay.histories.formats.tools import etcd  # noqa: PLC0415  Few files need its types.
 
             records = chain.from_iterable(RecordFile(each).records(progress) for each in sources)
             parsed.entries = etcd.entries_of((record for _, record in records), parsed.left_out)

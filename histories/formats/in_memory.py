@@ -20,18 +20,18 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from hearsay.base.units import Nanos
-from hearsay.histories.call import Call, Ok, Txn, function_of, is_valid_answer_count
+from hearsay.histories.calls.call import Call, Ok, Txn, function_of, is_valid_answer_count
+from hearsay.histories.calls.values import freeze, freeze_call
 from hearsay.histories.errors import MalformedHistory, UnsupportedValue
 from hearsay.histories.formats.assembly import Assembled, assemble
 from hearsay.histories.formats.codec import Codec, CodecError, DecodedOp, Vocabulary
 from hearsay.histories.formats.codecs.base import READS, outcome_without_answer
 from hearsay.histories.formats.entry import EdnSet, HistoryEntry, freeze_data, is_over
-from hearsay.histories.formats.jepsen import JepsenReader, MalformedRecord, assign_process_ids
 from hearsay.histories.formats.read import ParsedHistory
+from hearsay.histories.formats.tools.jepsen import JepsenReader, MalformedRecord, assign_process_ids
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER, Op, replace_fields
 from hearsay.histories.time_units import guess_unit, time_origin
-from hearsay.histories.values import freeze, freeze_call
 
 _TYPES: Final = {
     "ok": "ok",

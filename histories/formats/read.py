@@ -17,15 +17,21 @@ from hearsay.histories.cluster.event import Event, JournalHeader
 from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.formats.assembly import Alternative, count_unknown_fields
 from hearsay.histories.formats.codec import Codec
-from hearsay.histories.formats.edn import EdnSyntaxError, scan_spans
-from hearsay.histories.formats.edn_export import EXPORT_PREFIX, parse_header
 from hearsay.histories.formats.foreign import read_export, read_foreign
-from hearsay.histories.formats.jepsen import MalformedRecord
-from hearsay.histories.formats.text_file import FILE_START, Location, Progress, TextFile, sources_of
+from hearsay.histories.formats.syntax.edn import EdnSyntaxError, scan_spans
+from hearsay.histories.formats.syntax.text_file import (
+    FILE_START,
+    Location,
+    Progress,
+    TextFile,
+    sources_of,
+)
+from hearsay.histories.formats.tools.edn_export import EXPORT_PREFIX, parse_header
+from hearsay.histories.formats.tools.jepsen import MalformedRecord
 from hearsay.histories.history import History
-from hearsay.histories.journal import read_journal
-from hearsay.histories.notation_parser import parse_history
-from hearsay.histories.pairing import history_of
+from hearsay.histories.journal.journal import read_journal
+from hearsay.histories.journal.pairing import history_of
+from hearsay.histories.text.notation_parser import parse_history
 
 FORMATS: Final = (
     "journal",

@@ -21,9 +21,9 @@ from msgspec import Struct
 
 from hearsay.histories.formats.codec import CodecError
 from hearsay.histories.formats.entry import HistoryEntry
-from hearsay.histories.formats.timestamps import parse_date, parse_time
-from hearsay.histories.formatting import describe_duration, format_count_phrase
+from hearsay.histories.formats.syntax.timestamps import parse_date, parse_time
 from hearsay.histories.op import FOREVER
+from hearsay.histories.text.formatting import describe_duration, format_count_phrase
 from hearsay.histories.time_units import TIME_UNITS, guess_unit, to_nanos
 
 JITTER_MAX_NS: Final = 1_000_000

@@ -19,7 +19,7 @@ from hearsay.histories.cluster.partial_trace import (
 )
 from hearsay.histories.cluster.poll import normalize_role
 from hearsay.histories.errors import MalformedHistory
-from hearsay.histories.journal import decode_line, numbered_lines
+from hearsay.histories.journal.journal import decode_line, numbered_lines
 
 RESTART_MARKER: Final = b'\n{"type":"booted"}\n'
 """What Hearsay adds to a trace before it restarts the node; it also ends a torn line."""

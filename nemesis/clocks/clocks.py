@@ -12,10 +12,10 @@ from hearsay.nemesis.clocks.deviation import ActiveCondition, Deviation
 from hearsay.nemesis.clocks.leased_time import LeasedTime
 from hearsay.nemesis.conditions import Bumped, ClockCondition, Drifting
 from hearsay.nemesis.evidence import Evidence
-from hearsay.nemesis.fault import Fault
 from hearsay.nemesis.faults.clock import ClockFault
+from hearsay.nemesis.faults.fault import Fault
 from hearsay.nemesis.supervisor.handler import Handler
-from hearsay.system_under_test.node import Node
+from hearsay.system_under_test.interface.node_handle import Node
 
 READ_TIMEOUT_S: Final = 1.0
 """The seconds to wait for a node to read a bumped clock, which stays wrong after the fault."""

@@ -30,7 +30,7 @@ from hearsay.nemesis.clocks.vdso import WALL_CLOCKS
 from hearsay.nemesis.supervisor.bpf import Trap
 from hearsay.nemesis.supervisor.handler import Decision, FutexWord, Hold, SyscallResult
 from hearsay.nemesis.supervisor.system_call import SideEffect, SystemCall
-from hearsay.system_under_test.processes.linux import call_libc
+from hearsay.system_under_test.programs.processes.linux import call_libc
 
 CHECK_INTERVAL_NS: Final = 100 * MS
 """How long it may take until a held thread notices a signal, or a jump of its clock."""

@@ -19,7 +19,7 @@ from typing import Final, NamedTuple
 
 from hearsay.base.units import PPM
 from hearsay.nemesis.supervisor.elf import sections, segments, string_at
-from hearsay.system_under_test.processes.linux import TRUE_TIME_MAGIC
+from hearsay.system_under_test.programs.processes.linux import TRUE_TIME_MAGIC
 
 STUB: Final = bytes.fromhex(
     "f30f1efaeb2000000000000000000000f30f1efaeb3f00000000000000000000f30f1efaeb6383ff0c731bb8"

@@ -15,7 +15,7 @@ from typing import Final
 from hearsay.base.globs import matches, recursive_glob
 from hearsay.base.tasks import spawn
 from hearsay.base.wall_clock import loop_deadline, pause
-from hearsay.histories.formatting import format_count
+from hearsay.histories.text.formatting import format_count
 from hearsay.nemesis.conditions import CrashMoment
 from hearsay.nemesis.disks.damage import reachable_name, relative_name
 from hearsay.nemesis.disks.power.torn_writes import SECTOR_BYTES
@@ -23,7 +23,7 @@ from hearsay.nemesis.evidence import Evidence
 from hearsay.nemesis.supervisor.bpf import traps_of
 from hearsay.nemesis.supervisor.handler import Decision, Hold
 from hearsay.nemesis.supervisor.system_call import RENAMES, SYNCS, WRITES, SystemCall
-from hearsay.system_under_test.processes import tree
+from hearsay.system_under_test.programs.processes import tree
 
 LINGER_S: Final = 0.05
 """How long a call is held before the kill, so that other threads can acknowledge too early."""

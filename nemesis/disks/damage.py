@@ -19,7 +19,7 @@ from typing import Final
 from hearsay.base.globs import matches, recursive_glob
 from hearsay.nemesis.disks.backup import Backup, Overwrite, unshared_files
 from hearsay.nemesis.evidence import Evidence
-from hearsay.system_under_test.node import HARNESS_FILES, SHARED_DIRECTORY
+from hearsay.system_under_test.interface.node_handle import HARNESS_FILES, SHARED_DIRECTORY
 
 BLOCK_BYTES: Final = 1 << 12
 """The bytes in a block of a disk."""

@@ -33,20 +33,20 @@ from hearsay.nemesis.disks.power.shared import SharedSupply
 from hearsay.nemesis.disks.power.supply import PowerSupply, stall_all_syncs
 from hearsay.nemesis.disks.refusal import is_cpu_fault, is_refusal, reports_bug, reports_cpu_fault
 from hearsay.nemesis.evidence import Evidence, merge_evidence
-from hearsay.nemesis.fault import Fault
 from hearsay.nemesis.faults.damage import DamageFault
 from hearsay.nemesis.faults.disk import CrashTorn, DiskConditionFault, PowerLoss
+from hearsay.nemesis.faults.fault import Fault
 from hearsay.nemesis.faults.process import CrashAt
 from hearsay.nemesis.supervisor.handler import Handler
 from hearsay.nemesis.supervisor.system_call import SystemCall
-from hearsay.system_under_test.node import HARNESS_FILES, Node
+from hearsay.system_under_test.interface.node_handle import HARNESS_FILES, Node
+from hearsay.system_under_test.interface.system import overrides
 from hearsay.system_under_test.nodes.hooks import LaunchOptions, NodeHooks
 from hearsay.system_under_test.nodes.logs import AlarmScanner, LogFollower, LoggedLine
 from hearsay.system_under_test.nodes.nodes import POLL_INTERVAL_S, Nodes
-from hearsay.system_under_test.processes.child import ChildProcess, UnexpectedExit
-from hearsay.system_under_test.processes.errors import ProcessFailed
-from hearsay.system_under_test.processes.tree import has_writer_in
-from hearsay.system_under_test.system import overrides
+from hearsay.system_under_test.programs.processes.child import ChildProcess, UnexpectedExit
+from hearsay.system_under_test.programs.processes.errors import ProcessFailed
+from hearsay.system_under_test.programs.processes.tree import has_writer_in
 
 DAMAGED_START_TIMEOUT_S: Final = 10.0
 """A node with damaged files counts as refusing to start if it is not ready after this long."""

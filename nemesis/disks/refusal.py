@@ -7,10 +7,10 @@ from collections.abc import Iterable
 from typing import Final
 
 from hearsay.histories.cluster.log_lines import fatal_line, message_of
-from hearsay.system_under_test.processes.child import CPU_FAULTS, UnexpectedExit
-from hearsay.system_under_test.processes.errors import ProcessFailed
-from hearsay.system_under_test.processes.linux import SIGNAL_EXIT_BASE
-from hearsay.system_under_test.settings import Logs
+from hearsay.system_under_test.interface.settings import Logs
+from hearsay.system_under_test.programs.processes.child import CPU_FAULTS, UnexpectedExit
+from hearsay.system_under_test.programs.processes.errors import ProcessFailed
+from hearsay.system_under_test.programs.processes.linux import SIGNAL_EXIT_BASE
 
 _CPU_FAULT: Final = re.compile(
     r"\bSIG(SEGV|BUS|ILL|FPE)\b(?! handler)|nil pointer dereference"

@@ -13,7 +13,7 @@ from typing import Final
 
 from hearsay.nemesis.disks.power.torn_writes import SECTOR_BYTES
 from hearsay.nemesis.supervisor.system_call import SystemCall, WriteSpan
-from hearsay.system_under_test.processes.tree import find_writers
+from hearsay.system_under_test.programs.processes.tree import find_writers
 
 _UNWRITABLE: Final = (errno.EBADF, errno.ENOENT, errno.EIO, errno.EINVAL)
 """The call has a bad descriptor or address, or uses O_DIRECT, which takes only whole blocks."""

@@ -15,7 +15,7 @@ from hearsay.nemesis.conditions import Link
 from hearsay.nemesis.controls import Capability, Controls
 from hearsay.nemesis.errors import FaultFailed, NoTarget
 from hearsay.nemesis.evidence import Evidence, merge_evidence
-from hearsay.nemesis.target import (
+from hearsay.nemesis.faults.target import (
     AnyNode,
     ChainRole,
     Follower,

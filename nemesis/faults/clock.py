@@ -11,7 +11,7 @@ from hearsay.nemesis.conditions import Bumped, ClockCondition, Drifting, Skewed,
 from hearsay.nemesis.controls import Capability, Controls
 from hearsay.nemesis.evidence import Evidence, merge_evidence
 from hearsay.nemesis.faults.base import NodeFault
-from hearsay.nemesis.target import describe_target
+from hearsay.nemesis.faults.target import describe_target
 
 LEASE_DRIFT_PPM: Final = 4_000
 """A drift that leases tolerate, in parts per million."""

@@ -8,7 +8,7 @@ from hearsay.base.names import NodeId
 from hearsay.nemesis.controls import Controls
 from hearsay.nemesis.evidence import Evidence
 from hearsay.nemesis.faults.base import NodeFault
-from hearsay.nemesis.target import describe_target
+from hearsay.nemesis.faults.target import describe_target
 
 
 class Custom(NodeFault, frozen=True, tag="custom"):

@@ -11,7 +11,7 @@ from hearsay.nemesis.conditions import Corruption
 from hearsay.nemesis.controls import Capability, Controls
 from hearsay.nemesis.evidence import Evidence
 from hearsay.nemesis.faults.base import NodeFault
-from hearsay.nemesis.target import describe_target
+from hearsay.nemesis.faults.target import describe_target
 
 
 class DamageFault(NodeFault, frozen=True):

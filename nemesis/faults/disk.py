@@ -13,7 +13,7 @@ from hearsay.nemesis.controls import Capability, Controls
 from hearsay.nemesis.evidence import Evidence, merge_evidence
 from hearsay.nemesis.faults.base import Hit, NodeFault
 from hearsay.nemesis.faults.process import StopFault
-from hearsay.nemesis.target import describe_target
+from hearsay.nemesis.faults.target import describe_target
 
 
 class PowerLoss(StopFault, frozen=True, tag="power"):

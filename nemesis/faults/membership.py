@@ -9,7 +9,7 @@ from hearsay.base.names import NodeId
 from hearsay.nemesis.controls import Capability, Controls
 from hearsay.nemesis.evidence import Evidence, merge_evidence
 from hearsay.nemesis.faults.base import NodeFault
-from hearsay.nemesis.target import describe_target
+from hearsay.nemesis.faults.target import describe_target
 
 
 class RemoveNode(NodeFault, frozen=True, tag="membership:remove"):

@@ -16,11 +16,24 @@ from msgspec.structs import asdict
 from hearsay.base.errors import BadField
 from hearsay.base.names import NodeId
 from hearsay.base.units import MS, Nanos
-from hearsay.nemesis import partition
 from hearsay.nemesis.conditions import CLIENTS, Link
 from hearsay.nemesis.controls import Controls
 from hearsay.nemesis.evidence import Evidence, merge_evidence
+from hearsay.nemesis.faults import partition_shapes
 from hearsay.nemesis.faults.base import ClusterView, LinkFault
+from hearsay.nemesis.faults.target import (
+    All,
+    AnyNode,
+    Follower,
+    Leader,
+    Minority,
+    Named,
+    ResolvedTarget,
+    Target,
+    TriggerNode,
+    describe_target,
+    minority_size,
+)
 from hearsay.nemesis.links.conditions import (
     CUT,
     DELAY_MAX_NS,
@@ -40,19 +53,6 @@ from hearsay.nemesis.links.conditions import (
     Splitting,
     Throttled,
     describe_condition,
-)
-from hearsay.nemesis.target import (
-    All,
-    AnyNode,
-    Follower,
-    Leader,
-    Minority,
-    Named,
-    ResolvedTarget,
-    Target,
-    TriggerNode,
-    describe_target,
-    minority_size,
 )
 
 
@@ -85,7 +85,7 @@ class Partition(LinkConditionFault, frozen=True, kw_only=True, omit_defaults=Tru
 
     async def inject(self, links: frozenset[Link], controls: Controls) -> Evidence:
         evidence = await super().inject(links, controls)
-        where = partition.describe_cuts(links)
+        where = partition_shapes.describe_cuts(links)
         return Evidence(where if self.how == CUT else f"{evidence.description}: {where}")
 
     def describe_shape(self, shape: str) -> str:
@@ -147,21 +147,21 @@ class Halves(Partition, frozen=True, tag="partition:halves"):
     def choose_links(self, view: ClusterView) -> tuple[ResolvedTarget, frozenset[Link]]:
         side = self.leader_side if view.reports_leader else LeaderSide.ANY
         order, note = _position_leader(_shuffled(view), side, view.leader)
-        smaller, larger = partition.halves(order)
-        return ResolvedTarget(smaller, note), partition.between(smaller, larger)
+        smaller, larger = partition_shapes.halves(order)
+        return ResolvedTarget(smaller, note), partition_shapes.between(smaller, larger)
 
 
 class MajoritiesRing(Partition, frozen=True, tag="partition:ring"):
     """A partition in which each node hears a majority, but no two nodes hear the same one."""
 
-    nodes_min = partition.RING_NODES_MIN
+    nodes_min = partition_shapes.RING_NODES_MIN
 
     def describe(self) -> str:
         return self.describe_shape("let each node hear a different majority")
 
     def choose_links(self, view: ClusterView) -> tuple[ResolvedTarget, frozenset[Link]]:
         order = _shuffled(view)
-        return ResolvedTarget(tuple(order)), partition.majorities_ring(order)
+        return ResolvedTarget(tuple(order)), partition_shapes.majorities_ring(order)
 
 
 class Bridge(Partition, frozen=True, tag="partition:bridge"):
@@ -174,7 +174,7 @@ class Bridge(Partition, frozen=True, tag="partition:bridge"):
 
     def choose_links(self, view: ClusterView) -> tuple[ResolvedTarget, frozenset[Link]]:
         order = _shuffled(view)
-        return ResolvedTarget((order[0],), "bridge"), partition.bridge(order)
+        return ResolvedTarget((order[0],), "bridge"), partition_shapes.bridge(order)
 
 
 class OneWay(Partition, frozen=True, tag="partition:one-way"):
@@ -197,7 +197,7 @@ class OneWay(Partition, frozen=True, tag="partition:one-way"):
         is_random = not isinstance(self.dest, Named | Leader | All | TriggerNode)
         end = view.resolve(self.dest, others if is_random else ())
         hit = min(origin, end, key=lambda resolved: len(resolved.nodes))
-        return hit, partition.one_way(origin.nodes, end.nodes)
+        return hit, partition_shapes.one_way(origin.nodes, end.nodes)
 
 
 class Shun(Partition, frozen=True, tag="partition:shun"):
@@ -223,7 +223,7 @@ class Shun(Partition, frozen=True, tag="partition:shun"):
         else:
             is_random = isinstance(self.target, Follower | AnyNode)
             hit = view.resolve(self.target, others if is_random else ()).nodes
-        return ResolvedTarget(hit, leader.note), partition.between(leader.nodes, hit)
+        return ResolvedTarget(hit, leader.note), partition_shapes.between(leader.nodes, hit)
 
 
 class Sieve(Partition, frozen=True, tag="partition:sieve"):
@@ -255,7 +255,7 @@ class NonTransitive(Partition, frozen=True, tag="partition:non-transitive"):
 
     def choose_links(self, view: ClusterView) -> tuple[ResolvedTarget, frozenset[Link]]:
         order = _shuffled(view)
-        return ResolvedTarget(tuple(sorted(order[:2]))), partition.non_transitive(order)
+        return ResolvedTarget(tuple(sorted(order[:2]))), partition_shapes.non_transitive(order)
 
 
 class Hub(Partition, frozen=True, omit_defaults=True, tag="partition:hub"):
@@ -279,9 +279,9 @@ class Hub(Partition, frozen=True, omit_defaults=True, tag="partition:hub"):
     def choose_links(self, view: ClusterView) -> tuple[ResolvedTarget, frozenset[Link]]:
         center = view.rng.choice(view.resolve(self.target).nodes)
         others = [node for node in view.nodes if node != center]
-        links = partition.between(others, others)
+        links = partition_shapes.between(others, others)
         if self.isolates_leader:
-            links |= partition.between([center], view.resolve(Leader(), others).nodes)
+            links |= partition_shapes.between([center], view.resolve(Leader(), others).nodes)
         return ResolvedTarget((center,), "hub"), links
 
 
@@ -300,7 +300,7 @@ class FlappingPartition(LinkFault, frozen=True, tag="partition:flapping"):
 
     def choose_links(self, view: ClusterView) -> tuple[ResolvedTarget, frozenset[Link]]:
         nodes = view.nodes
-        return ResolvedTarget(nodes), partition.isolate(nodes, nodes)
+        return ResolvedTarget(nodes), partition_shapes.isolate(nodes, nodes)
 
     async def inject(self, links: frozenset[Link], controls: Controls) -> Evidence:
         for condition, part in self.phases(links):
@@ -319,7 +319,9 @@ class FlappingPartition(LinkFault, frozen=True, tag="partition:flapping"):
         """
         nodes = sorted({link.source for link in links})
         for turn, node in enumerate(nodes):
-            node_links = partition.isolate([NodeId(other) for other in nodes], [NodeId(node)])
+            node_links = partition_shapes.isolate(
+                [NodeId(other) for other in nodes], [NodeId(node)]
+            )
             yield Flapping(self.period_ns, turn, len(nodes)), node_links
 
 

@@ -12,7 +12,7 @@ from hearsay.nemesis.conditions import SYSCALL_MOMENTS, CrashMoment
 from hearsay.nemesis.controls import Capability, Controls
 from hearsay.nemesis.evidence import Evidence, merge_evidence
 from hearsay.nemesis.faults.base import Hit, NodeFault
-from hearsay.nemesis.target import describe_target
+from hearsay.nemesis.faults.target import describe_target
 
 
 class StopFault(NodeFault, frozen=True):

@@ -10,7 +10,7 @@ from hearsay.nemesis.controls import Capability, Controls
 from hearsay.nemesis.errors import FaultFailed, NoTarget
 from hearsay.nemesis.evidence import Evidence
 from hearsay.nemesis.faults.process import StopFault
-from hearsay.nemesis.target import describe_target
+from hearsay.nemesis.faults.target import describe_target
 
 
 class Upgrade(StopFault, frozen=True, tag="upgrade"):

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Final, assert_never
 
-from hearsay.histories.formatting import format_count
+from hearsay.histories.text.formatting import format_count
 from hearsay.nemesis.evidence import NO_TRAFFIC, Evidence
 from hearsay.nemesis.links.conditions import (
     Condition,

@@ -11,7 +11,7 @@ from typing import Final, Self
 
 from msgspec.structs import asdict
 
-from hearsay.histories.formatting import format_count
+from hearsay.histories.text.formatting import format_count
 from hearsay.nemesis.conditions import CLIENTS, Link
 from hearsay.nemesis.errors import UnknownNode
 from hearsay.nemesis.evidence import Evidence

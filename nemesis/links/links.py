@@ -11,7 +11,7 @@ from typing import Final
 from hearsay.base.tasks import spawn
 from hearsay.base.user_errors import UserCodeFailed
 from hearsay.base.wall_clock import loop_deadline, pause
-from hearsay.histories.formatting import list_names
+from hearsay.histories.text.formatting import list_names
 from hearsay.nemesis.conditions import CLIENTS, Link
 from hearsay.nemesis.errors import DECLARE_PORTS, USE_HOSTS, IneffectiveFault
 from hearsay.nemesis.evidence import Evidence
@@ -19,10 +19,10 @@ from hearsay.nemesis.links.conditions import Condition, Cut, Flapping
 from hearsay.nemesis.links.layer import LinkLayer
 from hearsay.nemesis.links.proxy.peers import connected_pairs
 from hearsay.nemesis.links.proxy.proxy_layer import ProxyLayer
-from hearsay.system_under_test.node import Node
+from hearsay.system_under_test.interface.node_handle import Node
+from hearsay.system_under_test.interface.system import overrides
 from hearsay.system_under_test.nodes.nodes import Nodes
-from hearsay.system_under_test.system import overrides
-from hearsay.system_under_test.user_code.guarded import GuardedSystem
+from hearsay.system_under_test.nodes.user_code.guarded import GuardedSystem
 
 SCAN_INTERVAL_S: Final = 1.0
 """A scan for bypasses reads all processes and sockets, so its result is used for this long."""

@@ -17,14 +17,14 @@ from hearsay.nemesis.links.layer import LinkLayer
 from hearsay.nemesis.links.proxy.connection import Address
 from hearsay.nemesis.links.proxy.peers import CallerLookup
 from hearsay.nemesis.links.proxy.proxy_layer import ProxyLayer
-from hearsay.system_under_test.assertion_files import AssertionFiles
-from hearsay.system_under_test.definition import nodes_by_role
-from hearsay.system_under_test.hosts.host import Host
-from hearsay.system_under_test.images.image import Image
-from hearsay.system_under_test.node import Node
-from hearsay.system_under_test.processes.ports import LOOPBACK, ReservedPort
-from hearsay.system_under_test.program_pool import ProgramPool
-from hearsay.system_under_test.system import System
+from hearsay.system_under_test.interface.definition import nodes_by_role
+from hearsay.system_under_test.interface.node_handle import Node
+from hearsay.system_under_test.interface.system import System
+from hearsay.system_under_test.programs.assertion_files import AssertionFiles
+from hearsay.system_under_test.programs.hosts.host import Host
+from hearsay.system_under_test.programs.images.image import Image
+from hearsay.system_under_test.programs.processes.ports import LOOPBACK, ReservedPort
+from hearsay.system_under_test.programs.program_pool import ProgramPool
 
 
 class Network(Protocol):

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Final, NamedTuple
 
-from hearsay.system_under_test.processes.syscalls import ARCHITECTURES, Architecture
+from hearsay.system_under_test.programs.processes.syscalls import ARCHITECTURES, Architecture
 
 _BPF_LD = 0x20
 _BPF_JEQ = 0x15

@@ -14,8 +14,8 @@ from typing import Final
 
 from hearsay.nemesis.supervisor.handler import SyscallResult
 from hearsay.nemesis.supervisor.system_call import SystemCall, libc_with_gil
-from hearsay.system_under_test.processes.errors import ProcessControlError
-from hearsay.system_under_test.processes.syscalls import native_architecture
+from hearsay.system_under_test.programs.processes.errors import ProcessControlError
+from hearsay.system_under_test.programs.processes.syscalls import native_architecture
 
 _NOTIF_RECV = 0xC0502100
 _NOTIF_SEND = 0xC0182101

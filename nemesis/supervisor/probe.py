@@ -16,14 +16,14 @@ from hearsay.base.errors import ProbeCrashed
 from hearsay.nemesis.supervisor.bpf import Trap
 from hearsay.nemesis.supervisor.supervisor import Supervisor
 from hearsay.nemesis.supervisor.system_call import SystemCall
-from hearsay.system_under_test.processes.child import describe_exit
-from hearsay.system_under_test.processes.syscalls import ARCHITECTURES, native_architecture
+from hearsay.system_under_test.programs.processes.child import describe_exit
+from hearsay.system_under_test.programs.processes.syscalls import ARCHITECTURES, native_architecture
 
 _PROBE_TIMEOUT_S: Final = 30.0
 _PROBE_PROGRAM: Final = """
 import os, sys
 sys.path.insert(0, sys.argv[1])
-from hearsay.system_under_test.processes.seccomp import install_filter
+from hearsay.system_under_test.programs.processes.seccomp import install_filter
 install_filter(int(sys.argv[2]), bytes.fromhex(sys.argv[3]))
 try:
     os.truncate("/", 0)

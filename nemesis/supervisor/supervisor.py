@@ -26,12 +26,12 @@ from hearsay.nemesis.supervisor.system_call import (
     SideEffect,
     SystemCall,
 )
-from hearsay.system_under_test.node import Node
+from hearsay.system_under_test.interface.node_handle import Node
 from hearsay.system_under_test.nodes.hooks import LaunchOptions, NodeHooks
-from hearsay.system_under_test.processes.child import ChildProcess
-from hearsay.system_under_test.processes.errors import ProcessControlError
-from hearsay.system_under_test.processes.seccomp import FINAL_CALL, KILLABLE
-from hearsay.system_under_test.processes.syscalls import native_architecture
+from hearsay.system_under_test.programs.processes.child import ChildProcess
+from hearsay.system_under_test.programs.processes.errors import ProcessControlError
+from hearsay.system_under_test.programs.processes.seccomp import FINAL_CALL, KILLABLE
+from hearsay.system_under_test.programs.processes.syscalls import native_architecture
 
 _CLOSE: Final = b"close"
 _MESSAGE_MAX_BYTES: Final = 32

@@ -17,9 +17,9 @@ from typing import Final, Literal, NamedTuple, TypeVar
 
 from hearsay.base.mounts import translate_path
 from hearsay.base.units import SECOND
-from hearsay.system_under_test.processes.linux import pidfd_getfd, pidfd_open
-from hearsay.system_under_test.processes.syscalls import native_architecture
-from hearsay.system_under_test.processes.users import read_as_owner
+from hearsay.system_under_test.programs.processes.linux import pidfd_getfd, pidfd_open
+from hearsay.system_under_test.programs.processes.syscalls import native_architecture
+from hearsay.system_under_test.programs.processes.users import read_as_owner
 
 SIDE_EFFECT_WINDOW_NS: Final = 10 * SECOND
 """For how long a side effect may explain the trouble of a node."""

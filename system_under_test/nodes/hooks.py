@@ -13,8 +13,8 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 
 from hearsay.base.names import NodeId
-from hearsay.system_under_test.node import Node
-from hearsay.system_under_test.processes.child import ChildProcess, UnexpectedExit
+from hearsay.system_under_test.interface.node_handle import Node
+from hearsay.system_under_test.programs.processes.child import ChildProcess, UnexpectedExit
 
 
 @dataclass(frozen=True, slots=True)

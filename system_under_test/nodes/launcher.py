@@ -25,18 +25,22 @@ import sys
 from pathlib import Path
 from typing import Final, NoReturn
 
-from hearsay.system_under_test.processes.guard import exit_with, kill_and_reap
-from hearsay.system_under_test.processes.linux import SIGNAL_EXIT_BASE, call_libc, pidfd_open
-from hearsay.system_under_test.processes.parent import (
+from hearsay.system_under_test.programs.processes.guard import exit_with, kill_and_reap
+from hearsay.system_under_test.programs.processes.linux import (
+    SIGNAL_EXIT_BASE,
+    call_libc,
+    pidfd_open,
+)
+from hearsay.system_under_test.programs.processes.parent import (
     LOG_PREFIX,
     become_subreaper,
     die_with_parent,
     notify_parent,
     notify_ready,
 )
-from hearsay.system_under_test.processes.ports import is_udp_bound
-from hearsay.system_under_test.processes.seccomp import install_filter, send_final_call
-from hearsay.system_under_test.processes.users import subprocess_user_args
+from hearsay.system_under_test.programs.processes.ports import is_udp_bound
+from hearsay.system_under_test.programs.processes.seccomp import install_filter, send_final_call
+from hearsay.system_under_test.programs.processes.users import subprocess_user_args
 
 POLL_INTERVAL_MS: Final = 20
 POLLS_PER_UDP_POLL: Final = 10

@@ -33,27 +33,31 @@ from hearsay.base.user_errors import UserCodeFailed
 from hearsay.base.wall_clock import loop_deadline, pause
 from hearsay.histories.cluster.log_lines import normalize_line
 from hearsay.histories.formats.traces import RESTART_MARKER
-from hearsay.system_under_test.assertion_files import OUTPUT_ENV_VAR
-from hearsay.system_under_test.command import Command
-from hearsay.system_under_test.hosts.host import HARNESS, Host, on_host
-from hearsay.system_under_test.images.sandbox import host_command, make_volumes
-from hearsay.system_under_test.node import LOG_FILE, Node
+from hearsay.system_under_test.interface.node_handle import LOG_FILE, Node
+from hearsay.system_under_test.interface.system import overrides
 from hearsay.system_under_test.nodes import launcher
 from hearsay.system_under_test.nodes.holds import StartHolds
 from hearsay.system_under_test.nodes.hooks import NodeHooks
 from hearsay.system_under_test.nodes.polling import Poller
-from hearsay.system_under_test.processes.child import (
+from hearsay.system_under_test.nodes.user_code.guarded import GuardedSystem
+from hearsay.system_under_test.programs.assertion_files import OUTPUT_ENV_VAR
+from hearsay.system_under_test.programs.command import Command
+from hearsay.system_under_test.programs.hosts.host import HARNESS, Host, on_host
+from hearsay.system_under_test.programs.images.sandbox import host_command, make_volumes
+from hearsay.system_under_test.programs.processes.child import (
     ChildProcess,
     UnexpectedExit,
 )
-from hearsay.system_under_test.processes.errors import NotReady, ProcessControlError, ProcessFailed
-from hearsay.system_under_test.processes.ports import (
+from hearsay.system_under_test.programs.processes.errors import (
+    NotReady,
+    ProcessControlError,
+    ProcessFailed,
+)
+from hearsay.system_under_test.programs.processes.ports import (
     OUT_OF_RESOURCES,
     is_udp_bound,
 )
-from hearsay.system_under_test.processes.users import fs_credentials
-from hearsay.system_under_test.system import overrides
-from hearsay.system_under_test.user_code.guarded import GuardedSystem
+from hearsay.system_under_test.programs.processes.users import fs_credentials
 
 _EROFS: Final = re.compile(r"read-?only ?file ?system|\berofs\b", re.IGNORECASE)
 

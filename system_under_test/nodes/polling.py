@@ -21,7 +21,7 @@ from hearsay.base.tasks import spawn
 from hearsay.base.units import SECOND, Nanos
 from hearsay.base.user_errors import UserException, defined_at, user_error_in
 from hearsay.base.wall_clock import loop_deadline, pause
-from hearsay.checker.raft.polls import FINAL_POLLING_MAX_NS, SuspectedViolations
+from hearsay.checker.raft.polls.polls import FINAL_POLLING_MAX_NS, SuspectedViolations
 from hearsay.histories.cluster.poll import (
     LEADER,
     SPARE,
@@ -33,11 +33,11 @@ from hearsay.histories.cluster.poll import (
     diff_logs,
 )
 from hearsay.histories.op import FOREVER
-from hearsay.system_under_test.node import Node
+from hearsay.system_under_test.interface.node_handle import Node
+from hearsay.system_under_test.interface.system import overrides
 from hearsay.system_under_test.nodes.lag import LagTracker
 from hearsay.system_under_test.nodes.poll_answers import InvalidPollAnswer, parse_log, parse_status
-from hearsay.system_under_test.system import overrides
-from hearsay.system_under_test.user_code.guarded import QUERY_TIMEOUT_S, GuardedSystem
+from hearsay.system_under_test.nodes.user_code.guarded import QUERY_TIMEOUT_S, GuardedSystem
 
 T = TypeVar("T")
 _Statuses: TypeAlias = Generator[object, None, None] | AsyncGenerator[object, None]

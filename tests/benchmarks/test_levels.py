@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from benchmarks.levels import LEVELS, levels_that_object, polled, run_check
-from hearsay.checker.verdict import Valid
-from hearsay.lab.exploration.swarm import sample_plan
-from hearsay.lab.simulated.run import simulate
+from hearsay.checker.verdicts.verdict import Valid
+from hearsay.worlds.simulated.exploration.swarm import sample_plan
+from hearsay.worlds.simulated.run import simulate
 from tests.zoo.renewal import failing_plan
 
 

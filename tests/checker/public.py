@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Any
 
 import hearsay
-from hearsay.checker.verdict import Verdict
-from hearsay.histories.formats.edn import parse_values
+from hearsay.checker.verdicts.verdict import Verdict
+from hearsay.histories.formats.syntax.edn import parse_values
 from hearsay.histories.history import History
 from tests.ops import jepsen_edn
 

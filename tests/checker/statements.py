@@ -12,11 +12,11 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any, Final, NamedTuple
 
-from hearsay.checker.verdict import Anomaly
-from hearsay.histories.call import Add, Append, CompareAndSet, Failed, Ok, Read, Txn, Write
+from hearsay.checker.verdicts.verdict import Anomaly
+from hearsay.histories.calls.call import Add, Append, CompareAndSet, Failed, Ok, Read, Txn, Write
 from hearsay.histories.history import History
-from hearsay.histories.notation import describe_key, describe_value, event_number
 from hearsay.histories.op import Op
+from hearsay.histories.text.notation import describe_key, describe_value, event_number
 
 _VALUE: Final = r'-?\d+|nil|"[^"]*"'
 _PLACEHOLDERS: Final = {

@@ -9,9 +9,9 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from math import inf
 
-from hearsay.checker.base import Budget
+from hearsay.checker.interface.base import Budget
 from hearsay.checker.raft.invariants import check_traces
-from hearsay.checker.verdict import Invalid
+from hearsay.checker.verdicts.verdict import Invalid
 from hearsay.histories.cluster import trace
 from hearsay.system_under_test.gossip_raft.core.messages import (
     AckEntries,

@@ -13,10 +13,10 @@ from typing import Any, Literal, get_args, get_origin
 
 from msgspec import NODEFAULT, structs
 
-from hearsay.campaign.jobs import CampaignBudget
-from hearsay.campaign.known_failures import KnownFailure
+from hearsay.campaign.failures.known_failures import KnownFailure
 from hearsay.campaign.spec import FreshSeeds, Matrix, Spec, known_failures_of, read_spec
-from hearsay.runs.options import OPTIONS
+from hearsay.campaign.workers.jobs import CampaignBudget
+from hearsay.options.options import OPTIONS
 from tests.golden_files import GoldenFiles
 from tests.processes import ROOT
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from hearsay.checker.causes import RULES, Cause, Tolerance
+from hearsay.checker.verdicts.causes import RULES, Cause, Tolerance
 from tests.golden_files import GoldenFiles
 from tests.processes import ROOT
 

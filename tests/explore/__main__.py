@@ -6,10 +6,10 @@ from typing import Annotated
 
 import typer
 
-from hearsay.cli.command_classes import install_command_classes
+from hearsay.cli.arguments.command_classes import install_command_classes
+from hearsay.cli.arguments.options import EPILOG, duration_option
 from hearsay.cli.main import main
-from hearsay.cli.options import EPILOG, duration_option
-from hearsay.runs.system_table import BUILT_IN, check_nodes
+from hearsay.options.system_table import BUILT_IN, check_nodes
 from tests.explore.command import ExploreOptions, run_explore
 
 app = typer.Typer(rich_markup_mode=None, add_completion=False)

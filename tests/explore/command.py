@@ -12,16 +12,16 @@ from rich.console import Console
 from hearsay.base.errors import BadInput
 from hearsay.base.exit_codes import ExitCode
 from hearsay.base.wall_clock import deadline_after
-from hearsay.checker.anomalies import rule_broken_by
-from hearsay.checker.causes import Cause
-from hearsay.checker.verdict import Inconclusive, Observations, Valid, Verdict
-from hearsay.cli.planted_bugs import style_verdict
+from hearsay.checker.verdicts.anomalies import rule_broken_by
+from hearsay.checker.verdicts.causes import Cause
+from hearsay.checker.verdicts.verdict import Inconclusive, Observations, Valid, Verdict
+from hearsay.cli.output.planted_bugs import style_verdict
+from hearsay.cli.output.terminal import Terminal
 from hearsay.cli.signals import interrupted_once
-from hearsay.cli.terminal import Terminal
-from hearsay.histories.formatting import format_count
+from hearsay.histories.text.formatting import format_count
+from hearsay.options.limits import unknown_bug_message
 from hearsay.report.text import COLOURS
-from hearsay.runs.limits import unknown_bug_message
-from hearsay.runs.verdict_file import exit_code_of, verdict_message
+from hearsay.store.verdict_file import exit_code_of, verdict_message
 from tests.explore.macro_step import MacroStep
 from tests.explore.schedule import (
     Stage,

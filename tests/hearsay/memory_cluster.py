@@ -18,15 +18,15 @@ from typing import assert_never
 
 from msgspec import structs
 
-from hearsay.analysis.check_spec import CONDITIONS
+from hearsay.analysis.checker_choice.check_spec import CONDITIONS
+from hearsay.analysis.checker_choice.requested_checkers import checkers_of
 from hearsay.analysis.checks import Evidence, run_checks
-from hearsay.analysis.requested_checkers import checkers_of
 from hearsay.base.errors import BadInput
 from hearsay.base.seeds import derive_rng
 from hearsay.base.units import MS, SECOND, Nanos
-from hearsay.checker.base import Budget
-from hearsay.checker.verdict import Verdict
-from hearsay.histories.call import (
+from hearsay.checker.interface.base import Budget
+from hearsay.checker.verdicts.verdict import Verdict
+from hearsay.histories.calls.call import (
     Call,
     Failed,
     Indeterminate,
@@ -38,14 +38,12 @@ from hearsay.histories.call import (
     is_valid_answer_count,
 )
 from hearsay.histories.cluster.event import Event
+from hearsay.histories.journal.pairing import pair_events
 from hearsay.histories.op import ProcessId
-from hearsay.histories.pairing import pair_events
-from hearsay.lab.cluster.requests import outcome_of, request_of
+from hearsay.options.options import RunOptions
+from hearsay.options.workload_file import workload_of
 from hearsay.planning.driver_setup import make_driver
 from hearsay.planning.journal_header import journal_header
-from hearsay.planning.resolve import resolve
-from hearsay.runs.options import RunOptions
-from hearsay.runs.workload_file import workload_of
 from hearsay.system_under_test.gossip_raft.core.client_session import CallAnswered, Execute
 from hearsay.system_under_test.gossip_raft.core.messages import (
     Consistency,
@@ -66,8 +64,10 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     LogIndex,
     Term,
 )
+from hearsay.system_under_test.gossip_raft_adapter.requests import outcome_of, request_of
 from hearsay.workloads.catalogue import options
 from hearsay.workloads.options import Option, Setting
+from hearsay.worlds.live.plan import resolve
 from tests.hearsay.virtual_run import Run, instant
 
 FUNDS = 100

@@ -8,10 +8,10 @@ from pathlib import Path
 import pytest
 
 from hearsay.base.errors import BadInput
-from hearsay.runs.options import RunOptions
-from hearsay.runs.target import history_file
-from tests.checker.verdicts import valid
-from tests.hearsay.runs.test_index import stored
+from hearsay.options.options import RunOptions
+from hearsay.store.target import history_file
+from tests.checker.verdicts.verdicts import valid
+from tests.hearsay.store.test_index import stored
 from tests.processes import python
 
 COMPILES = """

@@ -10,8 +10,8 @@ from collections.abc import Mapping
 
 import pytest
 
-from hearsay.checker.verdict import Inconclusive, Invalid, Valid, Verdict, combine
-from hearsay.runs.options import RunOptions
+from hearsay.checker.verdicts.verdict import Inconclusive, Invalid, Valid, Verdict, combine
+from hearsay.options.options import RunOptions
 from hearsay.workloads.catalogue import WORKLOADS
 from tests.hearsay.memory_cluster import (
     Behaviour,
@@ -77,7 +77,7 @@ def test_a_simple_defect_shows_in_most_short_runs(workload: str) -> None:
 
 DEFAULT_RUNS = """
 import sys
-from hearsay.runs.options import RunOptions
+from hearsay.options.options import RunOptions
 from tests.hearsay.memory_cluster import MS, Behaviour, Defect, checked_in_memory
 for behaviour in Behaviour(), Behaviour(defect=Defect.LOSES, wrong=0.005, latency=100 * MS):
     checked_in_memory(RunOptions(seed=1, workload=sys.argv[1], faults=()), behaviour)

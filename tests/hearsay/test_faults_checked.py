@@ -10,19 +10,19 @@ from hearsay import check
 from hearsay.analysis.stored_run import analyze
 from hearsay.base.exit_codes import ExitCode
 from hearsay.base.units import SECOND, Nanos
-from hearsay.checker.base import Budget
-from hearsay.checker.causes import Cause
-from hearsay.checker.verdict import Inconclusive, Valid
+from hearsay.checker.interface.base import Budget
+from hearsay.checker.verdicts.causes import Cause
+from hearsay.checker.verdicts.verdict import Inconclusive, Valid
 from hearsay.histories.cluster.event import FaultEnded
-from hearsay.lab.simulated.plan import SimulatedPlan
-from hearsay.lab.simulated.run import SimulationResult, simulate
-from hearsay.nemesis.fault import Fault
+from hearsay.nemesis.faults.fault import Fault
 from hearsay.nemesis.faults.network import Isolate
 from hearsay.nemesis.faults.process import CrashAt, Kill
-from hearsay.nemesis.schedule import Schedule, TimedFault, heal_at
-from hearsay.nemesis.target import Leader
-from hearsay.runs.options import RunOptions
+from hearsay.nemesis.faults.target import Leader
+from hearsay.nemesis.schedules.schedule import Schedule, TimedFault, heal_at
+from hearsay.options.options import RunOptions
 from hearsay.system_under_test.gossip_raft.simulation.cluster import ClusterOptions
+from hearsay.worlds.simulated.plan import SimulatedPlan
+from hearsay.worlds.simulated.run import SimulationResult, simulate
 from tests.hearsay.stored import store_run
 
 NEVER = CrashAt(Leader(), count=1_000_000)

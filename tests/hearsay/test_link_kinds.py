@@ -6,17 +6,17 @@ import re
 
 import pytest
 
-from hearsay.checker.base import Budget
-from hearsay.checker.verdict import Valid
+from hearsay.checker.interface.base import Budget
+from hearsay.checker.verdicts.verdict import Valid
 from hearsay.histories.cluster.event import FaultBegan, FaultEnded
-from hearsay.lab.faults import NODES_MIN, SIMULATED_FAULTS
-from hearsay.lab.simulated.plan import SimulatedPlan
-from hearsay.lab.simulated.run import simulate
 from hearsay.nemesis.faults.network import FlappingPartition, LinkConditionFault
-from hearsay.nemesis.kinds import faults_of, is_default_variant
+from hearsay.nemesis.kinds.kinds import faults_of, is_default_variant
+from hearsay.options.options import RunOptions
 from hearsay.planning.faults import plan_faults
-from hearsay.runs.options import RunOptions
 from hearsay.system_under_test.gossip_raft.simulation.cluster import ClusterOptions
+from hearsay.worlds.simulated.faults import NODES_MIN, SIMULATED_FAULTS
+from hearsay.worlds.simulated.plan import SimulatedPlan
+from hearsay.worlds.simulated.run import simulate
 from tests.tiers import full_after
 
 ON_LINKS = [

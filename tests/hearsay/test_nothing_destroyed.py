@@ -14,16 +14,16 @@ from hearsay.base.names import NodeId
 from hearsay.campaign.coordinator import delete_orphan_runs
 from hearsay.campaign.records import CampaignDirectory, CampaignResults
 from hearsay.nemesis.disks.damage import DataFiles
-from hearsay.runs.index import FILE_NAME, VERDICTS, RunFilter
-from hearsay.runs.options import RunOptions
-from hearsay.runs.prune import prune
-from hearsay.runs.store import RunStore
+from hearsay.options.options import RunOptions
+from hearsay.store.index import FILE_NAME, VERDICTS, RunFilter
+from hearsay.store.prune import prune
+from hearsay.store.store import RunStore
 from hearsay.system_under_test.gossip_raft.runtime import configuration
-from hearsay.system_under_test.hosts.isolation import call_in_namespaces
-from hearsay.system_under_test.processes import linux
-from tests.checker.verdicts import valid
+from hearsay.system_under_test.programs.hosts.isolation import call_in_namespaces
+from hearsay.system_under_test.programs.processes import linux
+from tests.checker.verdicts.verdicts import valid
 from tests.commands import hearsay_here
-from tests.hearsay.runs.test_index import INVALID, stored
+from tests.hearsay.store.test_index import INVALID, stored
 from tests.skips import require_hosts
 
 

@@ -14,7 +14,7 @@ from typing import Final
 import pytest
 
 from hearsay import check
-from hearsay.analysis.check_spec import CONDITIONS, CheckOptions
+from hearsay.analysis.checker_choice.check_spec import CONDITIONS, CheckOptions
 from hearsay.base.errors import BadInput
 from hearsay.base.exit_codes import ExitCode
 from hearsay.checker.models.catalogue import MODELS

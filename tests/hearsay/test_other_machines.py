@@ -82,7 +82,7 @@ def test_checks_and_simulations_need_nothing_of_linux(command: str, tmp_path: Pa
 
 def test_a_worker_on_macos_dies_with_its_parent(tmp_path: Path) -> None:
     program = (
-        "import os, signal; from hearsay.runs.pool import imap_unordered as imap;"
+        "import os, signal; from hearsay.worlds.pool import imap_unordered as imap;"
         "list(imap(lambda _: (print(os.getpid(), flush=True), signal.pause()), [1], 2))"
     )
     with subprocess.Popen(

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.hearsay.runs.searching import search_runs
+from tests.hearsay.store.searching import search_runs
 from tests.processes import ROOT
 
 pytest_plugins = ["pytester"]
@@ -181,7 +181,7 @@ def test_a_live_run_that_is_not_valid_fails_and_is_kept_where_it_is_wanted(
 def test_histories_are_checked_and_wrong_options_are_named(suite: pytest.Pytester) -> None:
     suite.makepyfile("""
         import pytest
-        from hearsay.histories.call import Ok, Read, Write
+        from hearsay.histories.calls.call import Ok, Read, Write
         from hearsay.histories.op import Op
 
         def op(index, call, values=()):
@@ -318,7 +318,7 @@ def test_whoever_does_not_use_it_pays_next_to_nothing(suite: pytest.Pytester) ->
 
         def test_nothing_heavy_was_loaded():
             assert "hearsay.pytest_plugin" in sys.modules
-            heavy = {"numpy", "grpc", "numba", "msgspec", "hearsay.library"}
+            heavy = {"numpy", "grpc", "numba", "msgspec", "hearsay.api", "hearsay.report"}
             assert not heavy & set(sys.modules)
     """)
     quiet = ("-p", "no:hypothesispytest", "-p", "no:anyio")

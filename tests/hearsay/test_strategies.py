@@ -10,11 +10,11 @@ from hypothesis import Phase, assume, event, find, given, settings
 from hypothesis import strategies as st
 
 import hearsay
-from hearsay.nemesis.fault import kind_of
+from hearsay.nemesis.faults.fault import kind_of
 from hearsay.nemesis.faults.process import Kill
-from hearsay.nemesis.schedule import Schedule, check_against_cluster
-from hearsay.nemesis.supported import catalogue_of
-from hearsay.nemesis.target import Leader
+from hearsay.nemesis.faults.target import Leader
+from hearsay.nemesis.kinds.supported import catalogue_of
+from hearsay.nemesis.schedules.schedule import Schedule, check_against_cluster
 from hearsay.planning.system_file import load_system
 from hearsay.strategies import schedules
 from tests.fake_system import node_names

@@ -24,9 +24,9 @@ from hearsay.driver.effects import (
     WaitUntil,
     WriteEvent,
 )
-from hearsay.driver.fault_queue import FaultTime
+from hearsay.driver.faults.fault_queue import FaultTime
 from hearsay.driver.options import DriverOptions
-from hearsay.histories.call import Call, Ok, Outcome, Read, Write
+from hearsay.histories.calls.call import Call, Ok, Outcome, Read, Write
 from hearsay.histories.cluster.event import Completed, Event, FaultBegan, Invoked
 from hearsay.histories.op import ProcessId
 from hearsay.workloads.generators.base import EachWorker, Generator, once

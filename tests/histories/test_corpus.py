@@ -9,17 +9,17 @@ from typing import Any, Final
 import pytest
 from msgspec import Struct, structs
 
-from hearsay.checker.base import Budget
+from hearsay.checker.interface.base import Budget
 from hearsay.checker.linearizability.check import check
 from hearsay.checker.models.catalogue import CODECS, MODELS
-from hearsay.checker.verdict import Invalid, Valid
-from hearsay.histories.call import VALUE_FIELDS
+from hearsay.checker.verdicts.verdict import Invalid, Valid
+from hearsay.histories.calls.call import VALUE_FIELDS
+from hearsay.histories.calls.values import freeze
 from hearsay.histories.cluster.event import Completed, Event, Invoked
 from hearsay.histories.formats.read import read_history
 from hearsay.histories.history import History
-from hearsay.histories.journal import JournalWriter
+from hearsay.histories.journal.journal import JournalWriter
 from hearsay.histories.op import FOREVER
-from hearsay.histories.values import freeze
 from tests.ops import print_history
 
 CORPUS: Final = Path(__file__).parents[2] / "histories" / "corpus"

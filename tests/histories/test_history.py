@@ -7,7 +7,7 @@ import tracemalloc
 import pytest
 
 from hearsay.base.units import Nanos
-from hearsay.histories.call import (
+from hearsay.histories.calls.call import (
     Call,
     CompareAndSet,
     Failed,
@@ -20,8 +20,8 @@ from hearsay.histories.call import (
 )
 from hearsay.histories.errors import HistoryError, MalformedHistory
 from hearsay.histories.history import FaultWindow, History
-from hearsay.histories.notation_parser import parse_history
 from hearsay.histories.op import FOREVER, Op, ProcessId
+from hearsay.histories.text.notation_parser import parse_history
 
 
 def an_op(

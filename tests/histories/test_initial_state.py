@@ -5,14 +5,14 @@ from __future__ import annotations
 import pytest
 
 from hearsay.analysis.checks import run_checker
-from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.kafka import KafkaChecker
+from hearsay.checker.interface.base import Budget
 from hearsay.checker.linearizability.check import check
 from hearsay.checker.models.catalogue import CODECS, MODELS
-from hearsay.checker.verdict import Invalid, Valid
-from hearsay.histories.call import Value
+from hearsay.checker.verdicts.verdict import Invalid, Valid
+from hearsay.histories.calls.call import Value
 from hearsay.histories.initial_state import infer_initial_values, with_initial_state
-from hearsay.histories.notation_parser import parse_history
+from hearsay.histories.text.notation_parser import parse_history
 
 BEGUN: dict[str, tuple[str, dict[str, Value]]] = {
     "register": ("0: read k -> 7 [0, 1]\n0: write k 1 [2, 3]", {"k": 7}),

@@ -11,10 +11,10 @@ from hypothesis import find, given, settings
 from hypothesis import strategies as st
 
 from hearsay.checker.models.register import CasRegister
-from hearsay.histories.call import Indeterminate, Ok
+from hearsay.histories.calls.call import Indeterminate, Ok
 from hearsay.histories.history import History
-from hearsay.histories.notation_parser import parse_history
-from tests.checker.oracle import is_linearizable
+from hearsay.histories.text.notation_parser import parse_history
+from tests.checker.linearizability.oracle import is_linearizable
 from tests.history_strategies import KINDS, calls, histories, linearizable_histories, outcomes
 from tests.ops import print_history
 

@@ -14,7 +14,6 @@ from hypothesis import strategies as st
 from hearsay.base.names import NodeId
 from hearsay.base.units import MS, Nanos
 from hearsay.nemesis.conditions import CrashMoment
-from hearsay.nemesis.fault import Fault
 from hearsay.nemesis.faults.clock import ClockBump, ClockRate, ClockSkew, ClockStrobe
 from hearsay.nemesis.faults.damage import FlipBit, WipeDisk
 from hearsay.nemesis.faults.disk import (
@@ -25,6 +24,7 @@ from hearsay.nemesis.faults.disk import (
     DiskSlow,
     PowerLoss,
 )
+from hearsay.nemesis.faults.fault import Fault
 from hearsay.nemesis.faults.membership import RemoveNode, ReplaceNode, TransferLeadership
 from hearsay.nemesis.faults.network import (
     AnyCallFault,
@@ -50,7 +50,20 @@ from hearsay.nemesis.faults.network import (
     SlowLinks,
     Throttle,
 )
+from hearsay.nemesis.faults.partition_shapes import RING_NODES_MIN
 from hearsay.nemesis.faults.process import CrashAt, Kill, Pause, Terminate
+from hearsay.nemesis.faults.target import (
+    All,
+    AnyNode,
+    ChainEnd,
+    Follower,
+    Leader,
+    Minority,
+    Named,
+    Puller,
+    Relay,
+    Target,
+)
 from hearsay.nemesis.links.conditions import (
     Condition,
     ConnectionLimit,
@@ -65,19 +78,6 @@ from hearsay.nemesis.links.conditions import (
     Slow,
     SlowClose,
     Throttled,
-)
-from hearsay.nemesis.partition import RING_NODES_MIN
-from hearsay.nemesis.target import (
-    All,
-    AnyNode,
-    ChainEnd,
-    Follower,
-    Leader,
-    Minority,
-    Named,
-    Puller,
-    Relay,
-    Target,
 )
 
 LATENCIES: Final = st.integers(1, 1_000).map(lambda milliseconds: Nanos(milliseconds * MS))

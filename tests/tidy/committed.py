@@ -6,7 +6,6 @@ tests.tidy.committed``.
 
 from __future__ import annotations
 
-import re
 import subprocess
 import sys
 
@@ -14,8 +13,6 @@ from tests.tidy.source_tree import ROOT
 
 UNWANTED_FOLDERS = frozenset({"runs", ".venv", "__pycache__", "node_modules", ".hypothesis"})
 UNWANTED_ENDINGS = (".log", ".pyc")
-CODE_OF_RUNS = re.compile(r"(tests/)?hearsay/runs/\w+\.py")
-"""The code for storing runs is in a folder with the same name as a store."""
 
 
 def unwanted(names: list[str]) -> list[str]:
@@ -23,7 +20,6 @@ def unwanted(names: list[str]) -> list[str]:
         name
         for name in names
         if name.endswith(UNWANTED_ENDINGS) or UNWANTED_FOLDERS & set(name.split("/"))
-        if not CODE_OF_RUNS.fullmatch(name)
     ]
 
 

@@ -13,7 +13,11 @@ from tests.tidy.committed import unwanted
 from tests.tidy.source_tree import nodes, python_files, relative
 
 # These files define ``__hash__``, and no order depends on it.
-MAY_CALL_HASH = {"checker/models/snapshot.py", "histories/call.py", "histories/values.py"}
+MAY_CALL_HASH = {
+    "checker/models/snapshot.py",
+    "histories/calls/call.py",
+    "histories/calls/values.py",
+}
 
 
 def _commands(command: Any) -> Iterator[Any]:
@@ -44,7 +48,7 @@ def test_every_command_and_option_has_help() -> None:
 
 
 def test_a_committed_run_store_would_be_seen() -> None:
-    assert unwanted(["hearsay/runs/store.py", "runs/latest/run.json", "a/b.pyc"]) == [
+    assert unwanted(["hearsay/store/store.py", "runs/latest/run.json", "a/b.pyc"]) == [
         "runs/latest/run.json",
         "a/b.pyc",
     ]

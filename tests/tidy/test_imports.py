@@ -16,7 +16,8 @@ import hearsay
 from tests.tidy.source_tree import ROOT, imports, module_name, nodes, parsed, python_files
 
 NEMESIS, RAFT = "hearsay.nemesis", "hearsay.system_under_test.gossip_raft"
-SIMULATION, TABLE = f"{RAFT}.simulation", "hearsay.runs.system_table"
+SIMULATION, TABLE = f"{RAFT}.simulation", "hearsay.options.system_table"
+AROUND_RAFT = (f"{RAFT}_adapter", "hearsay.built_in_cluster", "hearsay.worlds.simulated")
 FOR_ALL = {"msgspec", *sys.stdlib_module_names}
 PUBLIC = {f"hearsay.{name}" for name in dir(hearsay)}
 DRIVERS = {"duckdb", "grpc", "psycopg", "redis"}
@@ -26,7 +27,9 @@ MAY_IMPORT = {
     "benchmarks": {"hearsay", "tests", "google.protobuf", "grpc", "grpc_tools", "numpy"}
     | {"coverage", "playwright", "pysyncobj", "rich", "typer"},
 }
-BY_NAME = re.compile(r"(hearsay\.)?(lab|system_under_test\.gossip_raft)\.[\w.:]*")
+BY_NAME = re.compile(
+    r"(hearsay\.)?(built_in_cluster|worlds\.simulated|system_under_test\.gossip_raft\w*)\.[\w.:]*"
+)
 
 
 def _under(name: str, *prefixes: str) -> bool:
@@ -58,7 +61,7 @@ def test_only_the_table_of_systems_has_import_paths_of_the_built_in_cluster() ->
     found = {
         module_name(path)
         for path in python_files()
-        if not _under(module_name(path), RAFT, "hearsay.lab", "benchmarks", "tests")
+        if not _under(module_name(path), RAFT, *AROUND_RAFT, "benchmarks", "tests")
         for node in ast.walk(parsed(path))
         if isinstance(node, ast.Constant) and BY_NAME.fullmatch(str(node.value))
     }

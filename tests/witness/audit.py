@@ -13,7 +13,7 @@ import msgspec
 import hearsay
 from hearsay.base.units import MS, SECOND
 from hearsay.histories.cluster.event import FaultBegan, FaultEnded, NodeDied, Note
-from hearsay.histories.journal import read_journal
+from hearsay.histories.journal.journal import read_journal
 from hearsay.planning.faults import read_run_schedule
 from tests.witness.node import Entry
 from tests.witness.system import Witness

@@ -26,7 +26,7 @@ from typing import Literal, TypeAlias
 import msgspec
 
 from hearsay.base.wall_clock import monotonic_ns
-from hearsay.system_under_test.processes.linux import true_monotonic_ns
+from hearsay.system_under_test.programs.processes.linux import true_monotonic_ns
 
 DIARIES = Path(os.environ.get("DIARIES", ".."))
 WAIT_S = 0.1

@@ -9,7 +9,15 @@ from msgspec.structs import replace
 
 from hearsay.base.units import MS, SECOND
 from hearsay.checker.by_workload.common import elements_of
-from hearsay.histories.call import Acquire, Dequeue, Enqueue, Failed, Indeterminate, Ok, Outcome
+from hearsay.histories.calls.call import (
+    Acquire,
+    Dequeue,
+    Enqueue,
+    Failed,
+    Indeterminate,
+    Ok,
+    Outcome,
+)
 from hearsay.workloads.base import Workload
 from tests.hearsay.driver.fake_store import FAULT_AT, HANGS_UP, Reply, Request
 from tests.hearsay.driver.objects import execute

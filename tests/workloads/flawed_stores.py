@@ -12,7 +12,7 @@ from dataclasses import replace
 from typing import Any, Final, NamedTuple
 
 from hearsay.base.units import MS, SECOND
-from hearsay.histories.call import Call, Dequeue, Outcome
+from hearsay.histories.calls.call import Call, Dequeue, Outcome
 from hearsay.workloads.base import Workload
 from tests.hearsay.driver.fake_store import (
     FAULT_AT,

@@ -8,11 +8,11 @@ from typing import Any, Final
 import pytest
 
 from hearsay.base.units import MS, Nanos
-from hearsay.checker.verdict import Invalid, Verdict, combine
-from hearsay.driver.reading_progress import ReadingProgress
-from hearsay.histories.call import Acquire, Add, Enqueue, Ok, Outcome, Read
+from hearsay.checker.verdicts.verdict import Invalid, Verdict, combine
+from hearsay.driver.ending.reading_progress import ReadingProgress
+from hearsay.histories.calls.call import Acquire, Add, Enqueue, Ok, Outcome, Read
+from hearsay.histories.journal.pairing import pair_events
 from hearsay.histories.op import FOREVER
-from hearsay.histories.pairing import pair_events
 from hearsay.workloads.catalogue import WORKLOADS
 from tests.hearsay.driver.fake_store import HEALED_AT, Reply, Request
 from tests.hearsay.driver.objects import Data

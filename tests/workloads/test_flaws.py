@@ -15,16 +15,16 @@ from typing import Any, Final
 import pytest
 
 from hearsay.base.units import MS, SECOND
-from hearsay.checker.severity import Severity
-from hearsay.checker.verdict import Anomaly, Invalid, combine
-from hearsay.histories.call import Call, Indeterminate, Outcome, Read, Write
+from hearsay.checker.verdicts.severity import Severity
+from hearsay.checker.verdicts.verdict import Anomaly, Invalid, combine
+from hearsay.histories.calls.call import Call, Indeterminate, Outcome, Read, Write
 from hearsay.histories.final_reads import steps_of
 from hearsay.histories.history import History
-from hearsay.histories.pairing import pair_events
-from hearsay.runs.verdict_file import describe_verdict
+from hearsay.histories.journal.pairing import pair_events
+from hearsay.store.verdict_file import describe_verdict
 from hearsay.workloads.base import Workload
 from hearsay.workloads.catalogue import WORKLOADS
-from tests.checker.test_small_proofs import is_unanswered_read
+from tests.checker.linearizability.explanation.test_small_proofs import is_unanswered_read
 from tests.golden_files import GoldenFiles
 from tests.hearsay.driver.fake_store import HEALED_AT, Request
 from tests.tiers import covering_sample, full_after

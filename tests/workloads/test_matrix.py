@@ -14,24 +14,24 @@ import pytest
 from hearsay import check
 from hearsay.analysis.checks import run_checker
 from hearsay.base.units import SECOND
-from hearsay.checker.anomalies import rule_broken_by
-from hearsay.checker.base import Budget
-from hearsay.checker.causes import Cause
-from hearsay.checker.verdict import Inconclusive, Invalid, Valid, Verdict, combine
+from hearsay.checker.interface.base import Budget
+from hearsay.checker.verdicts.anomalies import rule_broken_by
+from hearsay.checker.verdicts.causes import Cause
+from hearsay.checker.verdicts.verdict import Inconclusive, Invalid, Valid, Verdict, combine
 from hearsay.histories.cluster.event import FaultBegan
-from hearsay.lab.faults import NODES_MIN, SIMULATED_FAULTS
-from hearsay.lab.simulated.plan import SimulatedPlan
-from hearsay.lab.simulated.run import SimulationResult, simulate
-from hearsay.nemesis.kinds import variants_of
+from hearsay.nemesis.kinds.kinds import variants_of
+from hearsay.options.options import RunOptions
+from hearsay.options.parsing import validate_options
+from hearsay.options.workload_file import workload_of
 from hearsay.planning.faults import plan_faults
-from hearsay.runs.options import RunOptions
-from hearsay.runs.parsing import validate_options
-from hearsay.runs.verdict_file import exit_code_of
-from hearsay.runs.workload_file import workload_of
+from hearsay.store.verdict_file import exit_code_of
 from hearsay.system_under_test.gossip_raft.runtime.planted_bugs import CORRECT
 from hearsay.system_under_test.gossip_raft.simulation.cluster import ClusterOptions
 from hearsay.workloads.catalogue import WORKLOADS, all_checkers
 from hearsay.workloads.options import Setting
+from hearsay.worlds.simulated.faults import NODES_MIN, SIMULATED_FAULTS
+from hearsay.worlds.simulated.plan import SimulatedPlan
+from hearsay.worlds.simulated.run import SimulationResult, simulate
 from tests.hearsay.stored import store_run
 from tests.tiers import full_after
 from tests.zoo.catalogue import CATALOGUE
@@ -218,10 +218,10 @@ def failing_run(workload: str) -> SimulationResult | None:
 @pytest.mark.usefixtures("zoo")
 def test_a_workload_finds_its_bug_by_itself(workload: str, monkeypatch: pytest.MonkeyPatch) -> None:
     # Some bugs keep the cluster from ever settling, so shorten the wait.
-    monkeypatch.setattr("hearsay.lab.simulated.plan.SimulatedPlan.settle_max", 5 * SECOND)
+    monkeypatch.setattr("hearsay.worlds.simulated.plan.SimulatedPlan.settle_max", 5 * SECOND)
     control = CONTROLS[workload]
     assert rule_broken_by(control.seen), (
-        f"say in checker/anomalies.py which rule {control.seen} breaks"
+        f"say in checker/verdicts/anomalies.py which rule {control.seen} breaks"
     )
     assert failing_run(workload), (
         f"{workload} did not report {control.seen!r} of the bug {control.bug}, which needs "

@@ -10,19 +10,19 @@ import pytest
 
 from hearsay.analysis.checks import run_checker
 from hearsay.base.units import MS, SECOND, Nanos
-from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.stable_latency import stable_latencies
-from hearsay.checker.verdict import Inconclusive, Invalid, Valid, Verdict, combine
+from hearsay.checker.interface.base import Budget
+from hearsay.checker.verdicts.verdict import Inconclusive, Invalid, Valid, Verdict, combine
 from hearsay.driver.effects import OpenClient
-from hearsay.histories.call import Call, Failed, Increment, Ok, Outcome, Read
-from hearsay.histories.notation_parser import parse_history
+from hearsay.histories.calls.call import Call, Failed, Increment, Ok, Outcome, Read
+from hearsay.histories.journal.pairing import pair_events
 from hearsay.histories.op import ProcessId, replace_fields
-from hearsay.histories.pairing import pair_events
+from hearsay.histories.text.notation_parser import parse_history
+from hearsay.options.options import RunOptions
+from hearsay.options.parsing import parse_options
+from hearsay.options.workload_file import workload_of
 from hearsay.planning.driver_setup import make_driver
-from hearsay.planning.resolve import resolve
-from hearsay.runs.options import RunOptions
-from hearsay.runs.parsing import parse_options
-from hearsay.runs.workload_file import workload_of
+from hearsay.worlds.live.plan import resolve
 from tests.hearsay.virtual_run import Run
 
 

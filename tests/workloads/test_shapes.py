@@ -7,9 +7,9 @@ from typing import Any
 import pytest
 
 from hearsay import Call, Dequeue, Poll, Put, Read, Shape, Txn, Write, freeze
-from hearsay.histories.call import Ok
-from hearsay.histories.pairing import pair_events
-from hearsay.runs.options import RunOptions
+from hearsay.histories.calls.call import Ok
+from hearsay.histories.journal.pairing import pair_events
+from hearsay.options.options import RunOptions
 from hearsay.workloads.catalogue import WORKLOADS
 from hearsay.workloads.shapes import has_shape, shapes_of
 from tests.hearsay.memory_cluster import Behaviour, run_in_memory

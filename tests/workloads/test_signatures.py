@@ -7,12 +7,12 @@ from itertools import product
 import pytest
 
 from hearsay.base.units import SECOND
-from hearsay.campaign.subtraction import LOST_WRITE, STALE_READ, Subtraction
-from hearsay.checker.base import Budget
-from hearsay.checker.verdict import Invalid, Valid, Verdict, combine
-from hearsay.histories.call import Outcome
-from hearsay.histories.keys import keys_of
-from hearsay.histories.pairing import pair_events
+from hearsay.campaign.failures.subtraction import LOST_WRITE, STALE_READ, Subtraction
+from hearsay.checker.interface.base import Budget
+from hearsay.checker.verdicts.verdict import Invalid, Valid, Verdict, combine
+from hearsay.histories.calls.call import Outcome
+from hearsay.histories.calls.keys import keys_of
+from hearsay.histories.journal.pairing import pair_events
 from hearsay.workloads.catalogue import all_checkers
 from tests.hearsay.driver.fake_store import HEALED_AT, Request
 from tests.hearsay.driver.objects import Data, execute

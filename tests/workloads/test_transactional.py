@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from hearsay import Append, Txn
-from hearsay.histories.call import ABORT_KEY
-from hearsay.histories.pairing import pair_events
-from hearsay.runs.options import RunOptions
+from hearsay.histories.calls.call import ABORT_KEY
+from hearsay.histories.journal.pairing import pair_events
+from hearsay.options.options import RunOptions
 from tests.hearsay.memory_cluster import Behaviour, run_in_memory
 
 

@@ -7,11 +7,11 @@ from typing import Annotated
 
 import typer
 
-from hearsay.cli.command_classes import install_command_classes
-from hearsay.cli.help import OUTPUT
+from hearsay.cli.arguments.command_classes import install_command_classes
+from hearsay.cli.arguments.help import OUTPUT
+from hearsay.cli.arguments.options import EPILOG, JobsOption, StoreOption, duration_option
 from hearsay.cli.main import main
-from hearsay.cli.options import EPILOG, JobsOption, StoreOption, duration_option
-from hearsay.runs.options import DEFAULT_STORE
+from hearsay.options.options import DEFAULT_STORE
 from tests.zoo.catalogue import zoo_installed
 from tests.zoo.command import STRATEGIES, ZooOptions, run_zoo
 

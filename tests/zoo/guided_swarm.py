@@ -17,24 +17,24 @@ from msgspec import structs
 
 from hearsay.base.seeds import derive_rng
 from hearsay.base.units import MS, SECOND
-from hearsay.lab.exploration.draft import (
+from hearsay.nemesis.planning.plan import FaultTiming
+from hearsay.options.options import GivenOptions
+from hearsay.options.system_table import BUILT_IN, SYSTEMS
+from hearsay.system_under_test.gossip_raft.core.messages import Consistency
+from hearsay.system_under_test.gossip_raft.simulation.disk import DiskOptions
+from hearsay.system_under_test.gossip_raft.simulation.network import NetworkOptions
+from hearsay.system_under_test.gossip_raft.simulation.route import LinkNoise
+from hearsay.workloads.options import Setting
+from hearsay.worlds.simulated.exploration.draft import (
     COMPACTION_SETTINGS,
     PlanDraft,
     sample_byte_limits,
     sample_compaction,
     with_large_drift_bound,
 )
-from hearsay.lab.exploration.explorers import Explorer
-from hearsay.lab.exploration.swarm import sample_plan
-from hearsay.lab.simulated.plan import SimulatedPlan
-from hearsay.nemesis.plan import FaultTiming
-from hearsay.runs.options import GivenOptions
-from hearsay.runs.system_table import BUILT_IN, SYSTEMS
-from hearsay.system_under_test.gossip_raft.core.messages import Consistency
-from hearsay.system_under_test.gossip_raft.simulation.disk import DiskOptions
-from hearsay.system_under_test.gossip_raft.simulation.network import NetworkOptions
-from hearsay.system_under_test.gossip_raft.simulation.route import LinkNoise
-from hearsay.workloads.options import Setting
+from hearsay.worlds.simulated.exploration.explorers import Explorer
+from hearsay.worlds.simulated.exploration.swarm import sample_plan
+from hearsay.worlds.simulated.plan import SimulatedPlan
 from tests.zoo.catalogue import CATALOGUE
 from tests.zoo.mutant import Mutant, Need
 

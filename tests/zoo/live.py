@@ -11,12 +11,12 @@ from rich.console import Console
 from rich.table import Table
 
 from hearsay.base.exit_codes import ExitCode
-from hearsay.histories.formatting import format_count
-from hearsay.library.live_world import LIVE
-from hearsay.library.make_run import make_run
-from hearsay.planning.resolve import resolve
-from hearsay.runs.store import RunStore
-from hearsay.runs.verdict_file import anomaly_labels
+from hearsay.histories.text.formatting import format_count
+from hearsay.store.store import RunStore
+from hearsay.store.verdict_file import anomaly_labels
+from hearsay.worlds.live.plan import resolve
+from hearsay.worlds.live.world import LIVE
+from hearsay.worlds.make_run import make_run
 from tests.zoo.bug_hunt import CORRECT
 from tests.zoo.catalogue import CATALOGUE
 from tests.zoo.live_bug_hunt import options_for_runtime_bug, options_of_live_run, why_not_live

@@ -7,7 +7,7 @@ from typing import Final
 
 from msgspec import structs
 
-from hearsay.runs.options import RunOptions
+from hearsay.options.options import RunOptions
 from hearsay.system_under_test.gossip_raft.core.messages import Consistency
 from tests.zoo.guided_swarm import (
     FAULTS_FOR,

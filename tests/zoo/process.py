@@ -10,7 +10,7 @@ from unittest import mock
 from hearsay.system_under_test.gossip_raft.runtime import __main__ as node
 from hearsay.system_under_test.gossip_raft.runtime.cluster import NODE_MODULE
 from hearsay.system_under_test.gossip_raft.runtime.gateway import gateway
-from hearsay.system_under_test.processes.child import module_command
+from hearsay.system_under_test.programs.processes.child import module_command
 from tests.zoo.catalogue import ZOO, zoo_installed
 
 
@@ -21,7 +21,10 @@ def planted_live(bug: str) -> Iterator[None]:
     def command(module: str) -> tuple[str, ...]:
         return *module_command(__name__), bug, module
 
-    with ZOO[bug].planted(), mock.patch("hearsay.lab.cluster.system.measured_command", command):
+    with (
+        ZOO[bug].planted(),
+        mock.patch("hearsay.built_in_cluster.system.measured_command", command),
+    ):
         yield
 
 

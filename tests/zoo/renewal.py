@@ -15,17 +15,17 @@ from msgspec.structs import replace
 
 from hearsay.base.errors import BadInput
 from hearsay.base.wall_clock import cpu_deadline_after
-from hearsay.lab.shrinking.regression import (
+from hearsay.store.store import RunStore
+from hearsay.worlds.make_run import make_run
+from hearsay.worlds.simulated.plan import SimulatedPlan
+from hearsay.worlds.simulated.shrinking.regression import (
     Regression,
     read_regression,
     regression_of,
     write_regression,
 )
-from hearsay.lab.simulated.plan import SimulatedPlan
-from hearsay.lab.simulator import SimulatedWorld
-from hearsay.library.make_run import make_run
-from hearsay.library.world import ShrinkOptions
-from hearsay.runs.store import RunStore
+from hearsay.worlds.simulated.world import SimulatedWorld
+from hearsay.worlds.world import ShrinkOptions
 from tests.processes import ROOT
 
 SHRUNK: Final = Path(__file__).parent / "shrunk"

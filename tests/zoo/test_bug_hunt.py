@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from hearsay.checker.base import Budget
-from hearsay.checker.verdict import Anomaly, Invalid, Observations, Valid
-from hearsay.runs.verdict_file import anomaly_labels
+from hearsay.checker.interface.base import Budget
+from hearsay.checker.verdicts.verdict import Anomaly, Invalid, Observations, Valid
+from hearsay.store.verdict_file import anomaly_labels
 from tests.zoo.bug_hunt import (
     CORRECT,
     Hunt,

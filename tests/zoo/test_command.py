@@ -8,7 +8,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from hearsay.lab.shrinking.regression import read_regression, write_regression
+from hearsay.worlds.simulated.shrinking.regression import read_regression, write_regression
 from tests.processes import ROOT, TIMEOUT_S
 from tests.zoo.renewal import SHRUNK, Renewal, failing_plan, renew_shrunk_run
 

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import pytest
 
-from hearsay.planning.resolve import resolve
+from hearsay.worlds.live.plan import resolve
 from tests.zoo.catalogue import CATALOGUE
 from tests.zoo.guided_swarm import LOW_RATE_HZ, OVERLAPPING_FAULTS_MAX
 from tests.zoo.live_bug_hunt import options_for_runtime_bug, options_of_live_run, why_not_live

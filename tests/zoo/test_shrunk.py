@@ -10,9 +10,9 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from hearsay.lab.shrinking.regression import encode, read_regression
-from hearsay.lab.shrinking.shrink import describe_steps
-from hearsay.lab.simulated.run import simulate
+from hearsay.worlds.simulated.run import simulate
+from hearsay.worlds.simulated.shrinking.regression import encode, read_regression
+from hearsay.worlds.simulated.shrinking.shrink import describe_steps
 from tests.golden_files import GoldenFiles
 from tests.tiers import deep_after, full_after
 from tests.zoo.renewal import SHRUNK, failing_plan

@@ -21,7 +21,7 @@ from typing import Final, Protocol, TypeAlias, assert_never
 from msgspec import Struct
 
 from hearsay.base.units import Nanos
-from hearsay.histories.call import Call, Outcome
+from hearsay.histories.calls.call import Call, Outcome
 from hearsay.histories.op import FOREVER, ProcessId
 from hearsay.workloads.generators.rng import RngState, next_random
 

@@ -10,7 +10,7 @@ from itertools import pairwise
 from typing import assert_never
 
 from hearsay.base.units import Nanos
-from hearsay.histories.call import Call, Indeterminate, Ok
+from hearsay.histories.calls.call import Call, Indeterminate, Ok
 from hearsay.histories.op import FOREVER, ProcessId
 from hearsay.workloads.generators.base import (
     EXHAUSTED,

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import Final
 
-from hearsay.histories.call import Commit, Indeterminate, ListCommitted, Ok, Poll, Txn
+from hearsay.histories.calls.call import Commit, Indeterminate, ListCommitted, Ok, Poll, Txn
 from hearsay.histories.op import ProcessId
 from hearsay.workloads.generators.base import PENDING, Completion, Context, Generator, Invoke, Step
 from hearsay.workloads.generators.rng import RngState, next_random

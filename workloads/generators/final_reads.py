@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from typing import Final, TypeVar
 
 from hearsay.base.units import Nanos
-from hearsay.histories.call import ABORT_KEY, Call, Ok, Poll, Read, Scan, StockCall, Txn
+from hearsay.histories.calls.call import ABORT_KEY, Call, Ok, Poll, Read, Scan, StockCall, Txn
 from hearsay.histories.op import FOREVER
 from hearsay.workloads.generators.base import (
     EXHAUSTED,

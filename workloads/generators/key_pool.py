@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from msgspec import Struct, structs
 
-from hearsay.histories.call import Scalar
+from hearsay.histories.calls.call import Scalar
 from hearsay.workloads.generators.base import Context
 
 

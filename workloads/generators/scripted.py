@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 
 from hearsay.base.units import Nanos
-from hearsay.histories.call import StockCall
+from hearsay.histories.calls.call import StockCall
 from hearsay.histories.cluster.event import Event, Invoked
 from hearsay.workloads.generators.base import (
     PENDING,

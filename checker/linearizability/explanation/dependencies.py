@@ -23,12 +23,12 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from hearsay.base.units import Nanos
-from hearsay.checker.model import ElementModel, Model, State, ValueModel, is_value_model
+from hearsay.checker.interface.model import ElementModel, Model, State, ValueModel, is_value_model
 from hearsay.checker.models.locks import FencedMutex, OwnedMutex, ReentrantMutex, Semaphore
 from hearsay.checker.models.text import Text, text_of
-from hearsay.histories.call import Acquire, Append, Failed, Ok, Read, Release, Write
+from hearsay.histories.calls.call import Acquire, Append, Failed, Ok, Read, Release, Write
+from hearsay.histories.calls.values import value_key
 from hearsay.histories.op import FOREVER, Op, answer_of
-from hearsay.histories.values import value_key
 
 _MIN_TIME: Final = Nanos(-(2**63))
 

@@ -9,25 +9,25 @@ from itertools import product
 from typing import Final
 
 from hearsay.checker import symptoms
+from hearsay.checker.interface.model import ElementModel
 from hearsay.checker.linearizability.explanation.phrases import (
     Explanation,
     OpDescriber,
     explain_failed,
 )
-from hearsay.checker.model import ElementModel
 from hearsay.checker.models.store import describe_value_key
-from hearsay.histories.abridging import abridge
-from hearsay.histories.call import Add, Append, Dequeue, Failed, Ok, Read, Remove
-from hearsay.histories.formatting import format_times
-from hearsay.histories.notation import (
+from hearsay.histories.calls.call import Add, Append, Dequeue, Failed, Ok, Read, Remove
+from hearsay.histories.calls.values import strict_equal, value_key
+from hearsay.histories.op import Op, answer_of
+from hearsay.histories.text.abridging import abridge
+from hearsay.histories.text.formatting import format_times
+from hearsay.histories.text.notation import (
     TimeFormatter,
     describe_call,
     describe_outcome,
     describe_value,
     time_formatter_for,
 )
-from hearsay.histories.op import Op, answer_of
-from hearsay.histories.values import strict_equal, value_key
 
 _GAP_READS_MIN: Final = 3
 

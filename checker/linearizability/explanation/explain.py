@@ -11,8 +11,9 @@ from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from hearsay.checker import symptoms
-from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.common import elements_of
+from hearsay.checker.interface.base import Budget
+from hearsay.checker.interface.model import ElementModel, Model, State
 from hearsay.checker.linearizability.answer import DeadEnd, SearchCounterexample
 from hearsay.checker.linearizability.engines import SMALL_OPS_MAX, search_exactly, split_by_element
 from hearsay.checker.linearizability.explanation.elements import (
@@ -46,7 +47,6 @@ from hearsay.checker.linearizability.explanation.values import (
 )
 from hearsay.checker.linearizability.near_linear.base import PatternCounterexample
 from hearsay.checker.linearizability.near_linear.dispatch import decide_near_linear
-from hearsay.checker.model import ElementModel, Model, State
 from hearsay.checker.models.counter import Counter
 from hearsay.checker.models.locks import OwnedMutex
 from hearsay.checker.models.register import CasRegister
@@ -54,10 +54,9 @@ from hearsay.checker.models.sequences import AppendList
 from hearsay.checker.models.sets import RepeatingSet, SetModel
 from hearsay.checker.models.text import Text
 from hearsay.checker.models.versioned_register import VersionedRegister
-from hearsay.checker.severity import Severity
-from hearsay.checker.verdict import Anomaly
-from hearsay.histories.abridging import abridge
-from hearsay.histories.call import (
+from hearsay.checker.verdicts.severity import Severity
+from hearsay.checker.verdicts.verdict import Anomaly
+from hearsay.histories.calls.call import (
     Acquire,
     CompareAndSet,
     Dequeue,
@@ -69,7 +68,9 @@ from hearsay.histories.call import (
 )
 from hearsay.histories.final_reads import values_read
 from hearsay.histories.history import History
-from hearsay.histories.notation import (
+from hearsay.histories.op import FOREVER, Op
+from hearsay.histories.text.abridging import abridge
+from hearsay.histories.text.notation import (
     ANSWER_ARROW,
     TimeFormatter,
     describe_call,
@@ -78,7 +79,6 @@ from hearsay.histories.notation import (
     describe_outcome,
     time_formatter_for,
 )
-from hearsay.histories.op import FOREVER, Op
 
 KIND: Final = "nonlinearizable"
 SOURCE: Final = "Herlihy & Wing 1990"

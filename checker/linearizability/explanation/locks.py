@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from hearsay.histories.call import (
+from hearsay.histories.calls.call import (
     Acquire,
     Ok,
     Release,
 )
-from hearsay.histories.notation import (
+from hearsay.histories.op import Op
+from hearsay.histories.text.notation import (
     TimeFormatter,
 )
-from hearsay.histories.op import Op
 
 
 def explain_two_holders(evidence: Sequence[Op], clock: TimeFormatter) -> str | None:

@@ -18,10 +18,10 @@ from hearsay.checker.linearizability.explanation.elements import (
 from hearsay.checker.linearizability.explanation.phrases import (
     Explanation,
 )
-from hearsay.histories.abridging import UNABRIDGED_MAX
-from hearsay.histories.call import Add, Append, Failed, Ok, Read, Remove
-from hearsay.histories.notation import describe_value, time_formatter_for
+from hearsay.histories.calls.call import Add, Append, Failed, Ok, Read, Remove
 from hearsay.histories.op import Op
+from hearsay.histories.text.abridging import UNABRIDGED_MAX
+from hearsay.histories.text.notation import describe_value, time_formatter_for
 
 Proof: TypeAlias = tuple[Explanation, Sequence[Op]]
 """An explanation, and the ops that prove it; the last of them is the wrong read."""

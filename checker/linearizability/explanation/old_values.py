@@ -12,7 +12,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from hearsay.checker.base import Budget
+from hearsay.checker.interface.base import Budget
+from hearsay.checker.interface.model import Model, ValueModel
 from hearsay.checker.linearizability.answer import SearchCounterexample
 from hearsay.checker.linearizability.engines import search_exactly
 from hearsay.checker.linearizability.explanation.phrases import (
@@ -22,8 +23,7 @@ from hearsay.checker.linearizability.explanation.phrases import (
     describe_seen,
     unknown_outcome_suffix,
 )
-from hearsay.checker.model import Model, ValueModel
-from hearsay.histories.call import CompareAndSet, Failed, Ok
+from hearsay.histories.calls.call import CompareAndSet, Failed, Ok
 from hearsay.histories.op import Op, ProcessId, answer_of, precedes, replace_fields
 
 _EVIDENCE_MAX: Final = 64

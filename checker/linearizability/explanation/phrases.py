@@ -6,10 +6,9 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from hearsay.checker.severity import Severity
 from hearsay.checker.symptoms import FAILED_WRITE
-from hearsay.histories.abridging import abridge
-from hearsay.histories.call import (
+from hearsay.checker.verdicts.severity import Severity
+from hearsay.histories.calls.call import (
     UNREPORTED,
     Acquire,
     Add,
@@ -27,14 +26,15 @@ from hearsay.histories.call import (
     Write,
     written_value,
 )
-from hearsay.histories.notation import (
+from hearsay.histories.calls.op_classes import did_not_swap
+from hearsay.histories.op import Op
+from hearsay.histories.text.abridging import abridge
+from hearsay.histories.text.notation import (
     TimeFormatter,
     describe_call,
     describe_outcome,
     describe_value,
 )
-from hearsay.histories.op import Op
-from hearsay.histories.op_classes import did_not_swap
 
 
 class Explanation(NamedTuple):

@@ -7,7 +7,8 @@ from dataclasses import dataclass, replace
 from typing import Final, Generic, Protocol
 
 from hearsay.base.units import Nanos
-from hearsay.checker.base import Budget
+from hearsay.checker.interface.base import Budget
+from hearsay.checker.interface.model import Model, State
 from hearsay.checker.linearizability.answer import (
     Answer,
     Excerpt,
@@ -23,8 +24,7 @@ from hearsay.checker.linearizability.engines import (
 )
 from hearsay.checker.linearizability.explanation.dependencies import dependencies
 from hearsay.checker.linearizability.near_linear.dispatch import decide_near_linear
-from hearsay.checker.model import Model, State
-from hearsay.histories.call import Indeterminate, Ok
+from hearsay.histories.calls.call import Indeterminate, Ok
 from hearsay.histories.op import FOREVER, Op, replace_fields
 
 NOT_MINIMAL: Final = "the evidence may not be minimal: reducing it further took too long"

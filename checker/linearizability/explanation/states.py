@@ -14,8 +14,9 @@ from functools import cache
 from typing import Any, Final
 
 from hearsay.checker import symptoms
-from hearsay.checker.base import Budget
 from hearsay.checker.delta_debugging import ddmin
+from hearsay.checker.interface.base import Budget
+from hearsay.checker.interface.model import Inconsistent, Model
 from hearsay.checker.linearizability.answer import DeadEnd, SearchCounterexample, Undecided
 from hearsay.checker.linearizability.engines import search_exactly
 from hearsay.checker.linearizability.explanation.explain import (
@@ -25,20 +26,19 @@ from hearsay.checker.linearizability.explanation.explain import (
     prefix_lines,
 )
 from hearsay.checker.linearizability.explanation.shrink import NOT_MINIMAL
-from hearsay.checker.model import Inconsistent, Model
-from hearsay.checker.verdict import Anomaly
-from hearsay.histories.abridging import abridge
-from hearsay.histories.call import Indeterminate, Ok
-from hearsay.histories.formatting import format_count, natural_key
+from hearsay.checker.verdicts.verdict import Anomaly
+from hearsay.histories.calls.call import Indeterminate, Ok
 from hearsay.histories.history import History
-from hearsay.histories.notation import (
+from hearsay.histories.op import FOREVER, Op, answer_of, replace_fields
+from hearsay.histories.text.abridging import abridge
+from hearsay.histories.text.formatting import format_count, natural_key
+from hearsay.histories.text.notation import (
     ANSWER_ARROW,
     describe_call,
     describe_key,
     describe_outcome,
     time_formatter_for,
 )
-from hearsay.histories.op import FOREVER, Op, answer_of, replace_fields
 
 _INDETERMINATE: Final = Indeterminate("its answer is not needed")
 _STATES_MAX: Final = 100_000

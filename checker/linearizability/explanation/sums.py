@@ -22,9 +22,9 @@ from msgspec import Struct
 from hearsay.checker import symptoms
 from hearsay.checker.by_workload.counter import can_add_up_to
 from hearsay.checker.linearizability.explanation.phrases import Explanation, OpDescriber
-from hearsay.histories.call import Failed, Increment, Ok, Put, Read
-from hearsay.histories.notation import time_formatter_for
+from hearsay.histories.calls.call import Failed, Increment, Ok, Put, Read
 from hearsay.histories.op import FOREVER, Op, precedes
+from hearsay.histories.text.notation import time_formatter_for
 
 _EARLIER_MAX: Final = 32
 _LATER_MAX: Final = 8

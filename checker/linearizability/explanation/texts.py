@@ -7,18 +7,18 @@ from collections.abc import Sequence
 from hearsay.checker import symptoms
 from hearsay.checker.linearizability.explanation.phrases import Explanation, OpDescriber
 from hearsay.checker.models.text import text_of
-from hearsay.histories.call import (
+from hearsay.histories.calls.call import (
     Append,
     Failed,
     Ok,
     Read,
     Write,
 )
-from hearsay.histories.notation import (
+from hearsay.histories.op import Op
+from hearsay.histories.text.notation import (
     TimeFormatter,
     describe_value,
 )
-from hearsay.histories.op import Op
 
 
 def explain_stale_text(

@@ -8,6 +8,7 @@ from typing import Final
 
 from hearsay.base.units import Nanos
 from hearsay.checker import symptoms
+from hearsay.checker.interface.model import ValueModel
 from hearsay.checker.linearizability.explanation.dependencies import SourceIndex
 from hearsay.checker.linearizability.explanation.phrases import (
     Explanation,
@@ -20,12 +21,11 @@ from hearsay.checker.linearizability.explanation.phrases import (
     unknown_outcome_suffix,
 )
 from hearsay.checker.linearizability.explanation.zones import Zone, conflicting_zones
-from hearsay.checker.model import ValueModel
-from hearsay.checker.severity import Severity
-from hearsay.histories.call import Failed, Ok, Read
-from hearsay.histories.formatting import format_times
-from hearsay.histories.notation import TimeFormatter, time_formatter_for
+from hearsay.checker.verdicts.severity import Severity
+from hearsay.histories.calls.call import Failed, Ok, Read
 from hearsay.histories.op import FOREVER, Op, answer_of, precedes
+from hearsay.histories.text.formatting import format_times
+from hearsay.histories.text.notation import TimeFormatter, time_formatter_for
 
 _SOURCES_SHOWN: Final = 4
 

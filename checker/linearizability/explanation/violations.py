@@ -9,8 +9,8 @@ from itertools import islice, takewhile
 from typing import Final, TypeAlias
 
 from hearsay.checker import symptoms
-from hearsay.checker.anomaly_times import visible_at
-from hearsay.checker.base import Budget
+from hearsay.checker.interface.base import Budget
+from hearsay.checker.interface.model import Model, State
 from hearsay.checker.linearizability.answer import SearchCounterexample
 from hearsay.checker.linearizability.explanation.explain import (
     READABLE_OPS_MAX,
@@ -20,11 +20,11 @@ from hearsay.checker.linearizability.explanation.explain import (
 )
 from hearsay.checker.linearizability.explanation.states import explain_by_states
 from hearsay.checker.linearizability.near_linear.base import PatternCounterexample
-from hearsay.checker.model import Model, State
 from hearsay.checker.models.guarded import GuardedModel
-from hearsay.checker.severity import Severity
-from hearsay.checker.verdict import SHOWN_MAX, Anomaly
-from hearsay.histories.call import Failed
+from hearsay.checker.verdicts.anomaly_times import visible_at
+from hearsay.checker.verdicts.severity import Severity
+from hearsay.checker.verdicts.verdict import SHOWN_MAX, Anomaly
+from hearsay.histories.calls.call import Failed
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER
 

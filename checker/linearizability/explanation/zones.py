@@ -14,8 +14,8 @@ from dataclasses import dataclass
 from typing import Final
 
 from hearsay.base.units import Nanos
-from hearsay.checker.model import ValueModel
-from hearsay.histories.call import Failed, Ok
+from hearsay.checker.interface.model import ValueModel
+from hearsay.histories.calls.call import Failed, Ok
 from hearsay.histories.op import Op, answer_of
 
 _START: Final = Nanos(-1)

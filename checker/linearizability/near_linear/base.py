@@ -12,9 +12,9 @@ from operator import attrgetter, itemgetter
 from typing import Final, TypeAlias
 
 from hearsay.checker.linearizability.answer import Answer, NotLinearizable, Undecided
-from hearsay.histories.call import Value
+from hearsay.histories.calls.call import Value
+from hearsay.histories.calls.values import are_ints, fast_value_key
 from hearsay.histories.op import Op
-from hearsay.histories.values import are_ints, fast_value_key
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

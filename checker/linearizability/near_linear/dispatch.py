@@ -6,6 +6,7 @@ from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import Any, Final, TypeAlias
 
+from hearsay.checker.interface.model import Model
 from hearsay.checker.linearizability.answer import Answer, Linearizable, Undecided
 from hearsay.checker.linearizability.near_linear.base import Decision, PatternCounterexample
 from hearsay.checker.linearizability.near_linear.identifiers import decide_identifiers
@@ -18,9 +19,8 @@ from hearsay.checker.linearizability.near_linear.sets import decide_set
 from hearsay.checker.linearizability.near_linear.stacks import decide_stack
 from hearsay.checker.linearizability.near_linear.texts import decide_text
 from hearsay.checker.linearizability.near_linear.ties import break_ties, keeps_process_order
-from hearsay.checker.model import Model
 from hearsay.checker.models.catalogue import identify_stock_model
-from hearsay.histories.call import Failed
+from hearsay.histories.calls.call import Failed
 from hearsay.histories.op import Op
 
 _Algorithm: TypeAlias = Callable[[Sequence[Op]], Decision]

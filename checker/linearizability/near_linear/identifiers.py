@@ -15,9 +15,9 @@ from hearsay.checker.linearizability.near_linear.base import (
     Decision,
     counterexample_of,
 )
-from hearsay.histories.call import GenerateId, Ok
+from hearsay.histories.calls.call import GenerateId, Ok
+from hearsay.histories.calls.values import fast_value_key
 from hearsay.histories.op import Op
-from hearsay.histories.values import fast_value_key
 
 
 def decide_identifiers(ops: Sequence[Op]) -> Decision:

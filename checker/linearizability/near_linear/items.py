@@ -27,9 +27,9 @@ from hearsay.checker.linearizability.near_linear.base import (
     counterexample_of,
     invocation,
 )
-from hearsay.histories.call import Dequeue, Enqueue, Ok
+from hearsay.histories.calls.call import Dequeue, Enqueue, Ok
+from hearsay.histories.calls.values import fast_value_key
 from hearsay.histories.op import FOREVER, Op
-from hearsay.histories.values import fast_value_key
 
 NEEDS_SEARCH: Final = Undecided(
     reason="the verdict depends on which items the indeterminate dequeues took"

@@ -22,9 +22,9 @@ from hearsay.checker.linearizability.near_linear.base import (
     find_inversion,
     in_time_order,
 )
-from hearsay.histories.call import Append, Ok, Read
+from hearsay.histories.calls.call import Append, Ok, Read
+from hearsay.histories.calls.values import fast_value_key
 from hearsay.histories.op import Op
-from hearsay.histories.values import fast_value_key
 
 _AMBIGUOUS: Final = Undecided(reason="several calls appended an element that was read")
 _UNWRITTEN: Final = "an element was read more often than it was appended"

@@ -25,9 +25,9 @@ from hearsay.checker.linearizability.near_linear.base import (
     PatternCounterexample,
     counterexample_of,
 )
-from hearsay.histories.call import Acquire, Ok, Release
+from hearsay.histories.calls.call import Acquire, Ok, Release
+from hearsay.histories.calls.values import fast_value_key
 from hearsay.histories.op import Op
-from hearsay.histories.values import fast_value_key
 
 _UNORDERED: Final = Undecided(reason="an owner made a call while its last one could still act")
 _TIED: Final = Undecided(reason="two acquisitions of a fenced lock completed at the same moment")

@@ -32,7 +32,7 @@ from hearsay.checker.linearizability.near_linear.items import (
     ops_of,
     place_empty_takes,
 )
-from hearsay.histories.call import Enqueue
+from hearsay.histories.calls.call import Enqueue
 from hearsay.histories.op import Op
 
 _WRONG_ORDER: Final = "an item was taken, but a smaller one was there during the whole call"

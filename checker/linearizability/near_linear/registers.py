@@ -31,9 +31,9 @@ from hearsay.checker.linearizability.near_linear.base import (
     counterexample_of,
     find_inversion,
 )
-from hearsay.histories.call import UNREPORTED, CompareAndSet, Ok, Read, Scalar, Write
+from hearsay.histories.calls.call import UNREPORTED, CompareAndSet, Ok, Read, Scalar, Write
+from hearsay.histories.calls.values import fast_value_key
 from hearsay.histories.op import Op
-from hearsay.histories.values import fast_value_key
 
 _AMBIGUOUS: Final = Undecided(reason="a value that was seen has several possible sources")
 _UNWRITTEN: Final = "nothing wrote the value that was seen"

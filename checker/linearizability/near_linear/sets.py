@@ -28,9 +28,9 @@ from hearsay.checker.linearizability.near_linear.base import (
     in_time_order,
     invocation,
 )
-from hearsay.histories.call import Add, Contains, Ok, Read, Remove
+from hearsay.histories.calls.call import Add, Contains, Ok, Read, Remove
+from hearsay.histories.calls.values import fast_value_key
 from hearsay.histories.op import FOREVER, Op
-from hearsay.histories.values import fast_value_key
 
 _AMBIGUOUS: Final = Undecided(reason="an element may have been added twice")
 _MIXED: Final = Undecided(reason="the history has both removals and reads of the whole set")

@@ -33,7 +33,7 @@ from hearsay.checker.linearizability.near_linear.base import (
 )
 from hearsay.checker.linearizability.near_linear.registers import Access, RegisterHistory
 from hearsay.checker.models.text import text_of
-from hearsay.histories.call import Append, Ok, Read, Value, Write
+from hearsay.histories.calls.call import Append, Ok, Read, Value, Write
 from hearsay.histories.op import Op
 
 _AMBIGUOUS: Final = Undecided(reason="several sequences of writes and appends fit the same read")

@@ -28,8 +28,8 @@ from collections.abc import Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Final, Generic, TypeAlias, TypeVar
 
-from hearsay.checker.base import Budget
-from hearsay.checker.causes import Cause
+from hearsay.checker.interface.base import Budget
+from hearsay.checker.interface.model import Inconsistent, Model, State
 from hearsay.checker.linearizability.answer import (
     Answer,
     DeadEnd,
@@ -44,8 +44,8 @@ from hearsay.checker.linearizability.search.operations import (
     tied_predecessors,
     unwind,
 )
-from hearsay.checker.model import Inconsistent, Model, State
-from hearsay.histories.call import Ok
+from hearsay.checker.verdicts.causes import Cause
+from hearsay.histories.calls.call import Ok
 from hearsay.histories.op import Op
 
 _LANE_BITS: Final = 24

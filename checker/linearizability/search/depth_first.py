@@ -31,8 +31,8 @@ from collections.abc import Hashable, Iterator, Sequence
 from itertools import chain
 from typing import Any, Final, NamedTuple
 
-from hearsay.checker.base import Budget
-from hearsay.checker.causes import Cause
+from hearsay.checker.interface.base import Budget
+from hearsay.checker.interface.model import Model
 from hearsay.checker.linearizability.answer import (
     Answer,
     Linearizable,
@@ -45,7 +45,7 @@ from hearsay.checker.linearizability.search.operations import (
     Trail,
     unwind,
 )
-from hearsay.checker.model import Model
+from hearsay.checker.verdicts.causes import Cause
 from hearsay.histories.op import FOREVER, Op
 
 _CHOICES_PER_STATE: Final = 16

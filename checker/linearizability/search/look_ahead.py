@@ -12,12 +12,12 @@ from collections.abc import Hashable, Sequence
 from typing import Any, Final
 
 from hearsay.base.units import Nanos
-from hearsay.checker.model import Inconsistent, Model
+from hearsay.checker.interface.model import Inconsistent, Model
 from hearsay.checker.models.queues import Queue, QueueState
 from hearsay.checker.models.sequences import AppendList, ListState
-from hearsay.histories.call import Call, Dequeue, Enqueue, Failed, Ok, Read
+from hearsay.histories.calls.call import Call, Dequeue, Enqueue, Failed, Ok, Read
+from hearsay.histories.calls.values import value_key
 from hearsay.histories.op import FOREVER, Op
-from hearsay.histories.values import value_key
 
 _PRUNED: Final = Inconsistent("this step contradicts a later answer")
 _MIN_TIME: Final = Nanos(-(2**63))

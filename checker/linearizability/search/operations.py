@@ -6,11 +6,11 @@ from collections.abc import Hashable, Sequence
 from typing import Any, Final, TypeAlias
 
 from hearsay.base.units import Nanos
-from hearsay.checker.model import Inconsistent, Model, State, ValueModel, is_value_model
+from hearsay.checker.interface.model import Inconsistent, Model, State, ValueModel, is_value_model
 from hearsay.checker.models.locks import Mutex
-from hearsay.histories.call import Call, Failed, MicroOp, Ok, Txn, fields_of
+from hearsay.histories.calls.call import Call, Failed, MicroOp, Ok, Txn, fields_of
+from hearsay.histories.calls.values import fast_value_key, value_key
 from hearsay.histories.op import FOREVER, Op, ProcessId, answer_of
-from hearsay.histories.values import fast_value_key, value_key
 
 Trail: TypeAlias = "tuple[Op, Trail] | None"
 """A linked list of the operations that are linearized so far, newest first."""

@@ -9,14 +9,14 @@ from __future__ import annotations
 from collections.abc import Hashable, Iterator, Mapping, Sequence
 from typing import Any, Final
 
-from hearsay.checker.base import Budget
-from hearsay.checker.initial_state import initial_states
-from hearsay.checker.model import Model, ValueModel, is_value_model, object_key
+from hearsay.checker.initial_state.known import initial_states
+from hearsay.checker.interface.base import Budget
+from hearsay.checker.interface.model import Model, ValueModel, is_value_model, object_key
 from hearsay.checker.models.sequences import AppendList
 from hearsay.checker.models.store import MultiRegister
 from hearsay.checker.transactions.check import check
-from hearsay.checker.verdict import Verdict
-from hearsay.histories.call import Failed, MicroOp, Ok, Read, Txn, Write
+from hearsay.checker.verdicts.verdict import Verdict
+from hearsay.histories.calls.call import Failed, MicroOp, Ok, Read, Txn, Write
 from hearsay.histories.history import History
 from hearsay.histories.op import Op, answer_of, replace_fields
 

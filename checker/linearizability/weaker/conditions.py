@@ -8,11 +8,11 @@ from functools import partial
 from typing import Any, Final, assert_never
 
 from hearsay.base.units import Nanos
-from hearsay.checker.base import Budget, Checker
+from hearsay.checker.by_workload.failed_sources import with_failed_sources
 from hearsay.checker.by_workload.losses import WriteOrder, with_losses
-from hearsay.checker.causes import Cause
-from hearsay.checker.errors import CheckerError
-from hearsay.checker.failed_sources import with_failed_sources
+from hearsay.checker.interface.base import Budget, Checker
+from hearsay.checker.interface.errors import CheckerError
+from hearsay.checker.interface.model import Model, is_value_model
 from hearsay.checker.linearizability.weaker.reads import (
     bounded_staleness,
     check_monotonic_reads,
@@ -20,12 +20,12 @@ from hearsay.checker.linearizability.weaker.reads import (
     regular,
     safe,
 )
-from hearsay.checker.model import Model, is_value_model
 from hearsay.checker.models.preparation import check_with_model, model_for
-from hearsay.checker.unread_keys import with_unread_keys
-from hearsay.checker.verdict import Inconclusive, Verdict
-from hearsay.histories.formatting import describe_duration
+from hearsay.checker.verdicts.causes import Cause
+from hearsay.checker.verdicts.unread_keys import with_unread_keys
+from hearsay.checker.verdicts.verdict import Inconclusive, Verdict
 from hearsay.histories.history import History
+from hearsay.histories.text.formatting import describe_duration
 
 
 class Condition(Enum):

@@ -16,20 +16,20 @@ from typing import Final
 from msgspec import Struct, field
 
 from hearsay.base.units import Nanos
-from hearsay.checker.base import count_observations
-from hearsay.checker.model import ValueModel, by_object, object_key
-from hearsay.checker.verdict import Anomaly, Observations, Verdict, conclude
-from hearsay.histories.call import UNREPORTED, Failed, Ok, observes
-from hearsay.histories.formatting import describe_duration
+from hearsay.checker.interface.base import count_observations
+from hearsay.checker.interface.model import ValueModel, by_object, object_key
+from hearsay.checker.verdicts.verdict import Anomaly, Observations, Verdict, conclude
+from hearsay.histories.calls.call import UNREPORTED, Failed, Ok, observes
 from hearsay.histories.history import History
-from hearsay.histories.notation import (
+from hearsay.histories.op import FOREVER, Op, answer_of, precedes
+from hearsay.histories.text.formatting import describe_duration
+from hearsay.histories.text.notation import (
     describe_call,
     describe_key,
     describe_op,
     describe_outcome,
     time_formatter_for,
 )
-from hearsay.histories.op import FOREVER, Op, answer_of, precedes
 
 _START: Final = Nanos(-1)
 _INDEX: Final = attrgetter("index")

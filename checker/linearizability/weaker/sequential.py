@@ -16,20 +16,27 @@ from graphlib import CycleError, TopologicalSorter
 from itertools import pairwise
 from typing import Any, Final, Generic
 
-from hearsay.checker.base import Budget, count_observations
-from hearsay.checker.causes import Cause
-from hearsay.checker.initial_state import initial_states
+from hearsay.checker.initial_state.known import initial_states
+from hearsay.checker.interface.base import Budget, count_observations
+from hearsay.checker.interface.model import Inconsistent, Model, State, is_value_model, object_key
 from hearsay.checker.linearizability.check import find_linearizations
 from hearsay.checker.linearizability.explanation.shrink import NOT_MINIMAL, Reduced, Reduction
 from hearsay.checker.linearizability.weaker.as_transactions import check_as_transactions
-from hearsay.checker.model import Inconsistent, Model, State, is_value_model, object_key
 from hearsay.checker.models.guarded import GuardedModel
-from hearsay.checker.verdict import Anomaly, Inconclusive, Invalid, Valid, Verdict, conclude
-from hearsay.histories.abridging import abridge
-from hearsay.histories.call import Failed, Indeterminate, Ok
+from hearsay.checker.verdicts.causes import Cause
+from hearsay.checker.verdicts.verdict import (
+    Anomaly,
+    Inconclusive,
+    Invalid,
+    Valid,
+    Verdict,
+    conclude,
+)
+from hearsay.histories.calls.call import Failed, Indeterminate, Ok
 from hearsay.histories.history import History
-from hearsay.histories.notation import describe_op, time_formatter_for
 from hearsay.histories.op import Op, ProcessId, answer_of, replace_fields
+from hearsay.histories.text.abridging import abridge
+from hearsay.histories.text.notation import describe_op, time_formatter_for
 
 _INDETERMINATE: Final = Indeterminate("it is not part of the evidence")
 _STATES_PER_DEADLINE_CHECK = 256

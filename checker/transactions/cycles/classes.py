@@ -27,7 +27,7 @@ from hearsay.checker.transactions.common_jit import (
     WW_INFERRED,
 )
 from hearsay.checker.transactions.cycles.graph_jit import SAME_KEY
-from hearsay.histories.columns import Int64s, UInt8s
+from hearsay.histories.columns.columns import Int64s, UInt8s
 
 SUFFIXES: Final = ("", "-process", "-realtime")
 EXTRA_EDGE_KINDS: Final[Mapping[str, tuple[int, ...]]] = {

@@ -17,9 +17,9 @@ from typing import Any, Final
 import numpy as np
 from numpy.typing import NDArray
 
-from hearsay.checker.base import Deadline
-from hearsay.checker.consistency_models import RULES_OUT, implied_by, ruled_out_by
+from hearsay.checker.interface.base import Deadline
 from hearsay.checker.transactions.common_jit import AUXILIARY, RW, WR, WW, WW_INFERRED
+from hearsay.checker.transactions.consistency_models import RULES_OUT, implied_by, ruled_out_by
 from hearsay.checker.transactions.cycles.classes import (
     CAUSAL_VIOLATION,
     EXTRA_EDGE_KINDS,
@@ -53,7 +53,7 @@ from hearsay.checker.transactions.cycles.graph_jit import (
     shortest_cycle,
 )
 from hearsay.checker.transactions.jit_dispatch import sized
-from hearsay.histories.columns import Int64s, UInt8s
+from hearsay.histories.columns.columns import Int64s, UInt8s
 
 EXAMPLES_MAX: Final = 5
 """At most this many cycles are shown for each anomaly; no two of them share a transaction."""

@@ -17,7 +17,7 @@ from hearsay.checker.transactions.cycles.graph_jit import (
     topological_sort,
 )
 from hearsay.checker.transactions.jit_dispatch import sized
-from hearsay.histories.columns import Int32s, UInt8s
+from hearsay.histories.columns.columns import Int32s, UInt8s
 
 Bools = NDArray[np.bool_]
 

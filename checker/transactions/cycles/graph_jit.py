@@ -15,7 +15,7 @@ from typing import Final, NamedTuple
 import numpy as np
 
 from hearsay.checker.transactions.common_jit import WW, WW_INFERRED
-from hearsay.histories.columns import Bools, Int32s, Int64s, UInt8s
+from hearsay.histories.columns.columns import Bools, Int32s, Int64s, UInt8s
 
 SAME_KEY: Final = 7
 """An extra edge kind in the cycle search: a ww edge on the same key as the cycle's first edge.

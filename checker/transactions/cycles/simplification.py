@@ -6,14 +6,14 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 from typing import Final
 
-from hearsay.checker.consistency_models import ruled_out_by
 from hearsay.checker.transactions.common_jit import PROCESS, REALTIME, RW
+from hearsay.checker.transactions.consistency_models import ruled_out_by
 from hearsay.checker.transactions.cycles.classes import (
     Step,
     classify_cycle,
 )
 from hearsay.checker.transactions.cycles.find import Cycle
-from hearsay.histories.txn_columns import TxnColumns
+from hearsay.histories.columns.txn_columns import TxnColumns
 
 _SHORTENED_MAX: Final = 100
 """Cycles with more steps than this are not shortened, as that takes quadratic time."""

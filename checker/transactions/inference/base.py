@@ -21,8 +21,8 @@ from hearsay.checker.transactions.common_jit import (
 )
 from hearsay.checker.transactions.cycles.graph import Graph
 from hearsay.checker.transactions.jit_dispatch import sized
-from hearsay.histories.columns import Int32s, Int64s, UInt8s
-from hearsay.histories.txn_columns import OK, READ, WRITE, TxnColumns
+from hearsay.histories.columns.columns import Int32s, Int64s, UInt8s
+from hearsay.histories.columns.txn_columns import OK, READ, WRITE, TxnColumns
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

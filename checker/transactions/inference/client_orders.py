@@ -15,8 +15,8 @@ from hearsay.checker.transactions.common_jit import (
 from hearsay.checker.transactions.cycles.graph import Graph
 from hearsay.checker.transactions.inference.base import Inferred, densify
 from hearsay.checker.transactions.jit_dispatch import sized
-from hearsay.histories.columns import Int64s
-from hearsay.histories.txn_columns import TxnColumns
+from hearsay.histories.columns.columns import Int64s
+from hearsay.histories.columns.txn_columns import TxnColumns
 
 
 def with_client_orders(inferred: Inferred) -> Graph:

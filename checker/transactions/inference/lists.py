@@ -33,7 +33,7 @@ from hearsay.checker.transactions.inference.base import (
     with_fan_outs,
 )
 from hearsay.checker.transactions.jit_dispatch import sized
-from hearsay.histories.txn_columns import TxnColumns
+from hearsay.histories.columns.txn_columns import TxnColumns
 
 
 def infer_from_lists(columns: TxnColumns) -> Inferred:

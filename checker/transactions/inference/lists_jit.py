@@ -34,8 +34,8 @@ from hearsay.checker.transactions.common_jit import (
     last_seen,
 )
 from hearsay.checker.transactions.jit_dispatch import jit_helper
-from hearsay.histories.columns import Int32s, UInt8s
-from hearsay.histories.txn_columns import FAILED, OK, READ, WRITE
+from hearsay.histories.columns.columns import Int32s, UInt8s
+from hearsay.histories.columns.txn_columns import FAILED, OK, READ, WRITE
 
 
 class ListOrder(NamedTuple):

@@ -42,9 +42,9 @@ from hearsay.checker.transactions.inference.registers_jit import (
 )
 from hearsay.checker.transactions.jit_dispatch import sized
 from hearsay.checker.transactions.options import KeyAssumptions
-from hearsay.histories.columns import Int32s, Int64s
+from hearsay.histories.columns.columns import Int32s, Int64s
+from hearsay.histories.columns.txn_columns import OK, READ, WRITE, TxnColumns
 from hearsay.histories.op import FOREVER
-from hearsay.histories.txn_columns import OK, READ, WRITE, TxnColumns
 
 _NO_KEYS: Final = np.empty(0, dtype=np.int32)
 

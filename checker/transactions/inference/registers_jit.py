@@ -28,8 +28,8 @@ from hearsay.checker.transactions.common_jit import (
     add_edge,
     last_seen,
 )
-from hearsay.histories.columns import Int32s, UInt8s
-from hearsay.histories.txn_columns import FAILED, READ, WRITE
+from hearsay.histories.columns.columns import Int32s, UInt8s
+from hearsay.histories.columns.txn_columns import FAILED, READ, WRITE
 
 
 class RegisterReads(NamedTuple):

@@ -20,9 +20,9 @@ from typing import Final, TypeAlias
 
 import numpy as np
 
-from hearsay.checker.base import Budget
-from hearsay.checker.consistency_models import ruled_out_by
+from hearsay.checker.interface.base import Budget
 from hearsay.checker.transactions.common_jit import PROCESS, REALTIME, RW, WR, WW
+from hearsay.checker.transactions.consistency_models import ruled_out_by
 from hearsay.checker.transactions.cycles.classes import Step
 from hearsay.checker.transactions.cycles.find import find_cycles
 from hearsay.checker.transactions.cycles.graph import cyclic_edge_mask, strong_components
@@ -30,8 +30,8 @@ from hearsay.checker.transactions.describer import TxnDescriber
 from hearsay.checker.transactions.inference.base import Inferred, writer_mask
 from hearsay.checker.transactions.polygraph.problem import Accesses, polygraph_of
 from hearsay.checker.transactions.polygraph.solve import Solution
-from hearsay.histories.columns import Int64s
-from hearsay.histories.txn_columns import OK, READ
+from hearsay.histories.columns.columns import Int64s
+from hearsay.histories.columns.txn_columns import OK, READ
 
 FORBIDDEN_ANOMALY: Final[Mapping[str, str]] = MappingProxyType(
     {

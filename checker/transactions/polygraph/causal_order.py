@@ -30,7 +30,7 @@ from hearsay.checker.transactions.polygraph.visibility_jit import (
     overwritten_in_session,
     vector_clocks,
 )
-from hearsay.histories.columns import Int32s, Int64s
+from hearsay.histories.columns.columns import Int32s, Int64s
 from hearsay.histories.op import FOREVER
 
 BLOCK_BYTES: Final = 2**28

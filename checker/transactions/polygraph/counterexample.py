@@ -9,7 +9,7 @@ from typing import Final
 
 import numpy as np
 
-from hearsay.checker.base import Budget
+from hearsay.checker.interface.base import Budget
 from hearsay.checker.transactions.anomalies import Finding, title_of
 from hearsay.checker.transactions.common_jit import RW, WR
 from hearsay.checker.transactions.cycles.classes import Step
@@ -23,8 +23,8 @@ from hearsay.checker.transactions.polygraph.refuter import REFUTER_TXNS_MAX, Tra
 from hearsay.checker.transactions.polygraph.shrink import minimal_subset, shrink_txns
 from hearsay.checker.transactions.polygraph.solve import Solution
 from hearsay.checker.transactions.polygraph.subhistory import subhistory
-from hearsay.histories.formatting import join_names
-from hearsay.histories.txn_columns import OK, TxnColumns
+from hearsay.histories.columns.txn_columns import OK, TxnColumns
+from hearsay.histories.text.formatting import join_names
 
 _PROOF_TXNS_MAX: Final = 200
 """If the time sufficed only to shrink the evidence to more transactions, no proof is written."""

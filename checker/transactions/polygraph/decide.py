@@ -11,9 +11,9 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Final
 
-from hearsay.checker.base import Budget
-from hearsay.checker.consistency_models import UNTESTED, implied_by
+from hearsay.checker.interface.base import Budget
 from hearsay.checker.transactions.common_jit import PROCESS, REALTIME, RW
+from hearsay.checker.transactions.consistency_models import UNTESTED, implied_by
 from hearsay.checker.transactions.cycles.graph import Graph
 from hearsay.checker.transactions.inference.base import Inferred, distinct
 from hearsay.checker.transactions.polygraph.cases import FORBIDDEN_ANOMALY, CaseSearch

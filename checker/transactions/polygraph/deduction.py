@@ -11,7 +11,7 @@ from typing import Any, Final
 
 import numpy as np
 
-from hearsay.checker.base import Deadline
+from hearsay.checker.interface.base import Deadline
 from hearsay.checker.transactions.cycles.graph import (
     adjacency,
     strong_components,
@@ -20,7 +20,7 @@ from hearsay.checker.transactions.cycles.graph import (
 from hearsay.checker.transactions.jit_dispatch import sized
 from hearsay.checker.transactions.polygraph.deduction_jit import BitMatrix, prune, reachability
 from hearsay.checker.transactions.polygraph.problem import Accesses, Polygraph
-from hearsay.histories.columns import Int32s, Int64s
+from hearsay.histories.columns.columns import Int32s, Int64s
 
 _PAIR_BYTES: Final = 40
 """The bytes of memory that deduction needs for each pair of writes to one key."""

@@ -21,7 +21,7 @@ from numpy.typing import NDArray
 from hearsay.checker.transactions.cycles.graph_jit import Adjacency
 from hearsay.checker.transactions.jit_dispatch import jit_helper
 from hearsay.checker.transactions.polygraph.problem import Accesses
-from hearsay.histories.columns import Int32s
+from hearsay.histories.columns.columns import Int32s
 
 BitMatrix: TypeAlias = NDArray[np.uint64]
 """A matrix of bits, with 64 columns in each number."""

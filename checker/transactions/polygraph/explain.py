@@ -17,8 +17,8 @@ from hearsay.checker.transactions.cycles.classes import Step
 from hearsay.checker.transactions.describer import TxnDescriber
 from hearsay.checker.transactions.inference.base import Inferred
 from hearsay.checker.transactions.polygraph.problem import external_reads
-from hearsay.histories.formatting import join_names
-from hearsay.histories.txn_columns import WRITE
+from hearsay.histories.columns.txn_columns import WRITE
+from hearsay.histories.text.formatting import join_names
 
 _TOTAL_ORDERS: Final = ("serial", "snapshot")
 """The kinds of order, as ``OrderSpec.kind`` names them, that put all transactions on one timeline.

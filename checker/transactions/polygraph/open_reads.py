@@ -12,7 +12,7 @@ from dataclasses import replace
 
 import numpy as np
 
-from hearsay.checker.base import Budget
+from hearsay.checker.interface.base import Budget
 from hearsay.checker.transactions.ambiguous_reads import (
     EFFECTIVE,
     INITIAL_WRITER,
@@ -32,8 +32,8 @@ from hearsay.checker.transactions.polygraph.problem import (
 )
 from hearsay.checker.transactions.polygraph.shrink import minimal_subset
 from hearsay.checker.transactions.polygraph.solve import Solution, find_order
-from hearsay.histories.columns import Int64s
-from hearsay.histories.txn_columns import FAILED, WRITE, TxnColumns
+from hearsay.histories.columns.columns import Int64s
+from hearsay.histories.columns.txn_columns import FAILED, WRITE, TxnColumns
 
 
 class OpenReadSolver:

@@ -24,7 +24,7 @@ from hearsay.checker.transactions.polygraph.order_jit import (
     replay,
 )
 from hearsay.checker.transactions.polygraph.problem import Polygraph
-from hearsay.histories.columns import Int32s, Int64s
+from hearsay.histories.columns.columns import Int32s, Int64s
 
 _FREE_STEPS_PER_TXN: Final = 500
 """A search runs compiled only for work beyond this, which the stock workloads stay within."""

@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from hearsay.checker.transactions.cycles.graph_jit import Adjacency
 from hearsay.checker.transactions.polygraph.problem import Accesses, OpenReads
-from hearsay.histories.columns import Bools, Int32s, Int64s
+from hearsay.histories.columns.columns import Bools, Int32s, Int64s
 
 
 class Side(NamedTuple):

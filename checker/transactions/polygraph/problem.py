@@ -15,9 +15,9 @@ import numpy as np
 from hearsay.checker.transactions.common_jit import AUXILIARY, RW, WR
 from hearsay.checker.transactions.cycles.graph import Bools, Graph, is_of_kinds
 from hearsay.checker.transactions.inference.base import Inferred, distinct, offsets, stable_argsort
-from hearsay.histories.columns import Int32s, Int64s, UInt8s
+from hearsay.histories.columns.columns import Int32s, Int64s, UInt8s
+from hearsay.histories.columns.txn_columns import OK, READ, WRITE
 from hearsay.histories.op import FOREVER
-from hearsay.histories.txn_columns import OK, READ, WRITE
 
 
 class Accesses(NamedTuple):

@@ -7,13 +7,13 @@ from typing import Final
 
 import numpy as np
 
-from hearsay.checker.base import Deadline, no_deadline
+from hearsay.checker.interface.base import Deadline, no_deadline
 from hearsay.checker.transactions.common_jit import PROCESS, REALTIME
 from hearsay.checker.transactions.inference.base import Inferred
 from hearsay.checker.transactions.polygraph.decide import OrderSpec
 from hearsay.checker.transactions.polygraph.problem import accesses_of
-from hearsay.histories.columns import Bools, Int32s, Int64s
-from hearsay.histories.txn_columns import OK
+from hearsay.histories.columns.columns import Bools, Int32s, Int64s
+from hearsay.histories.columns.txn_columns import OK
 
 REFUTER_TXNS_MAX: Final = 5_000
 """The most transactions for which ``TransactionRefuter``, with its n-by-n matrices, is used."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Final
 
-from hearsay.checker.base import Deadline, no_deadline
+from hearsay.checker.interface.base import Deadline, no_deadline
 
 _READABLE_TXNS_MAX: Final = 6
 """A counterexample with more transactions is hard to follow, so a smaller one is searched for."""

@@ -18,13 +18,13 @@ from typing import Final
 
 import numpy as np
 
-from hearsay.checker.base import Budget
+from hearsay.checker.interface.base import Budget
 from hearsay.checker.transactions.cycles.graph import adjacency, topological_order
 from hearsay.checker.transactions.polygraph.cdcl import CdclSolver, Clause
 from hearsay.checker.transactions.polygraph.deduction import bytes_to_deduce, deduce
 from hearsay.checker.transactions.polygraph.order import IncrementalOrder
 from hearsay.checker.transactions.polygraph.problem import Polygraph
-from hearsay.histories.columns import Int64s
+from hearsay.histories.columns.columns import Int64s
 
 _CONFLICTS_PER_TXN: Final = 0.25
 """After this many conflicts for each transaction, the times at which they ended are a bad guide."""

@@ -7,8 +7,8 @@ from dataclasses import replace
 import numpy as np
 
 from hearsay.checker.transactions.common_jit import WriteIndex
-from hearsay.histories.columns import Int64s
-from hearsay.histories.txn_columns import NO_VERSION, OK, READ, TxnColumns
+from hearsay.histories.columns.columns import Int64s
+from hearsay.histories.columns.txn_columns import NO_VERSION, OK, READ, TxnColumns
 
 
 def subhistory(

@@ -19,7 +19,7 @@ from typing import Final
 
 import numpy as np
 
-from hearsay.checker.base import Budget
+from hearsay.checker.interface.base import Budget
 from hearsay.checker.transactions.common_jit import PROCESS, WR
 from hearsay.checker.transactions.cycles.graph import Graph, adjacency, topological_order
 from hearsay.checker.transactions.inference.base import Inferred

@@ -24,7 +24,7 @@ from hearsay.checker.transactions.common_jit import bisect_left
 from hearsay.checker.transactions.cycles.graph_jit import Adjacency
 from hearsay.checker.transactions.polygraph.deduction_jit import BitMatrix, has_bit
 from hearsay.checker.transactions.polygraph.problem import Accesses
-from hearsay.histories.columns import Int32s, Int64s
+from hearsay.histories.columns.columns import Int32s, Int64s
 
 
 def vector_clocks(out: Adjacency, topo_order: Int32s, chain: Int32s, width: int) -> Int32s:

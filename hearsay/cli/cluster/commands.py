@@ -8,10 +8,10 @@ from typing import Annotated
 import typer
 
 from hearsay.base.errors import BadOption
-from hearsay.cli.completion import complete_bug
-from hearsay.cli.help import BUILT_IN_CLUSTER
-from hearsay.cli.options import JsonOption, typed_options
-from hearsay.runs.system_table import BUILT_IN, check_nodes
+from hearsay.cli.arguments.completion import complete_bug
+from hearsay.cli.arguments.help import BUILT_IN_CLUSTER
+from hearsay.cli.arguments.options import JsonOption, typed_options
+from hearsay.options.system_table import BUILT_IN, check_nodes
 
 app = typer.Typer(help="Run a cluster by hand.", rich_markup_mode=None)
 parent = typer.Typer(rich_markup_mode=None)

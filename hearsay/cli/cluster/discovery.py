@@ -15,7 +15,7 @@ from hearsay.system_under_test.gossip_raft.runtime.configuration import (
 from hearsay.system_under_test.gossip_raft.runtime.errors import (
     ConfigurationError,
 )
-from hearsay.system_under_test.processes.errors import LiveError
+from hearsay.system_under_test.programs.processes.errors import LiveError
 
 
 def find_configuration(configuration: Path | None, data: Path) -> Configuration:

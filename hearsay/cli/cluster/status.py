@@ -17,8 +17,8 @@ from rich.table import Table
 from hearsay.base.exit_codes import ExitCode
 from hearsay.base.names import NodeId
 from hearsay.cli.cluster.discovery import as_command_errors, find_configuration
-from hearsay.cli.streams import is_stdout_broken
-from hearsay.cli.terminal import Terminal
+from hearsay.cli.output.streams import is_stdout_broken
+from hearsay.cli.output.terminal import Terminal
 from hearsay.system_under_test.gossip_raft.core.messages import GetStatus, Message, Status
 from hearsay.system_under_test.gossip_raft.core.types import Membership, Position, RequestId, Term
 from hearsay.system_under_test.gossip_raft.runtime.configuration import (

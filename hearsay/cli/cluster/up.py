@@ -16,8 +16,8 @@ from hearsay.base.names import NodeId
 from hearsay.base.operating_system import require_linux
 from hearsay.cli.cluster.discovery import as_command_errors, find_configuration
 from hearsay.cli.cluster.status import has_held_an_election
-from hearsay.cli.terminal import Terminal
-from hearsay.runs.limits import unknown_bug_message
+from hearsay.cli.output.terminal import Terminal
+from hearsay.options.limits import unknown_bug_message
 from hearsay.system_under_test.gossip_raft.runtime.cluster import (
     ClusterProcesses,
     GatewayProcess,
@@ -32,8 +32,8 @@ from hearsay.system_under_test.gossip_raft.runtime.configuration import (
 from hearsay.system_under_test.gossip_raft.runtime.disk.storage import IDENTITY
 from hearsay.system_under_test.gossip_raft.runtime.errors import ConfigurationError
 from hearsay.system_under_test.gossip_raft.runtime.planted_bugs import BUGS
-from hearsay.system_under_test.processes.child import UnexpectedExit
-from hearsay.system_under_test.processes.ports import ReservedPort
+from hearsay.system_under_test.programs.processes.child import UnexpectedExit
+from hearsay.system_under_test.programs.processes.ports import ReservedPort
 
 
 def up(

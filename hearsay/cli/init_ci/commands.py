@@ -8,7 +8,7 @@ from typing import Annotated, Literal
 import typer
 
 from hearsay.base.errors import BadOption
-from hearsay.cli.help import YOUR_SYSTEM
+from hearsay.cli.arguments.help import YOUR_SYSTEM
 
 app = typer.Typer(rich_markup_mode=None)
 

@@ -21,7 +21,7 @@ from hearsay.base.exit_codes import ExitCode
 from hearsay.cli.init_ci.starters import DEFAULT_STARTER, install_commands, starter_files
 from hearsay.cli.init_ci.system_discovery import NamedSystem, find_system
 from hearsay.cli.init_ci.wheel import install_url, pack_wheel, wheel_name
-from hearsay.cli.printing import print_text
+from hearsay.cli.output.printing import print_text
 
 _TEMPLATES: Final = Path(__file__).with_name("templates")
 

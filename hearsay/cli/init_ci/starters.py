@@ -13,9 +13,9 @@ from hearsay.base.errors import BadInput
 from hearsay.base.exit_codes import ExitCode
 from hearsay.cli.inspecting.systems import read_system_file, write_new_file
 from hearsay.cli.manual import manual_root
-from hearsay.cli.printing import print_text
+from hearsay.cli.output.printing import print_text
 from hearsay.planning.system_file import install_command
-from hearsay.system_under_test.programs import find_program
+from hearsay.system_under_test.interface.find_programs import find_program
 
 DEFAULT_STARTER: Final = "http"
 SYSTEM_FILE: Final = "system.py"

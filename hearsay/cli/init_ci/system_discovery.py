@@ -10,7 +10,7 @@ from pathlib import Path
 from hearsay.base.errors import BadInput
 from hearsay.base.spelling import not_one_of
 from hearsay.cli.init_ci.starters import SYSTEM_FILE
-from hearsay.runs.system_table import SYSTEMS
+from hearsay.options.system_table import SYSTEMS
 
 
 @dataclass(frozen=True, slots=True)

@@ -13,24 +13,30 @@ from typing import Any, Final
 
 import typer
 
+from hearsay.api.check import check
 from hearsay.base.errors import BadInput, BadOption
 from hearsay.base.exit_codes import ExitCode, worst
 from hearsay.base.garbage_collection import suspend_gc
-from hearsay.cli.check_progress import show_progress
+from hearsay.cli.arguments.options import typed_options
 from hearsay.cli.errors import explain_failure
-from hearsay.cli.options import typed_options
-from hearsay.cli.printing import print_error, print_headline, print_json, print_text
+from hearsay.cli.output.check_progress import show_progress
+from hearsay.cli.output.printing import print_error, print_headline, print_json, print_text
 from hearsay.histories.formats.times import UNTIMED_NOTE
-from hearsay.histories.formatting import format_count
-from hearsay.library.check import check
-from hearsay.library.result import Result
+from hearsay.histories.text.formatting import format_count
+from hearsay.report.result import Result
 from hearsay.report.text import (
     COLOURS,
     explanation_lines,
     failure_lines,
     metric_lines,
 )
-from hearsay.runs.target import STANDARD_INPUT, STANDARD_INPUTS, display_name, history_file, is_pipe
+from hearsay.store.target import (
+    STANDARD_INPUT,
+    STANDARD_INPUTS,
+    display_name,
+    history_file,
+    is_pipe,
+)
 
 _RECHECK_FLAGS: Final = frozenset(
     {"--budget", "--json", "--store", "--report", "--system", "--verbose"}
@@ -62,7 +68,7 @@ def check_target(
         explain = "" if verbose else f"{command} --verbose"
         return check_file(file or target, options, as_json=as_json, explain=explain, label=label)
     if label and not as_json:
-        from hearsay.runs.store import RunStore
+        from hearsay.store.store import RunStore
 
         RunStore(store).find(target)  # An error needs no heading.
         print_text(label.rstrip())
@@ -98,9 +104,9 @@ def check_run(
     name: str, store: Path, options: Mapping[str, Any], *, as_json: bool, verbose: bool
 ) -> ExitCode:
     """Check a run again, and store its new verdict and report; ``--json`` alone stores nothing."""
-    from hearsay.cli.run_summary import print_run_summary, summary_of
-    from hearsay.cli.terminal import Terminal
-    from hearsay.library.run_result import RunResult
+    from hearsay.cli.output.run_summary import print_run_summary, summary_of
+    from hearsay.cli.output.terminal import Terminal
+    from hearsay.worlds.run_result import RunResult
 
     # Only a verdict that is stored gets the diagnoses, which --verbose must show.
     options = {**options, "report": options["report"] or verbose or not as_json}

@@ -8,9 +8,9 @@ from typing import Annotated
 import typer
 
 from hearsay.base.errors import BadOption
-from hearsay.cli.completion import complete_run
-from hearsay.cli.help import HISTORIES
-from hearsay.cli.options import (
+from hearsay.cli.arguments.completion import complete_run
+from hearsay.cli.arguments.help import HISTORIES
+from hearsay.cli.arguments.options import (
     EPILOG,
     BudgetOption,
     CheckJobsOption,
@@ -33,7 +33,7 @@ from hearsay.cli.options import (
     VerboseOption,
     WorkloadOption,
 )
-from hearsay.runs.options import DEFAULT_STORE
+from hearsay.options.options import DEFAULT_STORE
 
 app = typer.Typer(rich_markup_mode=None)
 
@@ -78,7 +78,7 @@ def check(
     """
     from msgspec import UNSET, Raw
 
-    from hearsay.analysis.check_spec import parse_renames
+    from hearsay.analysis.checker_choice.check_spec import parse_renames
     from hearsay.cli.inspecting.check import check_several, check_target
 
     options = {

@@ -8,7 +8,7 @@ from typing import Annotated
 import typer
 
 from hearsay.base.errors import BadOption
-from hearsay.cli.completion import (
+from hearsay.cli.arguments.completion import (
     OPTION_COMPLETERS,
     complete_bug,
     complete_faults,
@@ -17,13 +17,13 @@ from hearsay.cli.completion import (
     complete_workload,
     completer_for,
 )
-from hearsay.cli.help import (
+from hearsay.cli.arguments.help import (
     HISTORIES,
     OPERATIONS,
     SELECTING,
     YOUR_SYSTEM,
 )
-from hearsay.cli.options import (
+from hearsay.cli.arguments.options import (
     AroundOption,
     BeginOption,
     EndOption,
@@ -37,7 +37,7 @@ from hearsay.cli.options import (
     WithinOption,
     WorkloadOption,
 )
-from hearsay.runs.options import DEFAULT_STORE, ONLY_BUILT_IN
+from hearsay.options.options import DEFAULT_STORE, ONLY_BUILT_IN
 
 app = typer.Typer(rich_markup_mode=None)
 list_app = typer.Typer(
@@ -66,7 +66,7 @@ def log(
         typer.Option(
             help="Show only this kind of line: operations, faults, run (other events of the run), "
             "trace (the nodes' traces), log (the nodes' log files) or messages.",
-            autocompletion=completer_for("report.log:SOURCES"),
+            autocompletion=completer_for("report.logs.log:SOURCES"),
             metavar="KIND",
             rich_help_panel=SELECTING,
         ),
@@ -304,7 +304,7 @@ VerdictFilter = Annotated[
     typer.Option(
         help="List only runs with this verdict: valid, invalid, inconclusive, 'not checked' or "
         "unreadable.",
-        autocompletion=completer_for("runs.index:VERDICTS"),
+        autocompletion=completer_for("store.index:VERDICTS"),
         rich_help_panel=SELECTING,
     ),
 ]

@@ -13,20 +13,20 @@ from hearsay.base.exit_codes import ExitCode
 from hearsay.base.files import wrap_os_errors
 from hearsay.base.spelling import not_one_of
 from hearsay.base.wall_clock import deadline_after
-from hearsay.checker.base import Budget
-from hearsay.checker.verdict import Invalid, combine
+from hearsay.checker.interface.base import Budget
+from hearsay.checker.verdicts.verdict import Invalid, combine
 from hearsay.cli.inspecting.source import LoadedHistory, codec_of, read_source
-from hearsay.cli.printing import print_error
-from hearsay.export.dot import dot
-from hearsay.export.perfetto import perfetto
-from hearsay.export.shiviz import shiviz
-from hearsay.export.table import write_csv, write_parquet
+from hearsay.cli.output.printing import print_error
 from hearsay.histories.cluster.event import JournalHeader
-from hearsay.histories.formats.edn_export import export
-from hearsay.histories.formatting import format_count
+from hearsay.histories.formats.tools.edn_export import export
+from hearsay.histories.text.formatting import format_count
+from hearsay.report.export.dot import dot
+from hearsay.report.export.perfetto import perfetto
+from hearsay.report.export.shiviz import shiviz
+from hearsay.report.export.table import write_csv, write_parquet
 from hearsay.report.writing import messages_of
-from hearsay.runs.target import history_file
-from hearsay.runs.verdict_file import read_verdicts
+from hearsay.store.target import history_file
+from hearsay.store.verdict_file import read_verdicts
 
 CHECK_SECONDS: Final = 60.0
 """The time limit for the check that precedes an export to ShiViz.

@@ -12,10 +12,10 @@ from hearsay.base.errors import BadInput, EnvironmentFailure
 from hearsay.base.exit_codes import ExitCode
 from hearsay.base.names import NodeId
 from hearsay.base.units import Nanos
-from hearsay.cli.printing import print_text
-from hearsay.cli.terminal import print_columns
-from hearsay.nemesis.catalogue import Catalogue
-from hearsay.nemesis.kinds import (
+from hearsay.cli.output.printing import print_text
+from hearsay.cli.output.terminal import print_columns
+from hearsay.nemesis.kinds.catalogue import Catalogue
+from hearsay.nemesis.kinds.kinds import (
     SAMPLE_NODES,
     faults_of,
     is_default_variant,
@@ -23,12 +23,12 @@ from hearsay.nemesis.kinds import (
     variants_of,
     without_variant,
 )
-from hearsay.nemesis.schedule import Schedule, heal_at
+from hearsay.nemesis.schedules.schedule import Schedule, heal_at
+from hearsay.options.options import RunOptions
+from hearsay.options.parsing import parse_options
 from hearsay.planning.defaults import with_defaults
 from hearsay.planning.faults import node_names
-from hearsay.planning.resolve import require_environment, resolve
-from hearsay.runs.options import RunOptions
-from hearsay.runs.parsing import parse_options
+from hearsay.worlds.live.plan import require_environment, resolve
 
 _DEFAULT_VARIANTS_NOTE: Final = (
     "If you name a kind without a variant, Hearsay chooses among the variants marked with a star."

@@ -17,31 +17,31 @@ from hearsay.base.errors import BadInput, BadOption
 from hearsay.base.exit_codes import ExitCode
 from hearsay.base.spelling import not_one_of
 from hearsay.base.units import MS
-from hearsay.checker.failure import failure_of
-from hearsay.checker.verdict import Invalid
+from hearsay.checker.verdicts.failure import failure_of
+from hearsay.checker.verdicts.verdict import Invalid
 from hearsay.cli.inspecting.no_match import print_no_match
 from hearsay.cli.inspecting.source import read_source
 from hearsay.cli.inspecting.time_window import AROUND_FAILURE_HINT, Window, window_around
-from hearsay.cli.terminal import Terminal
-from hearsay.histories.call import Failed, Indeterminate, Ok, function_of
-from hearsay.histories.formatting import format_count
-from hearsay.histories.journal import read_journal
-from hearsay.histories.json_values import to_json
-from hearsay.histories.notation import (
+from hearsay.cli.output.terminal import Terminal
+from hearsay.histories.calls.call import Failed, Indeterminate, Ok, function_of
+from hearsay.histories.calls.json_values import to_json
+from hearsay.histories.journal.journal import read_journal
+from hearsay.histories.journal.pairing import history_of
+from hearsay.histories.op import FOREVER, Op
+from hearsay.histories.text.formatting import format_count
+from hearsay.histories.text.notation import (
     describe_call,
     describe_outcome,
     event_number,
     time_formatter_for,
 )
-from hearsay.histories.op import FOREVER, Op
-from hearsay.histories.pairing import history_of
+from hearsay.options.limits import require_known
 from hearsay.report.data import Narrative, keys_in, span_of
-from hearsay.report.log import SOURCES, read_run_log
-from hearsay.report.narrative import MARGIN_NS, narrative_of
-from hearsay.report.node_logs import LogLine
-from hearsay.runs.limits import require_known
-from hearsay.runs.store import RunDirectory, RunStore
-from hearsay.runs.target import history_file
+from hearsay.report.logs.log import SOURCES, read_run_log
+from hearsay.report.logs.narrative import MARGIN_NS, narrative_of
+from hearsay.report.logs.node_logs import LogLine
+from hearsay.store.store import RunDirectory, RunStore
+from hearsay.store.target import history_file
 
 OUTCOMES: Final = {"ok": Ok, "failed": Failed, "unknown": Indeterminate}
 _JEPSENS_OUTCOMES: Final = {"fail": "failed", "info": "unknown"}

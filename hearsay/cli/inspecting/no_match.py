@@ -7,8 +7,8 @@ from collections.abc import Callable, Mapping
 from dataclasses import replace
 from typing import Any, Final
 
-from hearsay.cli.terminal import Terminal
-from hearsay.histories.formatting import format_count
+from hearsay.cli.output.terminal import Terminal
+from hearsay.histories.text.formatting import format_count
 
 _UNSET: Final = (None, ())
 

@@ -9,12 +9,12 @@ from pathlib import Path
 
 from rich.console import Console
 
+from hearsay.api.check import check
 from hearsay.base.errors import BadInput, ReportError
 from hearsay.base.exit_codes import ExitCode
-from hearsay.cli.check_progress import show_progress
-from hearsay.cli.terminal import Terminal
-from hearsay.library.check import check
-from hearsay.runs.target import history_file
+from hearsay.cli.output.check_progress import show_progress
+from hearsay.cli.output.terminal import Terminal
+from hearsay.store.target import history_file
 
 
 def open_report(target: str, store: Path, *, model: str | None, workload: str | None) -> ExitCode:

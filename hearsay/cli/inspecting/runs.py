@@ -21,15 +21,15 @@ from hearsay.base.exit_codes import ExitCode
 from hearsay.base.spelling import not_one_of
 from hearsay.base.wall_clock import utc_now
 from hearsay.cli.inspecting.no_match import print_no_match
-from hearsay.cli.printing import print_text
-from hearsay.cli.terminal import Terminal
-from hearsay.histories.formatting import format_count
-from hearsay.nemesis.kinds import FAULT_KINDS, unknown_kind_message
+from hearsay.cli.output.printing import print_text
+from hearsay.cli.output.terminal import Terminal
+from hearsay.histories.text.formatting import format_count
+from hearsay.nemesis.kinds.kinds import FAULT_KINDS, unknown_kind_message
+from hearsay.options.limits import require_known, unknown_bug_message
+from hearsay.options.system_table import SYSTEMS
 from hearsay.report.text import COLOURS
-from hearsay.runs.index import UNCHECKED, UNREADABLE, VERDICTS, RunFilter, RunIndex, RunSummary
-from hearsay.runs.limits import require_known, unknown_bug_message
-from hearsay.runs.prune import GIB, LARGE_STORE_BYTES, MIB, prune
-from hearsay.runs.system_table import SYSTEMS
+from hearsay.store.index import UNCHECKED, UNREADABLE, VERDICTS, RunFilter, RunIndex, RunSummary
+from hearsay.store.prune import GIB, LARGE_STORE_BYTES, MIB, prune
 from hearsay.workloads.catalogue import workload_names
 
 _ISO: Final = "%Y-%m-%dT%H:%M:%SZ"
@@ -169,7 +169,7 @@ def _require_names(run_filter: RunFilter, index: RunIndex) -> None:
     if fault and fault not in {*FAULT_KINDS, "none"} and not index.count(RunFilter(fault=fault)):
         raise BadOption("--fault", unknown_kind_message(fault, FAULT_KINDS))
     if bug and bug not in ("none", "any") and not index.count(RunFilter(bug=bug)):
-        from hearsay.library.world_choice import planted_bugs  # noqa: PLC0415  It is slow.
+        from hearsay.worlds.world_choice import planted_bugs  # noqa: PLC0415  It is slow.
 
         if bug not in planted_bugs():
             raise BadOption("--bug", unknown_bug_message(bug, planted_bugs()))

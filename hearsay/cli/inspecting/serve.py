@@ -1,4 +1,4 @@
-"""``hearsay serve``: serve the pages of ``hearsay.web`` until Ctrl-C."""
+"""``hearsay serve``: serve the pages of ``hearsay.cli.web`` until Ctrl-C."""
 
 from __future__ import annotations
 
@@ -11,8 +11,8 @@ import uvicorn
 
 from hearsay.base.errors import BadOption, EnvironmentFailure
 from hearsay.base.exit_codes import ExitCode
-from hearsay.cli.terminal import Terminal
-from hearsay.web.app import create_app
+from hearsay.cli.output.terminal import Terminal
+from hearsay.cli.web.app import create_app
 
 LOOPBACK: Final = "127.0.0.1"
 

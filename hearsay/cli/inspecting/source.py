@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from hearsay.analysis.check_spec import DEFAULT_CHECK_OPTIONS, check_spec_of
+from hearsay.analysis.checker_choice.check_spec import DEFAULT_CHECK_OPTIONS, check_spec_of
 from hearsay.analysis.inspector import read_traces
 from hearsay.base.errors import BadInput
 from hearsay.histories.cluster.event import Event, JournalHeader
@@ -17,10 +17,10 @@ from hearsay.histories.formats.codecs.user_calls import UserCallCodec
 from hearsay.histories.formats.read import read_header, read_history
 from hearsay.histories.formats.traces import find_traces
 from hearsay.histories.history import History
-from hearsay.histories.journal import read_journal
-from hearsay.histories.pairing import history_of
-from hearsay.runs.store import RunDirectory, RunStore
-from hearsay.runs.target import history_file, spool_if_pipe
+from hearsay.histories.journal.journal import read_journal
+from hearsay.histories.journal.pairing import history_of
+from hearsay.store.store import RunDirectory, RunStore
+from hearsay.store.target import history_file, spool_if_pipe
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

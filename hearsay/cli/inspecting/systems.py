@@ -14,10 +14,10 @@ from pathlib import Path
 from hearsay.base.errors import BadInput, BadOption
 from hearsay.base.exit_codes import ExitCode
 from hearsay.base.spelling import not_one_of
-from hearsay.cli.printing import print_docstring, print_text
-from hearsay.cli.terminal import print_columns
-from hearsay.runs.system_table import SYSTEMS
-from hearsay.system_under_test.system import System
+from hearsay.cli.output.printing import print_docstring, print_text
+from hearsay.cli.output.terminal import print_columns
+from hearsay.options.system_table import SYSTEMS
+from hearsay.system_under_test.interface.system import System
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,11 +7,11 @@ from typing import Final
 
 from hearsay.base.errors import BadOption
 from hearsay.base.units import MS
-from hearsay.checker.verdict import Invalid
+from hearsay.checker.verdicts.verdict import Invalid
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER, Op
 from hearsay.report.data import span_of
-from hearsay.runs.store import RunDirectory
+from hearsay.store.store import RunDirectory
 
 FAILURE: Final = "failure"
 AROUND_FAILURE_HINT: Final = (

@@ -12,13 +12,13 @@ from hearsay.base.exit_codes import ExitCode
 from hearsay.base.loading import is_import_path
 from hearsay.base.spelling import not_one_of
 from hearsay.base.units import SECOND, Nanos
-from hearsay.cli.printing import print_docstring, print_text
-from hearsay.cli.terminal import print_columns
-from hearsay.histories.call import Call, Txn, functions_of
+from hearsay.cli.output.printing import print_docstring, print_text
+from hearsay.cli.output.terminal import print_columns
+from hearsay.histories.calls.call import Call, Txn, functions_of
 from hearsay.histories.op import ProcessId
-from hearsay.runs.workload_file import load_workload, stock_name, validate_workload, workloads_of
-from hearsay.system_under_test.client_lines import describe_ok, encode_call
-from hearsay.system_under_test.user_code.generator import generator_of
+from hearsay.options.workload_file import load_workload, stock_name, validate_workload, workloads_of
+from hearsay.system_under_test.nodes.user_code.generator import generator_of
+from hearsay.system_under_test.programs.client_lines import describe_ok, encode_call
 from hearsay.workloads.aliases import resolve_alias
 from hearsay.workloads.base import Workload
 from hearsay.workloads.catalogue import (

@@ -19,35 +19,35 @@ from hearsay.base.exit_codes import ExitCode
 from hearsay.base.files import wrap_os_errors
 from hearsay.base.operating_system import cpu_count
 from hearsay.base.wall_clock import utc_now
-from hearsay.campaign.changed_lines import NO_BASE, changed_lines
+from hearsay.campaign.code_changes.changed_lines import NO_BASE, changed_lines
 from hearsay.campaign.coordinator import CannotRun, Coordinator, delete_orphan_runs, open_campaign
-from hearsay.campaign.earlier_failures import (
+from hearsay.campaign.failures.earlier_failures import (
     EarlierFailure,
     failures_file,
     read_failures,
     update_failures,
 )
-from hearsay.campaign.jobs import WorkerSettings
-from hearsay.campaign.junit import junit, junit_of_error
-from hearsay.campaign.markdown import markdown, markdown_of_error
+from hearsay.campaign.failures.regression_tests import write_tests
 from hearsay.campaign.records import (
     CampaignDirectory,
     CampaignRecord,
 )
-from hearsay.campaign.regression_tests import write_tests
 from hearsay.campaign.spec import Spec, default_spec, first_seed, raw_run_options, read_spec
-from hearsay.campaign.summary import EndReason, Summary, summarize
-from hearsay.campaign.workers import LocalWorkers
+from hearsay.campaign.summary.junit import junit, junit_of_error
+from hearsay.campaign.summary.markdown import markdown, markdown_of_error
+from hearsay.campaign.summary.summary import EndReason, Summary, summarize
+from hearsay.campaign.workers.jobs import WorkerSettings
+from hearsay.campaign.workers.workers import LocalWorkers
+from hearsay.cli.arguments.options import with_system_argument
 from hearsay.cli.manual import manual_root
-from hearsay.cli.options import with_system_argument
+from hearsay.cli.output.terminal import Terminal
 from hearsay.cli.signals import interrupted_once
-from hearsay.cli.terminal import Terminal
-from hearsay.runs.parsing import system_in
-from hearsay.runs.system_table import BUILT_IN
-from hearsay.web.campaign_page import render_campaign_page
+from hearsay.cli.web.campaign_page import render_campaign_page
+from hearsay.options.parsing import system_in
+from hearsay.options.system_table import BUILT_IN
 
 if TYPE_CHECKING:
-    from hearsay.campaign.dask_workers import DaskWorkers
+    from hearsay.campaign.workers.dask_workers import DaskWorkers
 from hearsay.cli.running.campaign_output import CampaignProgress, print_summary
 
 DEFAULT_BUDGET_S: Final = 300.0
@@ -244,7 +244,7 @@ def _make_workers(
         # Live runs mostly wait, but a heavy database must not starve.
         return LocalWorkers(settings, 4 * jobs, on_tick, spare=3 * jobs)
     try:
-        from hearsay.campaign.dask_workers import DaskWorkers  # noqa: PLC0415  Optional.
+        from hearsay.campaign.workers.dask_workers import DaskWorkers  # noqa: PLC0415  Optional.
     except ModuleNotFoundError as error:
         raise BadInput(
             f"Dask is not installed ({error}); install it: pip install distributed"

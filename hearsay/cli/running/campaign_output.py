@@ -16,18 +16,18 @@ from rich.table import Table
 
 from hearsay.base.exit_codes import ExitCode
 from hearsay.base.files import short_path
-from hearsay.campaign import wording
 from hearsay.campaign.coordinator import Coordinator
-from hearsay.campaign.groups import signature_of
+from hearsay.campaign.failures.groups import signature_of
 from hearsay.campaign.records import KNOWN, TOLERATED, Record, TaskResult
-from hearsay.campaign.summary import EndReason, FailureGroup, Summary
+from hearsay.campaign.summary import wording
+from hearsay.campaign.summary.summary import EndReason, FailureGroup, Summary
 from hearsay.cli.inspecting.runs import warn_if_large
-from hearsay.cli.run_summary import first_warnings
+from hearsay.cli.output.run_summary import first_warnings
 from hearsay.cli.running.progress_line import ProgressLine
-from hearsay.histories.formatting import describe_elapsed, format_count
-from hearsay.library.run_result import debug_lines
+from hearsay.histories.text.formatting import describe_elapsed, format_count
 from hearsay.report.text import COLOURS
-from hearsay.runs.store import RunDirectory
+from hearsay.store.store import RunDirectory
+from hearsay.worlds.run_result import debug_lines
 
 GROUPS_MAX: Final = 4
 """The console shows the first failure with its proof, and this many in all."""

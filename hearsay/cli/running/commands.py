@@ -8,14 +8,14 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from hearsay.base.errors import BadOption
-from hearsay.cli.completion import complete_explorer
-from hearsay.cli.help import (
+from hearsay.cli.arguments.completion import complete_explorer
+from hearsay.cli.arguments.help import (
     BUILT_IN_CLUSTER,
     CAMPAIGN,
     WORKERS,
     YOUR_SYSTEM,
 )
-from hearsay.cli.options import (
+from hearsay.cli.arguments.options import (
     EPILOG,
     KEEP_HELP,
     JobsOption,
@@ -27,10 +27,10 @@ from hearsay.cli.options import (
     takes_run_options,
     with_system_argument,
 )
-from hearsay.runs.options import DEFAULT_STORE, ONLY_BUILT_IN, RUN
+from hearsay.options.options import DEFAULT_STORE, ONLY_BUILT_IN, RUN
 
 if TYPE_CHECKING:
-    from hearsay.runs.store import RunDirectory
+    from hearsay.store.store import RunDirectory
 
 app = typer.Typer(rich_markup_mode=None)
 
@@ -131,7 +131,7 @@ def shrink(
     which is much faster, provided that the failure also happens there.
     """
     from hearsay.cli.running.shrink import shrink_run
-    from hearsay.library.world import ShrinkOptions
+    from hearsay.worlds.world import ShrinkOptions
 
     options = ShrinkOptions(anomaly=anomaly, seconds=budget, runs=runs, attempts=runs, jobs=jobs)
     raise typer.Exit(shrink_run(_find_for_rerun(run, store, system), store, options))
@@ -282,9 +282,9 @@ def kernel(
     This takes a few minutes the first time, and needs no root. The kernel is kept in
     ~/.cache/hearsay. See 'hearsay docs deterministic'.
     """
-    from hearsay.cli.printing import print_text
-    from hearsay.cli.progress_bar import stage_bar
-    from hearsay.machine.kernel import build_kernel, version_of
+    from hearsay.cli.output.printing import print_text
+    from hearsay.cli.output.progress_bar import stage_bar
+    from hearsay.worlds.live.deterministic.kernel import build_kernel, version_of
 
     with stage_bar() as show:
         built = build_kernel(source, show)
@@ -456,10 +456,10 @@ def simulate(
     run. The same seed gives the same run again. As in a campaign, an HTML page summarizes the
     results.
     """
-    from hearsay.cli.planted_bugs import list_bugs
+    from hearsay.cli.output.planted_bugs import list_bugs
+    from hearsay.cli.output.terminal import Terminal
     from hearsay.cli.running.campaign import CampaignOptions
     from hearsay.cli.running.simulate import run_seeds
-    from hearsay.cli.terminal import Terminal
 
     if options.get("bug") == "list":
         raise typer.Exit(list_bugs(Terminal()))
@@ -473,8 +473,8 @@ def simulate(
 def _find_for_rerun(run: str, store: Path, system: str | None) -> RunDirectory:
     """Return a stored run whose code may be run again; ``system`` replaces the one it tested."""
     from hearsay.planning.system_file import code_overrides
-    from hearsay.runs.project import resolve_for_rerun
-    from hearsay.runs.store import RunStore
+    from hearsay.store.project import resolve_for_rerun
+    from hearsay.store.store import RunStore
 
     found = RunStore(store).find(run)
     return resolve_for_rerun(found, code_overrides(system, found))

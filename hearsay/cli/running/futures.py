@@ -9,26 +9,26 @@ from functools import partial
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from hearsay.analysis.progress import CHECK_SECONDS, CheckProgress, budget_of
 from hearsay.base.errors import BadInput, BadOption
 from hearsay.base.exit_codes import ExitCode, worst
 from hearsay.base.files import read_json
 from hearsay.base.operating_system import cpu_count
 from hearsay.base.wall_clock import monotonic_seconds
-from hearsay.checker.anomalies import name_of_kind
-from hearsay.checker.verdict import Invalid, Verdict
+from hearsay.checker.verdicts.anomalies import name_of_kind
+from hearsay.checker.verdicts.verdict import Invalid, Verdict
+from hearsay.cli.output.terminal import Terminal
 from hearsay.cli.running.progress_line import ProgressLine
 from hearsay.cli.running.replay import parse_until_ns
 from hearsay.cli.signals import interrupted_once
-from hearsay.cli.terminal import Terminal
-from hearsay.library.futures import Futures, bisect, exact_seconds
-from hearsay.library.progress import CHECK_SECONDS, CheckProgress, budget_of
-from hearsay.library.run_result import analyze_run
-from hearsay.library.shrink import scratch_dir
-from hearsay.runs.limits import parse_seeds
-from hearsay.runs.pool import imap_unordered
-from hearsay.runs.store import RunDirectory, RunStore
+from hearsay.options.limits import parse_seeds
 from hearsay.shrinking.bisection import FUTURES_AT_END, Bisection, BranchPoint
 from hearsay.shrinking.target_failure import stored_verdicts, target_signature
+from hearsay.store.store import RunDirectory, RunStore
+from hearsay.worlds.futures import Futures, bisect, exact_seconds
+from hearsay.worlds.live.shrink import scratch_dir
+from hearsay.worlds.pool import imap_unordered
+from hearsay.worlds.run_result import analyze_run
 
 DEFAULT_SEEDS: Final = "0..99"
 """The default of ``--then`` for a simulated run."""

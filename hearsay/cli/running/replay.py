@@ -8,32 +8,32 @@ from typing import Final
 
 from rich.console import Console
 
+from hearsay.analysis.progress import CHECK_SECONDS, CheckProgress, budget_of
 from hearsay.base import files, mounts
 from hearsay.base.errors import BadOption
 from hearsay.base.exit_codes import ExitCode
 from hearsay.base.files import digest_of, short_path
-from hearsay.checker.failure import failure_of
-from hearsay.checker.verdict import Invalid, by_time
-from hearsay.cli.printing import print_text
+from hearsay.checker.verdicts.failure import failure_of
+from hearsay.checker.verdicts.verdict import Invalid, by_time
+from hearsay.cli.output.printing import print_text
+from hearsay.cli.output.terminal import Terminal
 from hearsay.cli.running.run import TerminalWatcher
-from hearsay.cli.terminal import Terminal
 from hearsay.histories.cluster.event import JournalHeader
-from hearsay.histories.formatting import format_count, format_seconds
-from hearsay.histories.journal import read_journal
-from hearsay.library.make_run import make_run
-from hearsay.library.progress import CHECK_SECONDS, CheckProgress, budget_of
-from hearsay.library.run_result import analyze_run
-from hearsay.library.world_choice import can_simulate, simulated_system, world_of
-from hearsay.live.deterministic import replay_until
-from hearsay.live.guest import EXEC_TIMEOUT_S
-from hearsay.live.replay_diff import changes_since, first_difference
-from hearsay.planning.machine_record import read_machine
+from hearsay.histories.journal.journal import read_journal
+from hearsay.histories.text.formatting import format_count, format_seconds
+from hearsay.options.limits import check_number, read_duration
 from hearsay.report.data import span_of
 from hearsay.report.wording import shorten
-from hearsay.runs.limits import check_number, read_duration
-from hearsay.runs.store import RunDirectory, RunStore
 from hearsay.shrinking.target_failure import main_phase_start_ns
-from hearsay.system_under_test.processes.child import describe_exit
+from hearsay.store.store import RunDirectory, RunStore
+from hearsay.system_under_test.programs.processes.child import describe_exit
+from hearsay.worlds.live.deterministic.deterministic import replay_until
+from hearsay.worlds.live.deterministic.guest import EXEC_TIMEOUT_S
+from hearsay.worlds.live.deterministic.machine_record import read_machine
+from hearsay.worlds.live.deterministic.replay_diff import changes_since, first_difference
+from hearsay.worlds.make_run import make_run
+from hearsay.worlds.run_result import analyze_run
+from hearsay.worlds.world_choice import can_simulate, simulated_system, world_of
 
 _CHANGES_MAX: Final = 5
 

@@ -13,23 +13,23 @@ from typing import Any
 
 from rich.console import Console
 
+from hearsay.analysis.progress import CheckProgress
+from hearsay.api.run import run
 from hearsay.base.exit_codes import ExitCode
 from hearsay.base.units import Nanos
-from hearsay.cli.check_progress import show_progress
 from hearsay.cli.inspecting.report import open_in_browser
 from hearsay.cli.inspecting.runs import warn_if_large
-from hearsay.cli.planted_bugs import list_bugs
-from hearsay.cli.run_summary import print_run_summary, summary_of
+from hearsay.cli.output.check_progress import show_progress
+from hearsay.cli.output.planted_bugs import list_bugs
+from hearsay.cli.output.run_summary import print_run_summary, summary_of
+from hearsay.cli.output.terminal import Terminal
 from hearsay.cli.running.status_line import StatusLine
-from hearsay.cli.terminal import Terminal
-from hearsay.library.progress import CheckProgress
-from hearsay.library.run import run
-from hearsay.library.run_result import RunResult
-from hearsay.library.world import RunWatcher
-from hearsay.runs.options import RunOptions, as_arguments
-from hearsay.runs.store import RunDirectory
-from hearsay.runs.system_table import BUILT_IN, SYSTEMS
-from hearsay.system_under_test.processes import tree
+from hearsay.options.options import RunOptions, as_arguments
+from hearsay.options.system_table import BUILT_IN, SYSTEMS
+from hearsay.store.store import RunDirectory
+from hearsay.system_under_test.programs.processes import tree
+from hearsay.worlds.run_result import RunResult
+from hearsay.worlds.world import RunWatcher
 
 
 def make_runs(

@@ -11,15 +11,15 @@ from hearsay.base.errors import BadOption
 from hearsay.base.exit_codes import ExitCode
 from hearsay.base.files import short_path
 from hearsay.base.wall_clock import monotonic_seconds
-from hearsay.cli.run_summary import print_run_summary
+from hearsay.cli.output.run_summary import print_run_summary
+from hearsay.cli.output.terminal import Terminal
 from hearsay.cli.running.progress_line import ProgressLine
 from hearsay.cli.signals import interrupted_once
-from hearsay.cli.terminal import Terminal
-from hearsay.histories.formatting import format_count
-from hearsay.library.shrink import DEFAULT_BUDGET_S
-from hearsay.library.world import ShrinkOptions, Shrunk
-from hearsay.library.world_choice import shrink
-from hearsay.runs.store import RunDirectory, RunStore
+from hearsay.histories.text.formatting import format_count
+from hearsay.store.store import RunDirectory, RunStore
+from hearsay.worlds.live.shrink import DEFAULT_BUDGET_S
+from hearsay.worlds.world import ShrinkOptions, Shrunk
+from hearsay.worlds.world_choice import shrink
 
 
 def shrink_run(run: RunDirectory, store: Path, options: ShrinkOptions) -> ExitCode:

@@ -8,15 +8,15 @@ from typing import Final
 from hearsay.base.errors import BadInput, BadOption
 from hearsay.base.exit_codes import ExitCode
 from hearsay.campaign.coordinator import CannotRun
-from hearsay.campaign.jobs import CampaignBudget
 from hearsay.campaign.spec import NO_CANARY, TASKS_MAX, Matrix, Spec, check_matrix, combinations
-from hearsay.cli.planted_bugs import describe_missed_bug
+from hearsay.campaign.workers.jobs import CampaignBudget
+from hearsay.cli.output.planted_bugs import describe_missed_bug
+from hearsay.cli.output.terminal import Terminal
 from hearsay.cli.running.campaign import CampaignOptions, execute_campaign
 from hearsay.cli.running.campaign_output import print_summary
-from hearsay.cli.terminal import Terminal
+from hearsay.options.limits import LIMITS, parse_seeds
+from hearsay.options.parsing import refuse_ineffective
 from hearsay.report.text import COLOURS
-from hearsay.runs.limits import LIMITS, parse_seeds
-from hearsay.runs.parsing import refuse_ineffective
 
 CHECK_SECONDS: Final = 60.0
 """The time for the check of one simulated run."""

@@ -13,7 +13,7 @@ from rich.text import Text
 from hearsay.base.units import Nanos
 from hearsay.cli.running.progress_line import bar_with_text
 from hearsay.driver.driver import Phase
-from hearsay.histories.call import Failed, Indeterminate, Ok
+from hearsay.histories.calls.call import Failed, Indeterminate, Ok
 from hearsay.histories.cluster.event import (
     AssertionFailed,
     Completed,
@@ -30,9 +30,9 @@ from hearsay.histories.cluster.event import (
     Stuck,
     WorkloadState,
 )
-from hearsay.histories.formatting import list_names
 from hearsay.histories.op import FOREVER
-from hearsay.runs.options import RunOptions
+from hearsay.histories.text.formatting import list_names
+from hearsay.options.options import RunOptions
 
 REFRESH_HZ: Final = 4
 

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import ClassVar, Self
 
-from hearsay.histories.call import Call, Read, Transfer, Txn
+from hearsay.histories.calls.call import Call, Read, Transfer, Txn
 from hearsay.histories.formats.codec import CodecError, Decoded, LeftOut, Vocabulary
 from hearsay.histories.formats.codecs.base import (
     NIL_READ,

@@ -10,7 +10,7 @@ from typing import ClassVar, Final, Self, TypeGuard, cast
 
 from msgspec import structs
 
-from hearsay.histories.call import (
+from hearsay.histories.calls.call import (
     Call,
     Dequeue,
     Failed,

@@ -7,7 +7,7 @@ from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import ClassVar, Self
 
-from hearsay.histories.call import (
+from hearsay.histories.calls.call import (
     UNREPORTED,
     Add,
     Append,
@@ -20,6 +20,7 @@ from hearsay.histories.call import (
     Read,
     Remove,
 )
+from hearsay.histories.calls.values import value_key
 from hearsay.histories.formats.codec import CodecError, Decoded, DecodedOp, Vocabulary
 from hearsay.histories.formats.codecs.base import (
     ObjectCodec,
@@ -33,7 +34,6 @@ from hearsay.histories.formats.codecs.base import (
     unused_argument,
 )
 from hearsay.histories.formats.entry import Data, HistoryEntry
-from hearsay.histories.values import value_key
 
 
 class SetCodec(ObjectCodec):

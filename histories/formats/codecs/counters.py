@@ -6,7 +6,16 @@ import re
 from collections.abc import Iterable, Iterator
 from typing import ClassVar, Final
 
-from hearsay.histories.call import Acquire, Call, GenerateId, Increment, Ok, Read, Release, Txn
+from hearsay.histories.calls.call import (
+    Acquire,
+    Call,
+    GenerateId,
+    Increment,
+    Ok,
+    Read,
+    Release,
+    Txn,
+)
 from hearsay.histories.formats.codec import CodecError, Decoded, DecodedOp, LeftOut, Vocabulary
 from hearsay.histories.formats.codecs.base import (
     NIL_READ,

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from dataclasses import replace
 from typing import ClassVar
 
-from hearsay.histories.call import Call, Read, Txn, Write
+from hearsay.histories.calls.call import Call, Read, Txn, Write
 from hearsay.histories.formats.codec import Decoded, Vocabulary
 from hearsay.histories.formats.codecs.base import ObjectCodec, decoded_ok, to_scalar, unused_fields
 from hearsay.histories.formats.codecs.transactions import REGISTER_TXNS

@@ -8,7 +8,7 @@ from typing import ClassVar, Final, Self
 
 from msgspec import structs
 
-from hearsay.histories.call import Commit, ListCommitted, Ok, Poll, Send, Txn, Value
+from hearsay.histories.calls.call import Commit, ListCommitted, Ok, Poll, Send, Txn, Value
 from hearsay.histories.formats.codec import CodecError, Decoded, DecodedOp, LeftOut, Vocabulary
 from hearsay.histories.formats.codecs.base import (
     is_integer,

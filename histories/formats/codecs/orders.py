@@ -6,7 +6,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field, replace
 from typing import ClassVar, Final, Self
 
-from hearsay.histories.call import Call, Read, Txn, Write
+from hearsay.histories.calls.call import Call, Read, Txn, Write
 from hearsay.histories.formats.codec import Decoded, LeftOut, Vocabulary
 from hearsay.histories.formats.codecs.base import KeyNames, ObjectCodec, decoded_ok, to_scalar
 from hearsay.histories.formats.codecs.transactions import REGISTER_TXNS

@@ -6,7 +6,16 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import ClassVar, Final, Self, TypeGuard
 
-from hearsay.histories.call import UNREPORTED, Append, Call, CompareAndSet, Ok, Read, Scalar, Write
+from hearsay.histories.calls.call import (
+    UNREPORTED,
+    Append,
+    Call,
+    CompareAndSet,
+    Ok,
+    Read,
+    Scalar,
+    Write,
+)
 from hearsay.histories.formats.codec import CodecError, Decoded, DecodedOp, LeftOut, Vocabulary
 from hearsay.histories.formats.codecs.base import (
     DELETES,

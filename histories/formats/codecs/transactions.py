@@ -9,7 +9,7 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
 from typing import Final, Self
 
-from hearsay.histories.call import (
+from hearsay.histories.calls.call import (
     Append,
     Code,
     Failed,

@@ -14,7 +14,14 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import MISSING, Field, dataclass, field, replace
 from typing import Any, Final
 
-from hearsay.histories.call import Call, Ok, StoredCall, function_name
+from hearsay.histories.calls.call import Call, Ok, StoredCall, function_name
+from hearsay.histories.calls.user_calls import (
+    build_call,
+    call_classes_visible_to,
+    declared_fields,
+    user_call_classes,
+)
+from hearsay.histories.calls.values import strict_equal
 from hearsay.histories.errors import UnsupportedValue
 from hearsay.histories.formats.codec import (
     Codec,
@@ -27,13 +34,6 @@ from hearsay.histories.formats.codec import (
 from hearsay.histories.formats.codecs.base import outcome_without_answer, unused_argument
 from hearsay.histories.formats.codecs.detect import STOCK_VOCABULARY, detect_codec
 from hearsay.histories.formats.entry import EdnSet, HistoryEntry, freeze_data
-from hearsay.histories.user_calls import (
-    build_call,
-    call_classes_visible_to,
-    declared_fields,
-    user_call_classes,
-)
-from hearsay.histories.values import strict_equal
 
 _RESULT: Final = "result"
 _ENTRY_FIELDS: Final = frozenset({"process", "type", "f", "value", "time", "index", "error"})

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import ClassVar, Final, Self
 
-from hearsay.histories.call import Call, Ok, Put, Read
+from hearsay.histories.calls.call import Call, Ok, Put, Read
 from hearsay.histories.formats.codec import CodecError, Decoded, DecodedOp, LeftOut, Vocabulary
 from hearsay.histories.formats.codecs.base import (
     KeyNames,

@@ -29,7 +29,7 @@ from hearsay.nemesis.disks.power.durable_copy import DurableCopy, Loss
 from hearsay.nemesis.disks.power.durable_entries import DurableEntries
 from hearsay.nemesis.disks.power.inodes import Inode, inode_of, try_lstat
 from hearsay.nemesis.evidence import Evidence
-from hearsay.system_under_test.node import LOG_FILE, SHARED_DIRECTORY
+from hearsay.system_under_test.interface.node_handle import LOG_FILE, SHARED_DIRECTORY
 
 _STALE: Final = "synced too often to be followed"
 _UNSEEN: Final = "not seen being opened"

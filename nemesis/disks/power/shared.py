@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Final
 
 from hearsay.nemesis.disks.power.supply import PowerSupply
-from hearsay.system_under_test.settings import Files
+from hearsay.system_under_test.interface.settings import Files
 
 
 class SharedSupply(PowerSupply):

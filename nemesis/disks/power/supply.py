@@ -37,9 +37,9 @@ from hearsay.nemesis.supervisor.system_call import (
     SideEffect,
     SystemCall,
 )
-from hearsay.system_under_test.processes import tree
-from hearsay.system_under_test.processes.errors import ProcessControlError
-from hearsay.system_under_test.settings import ALL_FILES, Files
+from hearsay.system_under_test.interface.settings import ALL_FILES, Files
+from hearsay.system_under_test.programs.processes import tree
+from hearsay.system_under_test.programs.processes.errors import ProcessControlError
 
 _SYNC_STALL_S: Final = 0.1
 """For how long the nodes live on while no sync returns, as if the disk went first.

@@ -15,7 +15,7 @@ from hearsay.histories.cluster.assertions import is_sdk_banner
 from hearsay.nemesis.links.maelstrom.line_stream import LineStream
 from hearsay.nemesis.links.maelstrom.router import BadMessage, Message, Router, message_of, quote
 from hearsay.nemesis.links.proxy.connection import Address
-from hearsay.system_under_test.processes.child import ChildProcess
+from hearsay.system_under_test.programs.processes.child import ChildProcess
 
 HANDSHAKE_TIMEOUT_S: Final = 10.0
 HANDSHAKE_TIMEOUT_PER_NODE_S: Final = 0.3

@@ -10,7 +10,7 @@ from typing import Any, Final
 
 from hearsay.base.names import NodeId
 from hearsay.base.wall_clock import RunClock
-from hearsay.histories.cluster.messages import MessageWriter
+from hearsay.histories.journal.messages import MessageWriter
 from hearsay.nemesis.links.conditions import (
     ConnectionCut,
     ConnectionLimit,
@@ -23,11 +23,11 @@ from hearsay.nemesis.links.conditions import (
 from hearsay.nemesis.links.maelstrom.adapter import StdioAdapter
 from hearsay.nemesis.links.maelstrom.router import Router
 from hearsay.nemesis.links.proxy.connection import Address
-from hearsay.system_under_test.maelstrom_network import MaelstromNetwork
-from hearsay.system_under_test.node import Node
+from hearsay.system_under_test.interface.maelstrom_network import MaelstromNetwork
+from hearsay.system_under_test.interface.node_handle import Node
 from hearsay.system_under_test.nodes.hooks import LaunchOptions, NodeHooks
-from hearsay.system_under_test.processes.child import ChildProcess
-from hearsay.system_under_test.processes.ports import LOOPBACK, ReservedPort
+from hearsay.system_under_test.programs.processes.child import ChildProcess
+from hearsay.system_under_test.programs.processes.ports import LOOPBACK, ReservedPort
 
 NEED_CONNECTIONS: Final = (
     Refusing,

@@ -13,7 +13,7 @@ from typing import Any, Final, NamedTuple, TypeAlias
 import msgspec
 
 from hearsay.base.wall_clock import RunClock
-from hearsay.histories.cluster.messages import MessageWriter
+from hearsay.histories.journal.messages import MessageWriter
 from hearsay.nemesis.conditions import CLIENTS, Link
 from hearsay.nemesis.evidence import NO_TRAFFIC, Evidence
 from hearsay.nemesis.links.conditions import Condition, Cut, Flapping
@@ -26,7 +26,7 @@ from hearsay.nemesis.links.maelstrom.services import (
     error_body,
 )
 from hearsay.nemesis.links.sampling import sample_request_action
-from hearsay.system_under_test.maelstrom_network import MaelstromNetwork
+from hearsay.system_under_test.interface.maelstrom_network import MaelstromNetwork
 
 
 class Message(msgspec.Struct, gc=False):

@@ -11,7 +11,7 @@ from typing import Final
 
 from hearsay.nemesis.errors import USE_HOSTS, NeedsHosts, ProxyUnavailable
 from hearsay.nemesis.links.proxy.connection import Address
-from hearsay.system_under_test.processes.ports import LOOPBACK, OUT_OF_RESOURCES
+from hearsay.system_under_test.programs.processes.ports import LOOPBACK, OUT_OF_RESOURCES
 
 _BACKLOG: Final = 1024
 _ACCEPT_PAUSE_S: Final = 0.2

@@ -21,8 +21,8 @@ from typing import Final, NamedTuple
 from hearsay.nemesis.conditions import CLIENTS
 from hearsay.nemesis.links.layer import UNIDENTIFIED
 from hearsay.nemesis.links.proxy.sock_diag import query_sock_diag
-from hearsay.system_under_test.processes import tree
-from hearsay.system_under_test.processes.ports import sockets_of
+from hearsay.system_under_test.programs.processes import tree
+from hearsay.system_under_test.programs.processes.ports import sockets_of
 
 _ESTABLISHED: Final = 1
 _LISTENING: Final = {"tcp": 10, "udp": 7}

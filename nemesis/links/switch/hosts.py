@@ -31,9 +31,10 @@ from hearsay.nemesis.conditions import CLIENTS
 from hearsay.nemesis.links.proxy.connection import Address
 from hearsay.nemesis.links.switch.loopback import LoopbackPorts
 from hearsay.nemesis.links.switch.switch import Port, Switch, open_packet_socket
-from hearsay.system_under_test.addresses import FixedAddresses
-from hearsay.system_under_test.hosts import netlink
-from hearsay.system_under_test.hosts.host import (
+from hearsay.system_under_test.interface.addresses import FixedAddresses
+from hearsay.system_under_test.interface.node_handle import Node
+from hearsay.system_under_test.programs.hosts import netlink
+from hearsay.system_under_test.programs.hosts.host import (
     HARNESS,
     Host,
     HostLoop,
@@ -41,10 +42,9 @@ from hearsay.system_under_test.hosts.host import (
     run_in_host_loop,
     set_host,
 )
-from hearsay.system_under_test.hosts.isolation import call_in_namespaces, is_isolated
-from hearsay.system_under_test.node import Node
-from hearsay.system_under_test.processes import linux
-from hearsay.system_under_test.processes.ports import LOOPBACK
+from hearsay.system_under_test.programs.hosts.isolation import call_in_namespaces, is_isolated
+from hearsay.system_under_test.programs.processes import linux
+from hearsay.system_under_test.programs.processes.ports import LOOPBACK
 
 SUBNET: Final = IPv4Network("10.77.0.0/24")
 FIRST_PORT: Final = 7000

@@ -15,7 +15,7 @@ from hearsay.nemesis.links.layer import IN_FLIGHT_MAX_S, LinkLayer
 from hearsay.nemesis.links.link_state import LinkState
 from hearsay.nemesis.links.switch.fabric import Fabric
 from hearsay.nemesis.links.switch.loopback import LoopbackPorts
-from hearsay.system_under_test.hosts.host import HARNESS
+from hearsay.system_under_test.programs.hosts.host import HARNESS
 
 _SOL_PACKET: Final = 263
 _PACKET_VNET_HDR: Final = 15

@@ -17,14 +17,14 @@ from hearsay.system_under_test.gossip_raft.runtime.errors import ConfigurationEr
 from hearsay.system_under_test.gossip_raft.runtime.planted_bugs import BUGS, CORRECT
 from hearsay.system_under_test.gossip_raft.runtime.server import NodeServer
 from hearsay.system_under_test.gossip_raft.runtime.server_log import log_to, print_role_changes
-from hearsay.system_under_test.processes.errors import ChildExitCode, LiveError
-from hearsay.system_under_test.processes.parent import (
+from hearsay.system_under_test.programs.processes.errors import ChildExitCode, LiveError
+from hearsay.system_under_test.programs.processes.parent import (
     PARENT_HELP,
     die_with_parent,
     fail,
     notify_ready,
 )
-from hearsay.system_under_test.processes.signals import on_termination
+from hearsay.system_under_test.programs.processes.signals import on_termination
 
 log = logging.getLogger("hearsay.system_under_test.gossip_raft.runtime")
 

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from typing import Protocol
 
 from hearsay.base.units import Nanos
-from hearsay.system_under_test.processes.linux import true_monotonic_ns
+from hearsay.system_under_test.programs.processes.linux import true_monotonic_ns
 
 
 def unix_time_s() -> int:

@@ -17,7 +17,7 @@ from hearsay.system_under_test.gossip_raft.runtime.configuration import (
     LOOPBACK,
     Configuration,
 )
-from hearsay.system_under_test.processes.child import ChildProcess, UnexpectedExit
+from hearsay.system_under_test.programs.processes.child import ChildProcess, UnexpectedExit
 
 NODE_MODULE: Final = "hearsay.system_under_test.gossip_raft.runtime"
 GATEWAY_MODULE: Final = "hearsay.system_under_test.gossip_raft.runtime.gateway.gateway"

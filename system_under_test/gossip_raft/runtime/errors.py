@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from hearsay.system_under_test.processes.errors import LiveError
+from hearsay.system_under_test.programs.processes.errors import LiveError
 
 
 class ConfigurationError(LiveError, ValueError):

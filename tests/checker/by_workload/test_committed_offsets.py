@@ -7,10 +7,10 @@ from dataclasses import replace
 import pytest
 
 from hearsay.base.units import Nanos
-from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.kafka import KafkaChecker
-from hearsay.checker.verdict import Inconclusive, Invalid, Valid, Verdict
-from hearsay.histories.notation_parser import parse_history
+from hearsay.checker.interface.base import Budget
+from hearsay.checker.verdicts.verdict import Inconclusive, Invalid, Valid, Verdict
+from hearsay.histories.text.notation_parser import parse_history
 
 POLLED = """
     9 at a: txn { send x 7; send y 7 } -> 1 | 1   [0, 1]

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.echo import EchoChecker
-from hearsay.checker.verdict import Inconclusive, Invalid, Valid, Verdict
-from hearsay.histories.notation_parser import parse_history
+from hearsay.checker.interface.base import Budget
+from hearsay.checker.verdicts.verdict import Inconclusive, Invalid, Valid, Verdict
+from hearsay.histories.text.notation_parser import parse_history
 
 
 def checked(text: str) -> Verdict:

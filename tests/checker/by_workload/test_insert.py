@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.insert import InsertChecker
-from hearsay.checker.verdict import Inconclusive, Invalid, Valid, Verdict
-from hearsay.histories.notation_parser import parse_history
+from hearsay.checker.interface.base import Budget
+from hearsay.checker.verdicts.verdict import Inconclusive, Invalid, Valid, Verdict
+from hearsay.histories.text.notation_parser import parse_history
 
 FIRST = "0: txn { read k.a; read k.b; append k.a 1 } -> [] | [] [0, 5]\n"
 

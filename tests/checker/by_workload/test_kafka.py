@@ -6,14 +6,14 @@ import random
 
 import pytest
 
-from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.kafka import KafkaChecker
 from hearsay.checker.by_workload.log import LogChecker
-from hearsay.checker.verdict import Inconclusive, Invalid, Valid, Verdict
-from hearsay.histories.call import Ok, Poll, Send, Txn
+from hearsay.checker.interface.base import Budget
+from hearsay.checker.verdicts.verdict import Inconclusive, Invalid, Valid, Verdict
+from hearsay.histories.calls.call import Ok, Poll, Send, Txn
 from hearsay.histories.history import History
-from hearsay.histories.notation_parser import parse_history
 from hearsay.histories.op import Op
+from hearsay.histories.text.notation_parser import parse_history
 from tests.ops import op_of
 
 SENT = """

@@ -6,12 +6,12 @@ import random
 
 import pytest
 
-from hearsay.analysis.check_spec import CheckOptions, check_spec_of
-from hearsay.checker.base import Budget, Checker
+from hearsay.analysis.checker_choice.check_spec import CheckOptions, check_spec_of
 from hearsay.checker.by_workload.bank import BankChecker
 from hearsay.checker.by_workload.counter import CounterChecker
-from hearsay.checker.verdict import Inconclusive, Invalid, Valid, Verdict
-from hearsay.histories.notation_parser import parse_history
+from hearsay.checker.interface.base import Budget, Checker
+from hearsay.checker.verdicts.verdict import Inconclusive, Invalid, Valid, Verdict
+from hearsay.histories.text.notation_parser import parse_history
 
 BAD = [
     (

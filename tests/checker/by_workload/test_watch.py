@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from hearsay.checker.anomalies import rule_broken_by
-from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.watch import WatchChecker
-from hearsay.checker.verdict import Inconclusive, Invalid, Valid, Verdict
-from hearsay.histories.notation_parser import parse_history
+from hearsay.checker.interface.base import Budget
+from hearsay.checker.verdicts.anomalies import rule_broken_by
+from hearsay.checker.verdicts.verdict import Inconclusive, Invalid, Valid, Verdict
+from hearsay.histories.text.notation_parser import parse_history
 
 WRITTEN = """
     0: txn { send x 1 } -> 4                      [0, 1]

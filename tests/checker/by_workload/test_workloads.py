@@ -8,18 +8,18 @@ from dataclasses import replace
 
 import pytest
 
-from hearsay.analysis.check_spec import CheckOptions, check_spec_of
+from hearsay.analysis.checker_choice.check_spec import CheckOptions, check_spec_of
 from hearsay.base.units import Nanos
-from hearsay.checker.base import Budget, Checker
 from hearsay.checker.by_workload.bank import BankChecker
 from hearsay.checker.by_workload.counter import CounterChecker
 from hearsay.checker.by_workload.sets import SetFullChecker
 from hearsay.checker.by_workload.total_queue import TotalQueueChecker
-from hearsay.checker.verdict import Inconclusive, Invalid, Valid, Verdict
-from hearsay.histories.call import Add, Call, Dequeue, Enqueue, Increment, Ok, Read
+from hearsay.checker.interface.base import Budget, Checker
+from hearsay.checker.verdicts.verdict import Inconclusive, Invalid, Valid, Verdict
+from hearsay.histories.calls.call import Add, Call, Dequeue, Enqueue, Increment, Ok, Read
 from hearsay.histories.history import History
-from hearsay.histories.notation_parser import parse_history
 from hearsay.histories.op import FOREVER
+from hearsay.histories.text.notation_parser import parse_history
 from tests.ops import op_of
 
 GOOD = {

@@ -7,18 +7,18 @@ from collections.abc import Callable
 
 import pytest
 
-from hearsay.checker.base import Budget
+from hearsay.checker.interface.base import Budget
 from hearsay.checker.linearizability.answer import Linearizable, SearchCounterexample
 from hearsay.checker.linearizability.explanation.shrink import shrink_history
 from hearsay.checker.linearizability.search.breadth_first import search_breadth_first
 from hearsay.checker.linearizability.search.depth_first import DepthFirstSearch
 from hearsay.checker.models.register import CasRegister
-from hearsay.histories.call import Failed, Ok, Value
+from hearsay.histories.calls.call import Failed, Ok, Value
+from hearsay.histories.calls.values import value_key
 from hearsay.histories.history import History
 from hearsay.histories.op import Op
-from hearsay.histories.values import value_key
-from tests.checker.oracle import is_linearizable, is_linearization
-from tests.checker.random_histories import (
+from tests.checker.linearizability.oracle import is_linearizable, is_linearization
+from tests.checker.linearizability.random_histories import (
     Shape,
     correct_history,
     corrupted_history,

@@ -11,8 +11,8 @@ import pytest
 from msgspec.structs import replace
 
 from hearsay.analysis.checks import Evidence, run_checks
-from hearsay.checker.base import Budget, Checker
-from hearsay.checker.causes import Cause
+from hearsay.checker.interface.base import Budget, Checker
+from hearsay.checker.interface.model import Model
 from hearsay.checker.linearizability.answer import NotLinearizable
 from hearsay.checker.linearizability.check import (
     BRIEF_STATES_MAX,
@@ -22,17 +22,17 @@ from hearsay.checker.linearizability.check import (
     find_linearizations,
 )
 from hearsay.checker.linearizability.near_linear.dispatch import decide_near_linear
-from hearsay.checker.model import Model
 from hearsay.checker.models.preparation import prepare_model
 from hearsay.checker.models.queues import PriorityQueue, Queue, Stack, UnorderedQueue
 from hearsay.checker.models.register import CasRegister
-from hearsay.checker.verdict import Inconclusive, Invalid, Valid
-from hearsay.histories.call import Call, Ok, Read, Write
+from hearsay.checker.verdicts.causes import Cause
+from hearsay.checker.verdicts.verdict import Inconclusive, Invalid, Valid
+from hearsay.histories.calls.call import Call, Ok, Read, Write
 from hearsay.histories.history import History
-from hearsay.histories.notation_parser import parse_history
-from tests.checker.oracle import is_linearization
-from tests.checker.random_histories import Shape, correct_history
-from tests.checker.verdicts import holds
+from hearsay.histories.text.notation_parser import parse_history
+from tests.checker.linearizability.oracle import is_linearization
+from tests.checker.linearizability.random_histories import Shape, correct_history
+from tests.checker.verdicts.verdicts import holds
 
 VALID = {
     "reads see what is there": """

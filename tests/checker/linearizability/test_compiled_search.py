@@ -6,8 +6,7 @@ import random
 
 import pytest
 
-from hearsay.checker.base import Budget
-from hearsay.checker.causes import Cause
+from hearsay.checker.interface.base import Budget
 from hearsay.checker.linearizability.answer import Linearizable, SearchCounterexample, Undecided
 from hearsay.checker.linearizability.check import check
 from hearsay.checker.linearizability.explanation.explain import explain
@@ -23,14 +22,15 @@ from hearsay.checker.linearizability.search.depth_first import DepthFirstSearch
 from hearsay.checker.linearizability.witness import verify
 from hearsay.checker.models.counter import Counter
 from hearsay.checker.models.register import CasRegister
-from hearsay.checker.verdict import Inconclusive, Invalid
-from hearsay.histories.call import Call, Increment, Ok, Read, Write
+from hearsay.checker.verdicts.causes import Cause
+from hearsay.checker.verdicts.verdict import Inconclusive, Invalid
+from hearsay.histories.calls.call import Call, Increment, Ok, Read, Write
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER
-from tests.checker.oracle import is_linearization
+from tests.checker.linearizability.oracle import is_linearization
+from tests.checker.linearizability.random_histories import Shape, correct_history
 from tests.checker.oracles.histories import random_history
 from tests.checker.oracles.vocabulary import VOCABULARIES
-from tests.checker.random_histories import Shape, correct_history
 from tests.ops import crashed, late_reads, op_of
 from tests.tiers import deep_after
 

@@ -8,7 +8,7 @@ import pytest
 
 from benchmarks.object_histories import Case, Fault, object_history
 from hearsay.base.units import Nanos
-from hearsay.checker.base import Budget
+from hearsay.checker.interface.base import Budget
 from hearsay.checker.linearizability.answer import (
     Linearizable,
     SearchCounterexample,
@@ -25,11 +25,11 @@ from hearsay.checker.linearizability.search.compiled.encode import encode
 from hearsay.checker.linearizability.search.compiled.engine import decide
 from hearsay.checker.linearizability.search.compiled.search import search_compiled
 from hearsay.checker.models.register import CasRegister
-from hearsay.checker.verdict import Invalid
-from hearsay.histories.call import Call, CompareAndSet, Ok, Write
+from hearsay.checker.verdicts.verdict import Invalid
+from hearsay.histories.calls.call import Call, CompareAndSet, Ok, Write
 from hearsay.histories.history import History
 from hearsay.histories.op import Op, ProcessId, replace_fields
-from tests.checker.oracle import is_linearizable
+from tests.checker.linearizability.oracle import is_linearizable
 from tests.ops import crashed, late_reads, print_history
 
 MODEL = CasRegister()

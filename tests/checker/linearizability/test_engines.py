@@ -5,8 +5,7 @@ from __future__ import annotations
 import pytest
 
 from benchmarks.object_histories import Case, Fault, object_history
-from hearsay.checker.base import Budget
-from hearsay.checker.causes import Cause
+from hearsay.checker.interface.base import Budget
 from hearsay.checker.linearizability import engines
 from hearsay.checker.linearizability.answer import Linearizable, SearchCounterexample, Undecided
 from hearsay.checker.linearizability.check import check
@@ -17,8 +16,9 @@ from hearsay.checker.models.counter import Counter
 from hearsay.checker.models.queues import Queue
 from hearsay.checker.models.register import CasRegister
 from hearsay.checker.models.sets import SetModel
-from hearsay.checker.verdict import Invalid, Valid
-from hearsay.histories.notation_parser import parse_history
+from hearsay.checker.verdicts.causes import Cause
+from hearsay.checker.verdicts.verdict import Invalid, Valid
+from hearsay.histories.text.notation_parser import parse_history
 
 MODEL = CasRegister()
 

@@ -13,19 +13,19 @@ from typing import Any
 
 import pytest
 
-from hearsay.checker.base import Budget
+from hearsay.checker.interface.base import Budget
+from hearsay.checker.interface.model import Inconsistent, Model
 from hearsay.checker.linearizability.answer import Linearizable, SearchCounterexample
 from hearsay.checker.linearizability.search.compiled import engine
 from hearsay.checker.linearizability.search.compiled.search import search_compiled
 from hearsay.checker.linearizability.search.depth_first import DepthFirstSearch
 from hearsay.checker.linearizability.witness import verify
-from hearsay.checker.model import Inconsistent, Model
-from hearsay.histories.call import Call, Ok
-from hearsay.histories.notation import describe_call
-from tests.checker.oracle import is_linearizable
+from hearsay.histories.calls.call import Call, Ok
+from hearsay.histories.text.notation import describe_call
+from tests.checker.linearizability.oracle import is_linearizable
+from tests.checker.linearizability.random_histories import Shape
 from tests.checker.oracles.histories import random_history
 from tests.checker.oracles.vocabulary import VOCABULARIES
-from tests.checker.random_histories import Shape
 from tests.ops import print_history
 
 SHAPES = (

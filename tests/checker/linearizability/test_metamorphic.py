@@ -9,16 +9,16 @@ from typing import Any
 import pytest
 
 from hearsay.base.units import Nanos
-from hearsay.checker.base import Budget
+from hearsay.checker.interface.base import Budget
+from hearsay.checker.interface.model import Model
 from hearsay.checker.linearizability.answer import Linearizable
 from hearsay.checker.linearizability.search.compiled.search import search_compiled
-from hearsay.checker.model import Model
-from hearsay.histories.call import Indeterminate, Ok
+from hearsay.histories.calls.call import Indeterminate, Ok
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER, Op, ProcessId, replace_fields
+from tests.checker.linearizability.random_histories import Shape
 from tests.checker.oracles.histories import random_history
 from tests.checker.oracles.vocabulary import VOCABULARIES
-from tests.checker.random_histories import Shape
 from tests.ops import print_history
 
 NAMES = ("cas-register", "set", "queue", "counter", "owned-mutex", "key-value-store")

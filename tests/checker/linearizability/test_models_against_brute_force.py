@@ -10,7 +10,8 @@ from typing import Any
 
 import pytest
 
-from hearsay.checker.base import Budget
+from hearsay.checker.interface.base import Budget
+from hearsay.checker.interface.model import Model
 from hearsay.checker.linearizability.answer import Answer, Linearizable, SearchCounterexample
 from hearsay.checker.linearizability.explanation.dependencies import dependencies
 from hearsay.checker.linearizability.explanation.shrink import shrink_history
@@ -18,16 +19,15 @@ from hearsay.checker.linearizability.search.breadth_first import search_breadth_
 from hearsay.checker.linearizability.search.compiled.search import search_compiled
 from hearsay.checker.linearizability.search.depth_first import DepthFirstSearch
 from hearsay.checker.linearizability.search.look_ahead import with_look_ahead
-from hearsay.checker.model import Model
-from hearsay.checker.verdict import Invalid
-from hearsay.histories.call import Add, Append, Call, Enqueue, Put, Value, Write
+from hearsay.checker.verdicts.verdict import Invalid
+from hearsay.histories.calls.call import Add, Append, Call, Enqueue, Put, Value, Write
 from hearsay.histories.history import History, InitialState
 from hearsay.histories.op import Op
-from tests.checker.oracle import is_linearizable, is_linearization
+from tests.checker.linearizability.oracle import is_linearizable, is_linearization
+from tests.checker.linearizability.random_histories import Shape
 from tests.checker.oracles.histories import random_history
 from tests.checker.oracles.vocabulary import KEY, VOCABULARIES
 from tests.checker.public import check_exported
-from tests.checker.random_histories import Shape
 from tests.ops import print_history
 from tests.tiers import deep_after
 

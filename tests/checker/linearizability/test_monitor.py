@@ -8,19 +8,19 @@ from typing import Any
 import pytest
 
 from hearsay.base.units import Nanos
-from hearsay.checker.base import Budget
-from hearsay.checker.errors import UnknownCall
+from hearsay.checker.interface.base import Budget
+from hearsay.checker.interface.errors import UnknownCall
+from hearsay.checker.interface.model import Model
 from hearsay.checker.linearizability.monitor import LinearizabilityMonitor
-from hearsay.checker.model import Model
 from hearsay.checker.models.register import CasRegister
-from hearsay.histories.call import Dequeue, Indeterminate, Ok, Read, Write
+from hearsay.histories.calls.call import Dequeue, Indeterminate, Ok, Read, Write
 from hearsay.histories.history import History
-from hearsay.histories.notation_parser import parse_history
 from hearsay.histories.op import FOREVER, Op, ProcessId
-from tests.checker.oracle import is_linearizable
+from hearsay.histories.text.notation_parser import parse_history
+from tests.checker.linearizability.oracle import is_linearizable
+from tests.checker.linearizability.random_histories import Shape, correct_history
 from tests.checker.oracles.histories import random_history
 from tests.checker.oracles.vocabulary import VOCABULARIES
-from tests.checker.random_histories import Shape, correct_history
 from tests.ops import print_history
 
 

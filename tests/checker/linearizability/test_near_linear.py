@@ -12,27 +12,27 @@ from typing import Any, Final
 
 import pytest
 
+from hearsay.checker.interface.model import Model
 from hearsay.checker.linearizability.answer import Answer, Linearizable, Undecided
 from hearsay.checker.linearizability.near_linear.base import PatternCounterexample
 from hearsay.checker.linearizability.near_linear.dispatch import decide_near_linear
 from hearsay.checker.linearizability.witness import verify
-from hearsay.checker.model import Model
 from hearsay.checker.models.catalogue import MODELS
 from hearsay.checker.models.queues import Queue
-from hearsay.histories.call import Call, Dequeue, Enqueue, Ok, Scalar
+from hearsay.histories.calls.call import Call, Dequeue, Enqueue, Ok, Scalar
 from hearsay.histories.history import History
-from hearsay.histories.notation_parser import parse_history
 from hearsay.histories.op import replace_fields
-from tests.checker.oracle import is_linearizable
-from tests.checker.oracles.histories import random_history
-from tests.checker.oracles.vocabulary import VOCABULARIES
-from tests.checker.random_histories import Shape
-from tests.checker.random_objects import (
+from hearsay.histories.text.notation_parser import parse_history
+from tests.checker.linearizability.oracle import is_linearizable
+from tests.checker.linearizability.random_histories import Shape
+from tests.checker.linearizability.random_objects import (
     SUBJECTS,
     correct_history,
     corrupted_history,
     shuffled_history,
 )
+from tests.checker.oracles.histories import random_history
+from tests.checker.oracles.vocabulary import VOCABULARIES
 from tests.ops import op_of, print_history
 
 SHAPES: Final = (

@@ -7,27 +7,27 @@ from typing import Any
 
 import pytest
 
-from hearsay.checker.base import Budget, Deadline
+from hearsay.checker.interface.base import Budget, Deadline
+from hearsay.checker.interface.model import Inconsistent, is_sum_model, is_value_model
 from hearsay.checker.linearizability.check import check
 from hearsay.checker.linearizability.weaker.conditions import (
     Condition,
     NoSuchCondition,
     WeakerChecker,
 )
-from hearsay.checker.model import Inconsistent, is_sum_model, is_value_model
 from hearsay.checker.models.catalogue import MODELS, identify_stock_model
 from hearsay.checker.models.counter import Counter
 from hearsay.checker.models.preparation import prepare_model
 from hearsay.checker.models.queues import Queue
 from hearsay.checker.models.register import CasRegister
 from hearsay.checker.models.sequences import AppendList
-from hearsay.checker.verdict import Invalid, Valid
-from hearsay.histories.call import Call, Ok, Read, Write
-from hearsay.histories.notation_parser import parse_history
-from tests.checker.oracle import is_linearizable
+from hearsay.checker.verdicts.verdict import Invalid, Valid
+from hearsay.histories.calls.call import Call, Ok, Read, Write
+from hearsay.histories.text.notation_parser import parse_history
+from tests.checker.linearizability.oracle import is_linearizable
+from tests.checker.linearizability.random_histories import Shape
 from tests.checker.oracles.histories import random_history
 from tests.checker.oracles.vocabulary import VOCABULARIES
-from tests.checker.random_histories import Shape
 from tests.ops import print_history
 from tests.tiers import deep_after
 

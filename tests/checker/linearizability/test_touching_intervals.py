@@ -6,16 +6,16 @@ import random
 
 import pytest
 
-from hearsay.checker.base import Budget
+from hearsay.checker.interface.base import Budget
 from hearsay.checker.linearizability.answer import Linearizable, SearchCounterexample
 from hearsay.checker.linearizability.check import check
 from hearsay.checker.linearizability.search.breadth_first import search_breadth_first
 from hearsay.checker.linearizability.search.compiled.search import search_compiled
 from hearsay.checker.models.register import CasRegister
-from hearsay.checker.verdict import Valid
-from hearsay.histories.call import Call, Ok, Outcome, Read, Write
+from hearsay.checker.verdicts.verdict import Valid
+from hearsay.histories.calls.call import Call, Ok, Outcome, Read, Write
 from hearsay.histories.history import History
-from hearsay.histories.notation_parser import parse_history
+from hearsay.histories.text.notation_parser import parse_history
 from tests.ops import op_of, print_history
 
 MODEL = CasRegister()

@@ -10,32 +10,32 @@ from typing import Any
 import pytest
 
 import hearsay
-from hearsay.checker.base import Budget
-from hearsay.checker.causes import Cause
-from hearsay.checker.failed_sources import with_failed_sources
+from hearsay.checker.by_workload.failed_sources import with_failed_sources
+from hearsay.checker.interface.base import Budget
+from hearsay.checker.interface.model import Inconsistent, Model
 from hearsay.checker.linearizability.weaker.conditions import (
     Condition,
     NoSuchCondition,
     WeakerChecker,
 )
 from hearsay.checker.linearizability.weaker.sequential import check_sequential
-from hearsay.checker.model import Inconsistent, Model
 from hearsay.checker.models.queues import Queue
 from hearsay.checker.models.register import CasRegister
-from hearsay.checker.verdict import Inconclusive, Invalid, Valid, Verdict
-from hearsay.histories.call import CompareAndSet, Failed, Ok, Read
+from hearsay.checker.verdicts.causes import Cause
+from hearsay.checker.verdicts.verdict import Inconclusive, Invalid, Valid, Verdict
+from hearsay.histories.calls.call import CompareAndSet, Failed, Ok, Read
+from hearsay.histories.calls.values import value_key
 from hearsay.histories.history import History
-from hearsay.histories.notation_parser import parse_history
 from hearsay.histories.op import Op, answer_of
-from hearsay.histories.values import value_key
-from tests.checker import verdicts
-from tests.checker.oracle import is_linearizable, precedes
-from tests.checker.random_histories import (
+from hearsay.histories.text.notation_parser import parse_history
+from tests.checker.linearizability.oracle import is_linearizable, precedes
+from tests.checker.linearizability.random_histories import (
     Shape,
     correct_history,
     corrupted_history,
     nonsense_history,
 )
+from tests.checker.verdicts import verdicts
 from tests.ops import print_history
 
 MODEL = CasRegister()

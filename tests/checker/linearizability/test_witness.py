@@ -8,7 +8,6 @@ from collections.abc import Sequence
 import pytest
 
 from hearsay.base.exit_codes import ExitCode
-from hearsay.checker.causes import RULES, Cause
 from hearsay.checker.linearizability import engines
 from hearsay.checker.linearizability.answer import Linearizable, Undecided
 from hearsay.checker.linearizability.check import check, find_linearizations
@@ -16,12 +15,13 @@ from hearsay.checker.linearizability.search.compiled import search as compiled
 from hearsay.checker.linearizability.search.depth_first import DepthFirstSearch
 from hearsay.checker.linearizability.witness import WrongWitness, verify
 from hearsay.checker.models.register import CasRegister
-from hearsay.checker.verdict import Inconclusive, Invalid
-from hearsay.histories.notation_parser import parse_history
-from tests.checker.oracle import is_linearization
+from hearsay.checker.verdicts.causes import RULES, Cause
+from hearsay.checker.verdicts.verdict import Inconclusive, Invalid
+from hearsay.histories.text.notation_parser import parse_history
+from tests.checker.linearizability.oracle import is_linearization
+from tests.checker.linearizability.random_histories import Shape
 from tests.checker.oracles.histories import random_history
 from tests.checker.oracles.vocabulary import VOCABULARIES
-from tests.checker.random_histories import Shape
 from tests.ops import print_history
 
 SHAPES = (Shape(ops=8), Shape(ops=20, processes=4), Shape(ops=20, processes=4, unknown=0.0))

@@ -6,12 +6,12 @@ from collections.abc import Sequence
 
 import pytest
 
-from hearsay.checker.errors import UnknownCall
+from hearsay.checker.interface.errors import UnknownCall
+from hearsay.checker.interface.model import Choice, Inconsistent, Model
 from hearsay.checker.linearizability.check import check
-from hearsay.checker.model import Choice, Inconsistent, Model
 from hearsay.checker.models.catalogue import MODELS
-from hearsay.checker.verdict import Invalid, Valid
-from hearsay.histories.call import (
+from hearsay.checker.verdicts.verdict import Invalid, Valid
+from hearsay.histories.calls.call import (
     Acquire,
     Add,
     Append,
@@ -30,7 +30,7 @@ from hearsay.histories.call import (
     Txn,
     Write,
 )
-from hearsay.histories.notation_parser import parse_history
+from hearsay.histories.text.notation_parser import parse_history
 
 Script = Sequence[tuple[Call, tuple[object, ...]]]
 TWO = (Enqueue("q", 2), ()), (Enqueue("q", 1), ())

@@ -28,7 +28,7 @@ from hearsay import (
     Write,
 )
 from hearsay.base.user_errors import UserCodeFailed
-from hearsay.checker.base import Budget
+from hearsay.checker.interface.base import Budget
 from hearsay.checker.linearizability.check import check
 from hearsay.checker.linearizability.weaker.conditions import (
     Condition,
@@ -39,12 +39,12 @@ from hearsay.checker.models import preparation
 from hearsay.checker.models.guarded import with_initial_states
 from hearsay.checker.models.register import CasRegister
 from hearsay.checker.models.snapshot import Snapshot
-from hearsay.checker.verdict import Anomaly, Inconclusive, Invalid, Valid, Verdict
+from hearsay.checker.verdicts.verdict import Anomaly, Inconclusive, Invalid, Valid, Verdict
+from hearsay.histories.calls.values import freeze
 from hearsay.histories.history import History
-from hearsay.histories.notation_parser import parse_history
 from hearsay.histories.op import FOREVER, Op, answer_of, precedes, replace_fields
-from hearsay.histories.values import freeze
-from tests.checker.oracle import is_linearizable
+from hearsay.histories.text.notation_parser import parse_history
+from tests.checker.linearizability.oracle import is_linearizable
 from tests.tiers import deep_after
 
 

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from hearsay.checker.model import Inconsistent, is_value_model
+from hearsay.checker.interface.model import Inconsistent, is_value_model
 from hearsay.checker.models.catalogue import MODELS
 from hearsay.checker.models.register import CasRegister, RegisterState
-from hearsay.histories.call import Call, CompareAndSet, Ok, Read, Write
+from hearsay.histories.calls.call import Call, CompareAndSet, Ok, Read, Write
 
 MODEL = CasRegister()
 ONE: RegisterState = (int, 1)

@@ -5,11 +5,11 @@ from __future__ import annotations
 import random
 from typing import Any
 
-from hearsay.checker.model import Inconsistent, Model
-from hearsay.histories.call import Call, Failed, Indeterminate, Ok, Outcome
+from hearsay.checker.interface.model import Inconsistent, Model
+from hearsay.histories.calls.call import Call, Failed, Indeterminate, Ok, Outcome
 from hearsay.histories.history import History
+from tests.checker.linearizability.random_histories import Shape, _attempts, _history
 from tests.checker.oracles.vocabulary import Vocabulary
-from tests.checker.random_histories import Shape, _attempts, _history
 
 
 def random_history(

@@ -8,9 +8,9 @@ from dataclasses import dataclass
 from itertools import permutations, product
 from typing import Any, Final
 
-from hearsay.checker.model import Model
+from hearsay.checker.interface.model import Model
 from hearsay.checker.models.catalogue import MODELS
-from hearsay.histories.call import (
+from hearsay.histories.calls.call import (
     Acquire,
     Add,
     Append,

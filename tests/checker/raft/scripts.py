@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from hearsay.checker.base import Budget
+from hearsay.checker.interface.base import Budget
 from hearsay.checker.raft.invariants import check_traces
 from hearsay.checker.raft.log_digest import EMPTY_DIGEST, chain_digest
-from hearsay.checker.verdict import Anomaly, Invalid, Verdict
+from hearsay.checker.verdicts.verdict import Anomaly, Invalid, Verdict
 from hearsay.histories.cluster.trace import (
     Answered,
     Appended,

@@ -6,10 +6,10 @@ from typing import Any
 
 import pytest
 
-from hearsay.checker.base import Budget
-from hearsay.checker.causes import Cause
+from hearsay.checker.interface.base import Budget
 from hearsay.checker.raft.invariants import check_traces
-from hearsay.checker.verdict import Inconclusive, Valid
+from hearsay.checker.verdicts.causes import Cause
+from hearsay.checker.verdicts.verdict import Inconclusive, Valid
 from tests.checker.raft.scripts import (
     Script,
     cluster,

@@ -7,10 +7,10 @@ from collections.abc import Iterator, Sequence
 from itertools import combinations, product
 from typing import Final
 
-from hearsay.histories.call import Failed, Ok
+from hearsay.histories.calls.call import Failed, Ok
 from hearsay.histories.final_reads import steps_of
-from hearsay.histories.notation import describe_value
 from hearsay.histories.op import Op
+from hearsay.histories.text.notation import describe_value
 from tests.checker.statements import (
     Facts,
     Step,

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 import numpy as np
 from numpy.typing import NDArray
 
-from hearsay.histories.call import Append, Ok, Read, Scalar, Txn
+from hearsay.histories.calls.call import Append, Ok, Read, Scalar, Txn
 from hearsay.histories.history import History
 from hearsay.histories.op import Op
 

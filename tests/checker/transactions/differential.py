@@ -12,8 +12,9 @@ from collections import Counter
 from collections.abc import Callable, Collection
 from functools import partial
 
-from hearsay.checker.base import Budget
-from hearsay.checker.consistency_models import (
+from hearsay.checker.interface.base import Budget
+from hearsay.checker.transactions.check import TransactionResult, analyze, columns_of
+from hearsay.checker.transactions.consistency_models import (
     ALLOW_PHANTOMS,
     IMPLIES,
     implied_by,
@@ -21,11 +22,10 @@ from hearsay.checker.consistency_models import (
     strongest_without,
     weakest_of,
 )
-from hearsay.checker.transactions.check import TransactionResult, analyze, columns_of
-from hearsay.checker.verdict import Invalid, Valid
-from hearsay.histories.call import Append, Read, Txn
+from hearsay.checker.verdicts.verdict import Invalid, Valid
+from hearsay.histories.calls.call import Append, Read, Txn
 from hearsay.histories.history import History
-from hearsay.histories.notation import describe_op
+from hearsay.histories.text.notation import describe_op
 from tests.checker.public import check_exported
 from tests.checker.transactions.definitions import broken_levels, relations
 from tests.checker.transactions.oracle import (

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import TypeAlias
 
-from hearsay.histories.call import (
+from hearsay.histories.calls.call import (
     Append,
     Failed,
     Indeterminate,

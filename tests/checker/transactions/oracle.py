@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from hearsay.histories.call import (
+from hearsay.histories.calls.call import (
     Append,
     Failed,
     Indeterminate,

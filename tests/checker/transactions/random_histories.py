@@ -10,7 +10,7 @@ from typing import Any, cast
 
 from msgspec.structs import replace
 
-from hearsay.histories.call import (
+from hearsay.histories.calls.call import (
     Append,
     MicroOp,
     Ok,
@@ -24,8 +24,8 @@ from hearsay.histories.call import (
 )
 from hearsay.histories.final_reads import steps_of
 from hearsay.histories.history import History, InitialState
-from hearsay.histories.notation_parser import parse_history
 from hearsay.histories.op import Op
+from hearsay.histories.text.notation_parser import parse_history
 from tests.checker.transactions.executors import (
     Database,
     Losing,

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from hearsay.checker.base import Budget
-from hearsay.checker.causes import Cause
+from hearsay.checker.interface.base import Budget
 from hearsay.checker.transactions.check import check
-from hearsay.checker.verdict import Inconclusive, Invalid, Valid
-from hearsay.histories.notation_parser import parse_history
+from hearsay.checker.verdicts.causes import Cause
+from hearsay.checker.verdicts.verdict import Inconclusive, Invalid, Valid
+from hearsay.histories.text.notation_parser import parse_history
 from tests.tiers import deep_after
 
 FRACTURED = """

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import pytest
 
-from hearsay.checker.base import Budget
-from hearsay.checker.causes import Cause
+from hearsay.checker.interface.base import Budget
 from hearsay.checker.transactions.check import check
 from hearsay.checker.transactions.checker import TransactionChecker
 from hearsay.checker.transactions.options import KeyAssumptions
-from hearsay.checker.verdict import Inconclusive, Invalid, Valid
-from hearsay.histories.notation_parser import parse_history
-from tests.checker.verdicts import holds
+from hearsay.checker.verdicts.causes import Cause
+from hearsay.checker.verdicts.verdict import Inconclusive, Invalid, Valid
+from hearsay.histories.text.notation_parser import parse_history
+from tests.checker.verdicts.verdicts import holds
 
 WRITE_SKEW = """
 0: txn { read x; append y 1 } -> nil     [0, 10]

@@ -5,7 +5,7 @@ from __future__ import annotations
 import numpy as np
 import pytest
 
-from hearsay.checker.base import no_deadline
+from hearsay.checker.interface.base import no_deadline
 from hearsay.checker.transactions.common_jit import RW, WR, WW
 from hearsay.checker.transactions.cycles.find import find_cycles
 from hearsay.checker.transactions.cycles.graph import Graph, cyclic_edge_mask

@@ -10,9 +10,9 @@ import pytest
 
 import hearsay
 from hearsay.checker.transactions.check import check
-from hearsay.checker.verdict import Inconclusive, Invalid, Valid, Verdict
+from hearsay.checker.verdicts.verdict import Inconclusive, Invalid, Valid, Verdict
 from hearsay.histories.history import History
-from hearsay.histories.notation_parser import parse_history
+from hearsay.histories.text.notation_parser import parse_history
 from tests.checker.transactions.executors import Database, Shape, SnapshotIsolated, Stale, run
 from tests.checker.transactions.random_histories import with_deletes
 

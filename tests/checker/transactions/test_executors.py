@@ -8,11 +8,11 @@ from dataclasses import replace
 
 import pytest
 
-from hearsay.checker.base import Budget
+from hearsay.checker.interface.base import Budget
 from hearsay.checker.transactions.check import analyze
 from hearsay.checker.transactions.options import KeyAssumptions
-from hearsay.histories.notation_parser import parse_history
-from hearsay.histories.txn_columns import to_txn_columns
+from hearsay.histories.columns.txn_columns import to_txn_columns
+from hearsay.histories.text.notation_parser import parse_history
 from tests.checker.transactions.differential import checked
 from tests.checker.transactions.executors import (
     Database,

@@ -9,8 +9,8 @@ import pytest
 from hearsay.checker.transactions.check import check
 from hearsay.checker.transactions.options import KeyAssumptions
 from hearsay.checker.transactions.polygraph.shrink import shrink_txns
-from hearsay.checker.verdict import Anomaly, Invalid
-from hearsay.histories.notation_parser import parse_history
+from hearsay.checker.verdicts.verdict import Anomaly, Invalid
+from hearsay.histories.text.notation_parser import parse_history
 
 OWN_WRITE_MISSED = """
     0: txn { write x 1; write y 1 }     [0, 1]

@@ -10,10 +10,10 @@ import pytest
 
 from hearsay.analysis.checks import run_checker
 from hearsay.base.units import Nanos
-from hearsay.checker.base import Budget
+from hearsay.checker.interface.base import Budget
 from hearsay.checker.transactions.checker import TransactionChecker
-from hearsay.checker.verdict import Invalid, Valid, Verdict
-from hearsay.histories.notation_parser import parse_history
+from hearsay.checker.verdicts.verdict import Invalid, Valid, Verdict
+from hearsay.histories.text.notation_parser import parse_history
 
 FIRST = "0: txn s { write x 1; write y 1 } [1, 5]"
 SECOND = "1: txn s { write x 2; write y 2 } [2, 6]"

@@ -7,14 +7,14 @@ import random
 import numpy as np
 import pytest
 
-from hearsay.checker.base import Budget
+from hearsay.checker.interface.base import Budget
 from hearsay.checker.transactions import check as checking
 from hearsay.checker.transactions import jit_dispatch
 from hearsay.checker.transactions.cycles import graph
 from hearsay.checker.transactions.inference.lists import infer_from_lists
 from hearsay.checker.transactions.polygraph.decide import ORDER_SPECS
 from hearsay.checker.transactions.polygraph.subhistory import subhistory
-from hearsay.histories.txn_columns import to_txn_columns
+from hearsay.histories.columns.txn_columns import to_txn_columns
 from tests.checker.transactions.executors import Database, ReadCommitted, Shape, Stale, run
 from tests.processes import python
 
@@ -46,7 +46,7 @@ def test_a_small_history_is_checked_without_loading_the_compiler() -> None:
     program = (
         "import sys\n"
         "from hearsay.checker.transactions.check import check\n"
-        "from hearsay.histories.notation_parser import parse_history\n"
+        "from hearsay.histories.text.notation_parser import parse_history\n"
         "check(parse_history('0: append x 1 [0, 1]\\n1: read x -> [1] [2, 3]'))\n"
         "assert not {'numba', 'scipy', 'networkx'} & set(sys.modules)\n"
     )

@@ -6,13 +6,13 @@ from dataclasses import replace
 
 import pytest
 
-from hearsay.checker.base import Budget, Deadline
-from hearsay.checker.consistency_models import IMPLIES
+from hearsay.checker.interface.base import Budget, Deadline
 from hearsay.checker.transactions.check import check
-from hearsay.checker.verdict import Inconclusive, Invalid, Valid, Verdict
-from hearsay.histories.call import Value
+from hearsay.checker.transactions.consistency_models import IMPLIES
+from hearsay.checker.verdicts.verdict import Inconclusive, Invalid, Valid, Verdict
+from hearsay.histories.calls.call import Value
 from hearsay.histories.history import InitialState
-from hearsay.histories.notation_parser import parse_history
+from hearsay.histories.text.notation_parser import parse_history
 
 FUZZY = "write x 1 } / write x 2 } / read x; read x } -> 1 | 2"
 UNREAD = "read y; append x 1 } -> nil / read x; append x 2; append y 3 } -> nil"

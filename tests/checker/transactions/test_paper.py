@@ -8,8 +8,8 @@ from __future__ import annotations
 import pytest
 
 from hearsay.checker.transactions.check import check
-from hearsay.checker.verdict import Invalid
-from hearsay.histories.notation_parser import parse_history
+from hearsay.checker.verdicts.verdict import Invalid
+from hearsay.histories.text.notation_parser import parse_history
 
 CASES = {
     # A retry applied T1 again on top of T2, although T1 had read the list without T2.

@@ -10,15 +10,15 @@ from collections import Counter
 
 import pytest
 
-from hearsay.checker.base import Budget
+from hearsay.checker.interface.base import Budget
 from hearsay.checker.transactions.inference.base import Inferred
 from hearsay.checker.transactions.inference.client_orders import with_client_orders
 from hearsay.checker.transactions.inference.registers import infer_from_registers
 from hearsay.checker.transactions.polygraph.decide import ORDER_SPECS, OrderSolver
 from hearsay.checker.transactions.polygraph.refuter import TransactionRefuter
 from hearsay.checker.transactions.polygraph.solve import Solution
-from hearsay.histories.notation_parser import parse_history
-from hearsay.histories.txn_columns import to_txn_columns
+from hearsay.histories.columns.txn_columns import to_txn_columns
+from hearsay.histories.text.notation_parser import parse_history
 from tests.checker.transactions.random_histories import small_history
 
 

@@ -13,7 +13,7 @@ from msgspec import structs
 
 from benchmarks.transactions import skewed
 from hearsay.base.units import Nanos
-from hearsay.checker.base import Budget, no_deadline
+from hearsay.checker.interface.base import Budget, no_deadline
 from hearsay.checker.transactions.check import check, columns_of
 from hearsay.checker.transactions.common_jit import PROCESS, REALTIME
 from hearsay.checker.transactions.inference.client_orders import with_client_orders
@@ -22,9 +22,9 @@ from hearsay.checker.transactions.polygraph import solve
 from hearsay.checker.transactions.polygraph.deduction import bytes_to_deduce, deduce
 from hearsay.checker.transactions.polygraph.problem import Polygraph, accesses_of, polygraph_of
 from hearsay.checker.transactions.polygraph.solve import Solution
-from hearsay.checker.verdict import Valid
+from hearsay.checker.verdicts.verdict import Valid
 from hearsay.histories.history import History
-from hearsay.histories.notation_parser import parse_history
+from hearsay.histories.text.notation_parser import parse_history
 from tests.checker.transactions.executors import ReadCommitted, Shape, SnapshotIsolated, Stale, run
 from tests.checker.transactions.oracle import is_serializable, is_snapshot_isolated
 

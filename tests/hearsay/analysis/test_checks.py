@@ -15,14 +15,14 @@ import hearsay
 from hearsay.analysis.workload_state import changed_state, state_of, with_recorded_state
 from hearsay.base.errors import BadInput
 from hearsay.base.units import SECOND, Nanos
-from hearsay.checker.causes import Cause
-from hearsay.checker.function_checker import CheckerFunction
-from hearsay.checker.verdict import Anomaly, Inconclusive
-from hearsay.histories.call import Call, Read, Write
+from hearsay.checker.interface.function_checker import CheckerFunction
+from hearsay.checker.verdicts.causes import Cause
+from hearsay.checker.verdicts.verdict import Anomaly, Inconclusive
+from hearsay.histories.calls.call import Call, Read, Write
 from hearsay.histories.cluster.event import Event, JournalHeader, WorkloadState
 from hearsay.histories.history import History
-from hearsay.histories.journal import JournalWriter
-from hearsay.library.result import Result
+from hearsay.histories.journal.journal import JournalWriter
+from hearsay.report.result import Result
 from hearsay.workloads import catalogue
 from hearsay.workloads.base import Workload
 from tests.hearsay.driver.fake_store import REFUSES, SERVES, FakeStore

@@ -11,7 +11,7 @@ import pytest
 
 from hearsay.analysis.coverage_warnings import coverage_warnings
 from hearsay.base.units import SECOND, Nanos
-from hearsay.histories.call import Code, Dequeue, Failed, Ok, Outcome, Write
+from hearsay.histories.calls.call import Code, Dequeue, Failed, Ok, Outcome, Write
 from hearsay.histories.cluster.event import (
     Completed,
     Event,
@@ -21,14 +21,14 @@ from hearsay.histories.cluster.event import (
     JournalHeader,
     Note,
 )
-from hearsay.histories.journal import JournalWriter, read_journal
-from hearsay.histories.notation_parser import parse_history
+from hearsay.histories.journal.journal import JournalWriter, read_journal
+from hearsay.histories.journal.pairing import history_of, pair_events
 from hearsay.histories.op import ProcessId
-from hearsay.histories.pairing import history_of, pair_events
-from hearsay.runs.options import RunOptions
-from hearsay.runs.provenance import new_record
-from hearsay.runs.run_warnings import WarningKind
-from hearsay.runs.store import RunDirectory, RunStore
+from hearsay.histories.text.notation_parser import parse_history
+from hearsay.options.options import RunOptions
+from hearsay.store.provenance import new_record
+from hearsay.store.run_warnings import WarningKind
+from hearsay.store.store import RunDirectory, RunStore
 from tests.commands import hearsay_here
 
 

@@ -6,23 +6,23 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.analysis.check_spec import CheckOptions, check_spec_of
+from hearsay.analysis.checker_choice.check_spec import CheckOptions, check_spec_of
+from hearsay.analysis.checker_choice.requested_checkers import checkers_of
 from hearsay.analysis.checks import run_checker
-from hearsay.analysis.requested_checkers import checkers_of
 from hearsay.base.units import Nanos
-from hearsay.checker.base import Budget
-from hearsay.checker.verdict import Invalid, Valid, Verdict
-from hearsay.histories.call import Ok
+from hearsay.checker.interface.base import Budget
+from hearsay.checker.verdicts.verdict import Invalid, Valid, Verdict
+from hearsay.histories.calls.call import Ok
 from hearsay.histories.formats.read import read_history
 from hearsay.histories.history import History
 from hearsay.histories.initial_state import with_initial_state
-from hearsay.histories.notation_parser import parse_history
+from hearsay.histories.journal.pairing import pair_events
 from hearsay.histories.op import replace_fields
-from hearsay.histories.pairing import pair_events
-from hearsay.report.page import verdict_note
-from hearsay.runs.options import RunOptions
-from hearsay.runs.verdict_file import read_verdicts, verdict_message, write_verdicts
-from hearsay.runs.workload_file import workload_of
+from hearsay.histories.text.notation_parser import parse_history
+from hearsay.options.options import RunOptions
+from hearsay.options.workload_file import workload_of
+from hearsay.report.html.page import verdict_note
+from hearsay.store.verdict_file import read_verdicts, verdict_message, write_verdicts
 from tests.hearsay.memory_cluster import Behaviour, run_in_memory
 from tests.ops import jepsen_edn
 from tests.tiers import deep_after

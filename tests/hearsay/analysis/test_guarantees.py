@@ -9,8 +9,8 @@ import pytest
 
 import hearsay
 from hearsay.checker.transactions.checker import TransactionChecker
-from hearsay.checker.verdict import Observations, Valid, with_guarantee
-from hearsay.runs.verdict_file import read_verdicts, verdict_message, write_verdicts
+from hearsay.checker.verdicts.verdict import Observations, Valid, with_guarantee
+from hearsay.store.verdict_file import read_verdicts, verdict_message, write_verdicts
 from hearsay.workloads.catalogue import WORKLOADS, all_checkers
 from tests.commands import hearsay_here
 

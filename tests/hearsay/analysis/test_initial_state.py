@@ -11,26 +11,26 @@ from typing import Any
 
 import pytest
 
-from hearsay.analysis.check_spec import CheckOptions, check_spec_of
+from hearsay.analysis.checker_choice.check_spec import CheckOptions, check_spec_of
 from hearsay.analysis.checks import run_checker
-from hearsay.checker.base import Budget
-from hearsay.checker.initial_state import initial_states
+from hearsay.checker.initial_state.known import initial_states
+from hearsay.checker.initial_state.unknown import AnyInitialStateChecker
+from hearsay.checker.interface.base import Budget
+from hearsay.checker.interface.model import Model
 from hearsay.checker.linearizability.check import LinearizabilityChecker, find_linearizations
 from hearsay.checker.linearizability.weaker.conditions import Condition, WeakerChecker
-from hearsay.checker.model import Model
 from hearsay.checker.models.catalogue import CODECS, MODELS
-from hearsay.checker.unknown_initial_state import AnyInitialStateChecker
-from hearsay.checker.verdict import Inconclusive, Invalid, Valid, Verdict, combine
-from hearsay.histories.call import Value
+from hearsay.checker.verdicts.verdict import Inconclusive, Invalid, Valid, Verdict, combine
+from hearsay.histories.calls.call import Value
+from hearsay.histories.calls.keys import keys_of
 from hearsay.histories.history import History
 from hearsay.histories.initial_state import with_initial_state
-from hearsay.histories.keys import keys_of
-from hearsay.histories.notation_parser import parse_history
 from hearsay.histories.op import FOREVER
-from tests.checker.oracle import is_linearizable
+from hearsay.histories.text.notation_parser import parse_history
+from tests.checker.linearizability.oracle import is_linearizable
+from tests.checker.linearizability.random_histories import Shape
 from tests.checker.oracles.histories import random_history
 from tests.checker.oracles.vocabulary import VOCABULARIES
-from tests.checker.random_histories import Shape
 from tests.ops import print_history
 
 

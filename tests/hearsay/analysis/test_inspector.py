@@ -8,14 +8,14 @@ import pytest
 
 from hearsay.base.errors import BadInput
 from hearsay.base.units import Nanos
-from hearsay.histories.call import Call, Ok, Read, Write
+from hearsay.histories.calls.call import Call, Ok, Read, Write
 from hearsay.histories.cluster.event import Completed, Invoked, JournalHeader
-from hearsay.histories.journal import JournalWriter
+from hearsay.histories.journal.journal import JournalWriter
 from hearsay.histories.op import ProcessId
-from hearsay.planning.resolve import resolve
-from hearsay.runs.options import RunOptions
-from hearsay.runs.provenance import new_record
-from hearsay.runs.store import RunDirectory, RunStore
+from hearsay.options.options import RunOptions
+from hearsay.store.provenance import new_record
+from hearsay.store.store import RunDirectory, RunStore
+from hearsay.worlds.live.plan import resolve
 from tests.commands import hearsay_here
 
 SYSTEM = """

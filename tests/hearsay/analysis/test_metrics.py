@@ -13,17 +13,17 @@ import hearsay
 from hearsay import BadInput, History, Metric, Workload
 from hearsay.analysis.metrics import metrics_of
 from hearsay.base.units import Nanos
-from hearsay.checker.metrics import MetricLimit, check_limits
-from hearsay.checker.verdict import Invalid
-from hearsay.histories.call import Indeterminate, Ok, Read, Write
+from hearsay.checker.metrics.metrics import MetricLimit, check_limits
+from hearsay.checker.verdicts.verdict import Invalid
+from hearsay.histories.calls.call import Indeterminate, Ok, Read, Write
 from hearsay.histories.cluster.event import Completed, Invoked, JournalHeader
-from hearsay.histories.cluster.messages import MessageWriter
-from hearsay.histories.journal import JournalWriter
+from hearsay.histories.journal.journal import JournalWriter
+from hearsay.histories.journal.messages import MessageWriter
 from hearsay.histories.op import ProcessId
+from hearsay.options.options import RunOptions
 from hearsay.report.text import metric_lines
-from hearsay.runs.options import RunOptions
-from hearsay.runs.provenance import new_record
-from hearsay.runs.store import RunDirectory, RunStore
+from hearsay.store.provenance import new_record
+from hearsay.store.store import RunDirectory, RunStore
 from hearsay.workloads.options import Setting
 from tests.commands import hearsay_here
 

@@ -6,20 +6,20 @@ from dataclasses import replace
 
 import pytest
 
-from hearsay.analysis.diagnosis import diagnose_by_faults
-from hearsay.checker.base import Budget, Checker
+from hearsay.analysis.diagnosis.diagnosis import diagnose_by_faults
 from hearsay.checker.by_workload.counter import CounterChecker
 from hearsay.checker.by_workload.log import LogChecker
 from hearsay.checker.by_workload.session_guarantees import SessionChecker
 from hearsay.checker.by_workload.total_queue import TotalQueueChecker
+from hearsay.checker.interface.base import Budget, Checker
 from hearsay.checker.linearizability.check import LinearizabilityChecker
 from hearsay.checker.linearizability.weaker.conditions import Condition, WeakerChecker
 from hearsay.checker.models.register import CasRegister
 from hearsay.checker.models.versioned_register import VersionedRegister
-from hearsay.checker.verdict import Anomaly, Invalid
+from hearsay.checker.verdicts.verdict import Anomaly, Invalid
 from hearsay.histories.history import History
-from hearsay.histories.notation_parser import parse_history
-from tests.hearsay.analysis.test_suspects import at
+from hearsay.histories.text.notation_parser import parse_history
+from tests.hearsay.analysis.diagnosis.test_suspects import at
 
 REGISTER_CHECKERS = (
     LinearizabilityChecker(CasRegister()),

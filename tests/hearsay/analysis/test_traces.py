@@ -12,7 +12,7 @@ import pytest
 import hearsay
 from hearsay import Defaults, Invalid, Node, System
 from hearsay.histories.formats.traces import read_partial_trace
-from hearsay.runs.store import RunDirectory
+from hearsay.store.store import RunDirectory
 from hearsay.system_under_test.nodes.nodes import record_restart
 from tests.processes import ROOT
 

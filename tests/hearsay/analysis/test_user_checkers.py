@@ -12,7 +12,7 @@ import pytest
 import hearsay
 from hearsay import Anomaly, BadInput, Call, Checker, History, Ok, Op, UserCodeFailed, Workload
 from hearsay.base.units import SECOND, Nanos
-from hearsay.histories.call import StoredCall
+from hearsay.histories.calls.call import StoredCall
 from hearsay.histories.op import ProcessId
 from tests.hearsay.driver.fake_store import HEALED_AT, SERVES, FakeStore, Reply, Request
 

@@ -9,7 +9,7 @@ import pytest
 from hearsay.base.durations import Unit, parse_duration, parse_whole_duration
 from hearsay.base.errors import BadInput
 from hearsay.campaign.spec import combinations, read_spec
-from hearsay.runs.parsing import parse_options
+from hearsay.options.parsing import parse_options
 
 
 @pytest.mark.parametrize(

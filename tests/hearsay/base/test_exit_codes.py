@@ -5,10 +5,10 @@ import itertools
 import pytest
 
 from hearsay.base.exit_codes import ExitCode, worst
-from hearsay.checker.causes import Cause
-from hearsay.checker.verdict import Anomaly, Inconclusive, Invalid, Verdict, combine
-from hearsay.runs.verdict_file import exit_code_of
-from tests.checker.verdicts import valid
+from hearsay.checker.verdicts.causes import Cause
+from hearsay.checker.verdicts.verdict import Anomaly, Inconclusive, Invalid, Verdict, combine
+from hearsay.store.verdict_file import exit_code_of
+from tests.checker.verdicts.verdicts import valid
 
 INVALID = Invalid((Anomaly(kind="k", source="s", evidence=(), explanation="e"),))
 UNKNOWN = Inconclusive(Cause.TIME_LIMIT, "60 s")

@@ -17,17 +17,24 @@ from hearsay.campaign.coordinator import (
     delete_orphan_runs,
     open_campaign,
 )
-from hearsay.campaign.jobs import CampaignBudget, CanaryJob, Job, RerunJob, RunJob, ShrinkJob
 from hearsay.campaign.records import CampaignDirectory, CampaignRecord, CanaryResult, Record
 from hearsay.campaign.spec import read_spec
-from hearsay.campaign.summary import EndReason, planned_tasks
+from hearsay.campaign.summary.summary import EndReason, planned_tasks
 from hearsay.campaign.task import Task
-from hearsay.runs.options import RunOptions
-from hearsay.runs.store import RunStore
-from tests.checker.verdicts import valid
+from hearsay.campaign.workers.jobs import (
+    CampaignBudget,
+    CanaryJob,
+    Job,
+    RerunJob,
+    RunJob,
+    ShrinkJob,
+)
+from hearsay.options.options import RunOptions
+from hearsay.store.store import RunStore
+from tests.checker.verdicts.verdicts import valid
 from tests.hearsay.campaign.findings import again, failing, findings, shrunk, task_result
-from tests.hearsay.runs.searching import search_runs
-from tests.hearsay.runs.test_index import stored
+from tests.hearsay.store.searching import search_runs
+from tests.hearsay.store.test_index import stored
 from tests.processes import ROOT
 
 STORE = ROOT / "docs" / "store" / "system.py"

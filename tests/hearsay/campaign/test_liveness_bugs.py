@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.campaign.summary import Summary, read_summary
-from hearsay.checker.causes import Cause
+from hearsay.campaign.summary.summary import Summary, read_summary
+from hearsay.checker.verdicts.causes import Cause
 from tests.commands import hearsay
 
 pytestmark = [pytest.mark.live, pytest.mark.full]

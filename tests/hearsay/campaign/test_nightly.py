@@ -11,15 +11,15 @@ from unittest.mock import MagicMock, Mock
 import pytest
 
 from hearsay.base.units import Nanos
+from hearsay.built_in_cluster.system import system
 from hearsay.campaign.spec import Spec, choices_of, read_spec, tasks_of
-from hearsay.histories.call import Indeterminate, Ok, Transfer
+from hearsay.histories.calls.call import Indeterminate, Ok, Transfer
 from hearsay.histories.op import ProcessId
-from hearsay.lab.cluster.system import system
-from hearsay.lab.exploration.ordered import VARIANTS, alone
-from hearsay.nemesis.kinds import variants_of, with_variants
-from hearsay.nemesis.supported import catalogue_of
+from hearsay.nemesis.kinds.kinds import variants_of, with_variants
+from hearsay.nemesis.kinds.supported import catalogue_of
 from hearsay.workloads.catalogue import WORKLOADS
 from hearsay.workloads.generators.base import Completion, Context, Invoke
+from hearsay.worlds.simulated.exploration.ordered import VARIANTS, alone
 from tests.commands import hearsay
 from tests.processes import ROOT
 from tests.test_setup_and_nox import load_noxfile

@@ -9,18 +9,18 @@ import pytest
 from msgspec.structs import replace
 
 import hearsay
-from hearsay.campaign.markdown import markdown
 from hearsay.campaign.records import TOLERATED, TaskResult
-from hearsay.campaign.summary import Summary, WarningSummary
-from hearsay.checker.impact import Impact
+from hearsay.campaign.summary.markdown import markdown
+from hearsay.campaign.summary.summary import Summary, WarningSummary
+from hearsay.checker.metrics.impact import Impact
+from hearsay.cli.output.terminal import Terminal
 from hearsay.cli.running.campaign_output import print_summary
-from hearsay.cli.terminal import Terminal
+from hearsay.cli.web.campaign_page import render_campaign_page
 from hearsay.report.text import failure_lines
-from hearsay.runs.run_warnings import WarningKind
-from hearsay.web.campaign_page import render_campaign_page
+from hearsay.store.run_warnings import WarningKind
 from tests.golden_files import GoldenFiles
 from tests.hearsay.campaign.findings import again, failing, shrunk, task_result
-from tests.hearsay.campaign.test_summary import CAUGHT, summary
+from tests.hearsay.campaign.summary.test_summary import CAUGHT, summary
 
 SCREENS = Path(__file__).with_name("screens")
 RUN = "session-guarantees/20260102T030405Z-4294967295"

@@ -9,11 +9,11 @@ from pathlib import Path
 import pytest
 
 from hearsay.base.errors import BadInput
-from hearsay.campaign.jobs import CampaignBudget
 from hearsay.campaign.spec import read_spec, tasks_of
 from hearsay.campaign.task import Task
-from hearsay.nemesis.fault import kind_of
-from hearsay.planning.resolve import resolve
+from hearsay.campaign.workers.jobs import CampaignBudget
+from hearsay.nemesis.faults.fault import kind_of
+from hearsay.worlds.live.plan import resolve
 from tests.hearsay.cli.running.test_campaign import written
 
 ROOT = Path(__file__).parents[3]

@@ -9,7 +9,7 @@ import pytest
 from rich.console import Console
 
 from hearsay.cli.manual import find_page, pages
-from hearsay.cli.markdown import MarkdownPage
+from hearsay.cli.output.markdown import MarkdownPage
 from tests.commands import hearsay_here
 from tests.tidy.source_tree import ROOT, python_files, relative
 

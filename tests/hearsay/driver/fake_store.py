@@ -8,27 +8,27 @@ from typing import Any, TypeAlias
 
 from msgspec.structs import replace
 
+from hearsay.analysis.checker_choice.requested_checkers import checkers_of
 from hearsay.analysis.checks import Evidence, run_checks
-from hearsay.analysis.requested_checkers import checkers_of
 from hearsay.base.units import MS, SECOND, Nanos
-from hearsay.checker.base import Budget
-from hearsay.checker.signature import signatures
-from hearsay.checker.verdict import Inconclusive, Verdict, combine
-from hearsay.histories.call import (
+from hearsay.checker.interface.base import Budget
+from hearsay.checker.verdicts.signature import signatures
+from hearsay.checker.verdicts.verdict import Inconclusive, Verdict, combine
+from hearsay.histories.calls.call import (
     Call,
     Failed,
     Indeterminate,
     Outcome,
 )
 from hearsay.histories.cluster.event import Completed, Event, JournalHeader
+from hearsay.histories.journal.pairing import pair_events
 from hearsay.histories.op import ProcessId
-from hearsay.histories.pairing import pair_events
 from hearsay.nemesis.faults.process import Kill
-from hearsay.nemesis.schedule import Schedule, TimedFault, heal_at
-from hearsay.nemesis.target import All
+from hearsay.nemesis.faults.target import All
+from hearsay.nemesis.schedules.schedule import Schedule, TimedFault, heal_at
+from hearsay.options.options import RunOptions
+from hearsay.options.workload_file import workload_of
 from hearsay.planning.driver_setup import make_driver
-from hearsay.runs.options import RunOptions
-from hearsay.runs.workload_file import workload_of
 from hearsay.workloads.base import Workload
 from tests.hearsay.driver.objects import execute
 from tests.hearsay.virtual_run import Run, instant

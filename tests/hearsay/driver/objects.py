@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any, TypeAlias
 
-from hearsay.histories.call import (
+from hearsay.histories.calls.call import (
     Acquire,
     Add,
     Append,
@@ -28,7 +28,7 @@ from hearsay.histories.call import (
     Write,
 )
 from hearsay.histories.final_reads import steps_of
-from hearsay.workloads.log import LOG
+from hearsay.workloads.stock.log import LOG
 
 Data: TypeAlias = dict[str, Any]
 

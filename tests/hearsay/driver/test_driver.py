@@ -14,8 +14,8 @@ from hypothesis import strategies as st
 
 from hearsay.base.seeds import derive_rng
 from hearsay.base.units import MS, SECOND, Nanos
-from hearsay.checker.liveness import check_liveness
-from hearsay.checker.verdict import Invalid
+from hearsay.checker.liveness.liveness import check_liveness
+from hearsay.checker.verdicts.verdict import Invalid
 from hearsay.driver.driver import RETRY_INTERVAL
 from hearsay.driver.effects import (
     AwaitSettled,
@@ -28,8 +28,8 @@ from hearsay.driver.effects import (
     Undo,
     WriteEvent,
 )
-from hearsay.driver.fault_queue import FaultTime
-from hearsay.histories.call import Call, Code, Failed, Indeterminate, Ok, Outcome, Read, Write
+from hearsay.driver.faults.fault_queue import FaultTime
+from hearsay.histories.calls.call import Call, Code, Failed, Indeterminate, Ok, Outcome, Read, Write
 from hearsay.histories.cluster.event import (
     FaultBegan,
     FaultEnded,
@@ -39,8 +39,8 @@ from hearsay.histories.cluster.event import (
     Note,
     Settled,
 )
+from hearsay.histories.journal.pairing import pair_events
 from hearsay.histories.op import FOREVER, ProcessId
-from hearsay.histories.pairing import pair_events
 from hearsay.workloads.catalogue import WORKLOADS
 from hearsay.workloads.generators.base import (
     Calls,

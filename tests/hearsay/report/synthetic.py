@@ -6,13 +6,20 @@ from dataclasses import dataclass
 from random import Random
 from typing import Final
 
-from hearsay.analysis.messages import NO_MESSAGES, Arrow, Messages
+from hearsay.analysis.diagnosis.messages import NO_MESSAGES, Arrow, Messages
 from hearsay.base.units import MS, SECOND, Nanos
-from hearsay.checker.causes import Cause
 from hearsay.checker.raft.timeline import Boot, ClusterTimeline, Leadership, Point, ProcessExit
-from hearsay.checker.severity import Severity
-from hearsay.checker.verdict import Anomaly, Dependency, Inconclusive, Invalid, Verdict, combine
-from hearsay.histories.call import (
+from hearsay.checker.verdicts.causes import Cause
+from hearsay.checker.verdicts.severity import Severity
+from hearsay.checker.verdicts.verdict import (
+    Anomaly,
+    Dependency,
+    Inconclusive,
+    Invalid,
+    Verdict,
+    combine,
+)
+from hearsay.histories.calls.call import (
     Append,
     Call,
     CompareAndSet,
@@ -29,7 +36,7 @@ from hearsay.histories.cluster.event import Note
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.op import FOREVER, replace_fields
 from hearsay.report.data import ReportData
-from tests.checker.verdicts import valid
+from tests.checker.verdicts.verdicts import valid
 from tests.fake_system import cuts_in
 from tests.ops import op_of
 

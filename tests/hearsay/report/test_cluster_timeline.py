@@ -10,10 +10,10 @@ from hearsay.histories.cluster.event import Event, FaultBegan, FaultEnded, NodeD
 from hearsay.histories.cluster.observation import Down, Leading, Observation, Up
 from hearsay.histories.cluster.poll import Status, StatusPoll
 from hearsay.histories.cluster.trace import NodeEvent, RoleChanged
+from hearsay.histories.journal.pairing import pair_events
 from hearsay.histories.op import FOREVER
-from hearsay.histories.pairing import pair_events
 from hearsay.report.cluster_timeline import NO_ROLE, build_timeline
-from hearsay.report.payload import StringTable, cluster_payload
+from hearsay.report.html.payload import StringTable, cluster_payload
 
 
 def fault(number: int, kind: str, began: int, ended: int, *, effect: bool = True) -> list[Event]:

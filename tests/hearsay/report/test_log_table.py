@@ -6,14 +6,14 @@ from functools import partial
 
 import pytest
 
-from hearsay.checker.log_diff import ExcerptEntry, LogDiff, LogExcerpt
 from hearsay.checker.raft.invariants import check_invariants
-from hearsay.checker.raft.partial_traces import record_partial_traces
-from hearsay.checker.verdict import Anomaly, Invalid, Verdict
+from hearsay.checker.raft.partial_traces.partial_traces import record_partial_traces
+from hearsay.checker.verdicts.log_diff import ExcerptEntry, LogDiff, LogExcerpt
+from hearsay.checker.verdicts.verdict import Anomaly, Invalid, Verdict
 from hearsay.histories.cluster.partial_trace import PartialEvent
 from hearsay.histories.history import History
+from hearsay.report.html.page import render
 from hearsay.report.log_diff import log_diff_lines, log_diff_rows
-from hearsay.report.page import render
 from hearsay.report.text import explanation_lines, failure_lines
 from tests.checker.raft.scripts import cluster, found, healthy, run_check
 from tests.hearsay.report.synthetic import report_of

@@ -4,17 +4,17 @@ from __future__ import annotations
 
 import pytest
 
-from hearsay.checker.base import Budget
 from hearsay.checker.by_workload.log import LogChecker
+from hearsay.checker.interface.base import Budget
 from hearsay.checker.linearizability.check import check
 from hearsay.checker.models.sequences import AppendList
 from hearsay.checker.models.sets import SetModel
 from hearsay.checker.transactions.check import check as check_transactions
-from hearsay.checker.verdict import Invalid, Valid, Verdict
-from hearsay.histories.abridging import abridge, describe_difference
+from hearsay.checker.verdicts.verdict import Invalid, Valid, Verdict
 from hearsay.histories.history import History
-from hearsay.histories.notation_parser import parse_history
-from hearsay.report.page import render
+from hearsay.histories.text.abridging import abridge, describe_difference
+from hearsay.histories.text.notation_parser import parse_history
+from hearsay.report.html.page import render
 from hearsay.report.text import explanation_lines
 from tests.hearsay.report.synthetic import report_of
 

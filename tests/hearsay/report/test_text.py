@@ -8,16 +8,16 @@ from dataclasses import replace
 import pytest
 
 from hearsay.base.units import Nanos
-from hearsay.checker.causes import Cause
-from hearsay.checker.verdict import Anomaly, Inconclusive, Invalid, InvariantScope, Verdict
+from hearsay.checker.verdicts.causes import Cause
+from hearsay.checker.verdicts.verdict import Anomaly, Inconclusive, Invalid, InvariantScope, Verdict
 from hearsay.histories.cluster.event import Event, FaultBegan, FaultEnded, JournalHeader, Note
-from hearsay.histories.notation_parser import parse_history
+from hearsay.histories.text.notation_parser import parse_history
 from hearsay.report.text import (
     explanation_lines,
     failure_lines,
     ineffective_fault_lines,
 )
-from tests.checker.verdicts import valid
+from tests.checker.verdicts.verdicts import valid
 
 HISTORY = parse_history("\n".join(f"0: write x {n} [{2 * n}, {2 * n + 1}]" for n in range(40)))
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from hearsay.histories.call import (
+from hearsay.histories.calls.call import (
     Ok,
     Read,
     Write,
@@ -16,7 +16,7 @@ from hearsay.report.wording import (
     printable,
     shorten,
 )
-from tests.hearsay.report.hostile import NASTY
+from tests.hearsay.report.html.hostile import NASTY
 
 
 def test_operations_read_as_in_a_history_file_but_none_is_endless() -> None:

@@ -5,8 +5,8 @@ from __future__ import annotations
 from hearsay.base.units import SECOND, Nanos
 from hearsay.base.units import Nanos as JournalTime
 from hearsay.histories.cluster.event import FaultBegan
-from hearsay.nemesis.fault import Fault, kind_of
-from hearsay.nemesis.schedule import TimedFault
+from hearsay.nemesis.faults.fault import Fault, kind_of
+from hearsay.nemesis.schedules.schedule import TimedFault
 from hearsay.shrinking.candidate import Candidate, ViolationTiming
 
 

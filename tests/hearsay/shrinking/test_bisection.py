@@ -8,9 +8,9 @@ from collections.abc import Callable
 import pytest
 
 from hearsay.base.units import SECOND
-from hearsay.checker.causes import Cause
-from hearsay.checker.signature import signatures
-from hearsay.checker.verdict import Inconclusive
+from hearsay.checker.verdicts.causes import Cause
+from hearsay.checker.verdicts.signature import signatures
+from hearsay.checker.verdicts.verdict import Inconclusive
 from hearsay.shrinking.bisection import (
     RESOLUTION_NS,
     Bisection,
@@ -18,7 +18,7 @@ from hearsay.shrinking.bisection import (
     FutureOutcome,
     outcome_of,
 )
-from tests.checker.verdicts import valid
+from tests.checker.verdicts.verdicts import valid
 from tests.hearsay.report.synthetic import invalid_report
 
 

@@ -10,18 +10,18 @@ import pytest
 from msgspec.structs import replace
 
 from hearsay.base.names import NodeId
-from hearsay.nemesis import toml_schedule
-from hearsay.nemesis.catalogue import Catalogue
-from hearsay.nemesis.fault import Fault
 from hearsay.nemesis.faults.damage import WipeDisk
 from hearsay.nemesis.faults.disk import PowerLoss
+from hearsay.nemesis.faults.fault import Fault
 from hearsay.nemesis.faults.network import Halves, Isolate, LossyLinks, OneWay
 from hearsay.nemesis.faults.process import Kill
+from hearsay.nemesis.faults.target import All, AnyNode, Leader, Named, Target, TriggerNode
+from hearsay.nemesis.kinds.catalogue import Catalogue
 from hearsay.nemesis.links.conditions import Slow
-from hearsay.nemesis.plan import plan
-from hearsay.nemesis.schedule import TimedFault
-from hearsay.nemesis.target import All, AnyNode, Leader, Named, Target, TriggerNode
-from hearsay.nemesis.trigger import Restarts
+from hearsay.nemesis.planning import toml_schedule
+from hearsay.nemesis.planning.plan import plan
+from hearsay.nemesis.schedules.schedule import TimedFault
+from hearsay.nemesis.schedules.trigger import Restarts
 from hearsay.shrinking.candidate import Candidate, Reduction, reductions, until_violation
 from hearsay.shrinking.simplification import pin_targets, simpler_faults
 from tests.hearsay.shrinking.runs import ns, step, symptom

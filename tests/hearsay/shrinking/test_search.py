@@ -9,12 +9,12 @@ from dataclasses import replace
 
 import pytest
 
-from hearsay.nemesis.fault import Fault
 from hearsay.nemesis.faults.damage import WipeDisk
 from hearsay.nemesis.faults.disk import PowerLoss
+from hearsay.nemesis.faults.fault import Fault
 from hearsay.nemesis.faults.network import Isolate
 from hearsay.nemesis.faults.process import Kill, Pause
-from hearsay.nemesis.target import AnyNode, Follower, Leader
+from hearsay.nemesis.faults.target import AnyNode, Follower, Leader
 from hearsay.shrinking.candidate import Candidate
 from hearsay.shrinking.search import MEASUREMENTS, REPRODUCE_TRIES_MAX, LiveSearch, LiveTrial
 from tests.hearsay.shrinking.runs import ns, step, symptom

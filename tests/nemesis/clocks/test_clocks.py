@@ -32,7 +32,7 @@ HOUR = 3_600 * SECOND
 SLOW = Drifting(-500_000)
 LAUNCHER = """
 import os, sys
-from hearsay.system_under_test.processes.seccomp import install_filter
+from hearsay.system_under_test.programs.processes.seccomp import install_filter
 install_filter(int(sys.argv[1]), bytes.fromhex(sys.argv[2]))
 os.execvp(sys.argv[3], sys.argv[3:])
 """

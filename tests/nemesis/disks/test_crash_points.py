@@ -17,7 +17,7 @@ from hearsay.nemesis.conditions import SYSCALL_MOMENTS, CrashMoment
 from hearsay.nemesis.disks import crash_points
 from hearsay.nemesis.disks.crash_points import CrashPoints
 from hearsay.nemesis.evidence import Evidence
-from hearsay.system_under_test.processes import tree
+from hearsay.system_under_test.programs.processes import tree
 from tests.supervised import Supervised, supervised
 
 pytestmark = pytest.mark.live

@@ -17,20 +17,20 @@ import pytest
 from hearsay import Files, Logs, Node, Reconfigurable, Settling, System
 from hearsay.base.names import NodeId
 from hearsay.base.wall_clock import pause
-from hearsay.histories.call import Add, Ok, Read
+from hearsay.histories.calls.call import Add, Ok, Read
 from hearsay.histories.op import ProcessId
-from hearsay.live.system import LiveSystem
 from hearsay.nemesis.conditions import ReadOnly
 from hearsay.nemesis.disks import crash_points, disks
-from hearsay.nemesis.fault import Fault
 from hearsay.nemesis.faults.damage import FlipBit, RestoreFile, TruncateFile, WipeDisk, ZeroBlock
 from hearsay.nemesis.faults.disk import CrashTorn, DiskFull, DiskReadOnly
+from hearsay.nemesis.faults.fault import Fault
 from hearsay.nemesis.faults.membership import RemoveNode
-from hearsay.nemesis.inject import heal_all, inject, undo
-from hearsay.nemesis.target import All, AnyNode, Named
+from hearsay.nemesis.faults.target import All, AnyNode, Named
+from hearsay.nemesis.injection.inject import heal_all, inject, undo
 from hearsay.planning.system_file import load_system
-from hearsay.system_under_test.definition import with_settings
-from hearsay.system_under_test.processes.errors import ProcessFailed
+from hearsay.system_under_test.interface.definition import with_settings
+from hearsay.system_under_test.programs.processes.errors import ProcessFailed
+from hearsay.worlds.live.system import LiveSystem
 from tests.commands import hearsay_here
 from tests.processes import ROOT
 from tests.system_under_test.sets_on_disk import SetsOnDisk

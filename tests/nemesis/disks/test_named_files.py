@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from hearsay.nemesis.disks.damage import BLOCK_BYTES, PROTECTED_TAIL_BYTES, DataFiles, content_size
-from hearsay.system_under_test.node import LOG_FILE
+from hearsay.system_under_test.interface.node_handle import LOG_FILE
 
 PATTERNS = ("wal/*.wal", "*.log")
 TEXT = b'["k1", 23]\n'

@@ -5,14 +5,14 @@ from __future__ import annotations
 import pytest
 
 from hearsay import Logs
-from hearsay.analysis.refusals import with_refusals
+from hearsay.analysis.diagnosis.refusals import with_refusals
 from hearsay.base.units import Nanos
-from hearsay.checker.causes import Cause
-from hearsay.checker.verdict import Anomaly, Inconclusive, Invalid, Verdict
+from hearsay.checker.verdicts.causes import Cause
+from hearsay.checker.verdicts.verdict import Anomaly, Inconclusive, Invalid, Verdict
 from hearsay.histories.cluster.event import Note
 from hearsay.nemesis.disks.refusal import is_refusal
-from hearsay.runs.verdict_file import describe_verdict
-from hearsay.system_under_test.processes.errors import ProcessFailed
+from hearsay.store.verdict_file import describe_verdict
+from hearsay.system_under_test.programs.processes.errors import ProcessFailed
 
 LOGS = Logs(alarms=("panic",), damage_errors=("page header",))
 

@@ -18,15 +18,15 @@ from hearsay.base.names import NodeId
 from hearsay.base.units import Nanos
 from hearsay.base.wall_clock import monotonic_ns
 from hearsay.histories.op import ProcessId
-from hearsay.live.system import LiveSystem
 from hearsay.nemesis.conditions import CrashMoment
 from hearsay.nemesis.disks.faulty_disk import FaultyDisk
-from hearsay.nemesis.fault import Fault
 from hearsay.nemesis.faults.disk import DiskFailSync, DiskFull, DiskReadOnly
+from hearsay.nemesis.faults.fault import Fault
 from hearsay.nemesis.faults.process import CrashAt
-from hearsay.nemesis.inject import inject, undo
-from hearsay.nemesis.target import All
-from hearsay.system_under_test.processes.child import ChildProcess
+from hearsay.nemesis.faults.target import All
+from hearsay.nemesis.injection.inject import inject, undo
+from hearsay.system_under_test.programs.processes.child import ChildProcess
+from hearsay.worlds.live.system import LiveSystem
 from tests.commands import hearsay_here
 from tests.skips import require_supervisor
 from tests.system_under_test.sets_on_disk import SetsOnDisk

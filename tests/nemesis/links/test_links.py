@@ -20,7 +20,7 @@ from hearsay.nemesis.links.links import Links
 from hearsay.system_under_test.nodes.nodes import Nodes
 from tests.nemesis.links.proxy.cluster import Cluster, open_connections
 from tests.nemesis.links.proxy.conftest import cluster
-from tests.system_under_test.test_definition import Base
+from tests.system_under_test.interface.test_definition import Base
 
 __all__ = ["cluster"]
 

@@ -11,8 +11,8 @@ from pathlib import Path
 import pytest
 
 from hearsay import Client, Node, Settling, System
-from hearsay.live.system import LiveSystem
 from hearsay.nemesis.conditions import Link
+from hearsay.worlds.live.system import LiveSystem
 
 pytestmark = pytest.mark.live
 

@@ -18,7 +18,7 @@ from hearsay.nemesis.supervisor import probe
 from hearsay.nemesis.supervisor.bpf import Trap, traps_of
 from hearsay.nemesis.supervisor.handler import Decision, Hold, SyscallResult
 from hearsay.nemesis.supervisor.system_call import RENAMES, SYNCS, SystemCall
-from hearsay.system_under_test.processes import tree
+from hearsay.system_under_test.programs.processes import tree
 from tests.processes import TIMEOUT_S, eventually
 from tests.skips import (
     Expected,
@@ -90,7 +90,7 @@ def test_a_name_is_resolved_as_the_caller_sees_it(tmp_path: Path, view: str) -> 
     (tmp_path / "real" / "log").touch()
     handler = Scripted(Trap("openat").if_argument_has(2, os.O_DSYNC), Trap("fsync"))
     with supervised(tmp_path, handler) as program:
-        program.do("from hearsay.system_under_test.processes import linux")
+        program.do("from hearsay.system_under_test.programs.processes import linux")
         private = "linux.mount('none', '/', flags=linux.MS_REC_PRIVATE)"
         assert program.do(f"linux.unshare(linux.CLONE_NEWNS); {private}") == "ok"
         assert program.do(f"{view}; os.fsync(os.open('data/log', os.O_DSYNC))") == "ok"

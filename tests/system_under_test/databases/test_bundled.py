@@ -12,9 +12,9 @@ from hearsay import Node
 from hearsay.base.errors import BadInput
 from hearsay.base.user_errors import BUNDLED_DIR, UserException, call_with_timeout
 from hearsay.planning.system_file import load_system
-from hearsay.system_under_test import programs
 from hearsay.system_under_test.databases import zookeeper
-from hearsay.system_under_test.definition import with_settings
+from hearsay.system_under_test.interface import find_programs
+from hearsay.system_under_test.interface.definition import with_settings
 
 DRIVERS = {
     "galera": "pymysql",
@@ -65,7 +65,7 @@ def test_a_system_names_what_is_not_installed(
             load_system(name)
         return
     monkeypatch.setenv("PATH", "")
-    monkeypatch.setattr(programs, "_SEARCH_GLOBS", ())
+    monkeypatch.setattr(find_programs, "_SEARCH_GLOBS", ())
     with pytest.raises(
         UserException, match=f"(apt install|conda-forge) {PACKAGES[name]}"
     ) as raised:
@@ -94,9 +94,9 @@ def test_a_program_is_found_where_debian_puts_it(
         server.parent.mkdir(parents=True)
         server.touch(mode=0o755)
     monkeypatch.setenv("PATH", "")
-    monkeypatch.setattr(programs, "_SEARCH_GLOBS", (f"{tmp_path.relative_to('/')}/*/bin",))
+    monkeypatch.setattr(find_programs, "_SEARCH_GLOBS", (f"{tmp_path.relative_to('/')}/*/bin",))
     newest = tmp_path / "15" / "bin" / "postgres"
-    assert programs.find_program("postgres", package="postgresql") == str(newest)
+    assert find_programs.find_program("postgres", package="postgresql") == str(newest)
 
 
 @pytest.mark.parametrize(("members", "is_member"), [("server.1=a", True), ("server.11=a", False)])

@@ -11,9 +11,9 @@ from pathlib import Path
 import pytest
 
 from hearsay import Client, Node, System
-from hearsay.live.system import LiveSystem
 from hearsay.nemesis.conditions import Link
 from hearsay.nemesis.links.conditions import Refusing
+from hearsay.worlds.live.system import LiveSystem
 
 pytestmark = pytest.mark.live
 

@@ -13,15 +13,15 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.live.system import LiveSystem
 from hearsay.nemesis.supervisor.bpf import Trap, compile_filter
-from hearsay.system_under_test.node import Node
+from hearsay.system_under_test.interface.node_handle import Node
+from hearsay.system_under_test.interface.system import Client, System
 from hearsay.system_under_test.nodes import launcher
-from hearsay.system_under_test.processes.child import module_command
-from hearsay.system_under_test.processes.errors import ProcessFailed
-from hearsay.system_under_test.processes.linux import call_libc
-from hearsay.system_under_test.processes.syscalls import native_architecture
-from hearsay.system_under_test.system import Client, System
+from hearsay.system_under_test.programs.processes.child import module_command
+from hearsay.system_under_test.programs.processes.errors import ProcessFailed
+from hearsay.system_under_test.programs.processes.linux import call_libc
+from hearsay.system_under_test.programs.processes.syscalls import native_architecture
+from hearsay.worlds.live.system import LiveSystem
 from tests.processes import ROOT, TIMEOUT_S, python, wait_until_dead
 from tests.skips import needs_root, require_supervisor
 

@@ -31,15 +31,15 @@ from hearsay.base.errors import BadInput
 from hearsay.base.loading import import_path_of
 from hearsay.base.wall_clock import RunClock
 from hearsay.histories.op import ProcessId
-from hearsay.live import system as live_system
-from hearsay.live.system import LiveSystem
 from hearsay.nemesis.faults.process import Kill
-from hearsay.nemesis.inject import heal_all, inject, undo
-from hearsay.nemesis.target import All, Role
+from hearsay.nemesis.faults.target import All, Role
+from hearsay.nemesis.injection.inject import heal_all, inject, undo
+from hearsay.options.user_objects import UserObjects
 from hearsay.planning.defaults import with_defaults
-from hearsay.runs.user_objects import UserObjects
 from hearsay.system_under_test.nodes import nodes
 from hearsay.workloads.client_options import Contact
+from hearsay.worlds.live import system as live_system
+from hearsay.worlds.live.system import LiveSystem
 
 WAITS_FOR_ALL = """
 import os, socket, sys, time

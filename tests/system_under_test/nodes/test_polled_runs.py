@@ -9,7 +9,7 @@ import pytest
 import hearsay
 from hearsay import LogEntry, Node, Replicated, Status
 from hearsay.histories.cluster.poll import StatusPoll
-from hearsay.histories.journal import read_polls
+from hearsay.histories.journal.journal import read_polls
 from tests.system_under_test.sets_on_disk import SetsOnDisk
 
 pytestmark = [pytest.mark.live, pytest.mark.deep]

@@ -20,7 +20,7 @@ from hearsay.base.wall_clock import pause
 from hearsay.histories.cluster.poll import LogPoll, NodePoll, StatusPoll
 from hearsay.system_under_test.nodes import polling
 from hearsay.system_under_test.nodes.polling import PENDING_CALLS_MAX, Poller
-from hearsay.system_under_test.user_code.guarded import GuardedSystem
+from hearsay.system_under_test.nodes.user_code.guarded import GuardedSystem
 
 HERE = Path(__file__).name
 DEADLINE_S = 60

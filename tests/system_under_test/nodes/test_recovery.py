@@ -11,11 +11,11 @@ from pathlib import Path
 import pytest
 
 from hearsay import Client, Node, Replicated, System
-from hearsay.live.system import LiveSystem
 from hearsay.nemesis.faults.process import Kill
-from hearsay.nemesis.target import All
+from hearsay.nemesis.faults.target import All
 from hearsay.system_under_test.nodes import nodes
-from hearsay.system_under_test.processes.errors import ProcessFailed
+from hearsay.system_under_test.programs.processes.errors import ProcessFailed
+from hearsay.worlds.live.system import LiveSystem
 
 pytestmark = pytest.mark.live
 

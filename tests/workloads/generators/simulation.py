@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable
 from typing import NamedTuple, TypeAlias, assert_never
 
 from hearsay.base.units import Nanos
-from hearsay.histories.call import Call, Indeterminate, Outcome
+from hearsay.histories.calls.call import Call, Indeterminate, Outcome
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER, Op, ProcessId
 from hearsay.workloads.generators.base import (

@@ -12,7 +12,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from hearsay.base.units import MS, SECOND, Nanos
-from hearsay.histories.call import Call, Indeterminate, Ok, Outcome, Read
+from hearsay.histories.calls.call import Call, Indeterminate, Ok, Outcome, Read
 from hearsay.histories.op import FOREVER, ProcessId
 from hearsay.workloads.catalogue import WORKLOADS
 from hearsay.workloads.generators.base import (

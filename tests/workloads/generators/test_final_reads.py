@@ -7,7 +7,7 @@ from itertools import count
 from typing import Any
 
 from hearsay.base.units import SECOND, Nanos
-from hearsay.histories.call import Call, Failed, Ok, Outcome, Poll, Read, Txn
+from hearsay.histories.calls.call import Call, Failed, Ok, Outcome, Poll, Read, Txn
 from hearsay.histories.op import ProcessId
 from hearsay.workloads.generators.base import Completion, Context, Generator, Invoke, Pending
 from hearsay.workloads.generators.final_reads import RECENT_KEYS, ROUNDS_MAX, read_all, sample_order

@@ -8,7 +8,7 @@ from itertools import count
 from hearsay import Read, Workload
 from hearsay import generators as g
 from hearsay.base.units import SECOND, Nanos
-from hearsay.histories.call import Call, Indeterminate
+from hearsay.histories.calls.call import Call, Indeterminate
 from tests.workloads.generators.test_base import run, takes
 
 A, B = Read("a"), Read("b")

@@ -7,7 +7,7 @@ import random
 import pytest
 
 from hearsay.base.units import MS, Nanos
-from hearsay.histories.call import Call, Failed, Outcome
+from hearsay.histories.calls.call import Call, Failed, Outcome
 from hearsay.workloads.catalogue import WORKLOADS
 from hearsay.workloads.generators.base import Generator
 from hearsay.workloads.generators.rng import reseed

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from hearsay.base.units import Nanos
-from hearsay.histories.call import Ok, Read, Write
+from hearsay.histories.calls.call import Ok, Read, Write
 from hearsay.histories.cluster.event import Completed, Invoked, JournalHeader
 from hearsay.histories.op import FOREVER, ProcessId
 from hearsay.workloads.generators.base import Completion, Context, Invoke, Pending

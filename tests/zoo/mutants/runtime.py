@@ -236,7 +236,7 @@ _MUTANTS: Final = (
         breaks=("linearizability",),
         needs=(Need.PARTITION, Need.PAUSE),
         substitute=SlowMeansUnsent,
-        modules=("hearsay.lab.cluster.system", f"{_RAFT}.simulation.clients"),
+        modules=("hearsay.built_in_cluster.system", f"{_RAFT}.simulation.clients"),
         faults=("calls:drop-reply",),
     ),
     RuntimeMutant(

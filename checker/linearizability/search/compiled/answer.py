@@ -7,7 +7,7 @@ from typing import TypeAlias
 
 from hearsay.checker.linearizability.answer import NotLinearizable, Undecided
 from hearsay.checker.linearizability.search.compiled.layout import Operations
-from hearsay.histories.columns import Int64s
+from hearsay.histories.columns.columns import Int64s
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

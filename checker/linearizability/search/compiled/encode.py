@@ -8,6 +8,14 @@ from typing import Any, Final, Generic
 
 import numpy as np
 
+from hearsay.checker.interface.model import (
+    Inconsistent,
+    Model,
+    State,
+    SumModel,
+    is_sum_model,
+    is_value_model,
+)
 from hearsay.checker.linearizability.search.compiled.layout import Operations
 from hearsay.checker.linearizability.search.compiled.precomputed import precompute
 from hearsay.checker.linearizability.search.compiled.problem import (
@@ -18,10 +26,9 @@ from hearsay.checker.linearizability.search.compiled.problem import (
     TABLE,
 )
 from hearsay.checker.linearizability.search.operations import call_key, kind_of
-from hearsay.checker.model import Inconsistent, Model, State, SumModel, is_sum_model, is_value_model
 from hearsay.checker.models.text import Text
-from hearsay.histories.call import Call, Failed, Ok
-from hearsay.histories.columns import Int32s
+from hearsay.histories.calls.call import Call, Failed, Ok
+from hearsay.histories.columns.columns import Int32s
 from hearsay.histories.op import Op, answer_of
 
 _COUNTER_OFFSET: Final = 2**50

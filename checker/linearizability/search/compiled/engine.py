@@ -12,8 +12,7 @@ from typing import Final
 
 import numpy as np
 
-from hearsay.checker.base import Budget
-from hearsay.checker.causes import Cause
+from hearsay.checker.interface.base import Budget
 from hearsay.checker.linearizability.answer import Undecided
 from hearsay.checker.linearizability.search.compiled import breadth_first
 from hearsay.checker.linearizability.search.compiled.answer import (
@@ -60,7 +59,8 @@ from hearsay.checker.linearizability.search.compiled.steps import (
     add_known_steps,
     add_missing_steps,
 )
-from hearsay.histories.columns import Int32s, Int64s
+from hearsay.checker.verdicts.causes import Cause
+from hearsay.histories.columns.columns import Int32s, Int64s
 
 _INITIAL_WIDTH: Final = 16
 """The initial beam width: how many configurations the search keeps after each completion."""

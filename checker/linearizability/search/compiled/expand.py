@@ -32,7 +32,7 @@ from hearsay.checker.linearizability.search.compiled.rows import (
     lowest_bit,
     step,
 )
-from hearsay.histories.columns import Int64s
+from hearsay.histories.columns.columns import Int64s
 
 
 @inner_jit

@@ -24,7 +24,7 @@ from hearsay.checker.linearizability.search.compiled.problem import (
     RETURN,
     Problem,
 )
-from hearsay.histories.columns import Bools, Int32s, Int64s, UInt8s
+from hearsay.histories.columns.columns import Bools, Int32s, Int64s, UInt8s
 from hearsay.histories.op import FOREVER
 
 _NEVER: Final = 2**31 - 1

@@ -17,7 +17,7 @@ import numpy as np
 from hearsay.checker.linearizability.search.compiled.layout import KnownSteps
 from hearsay.checker.linearizability.search.compiled.problem import ANY, LOOKUP
 from hearsay.checker.models.text import Text, text_of
-from hearsay.histories.call import Append, Ok, Read, Write
+from hearsay.histories.calls.call import Append, Ok, Read, Write
 from hearsay.histories.op import Op
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
-from hearsay.histories.columns import Int32s, Int64s, UInt8s
+from hearsay.histories.columns.columns import Int32s, Int64s, UInt8s
 
 ANY: Final = -1
 """In ``Problem.need``: the op fits every state.  In ``Problem.put``: it changes no state."""

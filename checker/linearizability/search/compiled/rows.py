@@ -33,7 +33,7 @@ from hearsay.checker.linearizability.search.compiled.problem import (
     Problem,
     Window,
 )
-from hearsay.histories.columns import Int32s, Int64s
+from hearsay.histories.columns.columns import Int32s, Int64s
 
 NO_ROOM: Final = -2
 """The result of ``insert`` if the pool is full."""

@@ -9,8 +9,8 @@ from typing import Final, Generic, assert_never
 
 import numpy as np
 
-from hearsay.checker.base import Budget
-from hearsay.checker.causes import Cause
+from hearsay.checker.interface.base import Budget
+from hearsay.checker.interface.model import Inconsistent, Model, State
 from hearsay.checker.linearizability.answer import (
     Answer,
     DeadEnd,
@@ -27,9 +27,9 @@ from hearsay.checker.linearizability.search.compiled.engine import decide, decid
 from hearsay.checker.linearizability.search.compiled.layout import Operations
 from hearsay.checker.linearizability.search.compiled.steps import MODEL_STEP_COST
 from hearsay.checker.linearizability.search.depth_first import DepthFirstSearch
-from hearsay.checker.model import Inconsistent, Model, State
-from hearsay.histories.call import Indeterminate, Ok
-from hearsay.histories.columns import Int64s
+from hearsay.checker.verdicts.causes import Cause
+from hearsay.histories.calls.call import Indeterminate, Ok
+from hearsay.histories.columns.columns import Int64s
 from hearsay.histories.op import FOREVER, Op, replace_fields
 
 _INDETERMINATE: Final = Indeterminate("in flight at the start or end of the interval shown")

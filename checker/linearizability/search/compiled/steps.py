@@ -16,7 +16,7 @@ from hearsay.checker.linearizability.search.compiled.problem import (
     Memory,
 )
 from hearsay.checker.linearizability.search.compiled.rows import insert_steps
-from hearsay.histories.columns import Int64s
+from hearsay.histories.columns.columns import Int64s
 
 Step: TypeAlias = Callable[[int, int], int]
 """Maps (state, kind of op) to the next state, all as numbers; -1 if the answer does not fit."""

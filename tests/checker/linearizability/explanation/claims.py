@@ -7,10 +7,10 @@ from collections.abc import Iterator
 from itertools import product
 from typing import Final
 
-from hearsay.histories.call import CompareAndSet, Failed, Ok
-from hearsay.histories.notation import describe_key, describe_op, describe_value
+from hearsay.histories.calls.call import CompareAndSet, Failed, Ok
 from hearsay.histories.op import Op
-from tests.checker.oracle import precedes
+from hearsay.histories.text.notation import describe_key, describe_op, describe_value
+from tests.checker.linearizability.oracle import precedes
 from tests.checker.statements import Facts, claim, elements, is_at, is_shown_as, problems, steps
 from tests.checker.transactions.claims import MISSED_WRITE_CLAIMS
 

@@ -8,7 +8,7 @@ import pytest
 
 import hearsay
 from benchmarks.object_histories import Case, Fault, object_history
-from hearsay.checker.base import Budget
+from hearsay.checker.interface.base import Budget
 from hearsay.checker.linearizability.answer import SearchCounterexample
 from hearsay.checker.linearizability.check import check
 from hearsay.checker.linearizability.engines import PythonSearch, decide
@@ -20,8 +20,8 @@ from hearsay.checker.models.register import CasRegister
 from hearsay.checker.models.sequences import AppendList
 from hearsay.checker.models.sets import SetModel
 from hearsay.checker.models.text import Text
-from hearsay.checker.verdict import Anomaly, Invalid
-from hearsay.histories.notation_parser import parse_history
+from hearsay.checker.verdicts.verdict import Anomaly, Invalid
+from hearsay.histories.text.notation_parser import parse_history
 
 
 def the_anomaly(text: str) -> Anomaly:

@@ -16,7 +16,7 @@ import httpx
 import pytest
 
 from hearsay.system_under_test.gossip_raft.runtime.configuration import FILE_NAME, LOOPBACK
-from hearsay.system_under_test.processes.ports import ReservedPort
+from hearsay.system_under_test.programs.processes.ports import ReservedPort
 from tests.commands import command, hearsay_here
 from tests.hearsay.cli.cluster.test_up import STOP_TIMEOUT_S, children_of
 from tests.processes import TIMEOUT_S, eventually

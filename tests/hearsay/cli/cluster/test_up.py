@@ -20,8 +20,8 @@ from hearsay.cli.cluster.status import status_table
 from hearsay.system_under_test.gossip_raft.core.messages import Status
 from hearsay.system_under_test.gossip_raft.core.types import LogIndex, Membership, Position, Term
 from hearsay.system_under_test.gossip_raft.runtime.configuration import LOOPBACK, Configuration
-from hearsay.system_under_test.processes.linux import pidfd_open
-from hearsay.system_under_test.processes.ports import ReservedPort
+from hearsay.system_under_test.programs.processes.linux import pidfd_open
+from hearsay.system_under_test.programs.processes.ports import ReservedPort
 from tests.commands import command, hearsay, hearsay_here
 from tests.processes import TIMEOUT_S, eventually, wait_until_dead
 

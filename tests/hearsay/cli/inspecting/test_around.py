@@ -7,18 +7,18 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.checker.verdict import Anomaly, Invalid, Verdict
+from hearsay.checker.verdicts.verdict import Anomaly, Invalid, Verdict
 from hearsay.cli.inspecting.log import LogSelection, show_log
 from hearsay.cli.inspecting.time_window import AROUND_FAILURE_HINT, Window, window_around
 from hearsay.histories.cluster.event import Completed, Invoked
-from hearsay.histories.journal import JournalWriter
-from hearsay.histories.notation_parser import parse_history
+from hearsay.histories.journal.journal import JournalWriter
 from hearsay.histories.op import FOREVER
-from hearsay.runs.options import RunOptions
-from hearsay.runs.store import RunDirectory
-from tests.checker.verdicts import valid
+from hearsay.histories.text.notation_parser import parse_history
+from hearsay.options.options import RunOptions
+from hearsay.store.store import RunDirectory
+from tests.checker.verdicts.verdicts import valid
 from tests.commands import hearsay_here
-from tests.hearsay.runs.test_index import stored
+from tests.hearsay.store.test_index import stored
 
 HISTORY = parse_history(
     "0: write x 1                [0.000 s, 0.001 s]\n"

@@ -10,15 +10,15 @@ import pytest
 from hearsay.analysis.checks import run_checker
 from hearsay.base.exit_codes import ExitCode
 from hearsay.base.units import Nanos
-from hearsay.checker.base import Budget, Checker
-from hearsay.checker.verdict import Verdict
-from hearsay.histories.call import Indeterminate, Ok, Outcome, Read, Write
+from hearsay.checker.interface.base import Budget, Checker
+from hearsay.checker.verdicts.verdict import Verdict
+from hearsay.histories.calls.call import Indeterminate, Ok, Outcome, Read, Write
 from hearsay.histories.cluster.event import Completed, Invoked
 from hearsay.histories.history import History
-from hearsay.histories.journal import JournalWriter
+from hearsay.histories.journal.journal import JournalWriter
 from hearsay.histories.op import ProcessId
-from hearsay.lab.exploration.swarm import sample_plan
-from hearsay.lab.simulated.run import simulate
+from hearsay.worlds.simulated.exploration.swarm import sample_plan
+from hearsay.worlds.simulated.run import simulate
 from tests.commands import hearsay_here
 from tests.hearsay.stored import store_run
 from tests.processes import python
@@ -223,8 +223,13 @@ def test_explain_takes_files_and_says_where_times_are_none(tmp_path: Path) -> No
 
 NEVER_NEEDED = (
     *("numba", "scipy", "networkx", "hypothesis", "grpc", "pydantic", "rich.console"),
-    *("hearsay.cli.running", "hearsay.lab", "hearsay.checker.raft"),
-    *("hearsay.analysis.stored_run", "hearsay.nemesis", "hearsay.workloads.bank"),
+    *(
+        "hearsay.cli.running",
+        "hearsay.built_in_cluster",
+        "hearsay.worlds.simulated",
+        "hearsay.checker.raft",
+    ),
+    *("hearsay.analysis.stored_run", "hearsay.nemesis", "hearsay.workloads.stock.bank"),
     "hearsay.system_under_test.gossip_raft.runtime.planted_bugs",
 )
 NOT_FOR_OBJECTS = (

@@ -10,11 +10,11 @@ import pytest
 
 from hearsay.base.errors import BadInput
 from hearsay.cli.inspecting.runs import parse_time_bound
-from hearsay.runs.index import FILE_NAME
-from hearsay.runs.options import RunOptions
-from tests.checker.verdicts import valid
+from hearsay.options.options import RunOptions
+from hearsay.store.index import FILE_NAME
+from tests.checker.verdicts.verdicts import valid
 from tests.commands import hearsay_here
-from tests.hearsay.runs.test_index import INVALID, stored
+from tests.hearsay.store.test_index import INVALID, stored
 
 
 @pytest.fixture

@@ -13,8 +13,8 @@ from hearsay.cli.inspecting.systems import (
     read_system_info,
     show_systems,
 )
+from hearsay.options.system_table import SYSTEMS
 from hearsay.planning.system_file import load_system
-from hearsay.runs.system_table import SYSTEMS
 
 
 @pytest.mark.deep

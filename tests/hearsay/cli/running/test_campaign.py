@@ -16,12 +16,12 @@ import pytest
 from rich.console import Console
 
 from hearsay.campaign.records import CampaignResults, TaskResult
+from hearsay.cli.output.terminal import Terminal
 from hearsay.cli.running.campaign import CampaignOptions
 from hearsay.cli.running.campaign_output import CampaignProgress
-from hearsay.cli.terminal import Terminal
-from hearsay.runs.index import RunFilter
+from hearsay.store.index import RunFilter
 from tests.commands import command, hearsay, hearsay_here
-from tests.hearsay.runs.searching import search_runs
+from tests.hearsay.store.searching import search_runs
 from tests.processes import ROOT, eventually
 
 SIMULATED = """\

@@ -11,7 +11,7 @@ from hearsay.base.units import Nanos
 from hearsay.cli.running.status_line import StatusLine
 from hearsay.driver.driver import Phase
 from hearsay.histories.op import FOREVER
-from hearsay.runs.options import RunOptions
+from hearsay.options.options import RunOptions
 
 SECOND = 10**9
 

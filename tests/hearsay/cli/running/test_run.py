@@ -11,14 +11,14 @@ from pathlib import Path
 import pytest
 
 from hearsay.base.exit_codes import ExitCode
+from hearsay.cli.output.terminal import Terminal
 from hearsay.cli.running import run as command
-from hearsay.cli.terminal import Terminal
-from hearsay.library import live_world
-from hearsay.library.live_world import LIVE
-from hearsay.library.make_run import make_run
-from hearsay.planning.resolve import live_options, resolve
-from hearsay.runs.incomplete import EarlyEnd, Incomplete
-from hearsay.runs.store import RunDirectory, RunStore
+from hearsay.store.incomplete import EarlyEnd, Incomplete
+from hearsay.store.store import RunDirectory, RunStore
+from hearsay.worlds.live import world
+from hearsay.worlds.live.plan import live_options, resolve
+from hearsay.worlds.live.world import LIVE
+from hearsay.worlds.make_run import make_run
 from tests.commands import hearsay_here
 from tests.processes import ROOT
 
@@ -43,7 +43,7 @@ def test_only_the_last_report_is_opened_and_only_if_requested(
         os.write(1, b"a remark of the browser")
         return False
 
-    monkeypatch.setattr(live_world, "run_live", run_live)
+    monkeypatch.setattr(world, "run_live", run_live)
     monkeypatch.setattr(webbrowser, "open", browser)
     code = command.make_runs({"seed": 1}, tmp_path, repeat=2, open_report=open_report)
     assert code is ExitCode.INCONCLUSIVE
@@ -77,7 +77,7 @@ def test_an_interrupted_run_keeps_no_data_of_its_nodes(
             raise ending
         return ending
 
-    monkeypatch.setattr(live_world, "run_live", run_live)
+    monkeypatch.setattr(world, "run_live", run_live)
     options = live_options(1, {"system": str(ROOT / "docs/store/system.py")})
     is_killed = isinstance(ending, KeyboardInterrupt)
     with pytest.raises(KeyboardInterrupt) if is_killed else nullcontext():
@@ -97,7 +97,7 @@ def test_an_interrupted_run_interrupts_the_program_that_made_it(
         run.journal.write_text("")
         return Incomplete("interrupted", EarlyEnd.INTERRUPTED)
 
-    monkeypatch.setattr(live_world, "run_live", run_live)
+    monkeypatch.setattr(world, "run_live", run_live)
     options = live_options(1, {"system": str(ROOT / "docs/store/system.py")})
     with pytest.raises(KeyboardInterrupt):
         make_run(RunStore(tmp_path), LIVE, resolve(options))

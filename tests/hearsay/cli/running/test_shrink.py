@@ -13,7 +13,7 @@ from unittest.mock import MagicMock
 
 import pytest
 
-from hearsay.runs.store import RunStore
+from hearsay.store.store import RunStore
 from tests.commands import hearsay
 from tests.processes import ROOT, TIMEOUT_S
 

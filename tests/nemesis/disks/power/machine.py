@@ -27,7 +27,7 @@ from tests.skips import require_supervisor
 _LAUNCHER = """
 import os, sys
 sys.path.insert(0, sys.argv[1])
-from hearsay.system_under_test.processes.seccomp import install_filter
+from hearsay.system_under_test.programs.processes.seccomp import install_filter
 install_filter(int(sys.argv[2]), bytes.fromhex(sys.argv[3]))
 os.execvp(sys.argv[4], sys.argv[4:])
 """

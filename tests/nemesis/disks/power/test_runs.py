@@ -11,12 +11,12 @@ import pytest
 
 from hearsay import Files, Node
 from hearsay.base.names import NodeId
-from hearsay.nemesis import toml_schedule
 from hearsay.nemesis.conditions import FailingSync
 from hearsay.nemesis.errors import MalformedSchedule
 from hearsay.nemesis.faults.disk import PowerLoss
-from hearsay.nemesis.inject import inject, undo
-from hearsay.nemesis.target import All
+from hearsay.nemesis.faults.target import All
+from hearsay.nemesis.injection.inject import inject, undo
+from hearsay.nemesis.planning import toml_schedule
 from tests.commands import hearsay_here
 from tests.nemesis.disks.power.machine import machine_in
 from tests.nemesis.disks.test_damage import ELEMENTS, SYSTEM, Watched, sets

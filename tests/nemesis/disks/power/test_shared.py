@@ -11,11 +11,11 @@ import pytest
 
 from hearsay import Files, Node, System
 from hearsay.base.names import NodeId
-from hearsay.nemesis.fault import Fault
 from hearsay.nemesis.faults.disk import DiskFull, PowerLoss
-from hearsay.nemesis.inject import inject, undo
-from hearsay.nemesis.target import All, Named
-from hearsay.system_under_test.definition import with_settings
+from hearsay.nemesis.faults.fault import Fault
+from hearsay.nemesis.faults.target import All, Named
+from hearsay.nemesis.injection.inject import inject, undo
+from hearsay.system_under_test.interface.definition import with_settings
 from tests.nemesis.disks.test_damage import Watched
 from tests.skips import require_supervisor
 from tests.system_under_test.sets_on_disk import Client

@@ -15,7 +15,7 @@ from hearsay.nemesis.conditions import FailingSync
 from hearsay.nemesis.evidence import Evidence
 from hearsay.nemesis.supervisor.handler import SyscallResult
 from hearsay.nemesis.supervisor.system_call import SystemCall
-from hearsay.system_under_test.processes.errors import ProcessControlError
+from hearsay.system_under_test.programs.processes.errors import ProcessControlError
 from tests.nemesis.disks.power.machine import Answering, Machine, machine_in, python
 from tests.processes import eventually
 from tests.skips import needs_x86_64, require_c_compiler

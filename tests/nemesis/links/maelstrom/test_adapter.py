@@ -18,8 +18,8 @@ from hearsay.nemesis.links.maelstrom import adapter
 from hearsay.nemesis.links.maelstrom.line_stream import LineStream
 from hearsay.nemesis.links.maelstrom.network import StdioNetwork
 from hearsay.nemesis.links.maelstrom.router import message_of
-from hearsay.system_under_test.maelstrom_network import MaelstromNetwork
-from hearsay.system_under_test.processes.child import ChildProcess
+from hearsay.system_under_test.interface.maelstrom_network import MaelstromNetwork
+from hearsay.system_under_test.programs.processes.child import ChildProcess
 
 TIMEOUT_S = 20
 

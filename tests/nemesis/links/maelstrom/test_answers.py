@@ -8,12 +8,12 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from hearsay.analysis.requested_checkers import checkers_of
+from hearsay.analysis.checker_choice.requested_checkers import checkers_of
 from hearsay.base.units import Nanos
-from hearsay.checker.answers import MalformedAnswer, check_answers
-from hearsay.checker.base import Budget
-from hearsay.checker.verdict import Inconclusive, Invalid, Valid, combine
-from hearsay.histories.call import (
+from hearsay.checker.inconclusive.answers import MalformedAnswer, check_answers
+from hearsay.checker.interface.base import Budget
+from hearsay.checker.verdicts.verdict import Inconclusive, Invalid, Valid, combine
+from hearsay.histories.calls.call import (
     Add,
     Append,
     Call,
@@ -27,15 +27,15 @@ from hearsay.histories.call import (
     Write,
 )
 from hearsay.histories.history import History
-from hearsay.histories.notation_parser import parse_history
 from hearsay.histories.op import replace_fields
+from hearsay.histories.text.notation_parser import parse_history
+from hearsay.options.options import RunOptions
+from hearsay.options.parsing import parse_options
+from hearsay.options.workload_file import workload_of
 from hearsay.planning.defaults import with_defaults
-from hearsay.planning.resolve import resolve
-from hearsay.runs.options import RunOptions
-from hearsay.runs.parsing import parse_options
-from hearsay.runs.workload_file import workload_of
 from hearsay.system_under_test.databases.maelstrom import Client, Maelstrom
-from hearsay.system_under_test.maelstrom import AnswerBody
+from hearsay.system_under_test.interface.maelstrom_client import AnswerBody
+from hearsay.worlds.live.plan import resolve
 
 READ = Read("k0")
 ECHO = Txn("k0", (Write("k0", "Please echo 1"), READ))

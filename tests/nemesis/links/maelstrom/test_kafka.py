@@ -6,12 +6,12 @@ from typing import Any
 
 import pytest
 
-from hearsay.checker.answers import MalformedAnswer
-from hearsay.histories.call import Commit, ListCommitted, Ok, Poll, Send, Txn
+from hearsay.checker.inconclusive.answers import MalformedAnswer
+from hearsay.histories.calls.call import Commit, ListCommitted, Ok, Poll, Send, Txn
+from hearsay.options.parsing import parse_options
 from hearsay.planning.defaults import with_defaults
-from hearsay.runs.parsing import parse_options
 from hearsay.system_under_test.databases.maelstrom import Client
-from hearsay.system_under_test.maelstrom import AnswerBody
+from hearsay.system_under_test.interface.maelstrom_client import AnswerBody
 
 SEND = Txn("k0", (Send("k0", 7),))
 POLL = Txn("", (Poll("k0", 2), Poll("k1", 0)))

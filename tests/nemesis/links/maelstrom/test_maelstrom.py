@@ -11,15 +11,24 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.histories.call import Add, Call, Code, Increment, Indeterminate, Ok, Outcome, Read
+from hearsay.histories.calls.call import (
+    Add,
+    Call,
+    Code,
+    Increment,
+    Indeterminate,
+    Ok,
+    Outcome,
+    Read,
+)
 from hearsay.histories.op import ProcessId
-from hearsay.live.system import LiveSystem
+from hearsay.nemesis.faults.partition_shapes import isolate
 from hearsay.nemesis.links.conditions import Cut
-from hearsay.nemesis.partition import isolate
 from hearsay.planning.system_file import load_system
-from hearsay.system_under_test.definition import with_settings
-from hearsay.system_under_test.processes.errors import ProcessFailed
-from hearsay.system_under_test.system import System
+from hearsay.system_under_test.interface.definition import with_settings
+from hearsay.system_under_test.interface.system import System
+from hearsay.system_under_test.programs.processes.errors import ProcessFailed
+from hearsay.worlds.live.system import LiveSystem
 from tests.processes import ROOT
 
 pytestmark = pytest.mark.live

@@ -7,7 +7,7 @@ import statistics
 
 import pytest
 
-from hearsay.system_under_test.maelstrom_network import (
+from hearsay.system_under_test.interface.maelstrom_network import (
     LatencyDistribution,
     MaelstromNetwork,
     Topology,

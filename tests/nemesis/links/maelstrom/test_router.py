@@ -13,11 +13,11 @@ import pytest
 
 from hearsay.base.units import SECOND, Nanos
 from hearsay.base.wall_clock import RunClock
-from hearsay.histories.cluster.messages import MessageWriter, read_counts, read_messages
+from hearsay.histories.journal.messages import MessageWriter, read_counts, read_messages
 from hearsay.nemesis.conditions import CLIENTS, Link
 from hearsay.nemesis.links.conditions import Condition, Cut, Lossy, Slow, Throttled
 from hearsay.nemesis.links.maelstrom.router import BadMessage, Message, Router, message_of
-from hearsay.system_under_test.maelstrom_network import MaelstromNetwork
+from hearsay.system_under_test.interface.maelstrom_network import MaelstromNetwork
 
 NODES = ("n0", "n1", "n2")
 HOUR_S = 3600

@@ -11,8 +11,8 @@ import pytest
 
 from hearsay.base.names import NodeId
 from hearsay.base.units import MS, Nanos
-from hearsay.nemesis import partition
 from hearsay.nemesis.conditions import CLIENTS, Link
+from hearsay.nemesis.faults import partition_shapes
 from hearsay.nemesis.links.conditions import Cut, Slow
 from hearsay.nemesis.links.proxy.proxy_layer import DEFAULT_SERVICE, ProxyLayer
 from tests.nemesis.links.proxy.cluster import Cluster, Peer, held_bytes, open_connections
@@ -226,10 +226,10 @@ async def test_cut_loses_buffered_bytes(cluster: Cluster) -> None:
 
 
 SHAPES = {
-    "isolate": partition.isolate([NodeId(n) for n in "abcd"], [NodeId("b")]),
-    "one-way": partition.one_way([NodeId("a")], [NodeId(n) for n in "bcd"]),
-    "bridge": partition.bridge([NodeId(n) for n in "abcd"]),
-    "ring": partition.majorities_ring([NodeId(n) for n in "abcd"]),
+    "isolate": partition_shapes.isolate([NodeId(n) for n in "abcd"], [NodeId("b")]),
+    "one-way": partition_shapes.one_way([NodeId("a")], [NodeId(n) for n in "bcd"]),
+    "bridge": partition_shapes.bridge([NodeId(n) for n in "abcd"]),
+    "ring": partition_shapes.majorities_ring([NodeId(n) for n in "abcd"]),
 }
 
 

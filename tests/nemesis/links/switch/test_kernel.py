@@ -22,8 +22,8 @@ from hearsay.nemesis.links.conditions import (
     Throttled,
 )
 from hearsay.nemesis.links.switch.hosts import HostNetwork
-from hearsay.system_under_test.hosts.host import on_host, run_in_host_loop
-from hearsay.system_under_test.hosts.isolation import call_in_namespaces
+from hearsay.system_under_test.programs.hosts.host import on_host, run_in_host_loop
+from hearsay.system_under_test.programs.hosts.isolation import call_in_namespaces
 from tests.skips import require_hosts
 
 pytestmark = pytest.mark.live

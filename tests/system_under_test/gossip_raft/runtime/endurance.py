@@ -21,15 +21,15 @@ from typing import TypeAlias
 from hearsay.base.exit_codes import ExitCode
 from hearsay.base.names import NodeId
 from hearsay.base.wall_clock import RunClock, deadline_after, pause
-from hearsay.checker.base import Budget
+from hearsay.checker.interface.base import Budget
 from hearsay.checker.raft.invariants import check_traces
-from hearsay.checker.verdict import Verdict
-from hearsay.histories.journal import read_trace
-from hearsay.runs.verdict_file import exit_code_of, verdict_message
+from hearsay.checker.verdicts.verdict import Verdict
+from hearsay.histories.journal.journal import read_trace
+from hearsay.store.verdict_file import exit_code_of, verdict_message
 from hearsay.system_under_test.gossip_raft.core.client_session import CallAnswered, Execute
 from hearsay.system_under_test.gossip_raft.core.messages import Status
 from hearsay.system_under_test.gossip_raft.core.types import Put
-from hearsay.system_under_test.processes.errors import ProcessFailed
+from hearsay.system_under_test.programs.processes.errors import ProcessFailed
 from tests.system_under_test.gossip_raft.runtime.live import LiveCluster, live_cluster
 
 CLIENTS = 16

@@ -13,9 +13,9 @@ import msgspec
 
 from hearsay.base.names import NodeId
 from hearsay.base.units import Nanos
-from hearsay.checker.base import Budget
+from hearsay.checker.interface.base import Budget
 from hearsay.checker.raft.invariants import check_traces
-from hearsay.checker.verdict import Verdict
+from hearsay.checker.verdicts.verdict import Verdict
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.system_under_test.gossip_raft.core.client_session import (
     CallAnswered,
@@ -44,9 +44,9 @@ from hearsay.system_under_test.gossip_raft.core.types import (
 from hearsay.system_under_test.gossip_raft.runtime.cluster import ClusterProcesses, NodeSpec
 from hearsay.system_under_test.gossip_raft.runtime.configuration import Configuration
 from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections, GrpcClient
-from hearsay.system_under_test.processes.child import UnexpectedExit
-from hearsay.system_under_test.processes.errors import LiveError
-from hearsay.system_under_test.processes.ports import ReservedPort
+from hearsay.system_under_test.programs.processes.child import UnexpectedExit
+from hearsay.system_under_test.programs.processes.errors import LiveError
+from hearsay.system_under_test.programs.processes.ports import ReservedPort
 
 TIMING = {
     "election_timeout_min_ms": 400,

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.checker.verdict import Valid
+from hearsay.checker.verdicts.verdict import Valid
 from tests.system_under_test.gossip_raft.runtime.endurance import endure
 
 pytestmark = [pytest.mark.live, pytest.mark.deep]

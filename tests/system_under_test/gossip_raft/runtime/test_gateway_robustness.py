@@ -17,8 +17,8 @@ from hearsay.system_under_test.gossip_raft.core.types import (
 )
 from hearsay.system_under_test.gossip_raft.runtime.cluster import GatewayProcess
 from hearsay.system_under_test.gossip_raft.runtime.gateway.gateway import BODY_BYTES_MAX
-from hearsay.system_under_test.processes.errors import ProcessFailed
-from hearsay.system_under_test.processes.ports import ReservedPort
+from hearsay.system_under_test.programs.processes.errors import ProcessFailed
+from hearsay.system_under_test.programs.processes.ports import ReservedPort
 from tests.processes import TIMEOUT_S
 from tests.system_under_test.gossip_raft.runtime.gateway.test_gateway import unexpected
 from tests.system_under_test.gossip_raft.runtime.live import LiveCluster, live_cluster

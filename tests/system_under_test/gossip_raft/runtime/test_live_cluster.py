@@ -26,8 +26,8 @@ from hearsay.system_under_test.gossip_raft.core.types import Cas, ClientId, Put
 from hearsay.system_under_test.gossip_raft.runtime.cluster import NodeProcess, NodeSpec
 from hearsay.system_under_test.gossip_raft.runtime.disk.storage import DataDirectory
 from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections, GrpcClient
-from hearsay.system_under_test.processes.errors import ProcessFailed
-from hearsay.system_under_test.processes.ports import ReservedPort
+from hearsay.system_under_test.programs.processes.errors import ProcessFailed
+from hearsay.system_under_test.programs.processes.ports import ReservedPort
 from tests.system_under_test.gossip_raft.runtime.live import live_cluster
 from tests.system_under_test.gossip_raft.runtime.wire.test_client import counting_connections
 

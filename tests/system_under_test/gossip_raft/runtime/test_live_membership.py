@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from hearsay.base.names import NodeId
-from hearsay.checker.verdict import Valid
+from hearsay.checker.verdicts.verdict import Valid
 from hearsay.histories.cluster.trace import RoleChanged
 from hearsay.system_under_test.gossip_raft.core.client_session import CallAnswered, Execute
 from hearsay.system_under_test.gossip_raft.core.messages import (
@@ -26,7 +26,7 @@ from hearsay.system_under_test.gossip_raft.runtime.cluster import NodeProcess, N
 from hearsay.system_under_test.gossip_raft.runtime.errors import NotConnected
 from hearsay.system_under_test.gossip_raft.runtime.wire.admin_client import AdminClient
 from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections, GrpcClient
-from hearsay.system_under_test.processes.ports import ReservedPort
+from hearsay.system_under_test.programs.processes.ports import ReservedPort
 from tests.system_under_test.gossip_raft.runtime.live import (
     TIMEOUT,
     TIMING,

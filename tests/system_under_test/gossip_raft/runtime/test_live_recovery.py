@@ -10,7 +10,7 @@ import pytest
 
 from hearsay.base.names import NodeId
 from hearsay.base.units import Nanos
-from hearsay.checker.verdict import Valid
+from hearsay.checker.verdicts.verdict import Valid
 from hearsay.histories.cluster.trace import SnapshotInstalled
 from hearsay.system_under_test.gossip_raft.core.client_session import (
     CallRefused,
@@ -19,7 +19,7 @@ from hearsay.system_under_test.gossip_raft.core.client_session import (
 )
 from hearsay.system_under_test.gossip_raft.core.messages import GossipRecord, Status
 from hearsay.system_under_test.gossip_raft.core.types import Append, Put, Raw
-from hearsay.system_under_test.processes.errors import ProcessFailed
+from hearsay.system_under_test.programs.processes.errors import ProcessFailed
 from tests.system_under_test.gossip_raft.runtime.failing_files import small_file_system
 from tests.system_under_test.gossip_raft.runtime.live import LiveCluster, live_cluster
 

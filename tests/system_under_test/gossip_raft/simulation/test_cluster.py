@@ -11,12 +11,12 @@ import pytest
 from hearsay.base.names import NodeId
 from hearsay.base.units import SECOND
 from hearsay.nemesis.controls import Controls
-from hearsay.nemesis.fault import Fault
+from hearsay.nemesis.faults.fault import Fault
 from hearsay.nemesis.faults.membership import RemoveNode, TransferLeadership
 from hearsay.nemesis.faults.network import Isolate
 from hearsay.nemesis.faults.process import Kill
-from hearsay.nemesis.inject import InjectedFault, heal_all, inject, undo
-from hearsay.nemesis.target import ChainEnd, Follower, Leader, Minority, Named, Puller
+from hearsay.nemesis.faults.target import ChainEnd, Follower, Leader, Minority, Named, Puller
+from hearsay.nemesis.injection.inject import InjectedFault, heal_all, inject, undo
 from hearsay.system_under_test.gossip_raft.simulation.cluster import (
     ClusterOptions,
     SimulatedCluster,

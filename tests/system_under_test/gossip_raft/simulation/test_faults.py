@@ -11,7 +11,6 @@ from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.histories.cluster.trace import Booted
 from hearsay.nemesis.conditions import CrashMoment
 from hearsay.nemesis.controls import Controls
-from hearsay.nemesis.fault import Fault, kind_of
 from hearsay.nemesis.faults.clock import ClockBump, ClockRate, ClockSkew, ClockStrobe
 from hearsay.nemesis.faults.damage import FlipBit, WipeDisk
 from hearsay.nemesis.faults.disk import (
@@ -22,10 +21,11 @@ from hearsay.nemesis.faults.disk import (
     DiskSlow,
     PowerLoss,
 )
+from hearsay.nemesis.faults.fault import Fault, kind_of
 from hearsay.nemesis.faults.membership import RemoveNode, ReplaceNode
 from hearsay.nemesis.faults.process import CrashAt, Kill, Pause, Terminate
-from hearsay.nemesis.inject import InjectedFault, heal_all, inject, undo
-from hearsay.nemesis.target import All, Follower, Leader, Named
+from hearsay.nemesis.faults.target import All, Follower, Leader, Named
+from hearsay.nemesis.injection.inject import InjectedFault, heal_all, inject, undo
 from hearsay.system_under_test.gossip_raft.core.messages import PutEntries, Results, Unavailable
 from hearsay.system_under_test.gossip_raft.core.types import Append, ClientId, Session
 from tests.system_under_test.gossip_raft.watched import WatchedCluster, done

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from hearsay.checker.base import Budget
+from hearsay.checker.interface.base import Budget
 from hearsay.checker.raft.invariants import check_traces
-from hearsay.checker.verdict import Invalid, Valid, Verdict
+from hearsay.checker.verdicts.verdict import Invalid, Valid, Verdict
 from hearsay.system_under_test.gossip_raft.core.messages import Results
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
 from hearsay.system_under_test.gossip_raft.core.types import Term

@@ -1,6 +1,6 @@
 """The log determines the members, and rules restrict how they may change.
 
-Membership changes under faults are tested in ``tests/hearsay/lab/simulated/test_campaigns.py``.
+Membership changes under faults are tested in ``tests/hearsay/worlds/simulated/test_campaigns.py``.
 """
 
 from __future__ import annotations

@@ -24,8 +24,8 @@ from hearsay.system_under_test.gossip_raft.runtime.configuration import Configur
 from hearsay.system_under_test.gossip_raft.runtime.errors import BadRequest, TooManyObjects
 from hearsay.system_under_test.gossip_raft.runtime.gateway.gateway import parse_objects
 from hearsay.system_under_test.gossip_raft.runtime.gateway.service import GatewayService, RawObjects
-from hearsay.system_under_test.processes.child import UnexpectedExit
-from hearsay.system_under_test.processes.ports import ReservedPort
+from hearsay.system_under_test.programs.processes.child import UnexpectedExit
+from hearsay.system_under_test.programs.processes.ports import ReservedPort
 from tests.system_under_test.gossip_raft.runtime.live import live_cluster
 
 

@@ -49,7 +49,7 @@ from hearsay.system_under_test.gossip_raft.runtime.wire.client import (
 )
 from hearsay.system_under_test.gossip_raft.runtime.wire.codec import Codec, WireMessage, WireRequest
 from hearsay.system_under_test.gossip_raft.runtime.wire.rpc import GOSSIP_RAFT, Peer, start_server
-from hearsay.system_under_test.processes.ports import ReservedPort
+from hearsay.system_under_test.programs.processes.ports import ReservedPort
 
 pytestmark = pytest.mark.deep
 

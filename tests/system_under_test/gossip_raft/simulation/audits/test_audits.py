@@ -11,17 +11,11 @@ from typing import Any, Final, NamedTuple
 import pytest
 
 from hearsay.base.units import SECOND
-from hearsay.checker.base import Budget
-from hearsay.checker.causes import Cause
-from hearsay.checker.verdict import Inconclusive, Invalid
+from hearsay.checker.interface.base import Budget
+from hearsay.checker.verdicts.causes import Cause
+from hearsay.checker.verdicts.verdict import Inconclusive, Invalid
 from hearsay.histories.cluster.event import NodeDied
-from hearsay.lab.exploration.ordered import PAIRED, alone, long_faults, pairs
-from hearsay.lab.simulated.audits import AUDITS
-from hearsay.lab.simulated.execution import InMemory
-from hearsay.lab.simulated.run import simulate
-from hearsay.library.make_run import make_run
-from hearsay.library.run_result import analyze_run
-from hearsay.runs.store import RunStore
+from hearsay.store.store import RunStore
 from hearsay.system_under_test.gossip_raft.core.client_session import ClientSession
 from hearsay.system_under_test.gossip_raft.core.gossip.gossip import Gossip
 from hearsay.system_under_test.gossip_raft.core.leadership.election import Elections
@@ -45,6 +39,12 @@ from hearsay.system_under_test.gossip_raft.runtime.wire.codec import Codec
 from hearsay.system_under_test.gossip_raft.runtime.wire.network import GrpcNetwork
 from hearsay.system_under_test.gossip_raft.simulation.audits.catalogue import Audit
 from hearsay.system_under_test.gossip_raft.simulation.audits.gossip import GossipAudit
+from hearsay.worlds.make_run import make_run
+from hearsay.worlds.run_result import analyze_run
+from hearsay.worlds.simulated.audits import AUDITS
+from hearsay.worlds.simulated.execution import InMemory
+from hearsay.worlds.simulated.exploration.ordered import PAIRED, alone, long_faults, pairs
+from hearsay.worlds.simulated.run import simulate
 from tests.golden_files import GoldenFiles
 from tests.tiers import full_after, soak_after
 from tests.zoo.patch import Patch, applied

@@ -1,0 +1,76 @@
+"""Check locks that end with their holder: a kill is then a release with an unknown outcome."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Hashable
+from dataclasses import replace
+from itertools import count
+from typing import Final
+
+from hearsay.checker.initial_state.known import renumbered
+from hearsay.checker.verdicts.verdict import Invalid, Verdict
+from hearsay.histories.calls.call import Acquire, Failed, Indeterminate, Ok, Release
+from hearsay.histories.cluster.fault_effects import Effect, effects_of
+from hearsay.histories.history import History
+from hearsay.histories.op import FOREVER, Op, ProcessId, replace_fields
+
+_KILLS: Final = Effect.ENDS_PROCESS | Effect.MAY_END_PROCESS
+_HINT: Final = (
+    "the history would be valid if a lock ended with the node through which it was taken; if yours"
+    " do, set locks_end_with_holder = True in your system"
+)
+
+
+def check_with_killed_holders(history: History, check: Callable[[History], Verdict]) -> Verdict:
+    """Return the verdict of ``check``, with a release for each kill if the system declares that.
+
+    If it does not, a violation that these releases would explain gets a hint.
+    """
+    if history.locks_end_with_holder:
+        return _check_renumbered(history, _with_releases(history), check)
+    if not isinstance(verdict := check(history), Invalid):
+        return verdict
+    ops = _with_releases(history)
+    has_kills = any(op.index < 0 for op in ops)
+    if not has_kills or isinstance(_check_renumbered(history, ops, check), Invalid):
+        return verdict
+    return replace(verdict, anomalies=tuple(replace(it, hint=_HINT) for it in verdict.anomalies))
+
+
+def _with_releases(history: History) -> list[Op]:
+    """Return the operations, with a release of index -1 for each lock whose holder was killed."""
+    # A user's own kind of fault may kill, too.
+    kills = [it for it in history.faults if effects_of(it.kind, _KILLS) & _KILLS]
+    processes = count(max((op.process for op in history.ops), default=0) + 1)
+    ops = list(history.ops)
+    releases: dict[Hashable, Op] = {}
+    for op in reversed(history.ops):
+        if type(call := op.call) is Release and isinstance(op.outcome, Ok):
+            releases[call.key, call.owner] = op
+        elif type(call) is Acquire and not isinstance(op.outcome, Failed):
+            release = releases.pop((call.key, call.owner), None)
+            times = [it.began for it in kills if op.node in it.nodes and op.invoked <= it.ended]
+            killed_at = min(times, default=FOREVER)
+            if killed_at >= (release.completed if release else FOREVER):
+                continue
+            if release:  # A node that was started again may acknowledge the release of any lock.
+                ops.remove(release)
+                killed_at = min(killed_at, release.invoked)
+            ops.append(
+                Op(
+                    index=-1,
+                    process=ProcessId(next(processes)),
+                    call=Release(call.key, call.owner, call.permits),
+                    outcome=Indeterminate("its holder was killed"),
+                    invoked=max(killed_at, op.invoked),
+                    completed=FOREVER,
+                )
+            )
+    return sorted(ops, key=lambda op: op.invoked)
+
+
+def _check_renumbered(
+    history: History, ops: list[Op], check: Callable[[History], Verdict]
+) -> Verdict:
+    numbered = tuple(replace_fields(op, index=index) for index, op in enumerate(ops))
+    return renumbered(check(replace(history, ops=numbered)), lambda index: ops[index].index)

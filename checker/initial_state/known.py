@@ -1,0 +1,114 @@
+"""Let checkers begin in a history's initial state (``History.initial``)."""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import replace
+from functools import partial
+
+from hearsay.base.units import Nanos
+from hearsay.checker.interface.base import Budget, Checker
+from hearsay.checker.interface.model import Inconsistent, Model, State, object_key
+from hearsay.checker.verdicts.verdict import Anomaly, Invalid, Verdict
+from hearsay.histories.history import History, InitialState
+from hearsay.histories.op import FOREVER, Op, ProcessId, replace_fields
+
+
+def check_from_initial_state(checker: Checker, history: History, budget: Budget) -> Verdict:
+    """Return the verdict of any checker on a history that may not begin empty."""
+    if checker.knows_initial_state:
+        return checker.check(history, budget)
+    return check_with_initial_calls(history, lambda extended: checker.check(extended, budget))
+
+
+def initial_states(history: History, model: Model[State]) -> Mapping[str, State]:
+    """Return the state of ``model`` in which each key begins; every key has an entry."""
+    states = defaultdict[str, State](lambda: model.initial)
+    for call, outcome in history.initial.calls:
+        key = object_key(call, model)
+        after = model.step(states[key], call, outcome)
+        assert not isinstance(after, Inconsistent), f"no {model.name} begins like this: {after}"
+        states[key] = after
+    return states
+
+
+def check_with_initial_calls(history: History, check: Callable[[History], Verdict]) -> Verdict:
+    """Apply a check that respects real time, and that knows only objects that begin empty.
+
+    For such a check, a state is the same as the calls that build it, if they ended before all
+    others began. The verdict names only operations of ``history``, by their own indices.
+    """
+    if not history.initial.calls:
+        return check(history)
+    extended = with_initial_calls(history)
+    count = len(history.initial.calls)
+    if not isinstance(verdict := renumbered(check(extended), lambda it: it - count), Invalid):
+        return verdict
+    reword = partial(re.sub, rf"\bprocess {extended.ops[0].process}\b", "the initial state")
+    anomalies = (
+        replace(
+            it,
+            explanation=reword(it.explanation),
+            headline=reword(it.headline),
+            details=tuple(map(reword, it.details)),
+        )
+        for it in verdict.anomalies
+    )
+    return replace(verdict, anomalies=tuple(anomalies))
+
+
+def with_initial_calls(history: History) -> History:
+    """Return a history that begins empty, and whose first calls build the initial state.
+
+    The indices of all other operations grow by the number of these calls.
+    """
+    if not history.initial.calls:
+        return history
+    process = ProcessId(max((op.process for op in history.ops), default=-1) + 1)
+    start = Nanos(0)
+    first = [
+        Op(index=at, process=process, call=call, outcome=answer, invoked=start, completed=start)
+        for at, (call, answer) in enumerate(history.initial.calls)
+    ]
+    # Intervals that touch are concurrent, so the history's ops must begin after ``start``.
+    shift_ns = int(any(op.invoked == start for op in history.ops[:1]))
+    rest = (
+        replace_fields(
+            op,
+            index=len(first) + op.index,
+            invoked=op.invoked + shift_ns,
+            completed=min(op.completed + shift_ns, FOREVER),
+        )
+        for op in history.ops
+    )
+    return replace(history, ops=(*first, *rest), initial=InitialState(history.initial.contents))
+
+
+def renumbered(verdict: Verdict, original: Callable[[int], int]) -> Verdict:
+    """Return the verdict on an extended history with the ``original`` indices of its operations.
+
+    An operation that was only added has a negative one, and is left out.
+    """
+
+    def reindex(indices: Iterable[int]) -> tuple[int, ...]:
+        return tuple(index for index in map(original, indices) if index >= 0)
+
+    def restore(anomaly: Anomaly) -> Anomaly:
+        cycle = tuple(
+            replace(edge, earlier=original(edge.earlier), later=original(edge.later))
+            for edge in anomaly.cycle
+        )
+        culprit = -1 if anomaly.culprit is None else original(anomaly.culprit)
+        return replace(
+            anomaly,
+            evidence=reindex(anomaly.evidence),
+            order=reindex(anomaly.order),
+            culprit=culprit if culprit >= 0 else None,
+            cycle=cycle if all(edge.earlier >= 0 for edge in cycle) else (),
+        )
+
+    if not isinstance(verdict, Invalid):
+        return verdict
+    return replace(verdict, anomalies=tuple(map(restore, verdict.anomalies)))

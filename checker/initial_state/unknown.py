@@ -1,0 +1,184 @@
+"""Check a history whose initial state nobody knows: it is invalid if no state explains it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import dataclass, field, replace
+from itertools import islice, product
+from typing import Final
+
+from hearsay.checker.by_workload.bank import BankChecker
+from hearsay.checker.by_workload.causal import CausalChecker
+from hearsay.checker.by_workload.monotonic import MonotonicChecker
+from hearsay.checker.by_workload.session_guarantees import SessionChecker
+from hearsay.checker.by_workload.total_queue import TotalQueueChecker
+from hearsay.checker.interface.base import Budget, Checker
+from hearsay.checker.linearizability.weaker.conditions import Condition, WeakerChecker
+from hearsay.checker.models.locks import ReentrantMutex
+from hearsay.checker.transactions.checker import TransactionChecker
+from hearsay.checker.transactions.options import WORKLOADS
+from hearsay.checker.verdicts.causes import Cause
+from hearsay.checker.verdicts.verdict import Anomaly, Inconclusive, Invalid, Valid, Verdict
+from hearsay.histories.calls.call import Increment, Ok, Read
+from hearsay.histories.calls.keys import keys_of
+from hearsay.histories.history import History
+from hearsay.histories.initial_candidates import InitialCandidates, initial_candidates
+from hearsay.histories.initial_state import external_steps, with_initial_state
+
+_TRIES_MAX: Final = 100
+"""The most initial states that are tried, besides one more for each key."""
+_COMBINATIONS_MAX: Final = 10_000
+"""The most combinations of values that are looked through for one that is not yet refuted."""
+
+
+@dataclass(frozen=True, slots=True)
+class AnyInitialStateChecker(Checker):
+    """A checker that applies another to one initial state after another, until it accepts one.
+
+    An anomaly refutes the initial values of the keys in its evidence, so only those keys change for
+    the next try. If it is unclear whether some initial state would do, the verdict is inconclusive.
+
+    Attributes:
+        checker: The checker to apply.
+        functions: The names of the workload's calls and steps; see ``with_initial_state``.
+        run: Applies the checker to a history with an initial state, and checks its final reads.
+    """
+
+    checker: Checker
+    functions: frozenset[str]
+    run: Callable[[Checker, History, Budget], Verdict]
+    knows_initial_state = True
+
+    @property
+    def name(self) -> str:
+        return self.checker.name
+
+    @property
+    def guarantee(self) -> str:
+        return self.checker.guarantee
+
+    def check(self, history: History, budget: Budget) -> Verdict:
+        checker = self.checker
+        if isinstance(checker, BankChecker):  # Whatever the accounts held, they had some total.
+            checker = replace(checker, total=None)
+        search = _InitialStateSearch(_candidate_states(checker, history, self.functions))
+        trial_budget = replace(budget, on_violation=None)  # One refuted state is no verdict yet.
+        for _ in range(_TRIES_MAX + len(search.candidates)):
+            contents = {key: search.candidates[key].values[at] for key, at in search.chosen.items()}
+            initialized = with_initial_state(history, contents, self.functions)
+            verdict = self.run(checker, initialized, trial_budget)
+            if isinstance(verdict, Valid) or not (isinstance(verdict, Invalid) or search.refuted):
+                return verdict
+            if not isinstance(verdict, Invalid):
+                break
+            if proven := search.refute(verdict.anomalies, history):
+                return verdict if proven == verdict.anomalies else Invalid(proven)
+            if search.is_stuck or budget.deadline():
+                break
+        return Inconclusive(
+            Cause.INCOMPLETE_EVIDENCE,
+            "no initial state that was tried explains the history, but another may; give the "
+            f"initial state with --initial. With the likeliest initial state:"
+            f" {search.refuted[0][1].explanation}",
+        )
+
+
+def _candidate_states(
+    checker: Checker, history: History, functions: frozenset[str]
+) -> dict[str, InitialCandidates]:
+    """Return the initial values to try for each key, given what ``checker`` demands."""
+    match checker:
+        case MonotonicChecker():
+            return _lowest_counter_values(history)
+        case WeakerChecker(condition=condition):
+            in_real_time = condition in (Condition.REGULAR, Condition.SAFE)
+            may_garble = condition is Condition.SAFE
+        case TransactionChecker(models=models, workload=workload):
+            in_real_time = "strict-serializable" in models
+            may_garble = not WORKLOADS[workload].has_all_writes
+        case _:
+            in_real_time = not isinstance(checker, CausalChecker | SessionChecker)
+            may_garble = False
+    possible = initial_candidates(
+        history, functions, in_real_time=in_real_time, allows_garbage_reads=may_garble
+    )
+    if isinstance(checker, TotalQueueChecker):  # It ignores order, and more elements never help.
+        return {key: InitialCandidates(each.values[:1]) for key, each in possible.items()}
+    if isinstance(getattr(checker, "model", None), ReentrantMutex):  # It may be held many times.
+        return {key: replace(each, is_complete=False) for key, each in possible.items()}
+    return possible
+
+
+def _lowest_counter_values(history: History) -> dict[str, InitialCandidates]:
+    """Return the least number seen of each incremented counter: it cannot have begun higher."""
+    seen: dict[str, list[int]] = {
+        op.call.key: [] for op in history.ops if isinstance(op.call, Increment)
+    }
+    for op in history.ops:
+        if isinstance(op.outcome, Ok):
+            for call, answer in external_steps(op):
+                number = (answer or 0) if isinstance(call, Read) else answer
+                if call.key in seen and type(number) is int:
+                    seen[call.key].append(number)
+    return {key: InitialCandidates((min(numbers, default=None),)) for key, numbers in seen.items()}
+
+
+@dataclass(slots=True)
+class _InitialStateSearch:
+    """The initial values to try next, and those that anomalies have ruled out.
+
+    Attributes:
+        candidates: The values to choose from, by key.
+        chosen: The position of each key's present value among the possible ones.
+        refuted: Choices for some keys that cannot hold together, each with its proof.
+        is_stuck: True if some keys have no values left, although that proves nothing.
+    """
+
+    candidates: Mapping[str, InitialCandidates]
+    chosen: dict[str, int] = field(init=False)
+    refuted: list[tuple[dict[str, int], Anomaly]] = field(default_factory=list)
+    is_stuck: bool = False
+
+    def __post_init__(self) -> None:
+        self.chosen = dict.fromkeys(self.candidates, 0)
+
+    def refute(self, anomalies: Iterable[Anomaly], history: History) -> tuple[Anomaly, ...]:
+        """Choose values that avoid these anomalies; return those that no values can avoid."""
+        new = [(self._choices_behind(anomaly, history), anomaly) for anomaly in anomalies]
+        self.refuted += new
+        proven: list[Anomaly] = []
+        for choice, anomaly in new:
+            keys = self._connected_keys(choice)
+            ruled_out = [each for each in self.refuted if each[0].keys() & keys] or [({}, anomaly)]
+            ranges = [range(len(self.candidates[key].values)) for key in keys]
+            combinations = product(*ranges)
+            for positions in islice(combinations, _COMBINATIONS_MAX):
+                other = dict(zip(keys, positions, strict=True))
+                if not any(each.items() <= other.items() for each, _ in ruled_out):
+                    self.chosen |= other
+                    break
+            else:
+                is_complete = all(self.candidates[key].is_complete for key in keys)
+                if is_complete and next(combinations, None) is None:
+                    proven.append(ruled_out[0][1])
+                else:
+                    self.is_stuck = True
+        return tuple(dict.fromkeys(proven))
+
+    def _choices_behind(self, anomaly: Anomaly, history: History) -> dict[str, int]:
+        """Return the choices that ``anomaly`` rests on; a key without alternatives is no choice."""
+        ops = [history.op(index) for index in anomaly.evidence] or history.ops
+        keys = (key for op in ops for key in keys_of(op.call) if key in self.candidates)
+        return {
+            key: self.chosen[key]
+            for key in keys
+            if len(self.candidates[key].values) > 1 or not self.candidates[key].is_complete
+        }
+
+    def _connected_keys(self, choice: Mapping[str, int]) -> list[str]:
+        """Return the keys of ``choice``, and those that refutations link to them."""
+        keys = list(choice)
+        for key in keys:  # The list grows during the loop.
+            linked = {other: None for each, _ in self.refuted if key in each for other in each}
+            keys += [other for other in linked if other not in keys]
+        return keys

@@ -1,0 +1,175 @@
+"""Count what the faults of a run did to the service."""
+
+from __future__ import annotations
+
+from bisect import bisect_left, bisect_right
+from collections import Counter
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Final, TypeVar
+
+from msgspec import UNSET, Struct
+
+from hearsay.checker.inconclusive.failover import FailoverAttempt, failover_attempts
+from hearsay.checker.liveness.stalls import STALL_MIN_NS, Stall, ok_completion_times
+from hearsay.histories.cluster.event import (
+    Event,
+    FaultBegan,
+    FaultEnded,
+    Note,
+)
+from hearsay.histories.cluster.fault_effects import Effect, effects_of
+from hearsay.histories.cluster.resources import Resource
+from hearsay.histories.cluster.roles import Roles
+from hearsay.histories.history import History
+from hearsay.histories.op import FOREVER
+from hearsay.histories.text.formatting import format_count, join_names
+
+_Key = TypeVar("_Key")
+
+_RESTARTS: Final = Effect.ENDS_PROCESS | Effect.MAY_END_PROCESS
+
+
+class Impact(Struct, frozen=True, kw_only=True):
+    """What the faults of one run did, or those of many.
+
+    Attributes:
+        injected: The number of faults of each kind that began.
+        ineffective: The number of those that are known to have had no effect.
+        failovers: The changes of the leader under a fault, before it ended.
+        restarts: The times that a fault ended the process of a node.
+        served_during, served_between: The calls that succeeded while a fault was active, and
+            in the rest of the main phase.
+        attempts: The faults that stopped the leader or cut it off, if another should take over.
+        failed_over: The kinds of the faults under which the leader changed.
+        stall_ns: The longest stall of all calls.
+        partial_stall_ns: The longest of those in a partial partition.
+        read_stall_ns, change_stall_ns: The longest stall of reads, and of changes.
+        used: Whether any node has used each resource, as far as that was measured.
+        exercised: The answer of ``Inspector.exercised``.
+        assertions: Whether each Sometimes, Reachable and Always that the nodes have declared or
+            evaluated came true at least once: ``{"Sometimes 'a snapshot is sent'": False}``.
+    """
+
+    injected: dict[str, int] = {}
+    ineffective: dict[str, int] = {}
+    failovers: int = 0
+    restarts: int = 0
+    served_during: int = 0
+    served_between: int = 0
+    attempts: tuple[FailoverAttempt, ...] = ()
+    failed_over: frozenset[str] = frozenset()
+    stall_ns: int = 0
+    partial_stall_ns: int = 0
+    read_stall_ns: int = 0
+    change_stall_ns: int = 0
+    used: dict[Resource, bool] = {}
+    exercised: dict[str, int] = {}
+    assertions: dict[str, bool] = {}
+
+    def __add__(self, other: Impact) -> Impact:
+        return Impact(
+            injected=_add_counts(self.injected, other.injected),
+            ineffective=_add_counts(self.ineffective, other.ineffective),
+            failovers=self.failovers + other.failovers,
+            restarts=self.restarts + other.restarts,
+            served_during=self.served_during + other.served_during,
+            served_between=self.served_between + other.served_between,
+            attempts=self.attempts + other.attempts,
+            failed_over=self.failed_over | other.failed_over,
+            stall_ns=max(self.stall_ns, other.stall_ns),
+            partial_stall_ns=max(self.partial_stall_ns, other.partial_stall_ns),
+            read_stall_ns=max(self.read_stall_ns, other.read_stall_ns),
+            change_stall_ns=max(self.change_stall_ns, other.change_stall_ns),
+            exercised=_add_counts(self.exercised, other.exercised),
+            assertions=_true_in_either(self.assertions, other.assertions),
+            used=_true_in_either(self.used, other.used),
+        )
+
+    def __str__(self) -> str:
+        """Return a phrase such as "17 faults, 6 failovers and 2 restarts"."""
+        counts = [format_count(self.faults, "fault")]
+        if self.attempt_kinds or self.failovers:
+            counts.append(format_count(self.failovers, "failover"))
+        if self.restarts:
+            counts.append(format_count(self.restarts, "restart"))
+        return join_names(counts)
+
+    @property
+    def faults(self) -> int:
+        """Return the number of faults that took effect, or may have."""
+        return sum(self.injected.values()) - sum(self.ineffective.values())
+
+    @property
+    def attempt_kinds(self) -> frozenset[str]:
+        """Return the kinds of the ``attempts``."""
+        return frozenset(it.kind for it in self.attempts)
+
+    def describe_service(self) -> str:
+        """Return a phrase that says how many calls succeeded during the faults and between them."""
+        during = format_count(self.served_during, "call")
+        return f"{during} succeeded during faults, and {self.served_between:,} between them"
+
+    def describe_stalls(self) -> str:
+        """Return a phrase with the longest stall, or "" if there was none.
+
+        Reads or writes are named separately if they stood still much longer than all calls did.
+        """
+        where = " (in a partial partition)" if self.partial_stall_ns == self.stall_ns else ""
+        stalls = [f"{self.stall_ns / 1e9:.1f} s{where}"] if self.stall_ns else []
+        for service, stall_ns in (("reads", self.read_stall_ns), ("writes", self.change_stall_ns)):
+            if stall_ns > self.stall_ns + STALL_MIN_NS:
+                stalls.append(f"{stall_ns / 1e9:.1f} s for {service}")
+        return f"the longest stall was {join_names(stalls)}" if stalls else ""
+
+
+def _add_counts(first: Mapping[str, int], second: Mapping[str, int]) -> dict[str, int]:
+    return {name: first.get(name, 0) + second.get(name, 0) for name in {**first, **second}}
+
+
+def _true_in_either(first: Mapping[_Key, bool], second: Mapping[_Key, bool]) -> dict[_Key, bool]:
+    return {key: first.get(key, False) or second.get(key, False) for key in {**first, **second}}
+
+
+def impact_of(
+    events: Sequence[Event], history: History, roles: Roles, stalls: Sequence[Stall]
+) -> Impact:
+    """Return what the faults did in the run with this journal."""
+    windows = history.effective_faults
+    counted = {window.number for window in windows}
+    began = {it.fault: it for it in events if isinstance(it, FaultBegan) and it.fault in counted}
+    ends = (it for it in events if isinstance(it, FaultEnded) and it.fault in began)
+    failovers = [began[it.fault].kind for it in ends if it.successor is not UNSET]
+    answers = ok_completion_times(history.ops)
+    during = 0
+    covered = 0
+    for window in sorted(windows, key=lambda it: it.confirmed):
+        first = max(covered, bisect_left(answers, window.confirmed))
+        covered = max(first, bisect_right(answers, window.ended))
+        during += covered - first
+    phase_times = [it.time for it in events if isinstance(it, Note) and it.topic == "main-phase"]
+    served = max(
+        covered, bisect_right(answers, phase_times[1] if len(phase_times) > 1 else FOREVER)
+    )
+    longest = {it.service: it.duration_ns for it in sorted(stalls, key=lambda it: it.duration_ns)}
+    return Impact(
+        injected=Counter(it.kind for it in history.faults),
+        ineffective=Counter(it.kind for it in history.faults if it.effect is False),
+        failovers=len(failovers),
+        restarts=sum(len(it.nodes) for it in windows if effects_of(it.kind) & _RESTARTS),
+        served_during=during,
+        served_between=served - during,
+        attempts=tuple(failover_attempts(events, roles)),
+        failed_over=frozenset(failovers),
+        stall_ns=longest.get(None, 0),
+        partial_stall_ns=max(
+            (it.duration_ns for it in stalls if it.is_partial and it.service is None), default=0
+        ),
+        read_stall_ns=longest.get("reads", 0),
+        change_stall_ns=longest.get("changes", 0),
+        used=next((it.used for it in events if isinstance(it, Note) and it.used), {}),
+    )
+
+
+def no_failover_warning(kinds: Iterable[str]) -> str:
+    """Return the warning that faults of these kinds hit the leader, but no other took over."""
+    return f"no other node took over when the leader was hit by {join_names(sorted(kinds))}"

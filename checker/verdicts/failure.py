@@ -1,0 +1,91 @@
+"""Tell the anomalies of an invalid verdict as one failure: its harm, its rule and its cause.
+
+The console, the report, a campaign's summaries and the generated tests all show a ``Failure``.
+"""
+
+from __future__ import annotations
+
+from msgspec import Struct
+
+from hearsay.checker.verdicts.anomalies import headline_of, rule_broken_by
+from hearsay.checker.verdicts.severity import Severity
+from hearsay.checker.verdicts.verdict import Anomaly, Invalid, by_time
+from hearsay.histories.text.formatting import join_sentences
+
+
+class Failure(Struct, frozen=True, kw_only=True):
+    """The anomalies that explain an invalid run, in the order in which they are told.
+
+    Attributes:
+        headline: The most severe anomaly, which is a harm to clients if there was any.
+        invariant: The invariant that the nodes broke on the way to that harm, if any.
+        step: The first wrong step of a node, if it came before the headline and is neither of the
+            above.
+        others: The first anomaly of each further kind.
+    """
+
+    headline: Anomaly
+    invariant: Anomaly | None
+    step: Anomaly | None
+    others: tuple[Anomaly, ...]
+
+    @property
+    def leading(self) -> tuple[Anomaly, ...]:
+        """Return the headline, the invariant and the step, as far as they exist."""
+        return tuple(filter(None, (self.headline, self.invariant, self.step)))
+
+    @property
+    def broken(self) -> Anomaly:
+        """Return the anomaly whose rule is shown."""
+        return self.invariant or self.headline
+
+    @property
+    def diagnosis(self) -> str:
+        """Return the cause in sentences, without the last full stop; "" if it is unknown."""
+        causes = [diagnosis_of(it, is_step=it is self.step) for it in reversed(self.leading)]
+        # Two anomalies often have the same faults around them, and the same rule.
+        return join_sentences(*dict.fromkeys(join_sentences(*causes).split(". ")))
+
+
+def failure_of(verdict: Invalid) -> Failure:
+    """Sort the anomalies of ``verdict``, which must come from ``combine``, into their roles."""
+    firsts: dict[tuple[str, str, Severity], Anomaly] = {}
+    for anomaly in verdict.anomalies:
+        firsts.setdefault((anomaly.kind, anomaly.symptom, anomaly.severity), anomaly)
+    headline, *rest = firsts.values()
+    # A short proof may be followed by the checker's own account of the same operations.
+    told = (headline.kind, headline.symptom, headline.evidence)
+    rest = [it for it in rest if (it.kind, it.symptom, it.evidence) != told]
+    rules = [it for it in rest if it.severity in (Severity.RAFT_PROPERTY, Severity.INVARIANT)]
+    invariant = rules[0] if rules and headline.severity < Severity.RAFT_PROPERTY else None
+    # The audits see every step, so an invariant can at best be broken in the same one.
+    audits = [it for it in rest if it.severity is Severity.WRONG_STEP]
+    # Raft's properties say what a wrong step leads to, so only the other invariants can name one.
+    steps = audits or [it for it in rules if it.severity is Severity.INVARIANT]
+    shown_ns = min(it.until or it.at or 0 for it in (headline, invariant) if it)
+    earlier = (it for it in steps if it is not invariant and (it.at or 0) <= shown_ns)
+    step = min(earlier, key=by_time, default=None)
+    shown = {headline_of(it) for it in (headline, invariant, step) if it}
+    others = {text: it for it in rest if (text := headline_of(it)) not in shown}
+    return Failure(headline=headline, invariant=invariant, step=step, others=tuple(others.values()))
+
+
+def rule_of(anomaly: Anomaly) -> str:
+    """Return the rule that ``anomaly`` breaks, with its name if it has one; "" if there is none."""
+    name = "linearizability" if anomaly.kind == "nonlinearizable" else anomaly.kind
+    rule = rule_broken_by(anomaly.kind)
+    # A more specific rule is told with the diagnosis, if there is one.
+    return f"{rule} ({name})" if rule and (anomaly.diagnosis or not anomaly.rule) else anomaly.rule
+
+
+def diagnosis_of(anomaly: Anomaly, *, is_step: bool = False) -> str:
+    """Return the cause of ``anomaly``, with the rule that the cause breaks if that is another.
+
+    If ``is_step``, the anomaly is itself the cause of a worse one.
+    """
+    sentences = anomaly.diagnosis.split(". ")
+    rule = anomaly.rule if anomaly.rule != rule_of(anomaly) else ""
+    if is_step:
+        sentences.insert(0, f"the first wrong step: {anomaly.explanation}")
+        rule = anomaly.rule or rule_of(anomaly)
+    return join_sentences(sentences[0], rule and f"but {rule}", *sentences[1:])

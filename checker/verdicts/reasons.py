@@ -1,0 +1,56 @@
+"""Count the reasons why calls failed or have an unknown outcome."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+from typing import Final
+
+from hearsay.histories.calls.call import Failed, Ok
+from hearsay.histories.history import History
+
+_VARYING: Final = re.compile(
+    r"0x[0-9a-fA-F]+|\b[0-9a-fA-F]{8,}(?:-[0-9a-fA-F]+)*\b|\d+(?:[.:,]\d+)*"
+)
+"""Matches addresses, identifiers and numbers, which vary between errors with the same cause."""
+
+
+@dataclass(frozen=True, slots=True)
+class Reason:
+    """The reason why ``count`` calls ended as ``outcome``, which is "failed" or "unknown"."""
+
+    outcome: str
+    text: str
+    count: int
+
+
+def reasons_of(history: History) -> tuple[Reason, ...]:
+    """Return why calls of ``history`` failed or have an unknown outcome, most frequent first."""
+    return group_reasons(_reasons_in(history))
+
+
+def group_reasons(reasons: Iterable[Reason]) -> tuple[Reason, ...]:
+    """Merge reasons that differ only in numbers and addresses, which are then shown as "…".
+
+    The most frequent come first.
+    """
+    groups: dict[tuple[str, str], Reason] = {}
+    for reason in reasons:
+        normalized = _VARYING.sub("…", reason.text)
+        before = groups.get((reason.outcome, normalized))
+        if before is None:
+            groups[reason.outcome, normalized] = reason
+        else:
+            text = reason.text if reason.text == before.text else normalized
+            count = before.count + reason.count
+            groups[reason.outcome, normalized] = Reason(reason.outcome, text, count)
+    return tuple(sorted(groups.values(), key=lambda reason: -reason.count))
+
+
+def _reasons_in(history: History) -> Iterator[Reason]:
+    # Millions of calls may end in the same few ways.
+    unanswered = Counter(op.outcome for op in history.ops if not isinstance(op.outcome, Ok))
+    for outcome, count in unanswered.items():
+        yield Reason("failed" if isinstance(outcome, Failed) else "unknown", outcome.reason, count)

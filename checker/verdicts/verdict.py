@@ -1,0 +1,416 @@
+"""The verdicts of a checker, the anomalies in them, and how verdicts combine."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import KW_ONLY, dataclass, field, replace
+from typing import Any, Final, TypeAlias, assert_never
+
+from msgspec import UNSET
+
+from hearsay.checker.verdicts.causes import Cause, by_severity
+from hearsay.checker.verdicts.log_diff import LogDiff
+from hearsay.checker.verdicts.severity import Severity
+from hearsay.histories.cluster.trace import NodeEvent
+from hearsay.histories.text.formatting import format_count_phrase
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Dependency:
+    """An edge of a cycle: operation ``earlier`` must come before ``later``; ``why`` explains it.
+
+    ``kind`` is the edge's name in a dependency graph (ww, wr, rw, process, realtime), and ``key``
+    is the printed name of the object involved, if any.
+    """
+
+    earlier: int
+    later: int
+    kind: str
+    key: str
+    why: str
+
+
+@dataclass(frozen=True, slots=True)
+class AnomalySpan:
+    """The moment at which an anomaly is shown (``at_ns``), and the interval in which it arose.
+
+    All times are nanoseconds since the start of the run.
+    """
+
+    at_ns: int
+    began_ns: int
+    ended_ns: int
+
+
+@dataclass(frozen=True, slots=True)
+class Anomaly:
+    """One violation, with its evidence; a checker is a function that yields these.
+
+    For example::
+
+        def lists_are_sorted(history):
+            for op in history:
+                if isinstance(op.call, ListNames) and isinstance(op.outcome, Ok):
+                    if list(op.outcome.values[0]) != sorted(op.outcome.values[0]):
+                        yield Anomaly("unsorted-list", "the names are out of order", ops=[op])
+
+    Put the function into ``Workload.checkers``.  It gets every ``Op``, in the order in which the
+    calls began, also those that failed or whose outcome is unknown.  It needs only ``kind``,
+    ``explanation`` and ``ops``.  The first ten anomalies of each kind are shown, the rest counted.
+
+    Attributes:
+        kind: Its name in the literature ("nonlinearizable", "election safety").
+        symptom: Tells apart different failures of one kind ("stale-read"), if there are any.  It
+            must not vary with keys, values, nodes or times.  The checker's name, ``kind`` and
+            ``symptom`` make up the *signature*, by which campaigns and shrinking know a failure.
+        severity: How bad it is; the most severe anomaly of a run becomes its headline.
+        ops: The operations that show it.  They are kept as ``evidence``, by their indices.
+        source: The publication that defines it ("Herlihy & Wing 1990", "Raft, Figure 3").
+        evidence: Indices of the operations that suffice to show it, ascending; empty if node events
+            show it instead.
+        explanation: One sentence for a person, naming processes, values and times.
+        headline: The same in a few words, if ``explanation`` is too long for a title.
+        why: The reason why ``evidence`` is impossible, if ``headline`` does not give it.
+        diagnosis: The cause inside the cluster, as far as the run's records show it.
+        hint: The likely mistake, if the anomaly looks like a common one.
+        rule: The broken rule according to ``diagnosis``, if more specific than the rule for
+            ``kind``.
+        details: Extra lines for the report, such as the events involved or the possible states.
+        has_legend: True if ``details`` begin by naming the operations: "T1 = op 17, ...".
+        at: The time at which it became visible, in nanoseconds of the run. If the checker does not
+            set it, ``with_anomaly_times`` does; it stays ``None`` if the time is unknown.
+        since: The time at which the events that led to it began, if that is known.
+        until: The time at which it became visible, if a diagnosis has changed the field ``at`` to
+            the time of the cause.
+        span: The part of the run to show, if that is not the time around ``at``.  A hang, for
+            example, is certain only when a time-out ends, but is shown where it began.
+        nodes: The nodes whose events show it.
+        node_events: These events of their traces, each with its node.
+        culprit: The first operation whose answer cannot be explained.
+        order: A valid order of the operations answered before the culprit; a long order is cut down
+            to its last operations.
+        given: What the operations of ``evidence`` prove it from, if they do not by themselves: "the
+            answers before them".
+        cycle: Dependencies that form a cycle, each beginning where the one before it ends.
+        elements: The elements of a list or set that are missing or differ, printed. Long answers
+            are shown around them; by default, around those that ``evidence`` adds or removes.
+        logs: Excerpts of two logs that should agree, for a broken invariant of a replicated log.
+    """
+
+    kind: str
+    explanation: str
+    _: KW_ONLY
+    ops: Any = field(default=UNSET, repr=False)  # An ``InitVar``, which msgspec could not decode.
+    symptom: str = ""
+    severity: Severity = Severity.WRONG_ANSWER
+    source: str = ""
+    evidence: tuple[int, ...] = ()
+    details: tuple[str, ...] = ()
+    at: int | None = None
+    since: int | None = None
+    nodes: tuple[str, ...] = ()
+    node_events: tuple[tuple[str, NodeEvent], ...] = ()
+    culprit: int | None = None
+    order: tuple[int, ...] = ()
+    cycle: tuple[Dependency, ...] = ()
+    elements: tuple[str, ...] = ()
+    logs: LogDiff | None = None
+    given: str = ""
+    headline: str = ""
+    why: str = ""
+    diagnosis: str = ""
+    hint: str = ""
+    has_legend: bool = False
+    rule: str = ""
+    until: int | None = None
+    span: AnomalySpan | None = None
+
+    @property
+    def caption(self) -> str:
+        """Return the caption for the operations of ``evidence``."""
+        return (
+            f"These operations show it, given {self.given}"
+            if self.given
+            else "These operations alone prove it"
+        )
+
+    def __post_init__(self) -> None:
+        if self.ops is UNSET:
+            return
+        indices = {getattr(op, "index", None) for op in self.ops}
+        if not all(isinstance(index, int) for index in indices):
+            raise TypeError(f"ops is {self.ops!r:.60}, not a list of the history's operations")
+        object.__setattr__(self, "evidence", tuple(sorted({*self.evidence, *indices})))
+        object.__setattr__(self, "ops", UNSET)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Observations:
+    """The observations that a verdict rests on.
+
+    An observation is an answer that reveals something of the state: a read that saw a value, a
+    snapshot, an element taken from a queue.  Acknowledged writes, and reads that found nothing, do
+    not count.
+
+    Attributes:
+        used: The number of answers that were checked.
+        what: A plural noun for those answers: "reads", "snapshots of all accounts".
+        left_out: The number of other answers that could not be used, by reason. A reason is a
+            plural noun phrase, too: "reads that answered nil".
+        allowed: The flaws that were seen but break no rule, counted likewise: "stale elements".
+    """
+
+    used: int
+    what: str
+    left_out: tuple[tuple[str, int], ...] = ()
+    allowed: tuple[tuple[str, int], ...] = ()
+
+    @property
+    def left_out_text(self) -> str:
+        """Describe unused answers, as in "left out: 3 reads without an answer"; "" if none."""
+        return _format_counts("left out", self.left_out)
+
+    @property
+    def allowed_text(self) -> str:
+        """Describe flaws that break no rule, as in "allowed: 2 stale elements"; "" if none."""
+        return _format_counts("allowed", self.allowed)
+
+
+def _format_counts(label: str, counts: Iterable[tuple[str, int]]) -> str:
+    listed = ", ".join(format_count_phrase(count, what) for what, count in counts if count)
+    return f"{label}: {listed}" if listed else ""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class InvariantScope:
+    """Which of its invariants a checker had the evidence for.
+
+    Attributes:
+        checked: Their names.
+        unchecked: For the name of each other invariant, the evidence that it would need.
+    """
+
+    checked: tuple[str, ...]
+    unchecked: dict[str, str] = field(hash=False)
+
+
+@dataclass(frozen=True, slots=True)
+class Valid:
+    """The verdict that something was observed, and that nothing is wrong with it.
+
+    ``note`` says what was observed, and how ("4,203 reads; left out: 2 reads without an answer").
+    ``holds`` says what was found to hold ("the history is linearizable (4,203 answers checked)").
+    Checkers create this verdict with the function ``conclude``.
+    """
+
+    observed: Observations
+    note: str = ""
+    scope: InvariantScope | None = None
+    holds: str = ""
+
+    def __post_init__(self) -> None:
+        assert self.observed.used > 0, "a valid verdict needs at least one observation"
+
+
+@dataclass(frozen=True, slots=True)
+class Invalid:
+    """The verdict that a rule was broken.
+
+    ``note`` is a remark about the anomalies as a whole. ``more`` is the number of further anomalies
+    that were found but left out of ``anomalies``. ``loss`` counts what is gone for good, if
+    anything: "57 of 738 acknowledged additions lost". ``undecided`` says why another part of the
+    history could not be checked, and so may have further anomalies; it is not stored with a run.
+    """
+
+    anomalies: tuple[Anomaly, ...]
+    note: str = ""
+    more: int = 0
+    loss: str = ""
+    scope: InvariantScope | None = None
+    undecided: Inconclusive | None = field(default=None, compare=False)
+
+    def __post_init__(self) -> None:
+        assert self.anomalies, "an invalid verdict needs at least one anomaly"
+
+
+@dataclass(frozen=True, slots=True)
+class Inconclusive:
+    """The verdict that neither validity nor a violation was proven; never read it as valid."""
+
+    cause: Cause
+    detail: str
+
+
+Verdict: TypeAlias = Valid | Invalid | Inconclusive
+
+SHOWN_MAX: Final = 10
+"""An invalid verdict carries at most this many anomalies of each kind and symptom."""
+
+
+def conclude(
+    found: Sequence[Anomaly],
+    observed: Observations,
+    note: str = "",
+    undecided: Inconclusive | None = None,
+) -> Verdict:
+    """Return the verdict of a checker that has looked at everything.
+
+    It is invalid if there is an anomaly, inconclusive if no answer was used, and valid otherwise.
+
+    Args:
+        found: All anomalies; the earliest ``SHOWN_MAX`` of each kind are kept, the rest counted.
+        observed: The answers that the checker used, and those that it left out.
+        note: Further text for the verdict's note, such as "5 accounts".
+        undecided: Why a part could not be checked; it is the verdict if nothing was found.
+    """
+    if found:
+        counts = Counter(anomaly.kind for anomaly in found)
+        kinds = ", ".join(f"{n:,} {kind}" for kind, n in counts.items() if n > SHOWN_MAX)
+        rest = _join_notes(kinds, note, observed.left_out_text)
+        kept = tuple(_earliest_per_kind(found))
+        return Invalid(kept, rest, len(found) - len(kept), undecided=undecided)
+    if undecided is not None:
+        return undecided
+    if not observed.used:
+        details = _join_notes(observed.left_out_text, note)
+        return Inconclusive(
+            Cause.NOTHING_TO_CHECK,
+            f"there were no {observed.what}{f' ({details})' if details else ''}",
+        )
+    counted = format_count_phrase(observed.used, observed.what)
+    return Valid(observed, _join_notes(counted, note, observed.left_out_text))
+
+
+def with_guarantee(verdict: Verdict, guarantee: str) -> Verdict:
+    """Return ``verdict``; if it is valid, with its ``Checker.guarantee`` and how much was seen."""
+    if not (isinstance(verdict, Valid) and guarantee):
+        return verdict
+    # What nobody read may be lost.
+    lost = "found lost" if verdict.observed.left_out_text else "lost"
+    what = verdict.observed.what
+    noun = re.search(r"\w+s\b", what)  # The note has the whole phrase: "reads that saw a value".
+    seen = format_count_phrase(verdict.observed.used, noun[0] if noun else what)
+    return replace(verdict, holds=f"{guarantee.replace('{lost}', lost)} ({seen} checked)")
+
+
+def with_loss(verdict: Verdict, lost: int, acknowledged: int, what: str) -> Verdict:
+    """Return ``verdict`` with its count of lost changes; ``what`` is a plural: "additions"."""
+    if not lost or not isinstance(verdict, Invalid):
+        return verdict
+    return replace(verdict, loss=f"{lost:,} of {acknowledged:,} acknowledged {what} lost")
+
+
+def with_left_out(verdict: Verdict, left_out: tuple[tuple[str, int], ...]) -> Verdict:
+    """Return ``verdict`` with a remark about operations that the checker never saw.
+
+    ``left_out`` counts those operations, as (reason, count) pairs.
+    """
+    remark = _format_counts("left out", left_out)
+    if not remark:
+        return verdict
+    match verdict:
+        case Valid(observed=observed, note=note):
+            more = replace(observed, left_out=(*observed.left_out, *left_out))
+            return replace(verdict, observed=more, note=_join_notes(note, remark))
+        case Invalid(note=note):
+            return replace(verdict, note=_join_notes(note, remark))
+        case Inconclusive(detail=detail):
+            return replace(verdict, detail=_join_notes(detail, remark))
+        case _:
+            assert_never(verdict)
+
+
+def _earliest_per_kind(found: Iterable[Anomaly]) -> Iterator[Anomaly]:
+    shown = Counter[tuple[str, str, Severity]]()
+    # Operations are numbered in order of time, so this keeps the earliest.
+    for anomaly in sorted(found, key=lambda each: max(each.evidence, default=-1)):
+        shown[anomaly.kind, anomaly.symptom, anomaly.severity] += 1
+        if shown[anomaly.kind, anomaly.symptom, anomaly.severity] <= SHOWN_MAX:
+            yield anomaly
+
+
+def _join_notes(*parts: str) -> str:
+    return "; ".join(filter(None, parts))
+
+
+def is_user_error(verdict: Verdict) -> bool:
+    """Return whether an error in the user's code is the reason why nothing was decided."""
+    return isinstance(verdict, Inconclusive) and verdict.cause is Cause.USER_ERROR
+
+
+def combine(verdicts: Iterable[Verdict]) -> Verdict:
+    """Merge verdicts: invalid beats inconclusive (Jepsen's "unknown"), which beats valid.
+
+    An invalid result has the anomalies and notes of all invalid verdicts.  An inconclusive result
+    is the first of the inconclusive verdicts with the most severe cause.  A valid result adds up
+    all observations, but keeps only the first ``note`` and ``holds``.  The anomalies are sorted
+    ``by_importance``, so that every report names the same one first.  Without any verdict the
+    result is ``Inconclusive``: a run that checked nothing does not pass.
+    """
+    anomalies: list[Anomaly] = []
+    unknowns: list[Inconclusive] = []
+    valid: list[Valid] = []
+    notes: list[str] = []
+    omitted, loss = 0, ""
+    for verdict in verdicts:
+        match verdict:
+            case Valid():
+                valid.append(verdict)
+            case Invalid(anomalies=found, note=note, more=more):
+                anomalies.extend(found)
+                notes.append(note)
+                omitted += more
+                loss = loss or verdict.loss
+                unknowns += [verdict.undecided] if verdict.undecided else []
+            case Inconclusive():
+                unknowns.append(verdict)
+            case _:
+                assert_never(verdict)
+    unknowns.sort(key=lambda unknown: by_severity(unknown.cause))
+    if anomalies:
+        ordered = tuple(sorted(anomalies, key=by_importance))
+        return Invalid(
+            ordered, _join_notes(*notes), omitted, loss, undecided=next(iter(unknowns), None)
+        )
+    if unknowns:
+        return unknowns[0]
+    if not valid:
+        return Inconclusive(Cause.NOTHING_TO_CHECK, "no checker ran")
+    observed = _merge_observations([each.observed for each in valid])
+    return Valid(observed, valid[0].note, holds=next((it.holds for it in valid if it.holds), ""))
+
+
+def by_importance(anomaly: Anomaly) -> tuple[int, ...]:
+    """Return a key that sorts the most severe anomalies first, and equally severe ones by time."""
+    return anomaly.severity, *by_time(anomaly)
+
+
+def by_time(anomaly: Anomaly) -> tuple[bool, int, bool, int, int]:
+    """Return a key that sorts anomalies by the time at which they became visible.
+
+    Ties are broken in this order: anomalies shown by node events come before those seen by clients;
+    then those with fewer nodes, which point to the culprit more precisely; then those with the
+    earlier ``since``. Anomalies without a time come last.
+    """
+    at = anomaly.at or 0
+    since = at if anomaly.since is None else anomaly.since
+    return anomaly.at is None, at, bool(anomaly.evidence), len(anomaly.nodes), since
+
+
+def _merge_observations(observed: Sequence[Observations]) -> Observations:
+    """Add up the observations of several checkers, joining their ``what`` texts with commas.
+
+    Checkers that leave out answers for the same reason leave out the same ones, counted once.
+    """
+    left_out = Counter[str]()
+    for each in observed:
+        for reason, count in each.left_out:
+            left_out[reason] = max(left_out[reason], count)
+    return Observations(
+        used=sum(each.used for each in observed),
+        what=", ".join(dict.fromkeys(each.what for each in observed)),
+        left_out=tuple(left_out.items()),
+        allowed=tuple(flaw for each in observed for flaw in each.allowed),
+    )

@@ -1,0 +1,272 @@
+"""Diagnose the cause of a violation from the history alone: which fault was active, and where.
+
+A diagnosis is always about the answer or event in the anomaly's headline.  A system that records
+more than its history can say more, through its ``Inspector``.  This module does no I/O.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable, Sequence
+from dataclasses import replace
+from itertools import chain, islice
+from operator import attrgetter
+from typing import Final, NamedTuple
+
+from hearsay.analysis.diagnosis.fault_context import (
+    clock_shifted_nodes,
+    describe_active_faults,
+    describe_damage,
+    describe_latest_fault,
+    describe_restart_crash,
+)
+from hearsay.analysis.diagnosis.suspects import explain_by_faults
+from hearsay.checker.by_workload.missed_writes import LostAddition, accesses_of
+from hearsay.checker.liveness.fault_timeline import FAULT_ONSET_SLACK_NS
+from hearsay.checker.liveness.hangs import fault_at_onset
+from hearsay.checker.symptoms import (
+    FAILED_WRITE,
+    FROM_NOWHERE,
+    FROM_THE_FUTURE,
+    LOST_WRITE,
+    STALE_READ,
+)
+from hearsay.checker.verdicts.anomaly_times import visible_at
+from hearsay.checker.verdicts.verdict import Anomaly, Invalid, Verdict
+from hearsay.histories.calls.call import Ok, Txn
+from hearsay.histories.cluster.fault_effects import Effect
+from hearsay.histories.history import FaultWindow, History
+from hearsay.histories.initial_state import infer_initial_values
+from hearsay.histories.journal.messages import RecordedMessage, is_client
+from hearsay.histories.op import Op
+from hearsay.histories.text.formatting import (
+    format_seconds,
+    format_times,
+    join_sentences,
+)
+from hearsay.histories.text.notation import describe_value
+
+
+class Diagnosis(NamedTuple):
+    """The cause of an anomaly, as ``Inspector.diagnose`` returns it; every field may be left out.
+
+    For example: ``Diagnosis("n1 served reads before it had replayed its log", ("n1",))``.
+
+    Attributes:
+        description: One or more sentences that say what went wrong, without the last full stop.
+        nodes: The nodes to blame.
+        at: The time of their error in nanoseconds, if it came before the anomaly showed.
+        rule: The protocol rule that they broke; "" to use the general rule for this kind of
+            anomaly.
+        hint: The likely mistake, if the anomaly looks like a common one.
+    """
+
+    description: str = ""
+    nodes: tuple[str, ...] = ()
+    at: int | None = None
+    rule: str = ""
+    hint: str = ""
+
+
+NO_DIAGNOSIS: Final = Diagnosis()
+
+_UNWRITTEN_READ_KINDS: Final = frozenset(
+    {FROM_NOWHERE, FROM_THE_FUTURE, "garbage-read", "thin-air-read", "premature-read"}
+    | {"unexpected-element", "unexpected-entry", "unexpected-message"}
+)
+"""The kinds and symptoms of anomalies in which something was read that nobody had written."""
+
+_EMPTY_READS_MIN: Final = 20
+
+_ZEROS: Final = frozenset(map(describe_value, (0, "", False, -1)))
+
+
+def add_diagnoses(
+    verdict: Verdict,
+    diagnose: Callable[[Anomaly], Diagnosis],
+    leading: Collection[Anomaly] = (),
+) -> Verdict:
+    """Return ``verdict`` with a diagnosis added to each anomaly that can be explained.
+
+    Besides adding a sentence, a diagnosis may change an anomaly's nodes and rule, and move its time
+    back to that of its cause.
+
+    ``leading`` has those of the run's ``Failure``. Any other anomaly that cites no operations only
+    gains the sentence. It may be their consequence, and moving it back in time could make it look
+    like the cause.
+    """
+    if not isinstance(verdict, Invalid):
+        return verdict
+    diagnosed = tuple(
+        _apply_diagnosis(diagnose(it), it, is_leading=it in leading) for it in verdict.anomalies
+    )
+    # A value that was there before the run can pass for an old value of this run.
+    has_foreign_values = any(each.hint and _is_unwritten(each) for each in diagnosed)
+    return replace(verdict, loss="" if has_foreign_values else verdict.loss, anomalies=diagnosed)
+
+
+def diagnose_by_faults(
+    history: History, anomaly: Anomaly, describe_node: Callable[[Op], str] = lambda _: ""
+) -> Diagnosis:
+    """Say what came between two contradictory answers, or which faults held a blamed node.
+
+    ``describe_node`` returns a sentence about the state of the node that answered an operation, or
+    "" if nothing is known of it.
+    """
+    ops = [history.op(index) for index in anomaly.evidence if index < len(history.ops)]
+    answered = [op for op in ops if isinstance(op.outcome, Ok)]
+    if (culprit := culprit_of(anomaly, answered)) is None:
+        return _diagnose_nodes(history, anomaly)
+    # In a longer cycle, no single answer is the wrong one.
+    node_state = describe_node(culprit) if len(anomaly.cycle) <= 2 else ""
+    if found := explain_by_faults(history, anomaly, culprit, answered):
+        description, nodes = found
+        return Diagnosis(join_sentences(description, node_state), nodes)
+    # A wrong sum does not show which write is missing, so any earlier stop may have lost it.
+    if len(ops) == 1 and not _is_unwritten(anomaly):
+        faults, node = history.effective_faults, culprit.node
+        if stop := describe_latest_fault(faults, Effect.ENDS_PROCESS, node, culprit.invoked):
+            node_state = join_sentences(
+                f"{node} had been stopped ({stop}) and restarted before that answer", node_state
+            )
+    blamed = (culprit.node,) if culprit.node and not anomaly.cycle else ()
+    return Diagnosis(node_state, blamed, hint=_hint(anomaly, history))
+
+
+def diagnose_by_messages(
+    history: History, lost: LostAddition, messages: Iterable[RecordedMessage]
+) -> Diagnosis:
+    """Say what became of the messages that should have brought an element to a node.
+
+    ``messages`` must be all messages of the run.
+    """
+    node = lost.read.node
+    element = describe_value(lost.element)
+    received = [
+        message
+        for message in messages
+        if message.target == node and not is_client(message.source)
+        if lost.add.invoked <= message.departed <= lost.read.invoked
+    ]
+    sent = sorted((it for it in received if it.mentions(lost.element)), key=attrgetter("departed"))
+    if arrived := [it for it in sent if it.arrived and it.arrived < lost.read.invoked]:
+        origin = f"from {arrived[0].source} at {format_seconds(arrived[0].arrived or 0)}"
+        description = f"before that read, {node} had received a message with {element} ({origin})"
+        stop = describe_latest_fault(
+            history.effective_faults,
+            Effect.ENDS_PROCESS,
+            node,
+            lost.read.invoked,
+            arrived[0].departed,
+        )
+        if stop:
+            description += f". It was stopped in between ({stop})"
+        return Diagnosis(description, (node,))
+    # The rest of a long message may have had the element, and a late one may have brought it.
+    if any(it.arrived and (it.is_truncated or it in sent) for it in received):
+        return NO_DIAGNOSIS
+    if not sent:
+        return Diagnosis(f"no message with {element} was sent to {node} before that read", (node,))
+    origins = [f"by {it.source} at {format_seconds(it.departed)}" for it in sent]
+    if len(origins) > 2:
+        origins = [f"first {origins[0]}", f"last {origins[-1]}"]
+    dropped = {1: "dropped", 2: "dropped both times"}.get(len(sent), "dropped each time")
+    reason = describe_active_faults(history.effective_faults, node, sent[-1].departed)
+    circumstance = f". When it was last sent, {reason}" if reason else ""
+    return Diagnosis(
+        f"{element} was sent to {node} {format_times(len(sent))} ({' and '.join(origins)}),"
+        f" {dropped}, and never sent again before that read{circumstance}",
+        (*dict.fromkeys(it.source for it in sent), node),
+    )
+
+
+def culprit_of(anomaly: Anomaly, answered: Sequence[Op]) -> Op | None:
+    """Return the operation that ``anomaly`` blames, or else the one that was answered last."""
+    return max(answered, key=lambda op: (op.index == anomaly.culprit, op.completed), default=None)
+
+
+def with_faults(
+    diagnosis: Diagnosis, faults: Sequence[FaultWindow], nodes: Sequence[str], at_ns: int
+) -> Diagnosis:
+    """Add to a diagnosis the faults that held ``nodes`` at that time."""
+    shifted = clock_shifted_nodes(faults)
+    active = [describe_active_faults(faults, node, at_ns) for node in nodes if node not in shifted]
+    return diagnosis._replace(description=join_sentences(diagnosis.description, *active))
+
+
+def _apply_diagnosis(diagnosis: Diagnosis, anomaly: Anomaly, *, is_leading: bool) -> Anomaly:
+    description, nodes, at_ns, rule, hint = diagnosis
+    description = join_sentences(anomaly.diagnosis, description)
+    if anomaly.evidence:
+        nodes = anomaly.nodes or nodes
+    elif not is_leading:
+        return replace(anomaly, diagnosis=description)
+    if at_ns is not None:
+        # A hang that began even earlier than the diagnosis knows is still shown where it began.
+        span = anomaly.span if anomaly.span and anomaly.span.at_ns < at_ns else None
+        anomaly = replace(anomaly, at=at_ns, until=anomaly.at, span=span)
+    return replace(
+        anomaly,
+        diagnosis=description,
+        nodes=nodes or anomaly.nodes,
+        rule=rule or anomaly.rule,
+        hint=hint or anomaly.hint,
+    )
+
+
+def _is_before_faults(anomaly: Anomaly, history: History) -> bool:
+    at_ns = anomaly.span.at_ns if anomaly.span else anomaly.until or visible_at(anomaly, history)
+    return at_ns is not None and all(
+        at_ns < fault.began - FAULT_ONSET_SLACK_NS for fault in history.faults
+    )
+
+
+def _is_unwritten(anomaly: Anomaly) -> bool:
+    return not _UNWRITTEN_READ_KINDS.isdisjoint((anomaly.kind, anomaly.symptom))
+
+
+def _hint(anomaly: Anomaly, history: History) -> str:
+    """Name the likely mistake in the user's client or system file; "" if there is none."""
+    if anomaly.symptom == FAILED_WRITE:
+        return (
+            "make sure that your client reports a failure only if the call certainly had no effect"
+        )
+    if anomaly.symptom in (LOST_WRITE, STALE_READ) and _has_only_empty_reads(history):
+        return (
+            "no read found any value, so make sure that your client reads the keys that it writes"
+        )
+    if not _is_unwritten(anomaly) or not _is_before_faults(anomaly, history):
+        return ""
+    seen = set(map(describe_value, infer_initial_values(history, before_writes=True).values()))
+    if not seen and not anomaly.elements:  # A write replaces an old value, but not old elements.
+        return ""
+    seen |= set(anomaly.elements)
+    if len(seen) == 1 and seen <= _ZEROS:
+        return f"a key that was never written must be read as null (None), not as {min(seen)}"
+    return (
+        "the data may be left from an earlier run. Keep it in node.directory, which is new for each"
+        " run, or delete it in setup()"
+    )
+
+
+def _has_only_empty_reads(history: History) -> bool:
+    """Return whether there are many reads, and all of them found their key empty."""
+    reads = (op for op in history.ops if op.call.read_only and not isinstance(op.call, Txn))
+    values = (it.value for op in reads for it in accesses_of(op))
+    first = list(islice(values, _EMPTY_READS_MIN))
+    return len(first) == _EMPTY_READS_MIN and all(it is None for it in chain(first, values))
+
+
+def _diagnose_nodes(history: History, anomaly: Anomaly) -> Diagnosis:
+    """Diagnose an anomaly that is about what nodes did or failed to do, and not about answers."""
+    faults = [fault for fault in history.faults if fault.may_have_disturbed]
+    if anomaly.span is not None:
+        fault = fault_at_onset(faults, anomaly.span.at_ns)
+        damage = describe_damage(fault, fault.nodes) if fault else ""
+        return with_faults(Diagnosis(damage), faults, anomaly.nodes, anomaly.span.at_ns)
+    if anomaly.at is None or not anomaly.nodes:
+        return NO_DIAGNOSIS
+    is_death = anomaly.kind == "unexpected death" and not clock_shifted_nodes(faults)
+    description = (
+        describe_restart_crash(faults, anomaly.nodes[-1], 0, anomaly.at) if is_death else ""
+    )
+    return with_faults(Diagnosis(description), faults, anomaly.nodes, anomaly.at)

@@ -1,0 +1,136 @@
+"""Say what the faults of a run did to a node around a given moment."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+
+from hearsay.histories.cluster.fault_effects import Effect, effects_of
+from hearsay.histories.history import FaultWindow
+from hearsay.histories.op import FOREVER
+from hearsay.histories.text.formatting import (
+    format_seconds,
+    join_names,
+    join_sentences,
+    list_names,
+    natural_key,
+)
+
+
+def describe_active_faults(faults: Sequence[FaultWindow], node: str, at_ns: int) -> str:
+    """Describe the cuts, pauses and clock faults of ``node`` at that time; "" if none."""
+    return " and ".join(
+        f"{what} ({_describe_period(fault)})"
+        for fault in faults
+        if fault.began <= at_ns <= fault.ended and (what := _describe_effect(fault, node))
+    )
+
+
+def _describe_period(fault: FaultWindow) -> str:
+    if fault.ended == FOREVER:
+        return f"{fault.kind} since {format_seconds(fault.began)}"
+    return f"{fault.kind}, {format_seconds(fault.began)} to {format_seconds(fault.ended)}"
+
+
+def clock_shifted_nodes(faults: Sequence[FaultWindow]) -> set[str]:
+    """Return the nodes whose clocks a fault has shifted, so that their own times are unreliable."""
+    return {
+        node
+        for fault in faults
+        if effects_of(fault.kind) & Effect.SHIFTS_CLOCK
+        for node in fault.nodes
+    }
+
+
+def describe_restart_crash(
+    faults: Sequence[FaultWindow], node: str, booted_ns: int, at_ns: int
+) -> str:
+    """Name the fault that stopped ``node`` between its last known start and its death, or "".
+
+    Also say what the latest fault that destroyed data of the node did, even if that was earlier.
+    """
+    stops = faults_on_node(faults, Effect.ENDS_PROCESS, node, booted_ns, at_ns)
+    if not stops:
+        return ""
+    destructive = [fault for fault in stops if destroys_data(fault, node)]
+    return join_sentences(
+        f"{node} died after it had been stopped by a fault ({_label(stops[-1])}) and restarted",
+        describe_damage(destructive[-1], [node]) if destructive else "",
+    )
+
+
+def destroys_data(fault: FaultWindow, node: str) -> bool:
+    """Return whether ``fault`` is known to have removed or changed data in files of ``node``."""
+    if fault.is_power_loss:
+        return any(owner == node for owner, _ in fault.lost_files)
+    return node in fault.nodes and Effect.LOSES_DATA in effects_of(fault.kind)
+
+
+def describe_damage(fault: FaultWindow, nodes: Collection[str]) -> str:
+    """Return a sentence on what ``fault`` did to the files of ``nodes``; "" if nothing is known."""
+    when = format_seconds(fault.began)
+    effects = effects_of(fault.kind)
+    if fault.is_power_loss:
+        lost = [(node, file) for node, file in fault.lost_files if node in nodes]
+        if not lost:
+            return ""
+        names = {file for _, file in lost}
+        files, noun = list_names(names), "file" if len(names) == 1 else "files"
+        owners = _format_nodes({node for node, _ in lost})
+        return f"the power loss at {when} dropped unsynced data of the {noun} {files} on {owners}"
+    # These faults learn only when they are undone which system calls they have hit.
+    if effects & (Effect.DEGRADES_DISK | Effect.MAY_END_PROCESS):
+        record = fault.evidence
+    elif effects & Effect.LOSES_DATA or fault.kind == "crash:torn":
+        record = fault.detail
+    else:
+        record = ""
+    return f"the {fault.kind} fault at {when} reported: {record}" if record else ""
+
+
+def faults_on_node(
+    faults: Sequence[FaultWindow], effect: Effect, node: str, since_ns: int, until_ns: int
+) -> list[FaultWindow]:
+    """Return the faults with ``effect`` on ``node`` that began in [since, until]."""
+    return [
+        fault
+        for fault in faults
+        if node in fault.nodes
+        and since_ns <= fault.confirmed
+        and fault.began <= until_ns
+        and effects_of(fault.kind) & effect
+    ]
+
+
+def describe_latest_fault(
+    faults: Sequence[FaultWindow], effect: Effect, node: str, at_ns: int, since_ns: int = 0
+) -> str:
+    """Name the latest fault that had ``effect`` on ``node``, and its time; "" if none had."""
+    found = faults_on_node(faults, effect, node, since_ns, at_ns)
+    return _label(found[-1]) if found else ""
+
+
+def _label(fault: FaultWindow) -> str:
+    return f"{fault.kind} at {format_seconds(fault.began)}"
+
+
+def _describe_effect(fault: FaultWindow, node: str) -> str:
+    """Describe what a fault did to a node, as in "n0 was paused"; "" if nothing."""
+    cut_inbound = {source for source, target in fault.cuts if target == node}
+    cut_outbound = {target for source, target in fault.cuts if source == node}
+    if (peers := cut_inbound | cut_outbound) and effects_of(fault.kind) & Effect.DEGRADES_LINKS:
+        return f"{node} had a poor connection to {_format_nodes(peers)}"
+    if both := cut_inbound & cut_outbound:
+        return f"{node} had no connection to {_format_nodes(both)}"
+    if cut_inbound:
+        return f"{node} could not receive messages from {_format_nodes(cut_inbound)}"
+    if cut_outbound:
+        return f"{_format_nodes(cut_outbound)} could not receive messages from {node}"
+    if node in fault.nodes and effects_of(fault.kind) & Effect.SHIFTS_CLOCK:
+        return f"the clock of {node} was wrong"
+    if node in fault.nodes and effects_of(fault.kind) & Effect.PAUSES_PROCESS:
+        return f"{node} was paused"
+    return ""
+
+
+def _format_nodes(nodes: set[str]) -> str:
+    return join_names(sorted(nodes, key=natural_key)) if len(nodes) <= 4 else list_names(nodes)

@@ -1,0 +1,56 @@
+"""Point to the stack traces in the nodes' logs, which often show why a run is not valid."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import suppress
+from pathlib import Path
+from typing import Final
+
+from hearsay.checker.verdicts.verdict import Invalid, Valid, Verdict
+from hearsay.histories.cluster.log_lines import normalize_line, without_colours
+from hearsay.histories.cluster.stack_traces import StackTrace, stack_traces
+from hearsay.histories.text.formatting import format_count, format_times
+from hearsay.store.store import RunDirectory
+
+_ERRORS_MAX: Final = 3
+_ERROR_CHARS_MAX: Final = 160
+_LOG_BYTES_MAX: Final = 8 << 20
+"""Only this much of the beginning of each log is searched, which takes about a second."""
+
+
+def stack_trace_warnings(run: RunDirectory, verdict: Verdict) -> Iterator[str]:
+    """Yield a warning for each of the first few different errors, unless ``verdict`` is valid.
+
+    Correct systems log exceptions under faults, too, so these would only be noise in a valid run.
+    An error is left out if the verdict already quotes it, as it does for a node that died.
+    """
+    if isinstance(verdict, Valid):
+        return
+    anomalies = verdict.anomalies if isinstance(verdict, Invalid) else ()
+    quoted = {line.strip() for it in anomalies[:1] for line in it.details}
+    by_error: dict[tuple[str, str], list[tuple[str, Path, StackTrace]]] = {}
+    for node, path in run.logs().items():
+        for trace in stack_traces(_read_lines(path)):
+            if trace.error not in quoted:
+                name = normalize_line(trace.error), trace.location
+                by_error.setdefault(name, []).append((node, path, trace))
+    for occurrences in list(by_error.values())[:_ERRORS_MAX]:
+        node, path, trace = occurrences[0]
+        error = "".join(filter(str.isprintable, trace.error))[:_ERROR_CHARS_MAX]
+        location = trace.location and f", raised at {trace.location}"
+        count = len(occurrences)
+        repeats = f"; the logs have it {format_times(count)}" if count > 1 else ""
+        yield (
+            f"{node} logged a stack trace: {error}{location}"
+            f" (see line {trace.line} of {path.relative_to(run.path)}{repeats})"
+        )
+    if more := max(0, len(by_error) - _ERRORS_MAX):
+        yield f"the nodes' logs have stack traces of {format_count(more, 'more error')}"
+
+
+def _read_lines(path: Path) -> list[str]:
+    with suppress(OSError), path.open("rb") as file:
+        text = file.read(_LOG_BYTES_MAX).decode("utf-8", "replace")
+        return without_colours(text).replace("\r\n", "\n").split("\n")
+    return []

@@ -1,0 +1,30 @@
+"""Add to a verdict what a node logged when it refused its damaged files: the likely cause."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import replace
+
+from hearsay.checker.verdicts.verdict import Anomaly, Inconclusive, Invalid, Verdict
+from hearsay.histories.cluster.event import Event, Note
+from hearsay.histories.text.formatting import join_sentences
+
+
+def with_refusals(verdicts: Mapping[str, Verdict], events: Iterable[Event]) -> dict[str, Verdict]:
+    """Make the latest refusal the diagnosis of each anomaly after it; begin doubts with it."""
+    refusals = [it for it in events if type(it) is Note and it.topic == "refusal"]
+    return {name: _verdict_after(refusals, verdict) for name, verdict in verdicts.items()}
+
+
+def _verdict_after(refusals: Sequence[Note], verdict: Verdict) -> Verdict:
+    if isinstance(verdict, Invalid):
+        anomalies = tuple(_anomaly_after(refusals, it) for it in verdict.anomalies)
+        return replace(verdict, anomalies=anomalies)
+    if isinstance(verdict, Inconclusive) and refusals:
+        return replace(verdict, detail=f"{refusals[-1].text}. After that: {verdict.detail}")
+    return verdict
+
+
+def _anomaly_after(refusals: Sequence[Note], anomaly: Anomaly) -> Anomaly:
+    earlier = [it.text for it in refusals if anomaly.at is None or it.time <= anomaly.at]
+    return replace(anomaly, diagnosis=join_sentences(*earlier[-1:], anomaly.diagnosis))

@@ -1,0 +1,131 @@
+"""The inspector of the built-in cluster: it checks and explains a run by its nodes' traces."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from functools import cached_property
+from typing import Final
+
+from hearsay.analysis.diagnosis.diagnosis import Diagnosis
+from hearsay.analysis.diagnosis.messages import Messages, nearest_messages
+from hearsay.analysis.inspector import Inspector
+from hearsay.built_in_cluster.diagnosis.message_capture import capture
+from hearsay.built_in_cluster.diagnosis.messages import WriteId, infer_messages
+from hearsay.built_in_cluster.diagnosis.routes import (
+    routes_from_attempts,
+    routes_from_traces,
+    writes_of,
+)
+from hearsay.built_in_cluster.diagnosis.trace_files import read_traces
+from hearsay.built_in_cluster.diagnosis.wrong_answers import TraceDiagnoser
+from hearsay.checker.inconclusive.answers import check_answers
+from hearsay.checker.interface.base import Budget
+from hearsay.checker.liveness.leadership_transfers import check_transfers
+from hearsay.checker.verdicts.causes import Cause
+from hearsay.checker.verdicts.verdict import Anomaly, Inconclusive, Verdict
+from hearsay.histories.cluster.trace import NodeEvent
+from hearsay.store.store import RunDirectory
+from hearsay.system_under_test.gossip_raft_adapter.client_log import (
+    Attempt,
+    by_operation,
+    check_indexes,
+    read_attempts,
+)
+from hearsay.worlds.simulated.audits import AUDITS, check_stored_audits
+from hearsay.worlds.simulated.checks import trace_checks
+from hearsay.worlds.simulated.exercised import count_exercised
+from hearsay.worlds.simulated.plan import read_plan, simulation_options_of
+
+CAPTURED_REMARK: Final = (
+    "Messages sent within two seconds of a violation (or of a fault, if there is no violation)."
+)
+
+
+class RaftInspector(Inspector):
+    """Checks and explains a live or simulated run of the built-in cluster."""
+
+    _captured_attempts: Mapping[int, Sequence[Attempt]] | None = None
+    """The requests of the clients, once ``messages`` has seen them in a repeated simulation."""
+
+    def check(self, budget: Budget) -> Mapping[str, Verdict]:
+        simulation = simulation_options_of(self._run, self.record)
+        checks = trace_checks(self.events, self.traces(), simulation, budget)
+        verdicts = {name: check() for name, check in checks.items()}
+        if simulation is None:
+            live = {
+                "transfers": check_transfers(self.events, self.traces()),
+                "indexes": check_indexes(self._logged_attempts),
+            }
+            verdicts |= {name: it for name, it in live.items() if it is not None}
+        else:
+            verdicts[AUDITS] = check_stored_audits(self._run)
+        return verdicts
+
+    def diagnose(self, anomaly: Anomaly) -> Diagnosis:
+        return self._diagnoser.diagnose(anomaly)
+
+    def warnings(self) -> Sequence[str]:
+        return [*self._traces_and_warnings[1], *self._message_loss_warnings()]
+
+    def exercised(self) -> Mapping[str, int]:
+        return count_exercised(self.traces())
+
+    def traces(self) -> Mapping[str, Sequence[NodeEvent]]:
+        return self._traces_and_warnings[0]
+
+    def messages(self, moments: Sequence[int]) -> Messages:
+        """Repeat a simulated run to record its messages.
+
+        They are inferred from the traces instead if the run was live, or if the repetition gives a
+        different history (after a code change, say).
+        """
+        if self.record.is_simulated:
+            rerun, captured = capture(read_plan(self._run), moments)
+            if rerun.history() == self.history:
+                self._captured_attempts = by_operation(self.history, captured.attempts)
+                return nearest_messages(captured.arrows(), moments, CAPTURED_REMARK)
+        return infer_messages(
+            self.traces(), self.history, self._writes, self._logged_attempts, moments
+        )
+
+    def routes(self) -> Mapping[int, str]:
+        if self._captured_attempts is not None:
+            return routes_from_attempts(self._captured_attempts)
+        if self._logged_attempts:
+            return routes_from_attempts(self._logged_attempts, self.traces(), self._writes)
+        return routes_from_traces(self.record.options, self.history, self.traces(), self._writes)
+
+    def _message_loss_warnings(self) -> list[str]:
+        """Say so if the simulated network's own loss may be why calls got no answer."""
+        simulation = simulation_options_of(self._run, self.record)
+        if simulation is None or not (loss := simulation.network.link_noise.loss):
+            return []
+        verdict = check_answers(self.history, self.events)
+        if not isinstance(verdict, Inconclusive) or verdict.cause is not Cause.FEW_ANSWERS:
+            return []
+        return [
+            f"the simulated network of this run drops {100 * loss:g} % of all messages, even while"
+            " no fault is active, which may be why so many calls got no answer"
+        ]
+
+    @property
+    def _run(self) -> RunDirectory:
+        return RunDirectory(self.directory)
+
+    @cached_property
+    def _traces_and_warnings(self) -> tuple[dict[str, Sequence[NodeEvent]], list[str]]:
+        return read_traces(self._run, self.record)
+
+    @cached_property
+    def _writes(self) -> dict[WriteId, int]:
+        return writes_of(self.history, self.record.options.workload)
+
+    @cached_property
+    def _logged_attempts(self) -> Mapping[int, Sequence[Attempt]]:
+        attempts = read_attempts(self._run.clients, self.record.clock_origin_ns)
+        return by_operation(self.history, attempts)
+
+    @cached_property
+    def _diagnoser(self) -> TraceDiagnoser:
+        attempts = self._captured_attempts or self._logged_attempts
+        return TraceDiagnoser(self.history, self.traces(), self._writes, attempts)

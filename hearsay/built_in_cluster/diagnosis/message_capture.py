@@ -1,0 +1,141 @@
+"""Repeat a simulated run to record its messages."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from functools import partial
+from typing import Any, Final
+
+from hearsay.analysis.diagnosis.messages import CLIENTS, Arrow
+from hearsay.system_under_test.gossip_raft.core.describe import body
+from hearsay.system_under_test.gossip_raft.core.messages import (
+    CLIENT_REQUESTS,
+    PEER_MESSAGES,
+    Message,
+    PulledEntries,
+    PullEntries,
+    PullMismatch,
+    PullSnapshot,
+    PullTooOld,
+    PutEntries,
+    ReadKeys,
+    RequestVote,
+    SnapshotChunk,
+    TimeoutNow,
+    TimeoutNowReply,
+    Vote,
+)
+from hearsay.system_under_test.gossip_raft.simulation.network import SimulatedNetwork
+from hearsay.system_under_test.gossip_raft.simulation.route import Deliver
+from hearsay.system_under_test.gossip_raft_adapter.client_log import Attempt, describe_reply
+from hearsay.worlds.simulated.plan import SimulatedPlan
+from hearsay.worlds.simulated.run import SimulationResult, simulate
+
+CAPTURE_WINDOW_NS: Final = 2_000_000_000
+"""A message is recorded if sent within this time of a moment of interest, such as a violation."""
+
+_KIND_OF: Final[dict[type, str]] = {
+    **dict.fromkeys((PullEntries, PulledEntries, PullMismatch, PullTooOld), "entries"),
+    **dict.fromkeys((PullSnapshot, SnapshotChunk), "snapshot"),
+    **dict.fromkeys((RequestVote, Vote, TimeoutNow, TimeoutNowReply), "vote"),
+}
+
+
+@dataclass(slots=True)
+class _SentMessage:
+    message: Message
+    sent_ns: int
+    arrived_ns: int | None = None
+
+
+@dataclass(slots=True)
+class CapturedMessages:
+    """The messages that were sent near ``moments``, and all requests of clients in the run."""
+
+    moments: Sequence[int]
+    attempts: list[Attempt] = field(default_factory=list)
+    _messages: list[_SentMessage] = field(default_factory=list)
+    _in_flight: dict[int, _SentMessage] = field(default_factory=dict)
+    _requests: dict[tuple[str, int], Attempt] = field(default_factory=dict)
+
+    def record_send(self, message: Message, now_ns: int) -> None:
+        if type(message.body) in {PutEntries, ReadKeys}:
+            attempt = Attempt(client=message.source, node=message.target, departed=now_ns)
+            self.attempts.append(attempt)
+            self._requests[message.source, message.request] = attempt
+        if any(abs(now_ns - moment) <= CAPTURE_WINDOW_NS for moment in self.moments):
+            sent = _SentMessage(message, now_ns)
+            self._messages.append(sent)
+            # ``sent`` refers to the message, so Python cannot reuse its ``id()`` for another.
+            self._in_flight[id(message)] = sent
+
+    def record_arrival(self, message: Message, now_ns: int) -> None:
+        attempt = self._requests.get((message.target, message.request))
+        if attempt is not None and attempt.node == message.source and not attempt.answer:
+            attempt.answer = describe_reply(message)
+            attempt.returned = now_ns
+        sent = self._in_flight.get(id(message))
+        if sent is not None and sent.arrived_ns is None:
+            sent.arrived_ns = now_ns
+
+    def arrows(self) -> list[Arrow]:
+        return [_arrow(sent) for sent in self._messages]
+
+
+class _CapturingNetwork(SimulatedNetwork):
+    """A simulated network that also tells ``captured`` which messages are sent and arrive."""
+
+    def __init__(
+        self,
+        *args: Any,
+        captured: CapturedMessages,
+        deliver: Deliver,
+        **options: Any,
+    ) -> None:
+        self._captured = captured
+        super().__init__(*args, deliver=self._with_capture(deliver), **options)
+
+    def send(self, message: Message) -> None:
+        self._captured.record_send(message, self._scheduler.now)
+        super().send(message)
+
+    def _with_capture(self, deliver: Deliver) -> Deliver:
+        def arrive(message: Message) -> None:
+            self._captured.record_arrival(message, self._scheduler.now)
+            deliver(message)
+
+        return arrive
+
+
+def capture(
+    plan: SimulatedPlan, moments: Sequence[int]
+) -> tuple[SimulationResult, CapturedMessages]:
+    """Simulate ``plan``, recording the messages sent near ``moments``; the run is unaffected."""
+    captured = CapturedMessages(moments)
+    network = partial(_CapturingNetwork, captured=captured)
+    return simulate(plan, make_network=network), captured
+
+
+def _arrow(sent: _SentMessage) -> Arrow:
+    message = sent.message
+    kind = _KIND_OF.get(type(message.body))
+    if kind is None:
+        kind = "gossip" if type(message.body) in PEER_MESSAGES else "client"
+    is_request = type(message.body) in CLIENT_REQUESTS
+    prefix = (
+        f"{message.source}: "
+        if is_request
+        else f"to {message.target}: "
+        if kind == "client"
+        else ""
+    )
+    term = f" (term {message.term})" if kind != "client" else ""
+    return Arrow(
+        departed=sent.sent_ns,
+        arrived=sent.arrived_ns,
+        source=CLIENTS if is_request else message.source,
+        target=message.target if is_request or kind != "client" else CLIENTS,
+        kind=kind,
+        text=f"{prefix}{body(message.body)}{term}",
+    )

@@ -1,0 +1,289 @@
+"""Diagnose anomalies of nodes by their roles, logs, sync sources and faults at the time."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Final
+
+from hearsay.analysis.diagnosis.diagnosis import NO_DIAGNOSIS, Diagnosis, with_faults
+from hearsay.analysis.diagnosis.fault_context import (
+    clock_shifted_nodes,
+    describe_damage,
+    describe_latest_fault,
+    describe_restart_crash,
+    faults_on_node,
+)
+from hearsay.built_in_cluster.diagnosis import stalls
+from hearsay.built_in_cluster.diagnosis.blame import (
+    diagnose_commit,
+    diagnose_entry,
+    diagnose_snapshot,
+    diagnose_voters,
+)
+from hearsay.built_in_cluster.diagnosis.traces import ClusterTraces
+from hearsay.checker.raft.timeline import Leadership, value_at
+from hearsay.checker.verdicts.anomalies import rule_broken_by
+from hearsay.checker.verdicts.verdict import Anomaly
+from hearsay.histories.cluster.fault_effects import Effect, effects_of
+from hearsay.histories.cluster.trace import (
+    Booted,
+    NodeEvent,
+    Persisted,
+    SnapshotInstalled,
+    Stopped,
+    Voted,
+)
+from hearsay.histories.history import FaultWindow
+from hearsay.histories.text.formatting import format_seconds, join_sentences
+
+# Rules of the protocol.  A diagnosis quotes the one that was broken (``Diagnosis.rule``).
+RULE_STEP_DOWN: Final = "a leader must step down as soon as it sees a later term"
+RULE_UP_TO_DATE: Final = (
+    "a node may vote only for a candidate whose log is at least as new as its own"
+)
+RULE_TRUNCATE_FOR_NEWER: Final = (
+    "only a follower may drop entries, and only if its source's last term is later"
+)
+RULE_SNAPSHOT_REPLACES_LOG: Final = (
+    "a node that installs a snapshot must drop its log if the log lacks the snapshot's last entry"
+)
+
+
+class NodeDiagnoser:
+    """The faults and the nodes' traces of a run, which can be queried for any moment.
+
+    Args:
+        faults: The faults of the run that took effect.
+        traces: The events of every node; their times are on the clock of the faults.
+    """
+
+    def __init__(
+        self, faults: Sequence[FaultWindow], traces: Mapping[str, Sequence[NodeEvent]]
+    ) -> None:
+        self._faults = faults
+        self._traces = traces
+        self._run = ClusterTraces(traces)
+        self._timeline = self._run.timeline
+        self.skewed_nodes = clock_shifted_nodes(faults)
+
+    def leader(self, at_ns: int) -> Leadership | None:
+        """Return the leadership with the highest term that had certainly begun by ``at_ns``."""
+        led_by_then = (
+            leadership for leadership in self._timeline.leaderships if leadership.since_ns <= at_ns
+        )
+        begun = [
+            leadership for leadership in led_by_then if leadership.node not in self.skewed_nodes
+        ]
+        return max(begun, key=lambda leadership: leadership.term, default=None)
+
+    def explain(self, anomaly: Anomaly) -> Diagnosis:
+        """Explain an anomaly by the situation of its nodes at the time, as far as it is known."""
+        if anomaly.at is None or not anomaly.nodes:
+            return NO_DIAGNOSIS
+        at_ns = anomaly.at
+        if anomaly.kind == "never settles":
+            found = self._diagnose_unsettled(anomaly, at_ns)
+        else:
+            found = (
+                NO_DIAGNOSIS
+                if self.skewed_nodes
+                else self._diagnose_by_kind(anomaly, anomaly.nodes[-1], at_ns)
+            )
+        return with_faults(found, self._faults, anomaly.nodes, at_ns)
+
+    def _diagnose_unsettled(self, anomaly: Anomaly, at_ns: int) -> Diagnosis:
+        """Explain why a cluster had not settled by time ``at_ns``: nobody leads, or nodes lag."""
+        # Ignore later leaders: live nodes still hand over their leadership when they shut down.
+        led_by_then = (
+            leadership for leadership in self._timeline.leaderships if leadership.since_ns <= at_ns
+        )
+        last = max(led_by_then, key=lambda leadership: leadership.term, default=None)
+        if not any(self._traces.values()) or (last is not None and last.node in self.skewed_nodes):
+            return NO_DIAGNOSIS
+        healed_ns = anomaly.since or 0
+        # Check the role: ``last.until_ns`` may only be the time of the trace's last event.
+        if last is not None and self._run.role(last.node, at_ns) == "leader":
+            if self.skewed_nodes or any(self._has_stopped(node, at_ns) for node in anomaly.nodes):
+                return NO_DIAGNOSIS
+            return stalls.diagnose_lag(self._run, anomaly.nodes, last.node, healed_ns, at_ns)
+        message, lost_ns = "no node ever became leader", 0
+        if last is not None:
+            crashes = faults_on_node(
+                self._faults, Effect.ENDS_PROCESS, last.node, last.until_ns, at_ns
+            )
+            was_killed = crashes and self._run.role(last.node, crashes[0].began - 1) == "leader"
+            lost_ns = crashes[0].began if was_killed else last.until_ns
+            message = (
+                f"no node became leader after {last.node},"
+                f" which last acted as leader at {format_seconds(lost_ns)}"
+            )
+            if was_killed:
+                message = (
+                    f"a fault stopped {last.node}, the last leader, at {format_seconds(lost_ns)}"
+                )
+        if stalls.is_recent(lost_ns, healed_ns, at_ns):
+            return Diagnosis(message)
+        found = stalls.diagnose_no_leader(
+            self._run, anomaly.nodes, max(lost_ns, healed_ns), at_ns, self.skewed_nodes
+        )
+        return found._replace(description=join_sentences(message, found.description))
+
+    def _has_stopped(self, node: str, at_ns: int) -> bool:
+        """Return whether ``node`` had stopped by ``at_ns``, and not started again."""
+        booted = max((boot.at for boot in self._run.events(node, Booted, 0, at_ns)), default=0)
+        return bool(self._run.events(node, Stopped, booted, at_ns))
+
+    def _diagnose_by_kind(self, anomaly: Anomaly, node: str, at_ns: int) -> Diagnosis:
+        run, found = self._run, NO_DIAGNOSIS
+        match anomaly.kind:
+            case "terms never go back" | "recovery":
+                found = Diagnosis(self._describe_restart(node, at_ns))
+            case "no leader":
+                found = stalls.diagnose_no_leader(run, anomaly.nodes, anomaly.since or 0, at_ns, ())
+            case "commit rule":
+                found = diagnose_commit(run, node, at_ns)
+            case "entries come from leaders" | "log matching":
+                unelected = (self._diagnose_missed_step_down(each, at_ns) for each in anomaly.nodes)
+                found = next((each for each in unelected if each.description), NO_DIAGNOSIS)
+                found = found if found.description else diagnose_entry(run, node, at_ns)
+            case "one membership change at a time":
+                found = diagnose_voters(run, anomaly.nodes, at_ns)
+            case "a snapshot equals the replayed log" if len(anomaly.nodes) > 1:
+                found = diagnose_snapshot(run, node, at_ns)
+            case "leader completeness" | "acknowledged entries are kept":
+                found = self._diagnose_wrong_votes(node, at_ns)
+            case "unexpected death":
+                found = self._cause_of_death(node, at_ns)
+            case "a node falls behind" | "nothing is committed":
+                found = self._diagnose_stall(anomaly, at_ns)
+            case _:
+                pass
+        return found
+
+    def _diagnose_stall(self, anomaly: Anomaly, at_ns: int) -> Diagnosis:
+        """Find the cause of an anomaly of kind "a node falls behind" or "nothing is committed"."""
+        since = anomaly.since or 0
+        leader = self.leader(at_ns)
+        if leader and not any(f.began <= at_ns and since < f.ended for f in self._faults):
+            found = stalls.diagnose_lag(self._run, tuple(self._traces), leader.node, since, at_ns)
+            if found.rule:
+                return found
+        if anomaly.kind == "nothing is committed":
+            return NO_DIAGNOSIS
+        sources = ((each, self._run.source(each, at_ns)) for each in anomaly.nodes)
+        pulled = "; ".join(f"{n} pulled entries from {s}" for n, s in sources if s)
+        found = stalls.diagnose_source_cycle(self._run, anomaly.nodes[-1], since, at_ns)
+        return found if found.description else Diagnosis(pulled)
+
+    def _describe_restart(self, node: str, at_ns: int) -> str:
+        """Describe the faults that led up to a restart of ``node`` at ``at_ns``; "" if none."""
+        if not self._run.events(node, Booted, at_ns, at_ns):
+            return ""
+        lost = describe_latest_fault(self._faults, Effect.LOSES_DATA, node, at_ns)
+        if lost and not self._run.last_entry(node, at_ns)[0]:
+            return (
+                f"a fault destroyed data of {node} ({lost}). A correct node notices that,"
+                " and neither votes nor counts toward a majority until it has caught up"
+            )
+        since = max(
+            (b.at for b in self._timeline.boots if b.node == node and b.at < at_ns), default=0
+        )
+        descriptions = [
+            f"{node} kept reporting its writes as durable during {fault.kind}"
+            f" ({format_seconds(fault.began)} to {format_seconds(fault.ended)})"
+            for fault in faults_on_node(self._faults, Effect.DEGRADES_DISK, node, since, at_ns)
+            if fault.kind in {"disk:read-only", "disk:fail-sync"}
+            and self._run.events(node, Persisted, fault.began, min(fault.ended, at_ns) - 1)
+        ][:1]
+        ends = faults_on_node(
+            self._faults, Effect.ENDS_PROCESS | Effect.MAY_END_PROCESS, node, since, at_ns
+        )
+        if ends and effects_of(ends[-1].kind) & Effect.MAY_END_PROCESS:
+            last = max(
+                (e.at for e in self._timeline.ends if e.node == node and e.at <= at_ns), default=0
+            )
+            when = f"{ends[-1].kind}, after {format_seconds(max(last, ends[-1].began))}"
+            descriptions.append(f"a fault had crashed {node} in the middle of its work ({when})")
+        elif ends:
+            stop = describe_latest_fault(self._faults, Effect.ENDS_PROCESS, node, at_ns)
+            descriptions += [
+                f"a fault had stopped {node} ({stop})",
+                describe_damage(ends[-1], [node]),
+            ]
+        return join_sentences(*descriptions)
+
+    def _diagnose_missed_step_down(self, node: str, at_ns: int) -> Diagnosis:
+        """Return a diagnosis if ``node`` stayed leader into a later term, without being elected."""
+        won = [
+            leadership
+            for leadership in self._timeline.leaderships
+            if leadership.node == node and leadership.since_ns <= at_ns
+        ]
+        term = value_at(self._timeline.terms.get(node, ()), at_ns, 0)
+        if not won or won[-1].term >= term or self._run.role(node, at_ns) != "leader":
+            return NO_DIAGNOSIS
+        return Diagnosis(
+            f"{node} kept leading in term {term}, although it was elected for term {won[-1].term}:"
+            f" it did not step down when it saw a later term at {format_seconds(won[-1].until_ns)}",
+            (node,),
+            won[-1].until_ns,
+            RULE_STEP_DOWN,
+        )
+
+    def _diagnose_wrong_votes(self, leader: str, at_ns: int) -> Diagnosis:
+        """Say which nodes voted for ``leader`` although their own logs were newer."""
+        term = value_at(self._timeline.terms.get(leader, ()), at_ns, 0)
+        end, last_term = self._run.last_entry(leader, at_ns - 1)
+        wrong_votes = {}
+        times = []
+        for node in sorted(self._traces):
+            for event in self._run.events(node, Voted, 0, at_ns):
+                own_end, own_last = self._run.last_entry(node, event.at)
+                is_for_leader = (event.term, event.candidate) == (term, leader)
+                if is_for_leader and (own_last, own_end) > (last_term, end):
+                    wrong_votes[node] = f"{node} (last entry {own_end} of term {own_last})"
+                    times.append(event.at)
+        if not wrong_votes:
+            return NO_DIAGNOSIS
+        return Diagnosis(
+            f"the log of {leader} ended at entry {end} of term {last_term}, but nodes with"
+            f" newer logs voted for it: {', '.join(wrong_votes.values())}",
+            tuple(wrong_votes),
+            min(times),
+            RULE_UP_TO_DATE,
+        )
+
+    def _cause_of_death(self, node: str, at_ns: int) -> Diagnosis:
+        run = self._run
+        booted = max(
+            (b.at for b in self._timeline.boots if b.node == node and b.at <= at_ns), default=0
+        )
+        if message := describe_restart_crash(self._faults, node, booted, at_ns):
+            return Diagnosis(message)
+        source = run.source(node, at_ns)
+        violation = next(
+            (stop.violation for stop in run.events(node, Stopped, booted, at_ns)), None
+        )
+        # The explanations below apply only if an assertion about the log stopped the node.
+        if not source or violation is None:
+            return NO_DIAGNOSIS
+        index, term = run.last_entry(node, at_ns)
+        for snapshot in run.events(node, SnapshotInstalled, booted, at_ns):
+            if run.events(node, Persisted, snapshot.at + 1, at_ns) and term < snapshot.term:
+                message = (
+                    f"{node} installed a snapshot up to entry {snapshot.index} of term"
+                    f" {snapshot.term} at {format_seconds(snapshot.at)},"
+                    " but kept its own log, which ends"
+                    f" with entry {index} of term {term}"
+                )
+                return Diagnosis(message, (node,), snapshot.at, RULE_SNAPSHOT_REPLACES_LOG)
+        their_index, their_term = run.last_entry(source, at_ns)
+        role = run.role(node, at_ns).replace("_", "-")
+        who = node if role in {"follower", ""} else f"{node}, a {role},"
+        message = f"{who} pulled entries from {source}, whose log ended at entry {their_index}"
+        if lost := describe_latest_fault(self._faults, Effect.LOSES_DATA, source, at_ns):
+            message += f", and {source} had lost its disk ({lost})"
+        if violation == "commit-beyond-log":
+            return Diagnosis(message, rule=rule_broken_by("commit point within the log"))
+        is_needless = violation == "truncate-committed" and their_term <= term
+        return Diagnosis(message, rule=RULE_TRUNCATE_FOR_NEWER if is_needless else "")

@@ -1,0 +1,329 @@
+"""Find the cause of a wrong answer of the built-in cluster, as far as its traces prove it."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import Final
+
+from msgspec.structs import replace
+
+from hearsay.analysis.diagnosis.diagnosis import (
+    NO_DIAGNOSIS,
+    Diagnosis,
+    culprit_of,
+    diagnose_by_faults,
+)
+from hearsay.analysis.diagnosis.fault_context import describe_active_faults
+from hearsay.built_in_cluster.diagnosis.node_anomalies import NodeDiagnoser
+from hearsay.checker.linearizability.explanation.phrases import OpDescriber
+from hearsay.checker.symptoms import DUPLICATE
+from hearsay.checker.verdicts.verdict import Anomaly
+from hearsay.histories.calls.call import Append, Failed, Ok, Read
+from hearsay.histories.cluster.trace import (
+    Answered,
+    Appended,
+    Applied,
+    Booted,
+    NodeEvent,
+    RoleChanged,
+    SnapshotInstalled,
+    describe_session,
+)
+from hearsay.histories.final_reads import steps_of
+from hearsay.histories.history import History
+from hearsay.histories.op import Op, precedes
+from hearsay.histories.text.formatting import format_times, join_sentences
+from hearsay.histories.text.notation import time_formatter_for
+from hearsay.system_under_test.gossip_raft_adapter.client_log import ANSWERED, Attempt
+
+RULE_DEFINITE_FAILURE: Final = (
+    "a client may report a write as failed only if each of its requests was refused or never sent"
+)
+
+
+@dataclass(frozen=True, slots=True)
+class _Entry:
+    """The log entry of an acknowledged write, and the ``node`` that acknowledged it."""
+
+    op: Op
+    node: str
+    index: int
+    term: int
+
+
+@dataclass(frozen=True, slots=True)
+class _State:
+    """A node's state when a request was sent to it: its last applied index, and its role in words.
+
+    ``role`` is "" if the node restarted or changed its role before it answered.
+    """
+
+    applied: int
+    role: str
+    may_lead: bool = True
+
+
+class TraceDiagnoser:
+    """Explains the anomalies of one run.
+
+    Args:
+        history: The operations, and the faults that took effect.
+        traces: The events of every node; their times are on the clock of the history.
+        writes: The index in ``history`` of each write request, by client and sequence number.
+        attempts: The requests that clients sent for each operation, in order of time.
+    """
+
+    def __init__(
+        self,
+        history: History,
+        traces: Mapping[str, Sequence[NodeEvent]],
+        writes: Mapping[tuple[str, int], int],
+        attempts: Mapping[int, Sequence[Attempt]],
+    ) -> None:
+        self._history = history
+        self._traces = traces
+        self._writes = writes
+        self._attempts = attempts
+        self._node_diagnoser = NodeDiagnoser(history.effective_faults, traces)
+        self._entries: dict[int, _Entry] = {}
+        self._applied: dict[int, dict[int, str]] = {}
+        for node in sorted(traces):
+            for event in traces[node]:
+                if isinstance(event, Applied):
+                    self._applied.setdefault(event.index, {}).setdefault(event.term, node)
+                elif isinstance(event, Answered):
+                    index = writes.get((event.client, event.sequence))
+                    if index is not None:
+                        entry = _Entry(history.op(index), node, event.index, event.term)
+                        self._entries.setdefault(index, entry)
+
+    def diagnose(self, anomaly: Anomaly) -> Diagnosis:
+        """Return the diagnosis of ``anomaly``; its text is empty if no cause is known."""
+        if not anomaly.evidence:
+            return self._node_diagnoser.explain(anomaly)
+        count = len(self._history.ops)
+        ops = [self._history.op(index) for index in anomaly.evidence if index < count]
+        describer = OpDescriber(time_formatter_for(ops))
+        if (found := self._diagnose_false_failure(ops, describer)) is not NO_DIAGNOSIS:
+            return found
+        if not self._traces:
+            return diagnose_by_faults(self._history, anomaly)
+        answered = [op for op in ops if isinstance(op.outcome, Ok)]
+        if (culprit := culprit_of(anomaly, answered)) is None:
+            return NO_DIAGNOSIS
+        entries = [self._entries[op.index] for op in ops if op.index in self._entries]
+        entries.sort(key=lambda entry: entry.index, reverse=True)
+        # A transaction that only reads has an entry too, but nothing is lost with it.
+        for entry in (
+            it for it in entries if any(type(s) is not Read for s in steps_of(it.op.call))
+        ):
+            if (found := self._diagnose_lost_write(entry, describer)) is not NO_DIAGNOSIS:
+                return found
+        if anomaly.cycle:  # No single answer is wrong.
+            return NO_DIAGNOSIS
+        if (found := self._diagnose_double_apply(anomaly, entries, describer)) is not NO_DIAGNOSIS:
+            return found
+        before = next((entry for entry in entries if precedes(entry.op, culprit)), None)
+        return self._diagnose_answer(
+            culprit, before, describer, self._describe_retry(anomaly, ops, describer)
+        )
+
+    def _diagnose_false_failure(self, ops: Sequence[Op], describer: OpDescriber) -> Diagnosis:
+        """Name the attempt by which an operation took effect although it was reported as failed.
+
+        Example: an anomaly cites a failed write and a read that saw its value; both are in ``ops``.
+        If a node refused that attempt, the node is to blame.  If none answered it, the client is.
+        """
+        for op in ops:
+            if not isinstance(op.outcome, Failed) or not self._attempts.get(op.index):
+                continue
+            suspects = self._suspect_attempts(op)
+            refused = [each for each in suspects if each.returned is not None]
+            reasons = " and ".join(dict.fromkeys(map(_describe_failure, suspects)))
+            return Diagnosis(
+                f"{describer.brief_noun_phrase(op)} took effect, although {reasons}",
+                tuple(dict.fromkeys(each.node for each in refused)),
+                refused[-1].returned if refused else suspects[-1].departed,
+                "" if refused else RULE_DEFINITE_FAILURE,
+            )
+        return NO_DIAGNOSIS
+
+    def _suspect_attempts(self, op: Op) -> Sequence[Attempt]:
+        """Return the attempts at the write ``op`` that the traces do not rule out; at least one.
+
+        Only a leader executes writes, and only those that were sent before it appended them.  If
+        no attempt went to a leader, then a node forwarded one; most likely one it did not answer.
+        """
+        sent = self._attempts[op.index]
+        if (origin := self._origin_of(op)) is not None:
+            leader, appended_at = origin
+            sent = [each for each in sent if each.departed <= appended_at] or sent
+            sent = [each for each in sent if each.node == leader] or sent
+        to_leaders = []
+        for each in sent:
+            # An unanswered request may have arrived at any time until its operation ended.
+            state = self._state_of(replace(each, returned=each.returned or op.completed))
+            if state is None or state.may_lead:
+                to_leaders.append(each)
+        return to_leaders or [each for each in sent if each.returned is None] or sent
+
+    def _origin_of(self, op: Op) -> tuple[str, int] | None:
+        """Return the node that first appended an applied entry of ``op``, and when, if known."""
+        sessions = {
+            describe_session(*it) for it, index in self._writes.items() if index == op.index
+        }
+        copies = [
+            (event.at, node)
+            for node, trace in self._traces.items()
+            for event in trace
+            if isinstance(event, Appended)
+            and event.session in sessions
+            and event.term in self._applied.get(event.index, ())
+        ]
+        if not copies or any(node in self._node_diagnoser.skewed_nodes for _, node in copies):
+            return None
+        appended_at, node = min(copies)
+        return node, appended_at
+
+    def _diagnose_answer(
+        self, culprit: Op, before: _Entry | None, describer: OpDescriber, retry_note: str
+    ) -> Diagnosis:
+        """Say which node gave the impossible answer in operation ``culprit``, and in what state.
+
+        Args:
+            before: The log entry of a write that the answer should have reflected, if known.
+            describer: Describes operations in words.
+            retry_note: Text with which the diagnosis begins, or "". It says that an append took
+                effect more than once because its client sent it again.
+        """
+        attempt = self._answered_attempt(culprit)
+        own = self._entries.get(culprit.index)
+        node = self._answering_node(culprit)
+        if not node:
+            return Diagnosis(retry_note)
+        message = f"{node} answered {describer.brief_noun_phrase(culprit)}"
+        if attempt is not None and attempt.node == node and (state := self._state_of(attempt)):
+            message += f" as {state.role}" if state.role else ""
+            # An operation with its own entry went through the log, so lag cannot explain it.
+            if own is None and before is not None and state.applied < before.index:
+                missed = f"{describer.noun_phrase(before.op)} (entry {before.index})"
+                message += f". When the request was sent, {node} had not yet applied {missed}"
+        faults = describe_active_faults(
+            self._history.effective_faults,
+            node,
+            culprit.completed if attempt is None else attempt.departed,
+        )
+        return Diagnosis(join_sentences(retry_note, message, faults), (node,))
+
+    def _answering_node(self, op: Op) -> str:
+        """Return the node that answered ``op``; "" if that is unknown."""
+        if own := self._entries.get(op.index):  # The node asked may have forwarded the request.
+            return own.node
+        attempt = self._answered_attempt(op)
+        return "" if attempt is None else attempt.node
+
+    def _diagnose_double_apply(
+        self, anomaly: Anomaly, entries: Sequence[_Entry], describer: OpDescriber
+    ) -> Diagnosis:
+        """Explain a duplicate list element, if a node applied the same append twice.
+
+        Return ``NO_DIAGNOSIS`` if the anomaly is of another kind, or the traces do not show this.
+        """
+        appends = [entry for entry in entries if isinstance(entry.op.call, Append)]
+        if anomaly.symptom != DUPLICATE or len(appends) != 1:
+            return NO_DIAGNOSIS
+        entry, trace = appends[0], self._traces[appends[0].node]
+        # Copies of one request have the same digest, wherever they stand in the log.
+        digests = {(e.index, e.term): e.digest for e in trace if isinstance(e, Appended)}
+        own = digests.get((entry.index, entry.term))
+        copies: dict[int, int] = {}
+        for event in trace:
+            if isinstance(event, Applied) and digests.get((event.index, event.term), -1) == own:
+                copies.setdefault(event.index, event.at)
+        if len(copies) < 2:
+            return NO_DIAGNOSIS
+        first, second, *_ = copies
+        return Diagnosis(
+            f"{entry.node} executed {describer.brief_noun_phrase(entry.op)} as entry {first},"
+            " and again as entry"
+            f" {second}: it did not notice that the request was repeated",
+            (entry.node,),
+            None if entry.node in self._node_diagnoser.skewed_nodes else copies[second],
+        )
+
+    def _describe_retry(self, anomaly: Anomaly, ops: Sequence[Op], describer: OpDescriber) -> str:
+        """Explain a duplicate list element by a client's retry; "" if there was no retry."""
+        appends = [op for op in ops if isinstance(op.call, Append)]
+        if anomaly.symptom != DUPLICATE or len(appends) != 1:
+            return ""
+        sent = self._attempts.get(appends[0].index, ())
+        if len(sent) < 2:
+            return ""
+        return (
+            f"{describer.brief_noun_phrase(appends[0])} took effect more than once: its client"
+            f" sent it {format_times(len(sent))}, first to {sent[0].node} and last to"
+            f" {sent[-1].node}"
+        )
+
+    def _diagnose_lost_write(self, entry: _Entry, describer: OpDescriber) -> Diagnosis:
+        """Say that an acknowledged write was lost: a node applied another entry at its index.
+
+        Return ``NO_DIAGNOSIS`` if the traces do not show this.
+        """
+        for term, node in self._applied.get(entry.index, {}).items():
+            if term != entry.term:
+                return Diagnosis(
+                    f"{describer.noun_phrase(entry.op)} was lost:"
+                    f" {entry.node} acknowledged it as entry"
+                    f" {entry.index} of term {entry.term}, but {node} applied another entry"
+                    f" at that index, of term {term}",
+                    tuple(dict.fromkeys((entry.node, node))),
+                )
+        return NO_DIAGNOSIS
+
+    def _answered_attempt(self, op: Op) -> Attempt | None:
+        """Return the client's last attempt at ``op`` if it got a result, else ``None``."""
+        last = next(iter(self._attempts.get(op.index, ())[-1:]), None)
+        return None if last is None or last.answer != ANSWERED else last
+
+    def _state_of(self, attempt: Attempt) -> _State | None:
+        """Return the state of a node when the request ``attempt`` was sent to it, if known."""
+        if attempt.returned is None or attempt.node not in self._traces:
+            return None
+        if attempt.node in self._node_diagnoser.skewed_nodes:
+            return None
+        applied, role, term = 0, "follower", 0
+        for event in self._traces[attempt.node]:
+            if event.at > attempt.returned:
+                break
+            if event.at > attempt.departed:
+                if isinstance(event, Booted | RoleChanged):
+                    return _State(applied, "")
+                continue
+            match event:
+                case Booted(snapshot_index=index):
+                    applied, role = index, "follower"
+                case Applied(index=index) | SnapshotInstalled(index=index):
+                    applied = index
+                case RoleChanged(role=role, term=term):
+                    pass
+                case _:
+                    pass
+        if role != "leader":
+            return _State(applied, f"a {role.replace('_', '-')}", may_lead=False)
+        newest = self._node_diagnoser.leader(attempt.departed)
+        if newest is None or newest.term <= term:
+            return _State(applied, f"the leader of term {term}")
+        by_then = f"{newest.node} was already the leader of term {newest.term}"
+        return _State(applied, f"the deposed leader of term {term} ({by_then})")
+
+
+def _describe_failure(attempt: Attempt) -> str:
+    """Say why the client treated an attempt as failed."""
+    if attempt.returned is None:
+        reason = f' ("{attempt.answer}")' if attempt.answer else ""
+        return f"its client treated an unanswered request to {attempt.node} as a failure{reason}"
+    if attempt.answer == ANSWERED:
+        return f"{attempt.node} had reported that it failed"
+    return f'{attempt.node} had answered "{attempt.answer}"'

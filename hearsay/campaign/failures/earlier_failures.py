@@ -1,0 +1,161 @@
+"""Remember a campaign's failures, so that the next campaign tries them first.
+
+Hypothesis does the same with its database of examples.  The file may come from a download, so it
+holds only the choices that the campaign made.  A repetition takes the system and all other options
+from the current campaign, and so is a run that this campaign could have chosen itself.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from contextlib import suppress
+from enum import Enum
+from pathlib import Path
+from typing import Final
+
+import msgspec
+from msgspec import Struct
+from msgspec.structs import replace
+
+from hearsay.base.errors import BadInput
+from hearsay.base.files import read_json, wrap_os_errors, write_atomically
+from hearsay.campaign.sampling.sampling import CONCURRENCY, FAULTS, KEYS, NO_FAULTS, TIME, Choices
+from hearsay.campaign.spec import check_task, sampled_task
+from hearsay.campaign.task import Task
+from hearsay.store.store import CAMPAIGNS
+
+TRIES: Final = 3
+"""A live run fails only by chance, so a campaign repeats it up to this many times."""
+MISSES_MAX: Final = 5
+"""A failure is forgotten when this many campaigns in a row have not seen it."""
+
+_DURATIONS: Final = ("time_s", "failover_time_s")
+
+
+class EarlierFailure(Struct, frozen=True, kw_only=True):
+    """A failed run of an earlier campaign.
+
+    Attributes:
+        campaign: The name of that campaign.
+        scope, settings, seed, sampled: Those of its ``Task``.
+        durations: The times that the campaign may have set; the plan of faults depends on them.
+        misses: The number of campaigns in a row that have not seen it since.
+    """
+
+    signature: str
+    campaign: str
+    scope: str
+    settings: dict[str, str]
+    seed: int
+    sampled: dict[str, str]
+    durations: dict[str, float]
+    misses: int = 0
+
+    @classmethod
+    def of(cls, signature: str, campaign: str, task: Task) -> EarlierFailure:
+        given = task.given
+        return cls(
+            signature=signature,
+            campaign=campaign,
+            scope=task.scope,
+            settings=task.settings,
+            seed=task.options.seed,
+            sampled=task.sampled,
+            durations={name: given[name] for name in _DURATIONS if name in given},
+        )
+
+    @property
+    def key(self) -> tuple[str, ...]:
+        return self.signature, self.scope, *map("=".join, sorted(self.settings.items()))
+
+
+class Recurrence(Enum):
+    """What a campaign has learned about an earlier failure."""
+
+    CAME_BACK = "came back"
+    DID_NOT_COME_BACK = "did not come back"
+    UNDECIDED = "may remain, since no repetition of it has passed"
+    OUT_OF_SCOPE = "was not tried, since it was found with other options"
+
+
+class RetriedFailure(Struct, frozen=True):
+    failure: EarlierFailure
+    recurrence: Recurrence
+
+
+def failures_file(store: Path, campaign_name: str) -> Path:
+    return store / CAMPAIGNS / f"{campaign_name}.failures.json"
+
+
+def read_failures(file: Path) -> tuple[EarlierFailure, ...]:
+    """Return the failures in ``file``, if it exists; raise ``BadInput`` if it is malformed."""
+    return read_json(file, tuple[EarlierFailure, ...]) if file.exists() else ()
+
+
+def update_failures(
+    file: Path, retried: Iterable[RetriedFailure], new: Iterable[EarlierFailure]
+) -> None:
+    """Store what a campaign has learned; raise ``EnvironmentFailure`` if that fails."""
+    failures = {}
+    with suppress(BadInput):  # Read it again, since another campaign may have written to it.
+        failures = {it.key: it for it in read_failures(file)}
+    for one in retried:
+        if one.recurrence is not Recurrence.UNDECIDED:
+            misses = 0 if one.recurrence is Recurrence.CAME_BACK else one.failure.misses + 1
+            failures[one.failure.key] = replace(one.failure, misses=misses)
+    failures |= {it.key: it for it in new}
+    kept = [it for it in failures.values() if it.misses < MISSES_MAX]
+    if kept or file.exists():
+        with wrap_os_errors(file):
+            write_atomically(file, msgspec.json.format(msgspec.json.encode(kept)) + b"\n")
+
+
+def with_retries(
+    tasks: Sequence[Task], failures: Sequence[EarlierFailure], choices: Sequence[Choices]
+) -> list[Task]:
+    """Return ``tasks``, followed by the repetitions of ``failures``, which take turns."""
+    if not failures:
+        return list(tasks)
+    models = {(it.matrix, repr(it.fixed)): it for it in tasks if not it.is_probe}.values()
+    retries = []
+    for index, failure in enumerate(failures):
+        # A change of settings may be the fix, so other settings will do if the old ones are gone.
+        closest = sorted(models, key=lambda it: it.settings != failure.settings)
+        if retry := next(filter(None, (_retry(failure, it, choices) for it in closest)), None):
+            others = [it for it in tasks if it.is_random or _identity(it) != _identity(retry)]
+            # If the campaign plans this very run anyway, the repetition takes its place.
+            retries.append(replace(retry, retries=index, is_extra=len(others) == len(tasks)))
+            tasks = others
+    by_chance = [it for it in retries if it.is_extra and not it.is_exact]
+    every = (*tasks, *retries, *by_chance * (TRIES - 1))
+    return [replace(task, number=number) for number, task in enumerate(every)]
+
+
+def _identity(task: Task) -> tuple[object, ...]:
+    return task.options.seed, task.matrix, task.fixed
+
+
+def _retry(failure: EarlierFailure, model: Task, choices: Sequence[Choices]) -> Task | None:
+    """Return the run like ``model`` that repeats ``failure``, or ``None`` if there is none."""
+    if model.scope != failure.scope:
+        return None
+    try:
+        if (index := model.choices_index) is None:
+            task = replace(model, options=replace(model.options, seed=failure.seed))
+        elif all(_may_choose(choices[index], *it) for it in failure.sampled.items()):
+            task = sampled_task(choices, index, failure.sampled, failure.seed)
+        else:
+            return None
+        durations = {name: it for name, it in failure.durations.items() if name in _DURATIONS}
+        check_task(task := task.with_options(durations))
+    except BadInput:  # The system has changed since.
+        return None
+    return task
+
+
+def _may_choose(choices: Choices, name: str, text: str) -> bool:
+    if name == FAULTS and text != NO_FAULTS:
+        return all(choices.listed_as(kind) in choices.kinds for kind in text.split(","))
+    if name in (TIME, CONCURRENCY, KEYS):
+        return text.isdecimal()
+    return text in choices.values.get(name, ())

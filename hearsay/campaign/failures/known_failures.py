@@ -1,0 +1,238 @@
+"""Tell the failures that a user has listed as known from new ones."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from dataclasses import replace
+from pathlib import Path
+from typing import Final
+
+from msgspec import Struct
+
+from hearsay.base.spelling import not_one_of
+from hearsay.campaign.failures.subtraction import LOST_WRITE, STALE_READ
+from hearsay.campaign.sampling.sampling import pairs_in
+from hearsay.campaign.task import SETTING_SHORTCUTS, Task
+from hearsay.checker.symptoms import IMPOSSIBLE
+from hearsay.checker.verdicts.signature import signature_of
+from hearsay.checker.verdicts.verdict import Invalid, Verdict
+from hearsay.nemesis.kinds.kinds import (
+    FAULT_KINDS,
+    SAMPLE_NODES,
+    is_default_variant,
+    names_in,
+    templates_of,
+    unknown_kind_message,
+    without_variant,
+)
+from hearsay.options.option_types import setting_key
+from hearsay.options.options import RunOptions
+from hearsay.options.toml_file import TomlFile
+from hearsay.workloads.aliases import WORKLOAD_ALIASES
+from hearsay.workloads.catalogue import WORKLOADS
+
+_UNIQUE_FAULTS: Final = frozenset({"power", "disk", "damage", "clock", "upgrade"})
+"""No other kind of fault does what one of these does.
+
+The others stand in for each other: a node lags after a partition, but also after a pause or a kill.
+"""
+_NEAR_MISSES_MAX: Final = 2
+
+
+class KnownFailure(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """A ``[[known]]`` table: a failure that is expected, perhaps only in some runs.
+
+    Attributes:
+        signature: The failure's signature, as a summary gives it.
+        reason: Why it is accepted, such as a link to the bug report.
+        workload: Only in runs of this workload.
+        faults: Only in runs in which all these kinds of faults were injected.
+        system: Only in runs of the system with this name or file name.
+        nodes: Only in runs with this many nodes.
+        set: Only in runs that set these options of the system.
+        option: Only in runs that set these options of the workload.
+    """
+
+    signature: str
+    reason: str
+    workload: str | None = None
+    faults: tuple[str, ...] = ()
+    system: str | None = None
+    nodes: int | None = None
+    set: dict[str, str | int | float | bool] = {}
+    option: dict[str, str | int | float | bool] = {}
+
+    @property
+    def conditions(self) -> dict[str, str]:
+        """Return each condition as it is written in the file: {"nodes": "nodes = 1"}."""
+        fields = {
+            **{name: getattr(self, name) for name in ("system", "workload", "faults", "nodes")},
+            **{f"set.{name}": value for name, value in self.set.items()},
+            **{f"option.{name}": value for name, value in self.option.items()},
+        }
+        return {
+            name: f"{name} = {_toml(it)}" for name, it in fields.items() if it not in (None, ())
+        }
+
+    def differences(self, options: RunOptions, faults: Collection[str]) -> list[str]:
+        """Describe each condition that a run misses; ``faults`` were injected, by its journal."""
+        injected = {name for fault in faults for name in _fault_aliases(fault, options.faults)}
+        workloads = (options.workload, options.workload_alias)
+        actual: dict[str, tuple[object, bool]] = {
+            "system": (Path(options.system).name, self.matches_system(options.system)),
+            "workload": (options.workload, self.workload in workloads),
+            "faults": (list(faults), injected.issuperset(self.faults)),
+            "nodes": (options.nodes, self.nodes == options.nodes),
+        }
+        settings = {name: getattr(options, name) for name in SETTING_SHORTCUTS} | options.settings
+        tables = (("set", self.set, settings), ("option", self.option, options.workload_options))
+        for table, wanted, given in tables:
+            values = {setting_key(name): it for name, it in given.items()}
+            for name, value in wanted.items():
+                found = values.get(setting_key(name))
+                is_met = found is not None and _normalize(found) == _normalize(value)
+                actual[f"{table}.{name}"] = (found, is_met)
+        return [
+            f"{text}, and this run had {'the default' if found is None else _toml(found)}"
+            for name, text in self.conditions.items()
+            for found, is_met in [actual[name]]
+            if not is_met
+        ]
+
+    def matches_system(self, system: str) -> bool:
+        name = Path(system).name
+        return self.system is None or Path(self.system).name in (name, name.split(":")[0])
+
+
+class _KnownFailuresFile(Struct, frozen=True, forbid_unknown_fields=True):
+    known: tuple[KnownFailure, ...] = ()
+
+
+def read_known_failures(
+    path: Path, systems: Collection[str], workloads: Iterable[str] = (), faults: Iterable[str] = ()
+) -> tuple[KnownFailure, ...]:
+    """Read a file of known failures; raise ``BadInput`` with line and field if it is wrong.
+
+    An entry about one of ``systems`` may name only stock workloads and faults, and the given ones.
+    Other entries may serve another campaign, whose names are not known here.
+    """
+    file = TomlFile(path)
+    entries = file.decode(_KnownFailuresFile).known
+    workloads, faults = [*workloads, *WORKLOADS, *WORKLOAD_ALIASES], [*faults, *FAULT_KINDS]
+    for number, entry in enumerate(entries):
+        if not all((text := entry.signature).partition(": ")):
+            problem = (
+                f"{text!r} does not have the form 'CHECKER: KIND'; copy the entry from a"
+                " campaign's summary"
+            )
+            raise file.error_at(("known", number, "signature"), problem)
+        if text.startswith("any: ") and text not in (general := (LOST_WRITE, STALE_READ)):
+            raise file.error_at(("known", number, "signature"), not_one_of(text, general))
+        if not entry.reason.strip():
+            raise file.error_at(("known", number, "reason"), "is empty; say why this is accepted")
+        if not any(map(entry.matches_system, systems)):
+            continue
+        if entry.workload is not None and entry.workload not in workloads:
+            problem = not_one_of(entry.workload, dict.fromkeys(workloads))
+            raise file.error_at(("known", number, "workload"), problem)
+        for name in entry.faults:
+            if name not in faults:
+                raise file.error_at(("known", number, "faults"), unknown_kind_message(name, faults))
+    return entries
+
+
+def without_signatures(
+    verdicts: Mapping[str, Verdict], signatures: Collection[str]
+) -> dict[str, Invalid]:
+    """Return the invalid ones of ``verdicts``, less the anomalies with these ``signatures``."""
+    remaining: dict[str, Invalid] = {}
+    for name, verdict in verdicts.items():
+        if isinstance(verdict, Invalid):
+            new = tuple(
+                one for one in verdict.anomalies if str(signature_of(name, one)) not in signatures
+            )
+            if new == verdict.anomalies:
+                remaining[name] = verdict
+            elif new:  # The counts of the whole may be about the other anomalies.
+                remaining[name] = replace(verdict, anomalies=new, more=0, loss="", note="")
+    return remaining
+
+
+def near_misses(
+    entries: Iterable[KnownFailure],
+    found: Mapping[str, str],
+    options: RunOptions,
+    faults: Collection[str],
+) -> tuple[str, ...]:
+    """Say how a run differs from the closest ``entries``, none of which covers it.
+
+    ``found`` has the run's new signatures, each with its general one.
+    """
+    misses = []
+    for entry in entries:
+        differences = entry.differences(options, faults)
+        if entry.signature not in (*found, *found.values()):
+            kind = entry.signature.split(": ")[:2]
+            if (other := next((it for it in found if it.split(": ")[:2] == kind), None)) is None:
+                continue
+            wanted = _toml(entry.signature)
+            differences.append(f"signature = {wanted}, and this run had {_toml(other)}")
+        misses.append((len(differences), entry.reason, "; and it has ".join(differences)))
+    return tuple(
+        f'It resembles the known failure "{reason}", but that has {text}.'
+        for _, reason, text in sorted(set(misses))[:_NEAR_MISSES_MAX]
+    )
+
+
+def suggest_entry(
+    signature: str, task: Task, shared: Collection[str], needed: Collection[str]
+) -> tuple[str, ...]:
+    """Return the lines that list a failure of ``task`` as known, except for the reason.
+
+    The conditions are what the user has set, since the next campaign chooses the rest anew.
+
+    Args:
+        shared: The kinds of faults that all runs with this failure had.
+        needed: The kinds that shrinking could neither drop nor weaken.
+    """
+    given = task.given
+    chosen = set(map(setting_key, pairs_in(task.fixed.get("option"))))
+    options = given.get("workload_options", {})
+    entry = KnownFailure(
+        signature=signature,
+        reason="",
+        system=Path(given["system"]).name if "system" in given else None,
+        workload=given.get("workload") if f": {IMPOSSIBLE}" in signature else None,
+        faults=tuple(sorted(_UNIQUE_FAULTS.intersection(shared, needed))),
+        nodes=given.get("nodes") if "nodes" in task.fixed else None,
+        set=dict(task.settings),
+        option={name: it for name, it in options.items() if setting_key(name) in chosen},
+    )
+    lines = ["[[known]]", f"signature = {_toml(signature)}", *entry.conditions.values()]
+    if shared and not entry.faults:
+        lines.append(f"# faults = {_toml(sorted(shared))}  # Name those that the bug needs.")
+    return (*lines, 'reason = ""  # Say why.')
+
+
+def _fault_aliases(fault: str, requested: Collection[str]) -> Iterator[str]:
+    """Yield the names of an injected ``fault``, in a run that was ``requested`` for these kinds."""
+    kinds = {
+        it for it in FAULT_KINDS if fault in names_in(templates_of(it, SAMPLE_NODES, FAULT_KINDS))
+    }
+    yield fault
+    yield from _UNIQUE_FAULTS & {without_variant(fault)}
+    yield from (it for it in kinds if it == without_variant(fault) or is_default_variant(it))
+    # A journal does not say that a kill is part of "kill:loop", so that counts only if it must be.
+    if len(sources := {fault, *kinds}.intersection(requested)) == 1:
+        yield from sources
+
+
+def _normalize(value: object) -> str:
+    """Return a text that is the same however TOML or a command spelled ``value``."""
+    synonyms = {"true": "yes", "on": "yes", "false": "no", "off": "no"}
+    return synonyms.get(str(value).lower(), str(value))
+
+
+def _toml(value: object) -> str:
+    return json.dumps(value, ensure_ascii=False)

@@ -1,0 +1,62 @@
+"""Find the faults that cannot apply to a system, so that a campaign stops trying them.  No I/O.
+
+A kind of fault is left out while no node has used, in any run, the ``Resource`` that it breaks.
+Runs measure files and links whatever their faults are, so a kind comes back as soon as one does.
+A fault that has merely missed decides nothing.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from typing import Final
+
+from hearsay.campaign.sampling.sampling import FAULTS, Choices
+from hearsay.campaign.task import Task
+from hearsay.checker.metrics.impact import Impact
+from hearsay.histories.cluster.resources import Resource, resource_of
+
+_REASONS: Final = {
+    Resource.FILES: "no node wrote any data in node.directory or node.shared_directory; if your"
+    " system has files, keep them there",
+    Resource.PEER_LINKS: "the nodes never contacted each other through Hearsay; if they do talk,"
+    " give them the addresses from Node.address_of(), or use --network hosts",
+    Resource.CLOCKS: "no node read its clock",
+}
+_SUBSTITUTES: Final = ("kill", "pause")
+"""These faults apply to every process."""
+
+
+def inapplicable(kinds: Iterable[str], impact: Impact) -> dict[str, str]:
+    """Return the ``kinds`` that cannot apply to a system with this ``impact``, with the reasons."""
+    return {
+        kind: _REASONS[resource]
+        for kind in kinds
+        if (resource := resource_of(kind)) and impact.used.get(resource) is False
+    }
+
+
+def has_sampled_faults(task: Task, choices: Sequence[Choices]) -> bool:
+    """Return whether the campaign has chosen the faults of ``task``, and the user named none."""
+    index = task.choices_index
+    return index is not None and FAULTS in task.sampled and not choices[index].has_pool
+
+
+def is_wasted(task: Task, choices: Sequence[Choices], impact: Impact) -> bool:
+    """Return whether ``task`` has sampled faults, of which none can apply."""
+    useless = inapplicable(task.faults, impact)
+    return bool(useless) and useless.keys() == {*task.faults} and has_sampled_faults(task, choices)
+
+
+def adapted(task: Task, choices: Sequence[Choices], impact: Impact) -> Task | None:
+    """Return ``task`` with kills and pauses in place of the sampled faults that cannot apply.
+
+    Return ``None`` if no fault is left, because the system need not survive those either.
+    """
+    useless = inapplicable(task.faults, impact)
+    if not useless or task.choices_index is None or not has_sampled_faults(task, choices):
+        return task
+    own = choices[task.choices_index]
+    conflicting = {kind for value, (_, kind) in own.conflicts if value in task.sampled.items()}
+    kinds = [it for it in task.faults if it not in useless]
+    kinds += [it for it in _SUBSTITUTES if it in own.kinds and it not in {*kinds, *conflicting}]
+    return task.with_faults(kinds) if kinds else None

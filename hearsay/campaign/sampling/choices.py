@@ -1,0 +1,414 @@
+"""Find out what a campaign may vary in the runs of a system, and what it must leave out."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from functools import partial
+from typing import Any, Final
+
+from msgspec.structs import replace
+
+from hearsay.analysis.checker_choice.requested_checkers import InapplicableGuarantee
+from hearsay.base.errors import BadInput, BadOption, EnvironmentFailure
+from hearsay.campaign.sampling.sampling import (
+    AT_EVENTS,
+    AT_LEADER,
+    AT_ONCE,
+    CLIENTS,
+    CONCURRENCY,
+    DEFAULT,
+    FAULTS,
+    KEYS,
+    LONG_TIMEOUT_MS,
+    MACHINE_PREFIX,
+    NO_FAULTS,
+    NODES,
+    RATE,
+    SETTING_PREFIX,
+    TIMEOUT,
+    WORKLOAD,
+    Choices,
+    OptionValue,
+    to_raw_options,
+)
+from hearsay.checker.metrics.metrics import AVAILABILITY
+from hearsay.nemesis.faults.damage import is_damage
+from hearsay.nemesis.faults.disk import CrashTorn
+from hearsay.nemesis.faults.network import FlappingPartition, Partition
+from hearsay.nemesis.kinds.catalogue import Catalogue
+from hearsay.nemesis.kinds.kinds import faults_of, names_in, unknown_kind_message, with_variants
+from hearsay.nemesis.kinds.supported import catalogue_of
+from hearsay.options.ineffective import PLAIN_READ_WORKLOADS, needs_plain_reads
+from hearsay.options.options import RunOptions
+from hearsay.options.parsing import parse_options, parse_system_settings
+from hearsay.options.system_table import BUILT_IN, SYSTEMS
+from hearsay.options.workload_file import stock_name, workload_of, workloads_of
+from hearsay.planning.defaults import with_defaults
+from hearsay.planning.faults import node_names
+from hearsay.system_under_test.interface.addresses import uses_hosts
+from hearsay.system_under_test.interface.definition import (
+    has_fixed_size,
+    variants_of,
+    with_settings,
+)
+from hearsay.system_under_test.interface.system import System, knows_leader, overrides
+from hearsay.system_under_test.interface.transaction_steps import STEP_WORKLOADS
+from hearsay.workloads.catalogue import WORKLOADS
+from hearsay.workloads.options import options_of
+from hearsay.worlds.live.plan import LivePlan, require_environment, with_images
+from hearsay.worlds.live.world import LIVE
+
+_RATES_HZ: Final = ("100", "400", "30", "1500")
+_MACHINE_TIMINGS: Final = {
+    "call-ns": (DEFAULT, "500", "6000"),
+    "sync-us": (DEFAULT, "10000", "100"),
+}
+"""What only a deterministic run can vary; see ``MachineSettings``."""
+_BUILT_IN_FIRST_WORKLOADS: Final = ("register", "append", "queue", "counter", "set", "list", "log")
+"""These workloads come first for the built-in cluster: together, they use all of its commands."""
+_TIMEOUT_SENSITIVE_OPTIONS: Final = frozenset({AVAILABILITY, "unanswered"})
+"""With these options of a workload, a call that times out counts against the system."""
+_STICKY_GUARANTEES: Final = (
+    "sequential",
+    "session",
+    "causal",
+    "monotonic",
+    "pram",
+    "read-your",
+    "writes-",
+)
+"""Guarantees with such a name hold only for a client that stays with its node."""
+
+
+def prepare(plan: LivePlan) -> tuple[System, RunOptions]:
+    """Return the system and the options of a live run; raise ``BadInput`` if it cannot be made."""
+    require_environment(plan)
+    with_images(plan)  # Now, so that unpacking does not count against the time of a run.
+    system, options, schedule = plan.system, plan.options, plan.schedule
+    is_random = options.schedule is None and any(is_damage(it.fault) for it in schedule.steps)
+    if is_random and not system.files.tolerated:
+        raise BadOption(
+            "--faults",
+            "a campaign only damages the files of a system that claims to survive damage; if"
+            f" {type(system).__name__} does, set files = Files(tolerates_damage=True) in its class",
+        )
+    return system, options
+
+
+def choices_for(fixed: Mapping[str, Any], pool: Sequence[str] = ()) -> Choices:
+    """Return what can vary in live runs that have the ``fixed`` options, as the user typed them.
+
+    If ``pool`` names kinds of faults, runs get only these and their variants.
+
+    Raises:
+        BadInput: No run can have these options, or any fault of the pool.
+    """
+    return _ChoicesBuilder(fixed, pool).choices()
+
+
+class _ChoicesBuilder:
+    """Finds out which values the options of a run may have, without making one."""
+
+    def __init__(self, fixed: Mapping[str, Any], pool: Sequence[str]) -> None:
+        self._fixed = dict(fixed)
+        self._fault_pool = pool
+        self._system, self._options = self._prepare()
+        self._excluded: dict[str, list[str]] = defaultdict(list)
+        self._forbidden: tuple[str, ...] = ()
+
+    def choices(self) -> Choices:
+        values = {
+            WORKLOAD: self._supported_values(WORKLOAD, listed := self._workloads()),
+            NODES: self._supported_values(NODES, self._cluster_sizes()),
+            **self._variants(),
+            **self._client_choices(),
+            **self._machine_choices(),
+        }
+        workloads = values[WORKLOAD] or listed
+        kinds: dict[str, tuple[str, ...]] = {}
+        conflicts = list(self._conflicts_of_variants(values, workloads))
+        if not self._fixed.keys() & {FAULTS, "schedule"}:
+            kinds = self._fault_kinds(values, conflicts)
+            # A pool's runs name variants, so the summary must not miss their kinds.
+            variants = tuple(kind for kind in kinds if with_variants(kind) == [kind])
+            values[FAULTS] = variants if self._fault_pool else (NO_FAULTS, *kinds)
+            values[AT_ONCE] = ("1", "2", "3") if kinds else ()
+        if "schedule" not in self._fixed and (kinds or self._options.faults):
+            some = {FAULTS: next(iter(kinds))} if kinds else {}
+            values[AT_EVENTS] = (
+                () if self._unsupported_reason({**some, AT_EVENTS: "yes"}) else ("no", "yes")
+            )
+            if self._may_press_leader() and not self._unsupported_reason(
+                {**some, AT_LEADER: "yes"}
+            ):
+                values[AT_LEADER] = ("no", "yes")
+                conflicts += [((AT_LEADER, "yes"), it) for it in ((AT_EVENTS, "yes"), (NODES, "1"))]
+        return Choices(
+            fixed=self._fixed,
+            values={name: some for name, some in values.items() if some and self._may_vary(name)},
+            kinds=kinds,
+            has_pool=bool(self._fault_pool),
+            conflicts=tuple(conflicts),
+            tuning=self._tuning_settings(values),
+            contended=tuple(filter(self._has_many_keys, workloads)),
+            burst_clients=self._burst_clients(),
+            shares_nodes=overrides(self._system, "address"),
+            left_out={reason: tuple(names) for reason, names in self._excluded.items()},
+            forbidden=self._forbidden,
+        )
+
+    def _may_press_leader(self) -> bool:
+        system = self._system
+        return knows_leader(system) and system.automatic_failover and not self._fault_pool
+
+    def _prepare(self, sampled: Mapping[str, str] | None = None) -> tuple[System, RunOptions]:
+        no_faults = {} if "schedule" in self._fixed else {FAULTS: NO_FAULTS}
+        raw_options = to_raw_options(self._fixed, {**no_faults, **(sampled or {})})
+        return prepare(LIVE.plan(0, parse_options(with_defaults(raw_options))))
+
+    def _unsupported_reason(self, sampled: Mapping[str, str]) -> str | None:
+        try:
+            self._prepare(sampled)
+        except InapplicableGuarantee as error:
+            return error.reason  # Workloads with the same reason are listed together.
+        except BadOption as error:
+            return error.problem  # The campaign has tried this option; the user has not given it.
+        except BadInput as error:
+            return str(error)
+        return None
+
+    def _may_vary(self, name: str) -> bool:
+        """Return whether the user has left the option or setting ``name`` to the campaign."""
+        if name.startswith(SETTING_PREFIX):
+            given = {
+                SETTING_PREFIX + it.replace("-", "_") for it in parse_system_settings(self._fixed)
+            }
+            # These two settings of the built-in cluster can be given in another way, too.
+            given |= {SETTING_PREFIX + "reads"} if "reads" in self._fixed else set()
+            given |= (
+                {SETTING_PREFIX + "retries"}
+                if "retries" in self._options.workload_options
+                else set()
+            )
+            return name.replace("-", "_") not in given
+        return name not in self._fixed and name not in self._options.workload_options
+
+    def _supported_values(self, name: str, values: Iterable[str]) -> tuple[str, ...]:
+        possible = []
+        if self._may_vary(name):
+            for value in dict.fromkeys(values):
+                if reason := self._unsupported_reason({name: value}):
+                    self._excluded[reason].append(f"{name} {value}")
+                else:
+                    possible.append(value)
+        return tuple(possible)
+
+    def _workloads(self) -> list[str]:
+        """Return the default workload, and then the others that the system lists."""
+        listed = list(workloads_of(self._system))
+        entry = SYSTEMS.get(self._options.system)
+        if self._options.system == BUILT_IN:
+            listed = [*_BUILT_IN_FIRST_WORKLOADS, *STEP_WORKLOADS, *WORKLOADS]
+            if needs_plain_reads({"reads": self._options.reads}):
+                listed = [name for name in listed if name in PLAIN_READ_WORKLOADS]
+        first = self._fixed.get(WORKLOAD) or self._system.defaults.workload
+        first = first or next(iter(listed), self._options.workload)
+        if WORKLOAD in self._fixed:
+            return [first]
+        if not listed or (entry is not None and entry.has_one_workload):
+            reason = (
+                "name one with --workload"
+                if listed
+                else "the system lists none in System.workloads"
+            )
+            self._excluded[reason] = ["other workloads"]
+            return [first]
+        return [first, *(name for name in listed if name != stock_name(first))]
+
+    def _cluster_sizes(self) -> list[str]:
+        sizes = (self._options.nodes, *self._system.campaign.nodes)
+        return [] if has_fixed_size(self._system) else [str(size) for size in sizes]
+
+    def _variants(self) -> dict[str, tuple[str, ...]]:
+        """Return the values of each setting that may vary, the default among them."""
+        defaults = {it.attribute: it for it in options_of(self._system, System)}
+        variants = {}
+        for name, texts in variants_of(self._system).items():
+            option = defaults[name.replace("-", "_")]
+            default = getattr(self._system, option.attribute)
+            others = [text for text in texts if option.parse(text) != default]
+            others = [
+                text for text in others if self._tolerates_fixed_faults(SETTING_PREFIX + name, text)
+            ]
+            if others and self._may_vary(SETTING_PREFIX + name):
+                variants[SETTING_PREFIX + name] = (others[0], DEFAULT, *others[1:])
+        return variants
+
+    def _tolerates_fixed_faults(self, name: str, text: str) -> bool:
+        """Return whether a variant tolerates the user's faults as well as the system itself."""
+        variant, baseline = self._variant(name, text).campaign, self._system.campaign
+        kinds = (it for kind in self._options.faults for it in with_variants(kind))
+        return all(variant.allows(kind) or not baseline.allows(kind) for kind in kinds)
+
+    def _client_choices(self) -> dict[str, tuple[str, ...]]:
+        default_ms = self._options.operation_timeout_ms
+        # With less time than its own default, a slow system would seem to hang.
+        timeouts_ms = [max(default_ms, LONG_TIMEOUT_MS), default_ms]
+        if self._fault_pool:  # Its runs are dense, and the next fault waits for calls that hang.
+            timeouts_ms = [default_ms, 2 * default_ms]
+        if _TIMEOUT_SENSITIVE_OPTIONS & self._options.workload_options.keys():
+            timeouts_ms = [default_ms]
+        routings = ["pinned", "roaming", *(["leader"] if knows_leader(self._system) else [])]
+        if self._system.locks_end_with_holder:
+            routings = []
+        guarantee = self._options.consistency_model or self._system.promises
+        if any(word in guarantee for word in _STICKY_GUARANTEES):
+            self._excluded[f"{guarantee} only holds for a client that stays with one node"].append(
+                "roaming clients"
+            )
+            routings = []
+        return {
+            TIMEOUT: tuple(f"{ms}ms" for ms in dict.fromkeys(timeouts_ms)),
+            RATE: _RATES_HZ[:1] if self._is_starved_by_floods() else _RATES_HZ,
+            CLIENTS: tuple(routings),
+        }
+
+    def _is_starved_by_floods(self) -> bool:
+        """Return whether the nodes are mere exercises, or calls are as slow as test programs."""
+        entry = SYSTEMS.get(self._options.system)
+        has_slow_calls = any(
+            not isinstance(it, str) and it.call_timeout_s
+            for it in workloads_of(self._system).values()
+        )
+        return has_slow_calls or (entry is not None and entry.has_one_workload)
+
+    def _burst_clients(self) -> int:
+        clients = self._system.campaign.clients_max
+        may_vary = self._may_vary(CONCURRENCY) and not self._is_starved_by_floods()
+        return clients if may_vary and clients > self._options.concurrency else 0
+
+    def _machine_choices(self) -> dict[str, tuple[str, ...]]:
+        given = {name.replace("_", "-") for name in self._options.machine}
+        timings = _MACHINE_TIMINGS if self._options.deterministic else {}
+        return {
+            MACHINE_PREFIX + name: texts for name, texts in timings.items() if name not in given
+        }
+
+    def _has_many_keys(self, workload: str) -> bool:
+        raw_options = to_raw_options(self._fixed, {WORKLOAD: workload})
+        options = RunOptions(seed=0, **parse_options(with_defaults(raw_options)))
+        if KEYS in options.workload_options:  # The user or the system has a reason.
+            return False
+        keys = getattr(workload_of(options), KEYS.replace("-", "_"), 0)
+        return isinstance(keys, int) and keys > 2 and not options.workload_place
+
+    def _conflicts_of_variants(
+        self, values: Mapping[str, tuple[str, ...]], workloads: Iterable[str]
+    ) -> Iterator[tuple[OptionValue, OptionValue]]:
+        """Yield the workloads that a variant rules out, by changing the system's guarantee."""
+        baseline = self._system
+        for name, text in _non_default_settings(values):
+            system = self._variant(name, text)
+            if (system.promises, system.workloads) != (baseline.promises, baseline.workloads):
+                for workload in workloads:
+                    if self._unsupported_reason({name: text, WORKLOAD: workload}):
+                        yield (name, text), (WORKLOAD, workload)
+
+    def _tuning_settings(self, values: Mapping[str, tuple[str, ...]]) -> tuple[str, ...]:
+        """Return the settings that have no variant with another guarantee."""
+        variants = _non_default_settings(values)
+        others = {it[0] for it in variants if self._variant(*it).promises != self._system.promises}
+        return tuple(dict.fromkeys(name for name, _ in variants if name not in others))
+
+    def _variant(self, name: str, text: str) -> System:
+        return with_settings(self._system, {name.removeprefix(SETTING_PREFIX): text})
+
+    def _fault_kinds(
+        self,
+        values: Mapping[str, tuple[str, ...]],
+        conflicts: list[tuple[OptionValue, OptionValue]],
+    ) -> dict[str, tuple[str, ...]]:
+        """Return the possible kinds of faults; add the sizes and variants that rule one out."""
+        sized = {size: replace(self._options, nodes=int(size)) for size in values[NODES]}
+        largest = max(sized.values(), key=lambda it: it.nodes, default=self._options)
+        tolerated = partial(_tolerated_faults, self._candidates())
+        baseline, reasons = tolerated(self._system, largest)
+        catalogue = catalogue_of(self._system)
+        self._forbidden = tuple(it for it in reasons if catalogue.forbids(it, node_names(largest)))
+        if self._fault_pool and self._forbidden:
+            raise EnvironmentFailure(f"{self._forbidden[0]}: {reasons[self._forbidden[0]]}")
+        if self._fault_pool and not baseline:
+            raise BadOption("--fault_pool", ": ".join(next(iter(reasons.items()))))
+        by_value = {(NODES, size): tolerated(self._system, it)[0] for size, it in sized.items()}
+        for value in _non_default_settings(values):
+            if _fault_traits(variant := self._variant(*value)) != _fault_traits(self._system):
+                by_value[value] = tolerated(variant, largest)[0]
+        conflicts += [
+            (value, (FAULTS, kind))
+            for value, kinds in by_value.items()
+            for kind in baseline
+            if kind not in kinds
+        ]
+        for kind, reason in reasons.items():
+            self._excluded[reason].append(kind)
+        return baseline
+
+    def _candidates(self) -> list[str]:
+        """Return the kinds and variants among which runs choose, if the system supports them."""
+        catalogue = catalogue_of(self._system)
+        for kind in self._fault_pool:
+            if kind not in catalogue.kinds:
+                raise BadOption("--fault_pool", unknown_kind_message(kind, catalogue.kinds))
+        return [
+            it for kind in self._fault_pool for it in with_variants(kind)
+        ] or catalogue.distinct_kinds()
+
+
+def _non_default_settings(values: Mapping[str, tuple[str, ...]]) -> list[OptionValue]:
+    names = (name for name in values if name.startswith(SETTING_PREFIX))
+    return [(name, text) for name in names for text in values[name] if text != DEFAULT]
+
+
+def _fault_traits(system: System) -> tuple[object, ...]:
+    """Return the traits that decide which faults ``system`` supports or tolerates."""
+    kinds = catalogue_of(system).kinds
+    allowed = tuple(map(system.campaign.allows, kinds))
+    return allowed, system.files, system.messages, uses_hosts(system), system.roles
+
+
+def _tolerated_faults(
+    candidates: Iterable[str], system: System, options: RunOptions
+) -> tuple[dict[str, tuple[str, ...]], dict[str, str]]:
+    """Return the journal names of each possible kind of fault, and why not for each other."""
+    nodes = node_names(options)
+    catalogue = catalogue_of(system)
+    supported = catalogue.supported(nodes)
+    kinds = {}
+    reasons = {}
+    for kind in candidates:
+        if kind not in supported:
+            reasons[kind] = catalogue.explain_unsupported(kind, nodes)
+        elif reason := _why_not_tolerated(kind, system, options, catalogue):
+            reasons[kind] = reason
+        else:
+            kinds[kind] = names_in(supported[kind])
+    return kinds, reasons
+
+
+def _why_not_tolerated(kind: str, system: System, options: RunOptions, catalogue: Catalogue) -> str:
+    """Return why ``system`` need not survive ``kind``; "" if it must."""
+    name = type(system).__name__
+    nodes = node_names(options)
+    faults = faults_of(catalogue.templates(kind, nodes))
+    if not all(map(system.campaign.allows, {kind, *names_in(faults)})):
+        return f"{name} does not claim to survive them"
+    for fault in faults:
+        tears = isinstance(fault, CrashTorn) and not system.files.tolerated
+        if tears or (is_damage(fault) and not catalogue.tolerates(fault)):
+            return "the system must declare Files(tolerates_damage=...)"
+        if is_damage(fault) and max(system.roles.values(), default=len(nodes)) < 3:
+            return "with fewer than three nodes of a role, no majority would keep its data"
+        if isinstance(fault, Partition | FlappingPartition) and not catalogue.is_default(fault):
+            return f"the nodes of {name} may bypass the proxies when they talk to each other"
+    return ""

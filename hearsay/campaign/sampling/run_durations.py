@@ -1,0 +1,74 @@
+"""Size a campaign's live runs by the time that their system needs for a failover."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Sequence
+from statistics import median_high
+from typing import Final
+
+from hearsay.campaign.sampling.sampling import LONG_TIMEOUT_MS
+from hearsay.campaign.task import LIVE_OVERHEAD_S, Task
+from hearsay.checker.inconclusive.failover import FailoverAttempt
+from hearsay.driver.faults.pacing import WAIT_MAX_NS
+from hearsay.histories.cluster.fault_effects import FAILURE_MODES, failure_mode
+from hearsay.nemesis.kinds.kinds import ALL
+from hearsay.options.options import RunOptions
+from hearsay.system_under_test.interface.definition import recovery_timeout_s
+from hearsay.system_under_test.interface.system import knows_leader
+
+FAILOVERS_PER_RUN: Final = 3
+"""A run whose length is open lasts as long as this many failovers."""
+_DEFAULT_WAIT_S: Final = WAIT_MAX_NS / 1e9
+_WAIT_FAILOVERS: Final = 7
+_WAIT_MIN_S: Final = 2
+"""A fast system is given the time of so many failovers, and its faults shrink in proportion."""
+
+
+def durations_for(
+    task: Task, attempts: Sequence[FailoverAttempt], *, seconds_left: float, may_lengthen: bool
+) -> dict[str, float]:
+    """Return the options that a live ``task`` needs, given the ``attempts`` so far on its system.
+
+    Until it is known how a system reacts to a failure mode, a fault waits for a failover as long as
+    the system may take to recover.  That costs a fast system nothing.
+    """
+    options = task.options
+    if options.schedule or options.fault_time or options.nodes == 1:
+        return {}
+    system = task.system()
+    modes = set(FAILURE_MODES if ALL in options.faults else map(failure_mode, options.faults))
+    if not (knows_leader(system) and system.automatic_failover and any(modes)):
+        return {}
+    wait_max_s = options.failover_time_s or recovery_timeout_s(system)
+    measured_s = [
+        _failover_s([it for it in attempts if failure_mode(it.kind) == mode], wait_max_s)
+        for mode in filter(None, modes)
+    ]
+    slowest_s = max(it or 0 for it in measured_s)
+    available_s = seconds_left - LIVE_OVERHEAD_S
+    wait_s = min(available_s, max(2 * slowest_s, wait_max_s if None in measured_s else 0))
+    durations: dict[str, float] = {}
+    if wait_s > _DEFAULT_WAIT_S and not options.failover_time_s:
+        durations["failover_time_s"] = float(math.ceil(wait_s))
+    elif task.is_random and slowest_s and None not in measured_s and _may_speed_up(options):
+        fast_s = max(_WAIT_MIN_S, math.ceil(_WAIT_FAILOVERS * slowest_s))
+        durations |= {"failover_time_s": float(fast_s)} if fast_s < _DEFAULT_WAIT_S else {}
+    if may_lengthen and FAILOVERS_PER_RUN * slowest_s > options.time_s:
+        # A run without room for one failover is of no use, and so had better not fit.
+        time_s = max(min(FAILOVERS_PER_RUN * slowest_s, available_s / 2), slowest_s, options.time_s)
+        durations["time_s"] = float(math.ceil(time_s))
+    return durations
+
+
+def _may_speed_up(options: RunOptions) -> bool:
+    """Return False for runs that are after what a node answers when a long fault is over."""
+    waits_long = options.operation_timeout_ms >= LONG_TIMEOUT_MS and (options.at_once or 1) == 1
+    return not (waits_long or options.failover_time_s)
+
+
+def _failover_s(attempts: Sequence[FailoverAttempt], wait_max_s: float) -> float | None:
+    """Return the usual time of a failover; 0 if waiting for one is useless, ``None`` if unknown."""
+    if times_s := [it.duration_ns / 1e9 for it in attempts if it.has_failed_over]:
+        return median_high(times_s)
+    return 0 if any(it.duration_ns / 1e9 >= wait_max_s for it in attempts) else None

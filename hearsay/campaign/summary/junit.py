@@ -1,0 +1,118 @@
+"""Write the results of a campaign as JUnit XML.
+
+CI keeps the history of a test by its name, and the runs differ every night.  So a test case stands
+for all runs that share the user's options, and one more stands for the campaign as a whole.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from typing import Final
+from xml.etree import ElementTree as ET
+
+from hearsay.campaign.failures.groups import signature_of
+from hearsay.campaign.records import CampaignResults, TaskResult
+from hearsay.campaign.sampling.sampling import pairs_in
+from hearsay.campaign.summary import wording
+from hearsay.campaign.summary.summary import Summary
+from hearsay.campaign.task import Task
+from hearsay.report.wording import printable
+
+# XML cannot express most control characters, so all texts pass through ``printable``.
+_TAGS: Final = {"invalid": "failure", "environment": "error", "inconclusive": "error"}
+
+
+def junit(summary: Summary, tasks: Sequence[Task], results: CampaignResults) -> bytes:
+    """Return the results of a campaign as the contents of a JUnit file.
+
+    The worst run decides a case. Runs without a verdict are errors, so that nobody mistakes them
+    for passed tests. A case is skipped if it shows known failures, or has no valid run.
+    """
+    runs: dict[str, list[tuple[Task, TaskResult]]] = {}
+    for task in tasks:
+        made = runs.setdefault(" ".join((task.scope, *pairs_in(task.settings))), [])
+        if result := results.by_task.get(task.number):
+            made.append((task, result))
+    suite = summary.campaign.partition("/")[0]
+    cases = [_test_case(summary, suite, name, runs[name]) for name in sorted(runs)]
+    problem = ""
+    # Otherwise a campaign that made too few runs, or missed its canary, would look green.
+    if summary.exit_code and not any(it.verdict in _TAGS for it in results.by_task.values()):
+        problem = f"{wording.headline(summary)} {wording.describe_end_reason(summary)}"
+    properties = {"campaign": summary.campaign, **wording.versions(summary)}
+    notes = [*wording.earlier_lines(summary), *wording.warnings(summary)]
+    return _junit_xml(suite, [*cases, _campaign_case(problem)], properties, notes)
+
+
+def junit_of_error(problem: str) -> bytes:
+    """Return a JUnit file with one error: the ``problem`` that kept a campaign from running."""
+    return _junit_xml("campaign", [_campaign_case(problem)], {})
+
+
+def _campaign_case(problem: str) -> ET.Element:
+    case = ET.Element("testcase", classname="campaign", name="the campaign has a verdict", time="0")
+    if problem:
+        ET.SubElement(case, "error", message=printable(problem))
+    return case
+
+
+def _junit_xml(
+    campaign: str,
+    cases: Sequence[ET.Element],
+    versions: Mapping[str, str],
+    warnings: Sequence[str] = (),
+) -> bytes:
+    root = ET.Element("testsuites", name="hearsay")
+    outcomes = Counter(outcome.tag for case in cases for outcome in case)
+    suite = ET.SubElement(
+        root,
+        "testsuite",
+        name=campaign,
+        tests=str(len(cases)),
+        failures=str(outcomes["failure"]),
+        errors=str(outcomes["error"]),
+        skipped=str(outcomes["skipped"]),
+        time=f"{sum(float(case.attrib['time']) for case in cases):.3f}",
+    )
+    properties = ET.SubElement(suite, "properties")
+    for name, value in versions.items():
+        ET.SubElement(properties, "property", name=printable(name), value=printable(value))
+    suite.extend(cases)
+    if warnings:
+        ET.SubElement(suite, "system-err").text = "\n".join(map(printable, warnings))
+    ET.indent(root)
+    written: bytes = ET.tostring(root, encoding="utf-8", xml_declaration=True)
+    return written + b"\n"
+
+
+def _test_case(
+    summary: Summary, suite: str, name: str, runs: Sequence[tuple[Task, TaskResult]]
+) -> ET.Element:
+    results = [result for _, result in runs]
+    seconds = sum(result.seconds for result in results)
+    case = ET.Element("testcase", classname=suite, name=printable(name), time=f"{seconds:.3f}")
+    counts = Counter(result.verdict for result in results)
+    failed = [(task, it) for verdict in _TAGS for task, it in runs if it.verdict == verdict]
+    if failed:
+        examples: dict[str, tuple[Task, TaskResult]] = {}
+        for task, result in failed:
+            examples.setdefault(signature_of(result), (task, result))
+        lines: list[str] = []
+        for task, result in examples.values():
+            lines += (result.sentence, *result.evidence, *result.near_misses)
+            lines += (f"run: {result.run or 'not kept'}", f"repeat: {task.command()}", "")
+        worst = failed[0][1]
+        kind = printable(worst.found[0] if worst.found else worst.verdict)
+        problem = ET.SubElement(
+            case, _TAGS[worst.verdict], type=kind, message=printable(worst.sentence)
+        )
+        problem.text = "\n".join(map(printable, (*lines, wording.format_counts(counts))))
+    elif known := dict.fromkeys(summary.known[number] for it in results for number in it.known):
+        message = "; ".join(
+            f"known failure ({wording.describe_known(one)}): {one.reason}" for one in known
+        )
+        ET.SubElement(case, "skipped", message=printable(message))
+    elif not counts["valid"]:
+        ET.SubElement(case, "skipped", message=wording.format_counts(counts))
+    return case

@@ -1,0 +1,659 @@
+"""Summarize a campaign: the contents of ``summary.json``, its verdict and its exit code."""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from enum import Enum
+from importlib import metadata
+from pathlib import Path
+from typing import Final
+
+from msgspec import Struct, structs
+
+from hearsay.base.errors import BadInput
+from hearsay.base.exit_codes import ExitCode, worst
+from hearsay.base.files import confined, read_json
+from hearsay.campaign.code_changes.line_tracker import LinesSummary, summarize_lines
+from hearsay.campaign.failures.earlier_failures import Recurrence, RetriedFailure
+from hearsay.campaign.failures.groups import Group, pending_shrinks
+from hearsay.campaign.failures.known_failures import suggest_entry
+from hearsay.campaign.records import (
+    EXIT_CODES,
+    KNOWN,
+    NO_EFFECT,
+    TOLERATED,
+    CampaignRecord,
+    CampaignResults,
+    TaskResult,
+)
+from hearsay.campaign.sampling.applicability import has_sampled_faults, inapplicable, is_wasted
+from hearsay.campaign.sampling.sampling import FAULTS, Choices
+from hearsay.campaign.spec import NO_CANARY, first_seed
+from hearsay.campaign.summary.coverage import Coverage, coverage_of
+from hearsay.campaign.task import Task, required_tasks
+from hearsay.checker.inconclusive.failover import FailoverAttempt, explain_missing_failover
+from hearsay.checker.metrics.impact import Impact
+from hearsay.checker.verdicts.causes import RULES, Cause
+from hearsay.checker.verdicts.verdict import Inconclusive
+from hearsay.histories.text.formatting import format_count
+from hearsay.nemesis.kinds.kinds import without_variant
+from hearsay.store.run_warnings import WarningKind
+from hearsay.store.store import CAMPAIGNS
+
+SCHEMA_VERSION: Final = 3
+MEMBERS_MAX: Final = 20
+"""At most this many failures of a group are listed; ``records.jsonl`` has all of them."""
+
+STEPS_MAX: Final = 12
+"""List at most this many steps of a shrunk run; an unfinished shrink may leave hundreds."""
+
+ANSWERS_MIN: Final = 300
+ANSWERED_SHARE_MIN: Final = 0.25
+"""A system got hardly any test if its live runs stay below both of these, in all.
+
+A store with stale reads passed with 164 answers, because its clients kept restarting.  A system
+that is merely slow reaches the number in time: in half a minute, at ten answers a second.  A small
+campaign reaches the share of the calls that it asks for between its faults.
+"""
+
+VERDICTS: Final = (*EXIT_CODES, KNOWN, NO_EFFECT, TOLERATED)
+NOT_RUN: Final = "not run"
+
+
+class EndReason(Enum):
+    COMPLETE = "complete"
+    BUDGET_SPENT = "budget spent"
+    ENOUGH_FAILURES = "enough failures"
+    INTERRUPTED = "interrupted"
+
+
+class FailedRun(Struct, frozen=True, kw_only=True):
+    """One failed run.  ``run`` is its path relative to the store, or "" if it was not kept.
+
+    ``command`` makes it anew from its options.  ``replay`` is shorter, but needs the stored run.
+    """
+
+    title: str
+    verdict: str
+    sentence: str
+    description: str = ""
+    run: str
+    command: str
+    replay: str = ""
+    is_bad_input: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class InconclusiveReason(Inconclusive):
+    """A reason why a campaign cannot be valid; ``headline`` abridges a long ``detail``."""
+
+    headline: str = ""
+
+
+class FailureGroup(Struct, frozen=True, kw_only=True):
+    """Failures with the same signature.
+
+    Attributes:
+        signature: Their signature; or the verdict and its cause if no violation was proven.
+        shape: The kinds of faults that are enough to reproduce the failure, in order of time;
+            ``None`` if that is unknown.
+        size: The number of failures; ``members`` lists some of them.
+        first_seen: The age of the campaign in seconds when the first of them was checked.
+        failed_again, run_again: A live run was repeated ``run_again`` times, and failed in the
+            same way ``failed_again`` times.
+        story: The first steps of the shrunk run.
+        shrunk_run: The shrunk run's path relative to the run store, or empty.
+        not_shrunk: The reason why no run was shrunk although one should be, or empty.
+        shrink_arguments: The run and the options with which ``hearsay shrink`` goes on, if the
+            campaign has not finished that.
+        near_misses: What keeps the first of them from counting as a known failure.
+        evidence: The proof that the first of them failed.
+        test: The path of its pytest file relative to the run store, or empty.
+        entry: The lines that would list these failures as known.
+    """
+
+    signature: str
+    verdict: str
+    shape: tuple[str, ...] | None
+    size: int
+    members: tuple[FailedRun, ...]
+    failed_again: int
+    run_again: int
+    story: tuple[str, ...]
+    shrunk_run: str
+    not_shrunk: str
+    shrink_arguments: tuple[str, ...] = ()
+    near_misses: tuple[str, ...] = ()
+    first_seen: float = 0.0
+    evidence: tuple[str, ...] = ()
+    test: str = ""
+    entry: tuple[str, ...] = ()
+
+
+class KnownSummary(Struct, frozen=True, kw_only=True):
+    """A known failure, the number of runs that showed it, and the first of them in the store."""
+
+    signature: str
+    conditions: str
+    reason: str
+    size: int
+    run: str
+
+
+class WarningSummary(Struct, frozen=True, kw_only=True):
+    """The number of live runs that had a warning of one kind, and the first such warning."""
+
+    kind: WarningKind
+    runs: int
+    example: str
+
+
+class CanarySummary(Struct, frozen=True, kw_only=True):
+    bug: str
+    caught: bool
+    found: tuple[str, ...]
+    runs: int
+
+
+class SummaryRow(Struct, frozen=True, kw_only=True):
+    """One row of the summary table: the verdict counts of all runs that share these options.
+
+    The value "random" means that each run's seed chose the option.  ``is_random`` is true for
+    live runs whose options the campaign has chosen.
+    """
+
+    world: str
+    workload: str
+    faults: str
+    nodes: str
+    bug: str
+    counts: dict[str, int]
+    is_random: bool = False
+
+    @property
+    def done(self) -> int:
+        return sum(self.counts.values()) - self.counts[NOT_RUN]
+
+
+class Summary(Struct, frozen=True, kw_only=True):
+    """The contents of ``summary.json``.
+
+    Attributes:
+        commit: The commit of the user's repository, followed by "+" if files have changed since.
+        versions: The version of each system that tells it.
+        hearsay: Hearsay's own version.
+        verdict: That of the worst run; ``KNOWN`` in place of "valid" if a known failure showed.
+        tasks: The number of planned runs; of extra ones, only those that were made.
+        counts: The number of runs for each verdict.
+        impacts: What the faults did, in the "live" and in the "simulated" runs.
+        calls: The number of successful calls in the runs that were checked.
+        checked: The number of runs on which each checker came to a verdict.
+        invariants: The invariants that were checked in any run.
+        seed: The seed from which runs were generated, if any were.
+        doubts: The reasons why the campaign cannot be valid, even if all its runs are.
+        warnings: The warnings of the live runs, the most frequent kind first.
+    """
+
+    schema_version: int = SCHEMA_VERSION
+    campaign: str
+    file: str
+    commit: str | None
+    versions: dict[str, str] = {}
+    hearsay: str = ""
+    started: str
+    ended: str
+    seconds: float
+    ending: EndReason
+    verdict: str
+    exit_code: int
+    tasks: int
+    counts: dict[str, int]
+    impacts: dict[str, Impact] = {}
+    calls: int = 0
+    checked: dict[str, int]
+    invariants: tuple[str, ...]
+    doubts: tuple[InconclusiveReason, ...] = ()
+    warnings: tuple[WarningSummary, ...] = ()
+    canary: CanarySummary | None
+    groups: tuple[FailureGroup, ...]
+    table: tuple[SummaryRow, ...]
+    seed: int | None = None
+    coverage: tuple[Coverage, ...] = ()
+    changed_lines: LinesSummary | None = None
+    known_file: str = ""
+    known: tuple[KnownSummary, ...] = ()
+    earlier: tuple[RetriedFailure, ...] = ()
+
+    @property
+    def page(self) -> str:
+        """Return the path of the HTML page, relative to the run store."""
+        return f"{CAMPAIGNS}/{self.campaign}/summary.html"
+
+    @property
+    def impact(self) -> Impact:
+        """Return what the faults of all runs did."""
+        return sum(self.impacts.values(), Impact())
+
+    @property
+    def done(self) -> int:
+        return sum(self.counts.values())
+
+    @property
+    def runs_by_mode(self) -> dict[str, int]:
+        """Return the numbers of "live" and "simulated" runs that were made, if any were planned."""
+        return {mode: counts.total() for mode, counts in self.verdicts_by_mode.items()}
+
+    @property
+    def verdicts_by_mode(self) -> Mapping[str, Counter[str]]:
+        """Return the number of runs for each verdict, for "live" and "simulated" runs apart."""
+        return _counts_by_mode(self.table)
+
+
+def summarize(
+    campaign: str,
+    record: CampaignRecord,
+    tasks: Sequence[Task],
+    results: CampaignResults,
+    groups: Sequence[Group],
+    *,
+    end_reason: EndReason,
+    ended: str,
+    seconds: float,
+    tests: Mapping[int, str] | None = None,
+) -> Summary:
+    """Return the summary of a campaign that has ended or was interrupted.
+
+    ``tests`` is the result of ``write_tests``.
+    """
+    canary = results.canary
+    table = _table(planned_tasks(tasks, results), results)
+    reasons = tuple(_inconclusive_reasons(record, tasks, results, end_reason, table))
+    code = _campaign_exit_code(results, reasons)
+    runs = results.by_task.values()
+    counts = _verdict_counts(runs)
+    has_stopped_early = end_reason in (EndReason.INTERRUPTED, EndReason.ENOUGH_FAILURES)
+    late = [] if has_stopped_early else pending_shrinks(groups, record.spec.budget.groups)
+    return Summary(
+        campaign=campaign,
+        file=record.file,
+        commit=record.subject.commit,
+        versions=record.subject.versions,
+        hearsay=metadata.version("hearsay") + (f" ({record.commit})" if record.commit else ""),
+        started=record.started,
+        ended=ended,
+        seconds=round(seconds, 1),
+        ending=end_reason,
+        verdict=KNOWN if code is ExitCode.VALID and counts[KNOWN] else _VERDICT_BY_EXIT_CODE[code],
+        exit_code=code,
+        tasks=len(planned_tasks(tasks, results)),
+        counts=counts,
+        impacts=_impacts_by_mode(tasks, runs),
+        calls=sum(result.calls for result in runs if result.is_conclusive),
+        checked=Counter(sorted(name for result in runs for name in result.checked)),
+        invariants=tuple(sorted({name for result in runs for name in result.invariants})),
+        doubts=reasons,
+        warnings=tuple(_warning_summaries(runs)),
+        canary=None
+        if canary is None
+        else CanarySummary(
+            bug=canary.bug,
+            caught=canary.seed is not None,
+            found=canary.found,
+            runs=canary.runs,
+        ),
+        groups=tuple(
+            _summarize_group(it, groups, tasks, tests or {}, is_late=it.first in late)
+            for it in groups
+        ),
+        table=table,
+        seed=first_seed(record.spec, record.first_fresh),
+        coverage=tuple(coverage_of(record.choices, tasks, results)),
+        changed_lines=summarize_lines(record.changes, runs) if record.changes else None,
+        known_file=record.spec.known,
+        known=tuple(_known_summaries(record, results)),
+        earlier=tuple(_retried_failures(record, tasks, results)),
+    )
+
+
+def planned_tasks(tasks: Sequence[Task], results: CampaignResults) -> list[Task]:
+    """Return the tasks that were made, or that should have been."""
+    required = required_tasks(tasks)
+    return [
+        task
+        for task in tasks
+        if not task.is_extra or task.number in results.by_task or task.number in required
+    ]
+
+
+def _campaign_exit_code(
+    results: CampaignResults, reasons: Iterable[InconclusiveReason]
+) -> ExitCode:
+    """Return the worst exit code of ``reasons``, and of the runs that are not tolerated."""
+    codes = [
+        ExitCode.BAD_INPUT if result.is_bad_input else EXIT_CODES[result.verdict]
+        for result in results.by_task.values()
+        if result.verdict in EXIT_CODES
+    ]
+    codes += [ExitCode.VALID for result in results.by_task.values() if result.verdict == KNOWN]
+    return worst((*codes, *(RULES[reason.cause].exit_code for reason in reasons)))
+
+
+def _inconclusive_reasons(
+    record: CampaignRecord,
+    tasks: Sequence[Task],
+    results: CampaignResults,
+    end_reason: EndReason,
+    table: Sequence[SummaryRow],
+) -> Iterator[InconclusiveReason]:
+    if end_reason is EndReason.INTERRUPTED:
+        yield InconclusiveReason(Cause.INTERRUPTED, "the campaign was interrupted")
+    if end_reason is EndReason.ENOUGH_FAILURES and record.spec.fail_fast:
+        return  # It has found a violation, and was not meant to cover more.
+    yield from _missing_failovers(record.choices, tasks, results)
+    futile = (it for it in results.by_task.values() if it.verdict == NO_EFFECT)
+    wasted = sum(is_wasted(tasks[it.task], record.choices, it.impact or Impact()) for it in futile)
+    gaps = _coverage_gaps(table, record.spec.no_effect_percent, wasted)
+    yield from (InconclusiveReason(Cause.LITTLE_TESTED, gap) for gap in gaps)
+    yield from _inapplicable_requests(record.choices, tasks, results)
+    yield from _missed_goals(tasks, results)
+    yield from _too_few_answers(tasks, results)
+    canary = results.canary
+    if record.spec.canary != NO_CANARY and (canary is None or canary.seed is None):
+        what = "was not made" if canary is None else "failed"
+        yield InconclusiveReason(Cause.SELF_TEST_FAILED, f"the self-test {what}")
+
+
+def _missing_failovers(
+    choices: Sequence[Choices], tasks: Sequence[Task], results: CampaignResults
+) -> Iterator[InconclusiveReason]:
+    attempts: dict[str, list[FailoverAttempt]] = {}
+    for result in results.by_task.values():
+        if result.impact is not None:
+            task = tasks[result.task]
+            # The few runs of one pool may have hit the leader only briefly; pools count together.
+            is_pooled = task.choices_index is not None and choices[task.choices_index].has_pool
+            system = task.options.system if is_pooled else task.configuration
+            attempts.setdefault(system, []).extend(result.impact.attempts)
+    for system, system_attempts in attempts.items():
+        if message := explain_missing_failover(system_attempts):
+            headline = "no failover was tested"
+            detail = f"{headline}: in {system}, {message}"
+            yield InconclusiveReason(Cause.LITTLE_TESTED, detail, headline=headline)
+
+
+def _inapplicable_requests(
+    choices: Sequence[Choices], tasks: Sequence[Task], results: CampaignResults
+) -> Iterator[InconclusiveReason]:
+    """Yield a reason for each kind of fault that the user has named, but that cannot apply."""
+    impacts: dict[str, Impact] = defaultdict(Impact)
+    named: dict[str, set[str]] = defaultdict(set)
+    for result in results.by_task.values():
+        if (task := tasks[result.task]).live:
+            impacts[task.options.system] += result.impact or Impact()
+            if FAULTS in (task.fixed | task.sampled) and not has_sampled_faults(task, choices):
+                named[task.options.system].update(map(without_variant, task.faults))
+    for system, kinds in named.items():
+        for kind, reason in inapplicable(sorted(kinds), impacts[system]).items():
+            headline = f"{kind} faults cannot apply"
+            detail = f"{headline} to {system}, because {reason}"
+            yield InconclusiveReason(Cause.LITTLE_TESTED, detail, headline=headline)
+
+
+def _coverage_gaps(
+    table: Sequence[SummaryRow], no_effect_percent: float, wasted: int
+) -> Iterator[str]:
+    """Say in which ways the runs have tested too little.
+
+    Live runs count separately; otherwise the many simulated runs would hide the few live ones.
+    The ``wasted`` live runs count neither way: they have taught the campaign what to leave out.
+    """
+    for mode, counts in _counts_by_mode(row for row in table if not row.is_random).items():
+        if 100 * counts[NO_EFFECT] > no_effect_percent * counts.total():
+            yield (
+                f"no fault took effect in {format_count(counts[NO_EFFECT], 'run')}, which is"
+                f" more than the permitted {no_effect_percent:g}% of the {mode} runs"
+            )
+    for mode, counts in _counts_by_mode(table).items():
+        if not counts.total():
+            yield f"no {mode} run was made"
+    for mode, counts in _counts_by_mode(row for row in table if row.faults != "none").items():
+        counts[NO_EFFECT] -= wasted if mode == "live" else 0
+        if mode == "live" and not (counts["valid"] or counts["invalid"] or counts[KNOWN]):
+            yield "no live run with faults reached a verdict"
+        elif 2 * (counts[NO_EFFECT] + counts[TOLERATED]) > counts.total():
+            yield f"most {mode} runs with faults tested too little"
+
+
+def _missed_goals(tasks: Sequence[Task], results: CampaignResults) -> Iterator[InconclusiveReason]:
+    is_met: dict[tuple[str, str], bool] = defaultdict(bool)
+    for result in results.by_task.values():
+        for goal, is_met_here in result.goals.items():
+            is_met[tasks[result.task].options.system, goal] |= is_met_here
+    for system, goal in (key for key in is_met if not is_met[key]):
+        headline = f"no run tested {goal}"
+        advice = (
+            "'hearsay run' explains why a fault has no effect; an upgrade test needs longer runs"
+            " to reach more versions"
+        )
+        detail = f"{headline} in {system}; {advice}"
+        yield InconclusiveReason(Cause.LITTLE_TESTED, detail, headline=headline)
+
+
+def _too_few_answers(
+    tasks: Sequence[Task], results: CampaignResults
+) -> Iterator[InconclusiveReason]:
+    answered, requested = Counter[str](), Counter[str]()
+    for result in results.by_task.values():
+        if result.impact is not None and result.calls_requested:
+            system = tasks[result.task].options.system
+            answered[system] += result.impact.served_during + result.impact.served_between
+            requested[system] += result.calls_requested
+    for system, count in answered.items():
+        if count < min(ANSWERS_MIN, ANSWERED_SHARE_MIN * requested[system]):
+            headline = "hardly any answers were checked"
+            detail = (
+                f"{headline}: {system} answered only {format_count(count, 'call')} in total,"
+                f" although {requested[system]:,} were planned; it needs more time or more clients"
+            )
+            yield InconclusiveReason(Cause.LITTLE_TESTED, detail, headline=headline)
+
+
+def is_finished(path: Path) -> bool:
+    """Return whether the campaign in the directory ``path`` ended without an interruption."""
+    try:
+        return read_summary(path).ending is not EndReason.INTERRUPTED
+    except BadInput:
+        return False
+
+
+def read_summary(path: Path) -> Summary:
+    """Read the summary in the directory ``path``; raise ``BadInput`` if there is no valid one."""
+    return read_json(confined(path / "summary.json"), Summary)
+
+
+_VERDICT_BY_EXIT_CODE: Final = {code: word for word, code in EXIT_CODES.items()} | {
+    ExitCode.BAD_INPUT: "environment"
+}
+
+
+def _verdict_counts(results: Iterable[TaskResult]) -> dict[str, int]:
+    counts = dict.fromkeys(VERDICTS, 0)
+    for one in results:
+        counts[one.verdict] += 1
+    return counts
+
+
+def _impacts_by_mode(tasks: Sequence[Task], runs: Iterable[TaskResult]) -> dict[str, Impact]:
+    impacts: dict[str, Impact] = defaultdict(Impact)
+    for result in runs:
+        if result.impact is not None:
+            impacts[tasks[result.task].mode] += result.impact
+    return dict(sorted(impacts.items()))
+
+
+def _warning_summaries(runs: Iterable[TaskResult]) -> Iterator[WarningSummary]:
+    counts, examples = Counter[WarningKind](), dict[WarningKind, str]()
+    for result in runs:
+        counts.update({warning.kind: 1 for warning in result.warnings})
+        for kind, text in result.warnings:
+            examples.setdefault(kind, text)
+    for kind, count in counts.most_common():
+        yield WarningSummary(kind=kind, runs=count, example=examples[kind])
+
+
+def _known_summaries(record: CampaignRecord, results: CampaignResults) -> Iterator[KnownSummary]:
+    for number, entry in enumerate(record.known):
+        runs = [result for result in results.by_task.values() if number in result.known]
+        yield KnownSummary(
+            signature=entry.signature,
+            conditions=", ".join(entry.conditions.values()),
+            reason=entry.reason,
+            size=len(runs),
+            run=runs[0].run if runs else "",
+        )
+
+
+def _retried_failures(
+    record: CampaignRecord, tasks: Sequence[Task], results: CampaignResults
+) -> Iterator[RetriedFailure]:
+    for index, failure in enumerate(record.earlier):
+        retries = [task for task in tasks if task.retries == index]
+        made = filter(None, (results.by_task.get(task.number) for task in retries))
+        if not retries:
+            yield RetriedFailure(failure, Recurrence.OUT_OF_SCOPE)
+        elif results.has_come_back(failure.signature, retries[0], tasks):
+            yield RetriedFailure(failure, Recurrence.CAME_BACK)
+        # Another failure, such as a crash, may have kept this one from showing.
+        elif any(result.verdict in ("valid", KNOWN) for result in made):
+            yield RetriedFailure(failure, Recurrence.DID_NOT_COME_BACK)
+        else:
+            yield RetriedFailure(failure, Recurrence.UNDECIDED)
+
+
+def _summarize_group(
+    group: Group,
+    groups: Sequence[Group],
+    tasks: Sequence[Task],
+    tests: Mapping[int, str],
+    *,
+    is_late: bool,
+) -> FailureGroup:
+    shrunk = group.shrunk
+    not_begun = "too little time was left" if is_late else ""
+    return FailureGroup(
+        signature=group.signature,
+        verdict=group.first.verdict,
+        shape=group.fault_kinds,
+        size=len(group.members),
+        members=tuple(
+            _failed_run(result, tasks[result.task]) for result in group.members[:MEMBERS_MAX]
+        ),
+        failed_again=group.rerun_failures,
+        run_again=len(group.reruns),
+        story=() if shrunk is None else _truncate_steps(shrunk.story),
+        shrunk_run="" if shrunk is None else shrunk.run,
+        not_shrunk=not_begun if shrunk is None else shrunk.problem,
+        shrink_arguments=_shrink_arguments(group),
+        near_misses=group.first.near_misses,
+        first_seen=min(result.at for result in group.members),
+        evidence=group.first.evidence,
+        test=tests.get(group.first.task, ""),
+        entry=_suggested_entries(group, groups, tasks),
+    )
+
+
+def _shrink_arguments(group: Group) -> tuple[str, ...]:
+    if not group.is_violation or group.is_fully_shrunk:
+        return ()
+    run = (group.shrunk and group.shrunk.run) or group.first.run
+    # By default, shrinking keeps the first signature of a run, which may be a known failure.
+    is_first = next(iter(group.first.signatures), group.signature) == group.signature
+    return (run,) if is_first else (run, "--anomaly", group.signature)
+
+
+def _suggested_entries(
+    group: Group, groups: Sequence[Group], tasks: Sequence[Task]
+) -> tuple[str, ...]:
+    """Return the lines that make all runs of ``group`` known; other groups may share its bug."""
+    shared: dict[str, set[str]] = {}
+    needed: dict[str, set[str]] = defaultdict(set)
+    for other in groups:
+        for result in other.members:
+            kinds = set(map(without_variant, result.faults))
+            for signature in _general_signatures(result):
+                shared[signature] = shared.get(signature, kinds) & kinds
+        if other.is_fully_shrunk:
+            kinds = set(map(without_variant, other.fault_kinds or ()))
+            needed[_general_signatures(other.first)[0]] |= kinds
+    entries = dict.fromkeys(
+        suggest_entry(signature, tasks[result.task], shared[signature], needed[signature])
+        for result in group.members
+        for signature in _general_signatures(result)
+    )
+    return tuple(line for entry in entries for line in ("", *entry))[1:]
+
+
+def _general_signatures(result: TaskResult) -> list[str]:
+    return [result.signatures.get(signature, signature) for signature in result.found]
+
+
+def _truncate_steps(steps: tuple[str, ...]) -> tuple[str, ...]:
+    if len(steps) <= STEPS_MAX + 1:
+        return steps
+    return (*steps[:STEPS_MAX], f"... and {len(steps) - STEPS_MAX:,} more steps")
+
+
+def _failed_run(result: TaskResult, task: Task) -> FailedRun:
+    return FailedRun(
+        title=task.title,
+        verdict=result.verdict,
+        sentence=result.sentence,
+        description=result.description,
+        run=result.run or result.logs,
+        command=task.command(),
+        replay=result.replay,
+        is_bad_input=result.is_bad_input,
+    )
+
+
+def _table(tasks: Sequence[Task], results: CampaignResults) -> tuple[SummaryRow, ...]:
+    """Return the rows of the summary table, sorted; tasks without a result count as "not run"."""
+    rows: dict[tuple[tuple[str, ...], bool], dict[str, int]] = {}
+    for task in tasks:
+        result = results.by_task.get(task.number)
+        counts = rows.setdefault(
+            (_row_key(task, result), task.is_random), dict.fromkeys((*VERDICTS, NOT_RUN), 0)
+        )
+        counts[NOT_RUN if result is None else result.verdict] += 1
+    return tuple(
+        SummaryRow(
+            world=mode,
+            workload=workload,
+            faults=faults,
+            nodes=nodes,
+            bug=bug,
+            counts=counts,
+            is_random=is_random,
+        )
+        for ((mode, workload, faults, nodes, bug), is_random), counts in sorted(rows.items())
+    )
+
+
+def _counts_by_mode(table: Iterable[SummaryRow]) -> dict[str, Counter[str]]:
+    """Count the verdicts of the live runs and of the simulated runs, as far as any were planned."""
+    counts: dict[str, Counter[str]] = {}
+    for row in table:
+        counts.setdefault(row.world, Counter()).update(row.counts)
+        del counts[row.world][NOT_RUN]
+    return counts
+
+
+def _row_key(task: Task, result: TaskResult | None) -> tuple[str, ...]:
+    options = structs.asdict(task.options) if task.live else task.given
+    workload, nodes = (str(options.get(name) or "random") for name in ("workload", "nodes"))
+    workload = (result and result.workload) or options.get("workload_alias") or workload
+    faults = options.get("faults")
+    kinds = "random" if faults is None else ", ".join(faults) or "none"
+    return (task.mode, workload, kinds, nodes, options.get("bug") or "")

@@ -1,0 +1,292 @@
+"""The sentences that the terminal, the page and the Markdown of a campaign have in common."""
+
+from __future__ import annotations
+
+import shlex
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Final, NamedTuple, assert_never
+
+from hearsay.base.exit_codes import ExitCode
+from hearsay.campaign.code_changes.line_tracker import LinesSummary
+from hearsay.campaign.records import KNOWN, NO_EFFECT, TOLERATED
+from hearsay.campaign.sampling.applicability import inapplicable
+from hearsay.campaign.summary.summary import EndReason, FailureGroup, KnownSummary, Summary
+from hearsay.checker.metrics.impact import Impact, no_failover_warning
+from hearsay.checker.raft.violations import Invariant
+from hearsay.histories.text.formatting import describe_elapsed, format_count, join_names
+from hearsay.report.wording import printable
+from hearsay.store.run_warnings import WarningKind
+
+_ROUTINE_WARNINGS: Final = (
+    WarningKind.SKIPPED_FAULT,
+    WarningKind.UNAVAILABLE,
+    WarningKind.EARLY_FAULT,
+    WarningKind.NO_FAILOVER,
+)
+"""Chance causes these in some runs of every campaign, so they say little about the whole."""
+
+
+def headline(summary: Summary) -> str:
+    """Return the verdict, followed by the sentence from ``describe_results``."""
+    cause = "Bad input" if summary.exit_code == ExitCode.BAD_INPUT else "The environment failed"
+    labels = {KNOWN: "Known failures only", "environment": cause}
+    label = labels.get(summary.verdict, summary.verdict.capitalize())
+    return f"{label}: {describe_results(summary)}"
+
+
+def describe_results(summary: Summary) -> str:
+    """Say what the campaign found: "no violation in 212 runs (7 live, 205 simulated), 2 min."."""
+    if not summary.done:
+        return "nothing was run."
+    runs = format_count(summary.done, "run")
+    if len(modes := {mode: count for mode, count in summary.runs_by_mode.items() if count}) > 1:
+        runs += f" ({format_counts(modes)})"
+    elapsed = describe_elapsed(summary.seconds)
+    known = summary.counts[KNOWN]
+    if failing := summary.counts["invalid"]:
+        failed = "the only run failed" if summary.done == 1 else f"{failing:,} of {runs} failed"
+        causes = sum(group.verdict == "invalid" for group in summary.groups)
+        ways = f" in {causes:,} different ways" if causes > 1 else ""
+        others = f", besides {known:,} with known failures" if known else ""
+        return f"{failed}{ways}{others}, {elapsed}."
+    if summary.counts["environment"] == summary.done:
+        return f"no run could be made, in {format_count(summary.done, 'attempt')}."
+    found = f"no {'new ' if known else ''}violation in {runs}"
+    if undecided := summary.counts["inconclusive"] + summary.counts["environment"]:
+        return f"{found}, but {undecided:,} of them reached no verdict."
+    if summary.doubts:  # The warnings have the details, which may quote the user's own text.
+        return f"{found}, but {summary.doubts[0].headline or summary.doubts[0].detail}."
+    return f"{found}, {elapsed}."
+
+
+def overview_lines(summary: Summary) -> Iterator[str]:
+    """Yield a few sentences that say how much the campaign has tested, and what it has not."""
+    impact = summary.impact
+    if summary.calls:
+        yield f"{impact}; {format_count(summary.calls, 'call')} checked."
+    if vacuous := summary.counts[NO_EFFECT] + summary.counts[TOLERATED]:
+        runs = format_count(vacuous, "run")
+        yield f"{runs} tested too little, for example because no fault took effect."
+    missing = [
+        *(name for name, count in impact.exercised.items() if not count),
+        *(name for name in sorted(impact.assertions) if not impact.assertions[name]),
+    ]
+    if missing:
+        yield f"Never happened: {_list_some(missing)}."
+    futile = {kind for kind, count in impact.ineffective.items() if count == impact.injected[kind]}
+    if unexplained := sorted(futile - inapplicable(futile, impact).keys()):
+        yield f"Never had an effect: {_list_some(unexplained)}."
+    if not_injected := [kind for it in summary.coverage for kind in it.not_injected]:
+        # A whole family that is missing matters more than a variant.
+        yield f"Not injected yet: {_list_some(sorted(not_injected, key=lambda it: ':' in it))}."
+    if summary.changed_lines is not None:
+        yield from _describe_changed_lines(summary.changed_lines, summary.done)
+
+
+def _describe_changed_lines(lines: LinesSummary, runs: int) -> Iterator[str]:
+    changed = f"{format_count(lines.changed, 'line')} of the cluster changed since {lines.base}"
+    if not lines.missing:
+        yield f"{changed}, and {'it' if lines.changed == 1 else 'all of them'} ran."
+        return
+    where = "any run"
+    if lines.measured_runs < runs:
+        where = f"any measured run ({lines.measured_runs:,} of {format_count(runs, 'run')})"
+    yield f"{changed}; {sum(map(len, lines.missing.values())):,} did not run in {where}:"
+    for path, numbers in lines.missing.items():
+        firsts = (it for it in numbers if it - 1 not in numbers)
+        lasts = (it for it in numbers if it + 1 not in numbers)
+        spans = (f"{a}-{b}" if a < b else f"{a}" for a, b in zip(firsts, lasts, strict=True))
+        yield f"  {path}:{', '.join(spans)}"
+
+
+def _list_some(names: Sequence[str], names_max: int = 4) -> str:
+    if len(names) > names_max:
+        names = [*names[: names_max - 1], f"{len(names) - names_max + 1} more"]
+    return join_names(names)
+
+
+class FaultRow(NamedTuple):
+    """The number of faults of one kind: in each mode of ``Summary.impacts``, and in all."""
+
+    kind: str
+    by_mode: tuple[int, ...]
+    injected: int
+    ineffective: int
+
+
+def fault_rows(summary: Summary) -> list[FaultRow]:
+    """Return a row for each kind of fault that was injected, in alphabetical order."""
+    impact = summary.impact
+    return [
+        FaultRow(
+            kind,
+            tuple(it.injected.get(kind, 0) for it in summary.impacts.values()),
+            count,
+            impact.ineffective.get(kind, 0),
+        )
+        for kind, count in sorted(impact.injected.items())
+    ]
+
+
+def detail_rows(summary: Summary) -> dict[str, str]:
+    """Say which runs were made, what happened in them, and what was checked."""
+    impact, live = summary.impact, summary.impacts.get("live", Impact())
+    workloads = Counter[str]()
+    for row in summary.table:
+        workloads[row.workload] += row.done
+    service = live.describe_service() if live.faults else ""
+    assertions = impact.assertions
+    came_true = f"{sum(assertions.values()):,} of {len(assertions):,} came true"
+    rows = {
+        **{f"{mode} runs": format_counts(it) for mode, it in summary.verdicts_by_mode.items()},
+        "workloads": _format_run_counts(dict((+workloads).most_common())),
+        "live service": "; ".join(filter(None, (service, live.describe_stalls()))),
+        "happened": ", ".join(
+            f"{name}: {count:,}" for name, count in impact.exercised.items() if count
+        ),
+        "never happened": ", ".join(name for name, count in impact.exercised.items() if not count),
+        "assertions": came_true if assertions else "",
+        "never true": ", ".join(name for name in sorted(assertions) if not assertions[name]),
+        "checkers": _format_run_counts(summary.checked) or "none reached a verdict",
+        "invariants": _invariants(summary),
+    }
+    return {title: text for title, text in rows.items() if text}
+
+
+def _invariants(summary: Summary) -> str:
+    checked = ", ".join(summary.invariants)
+    others = ", ".join(sorted({each.kind for each in Invariant} - set(summary.invariants)))
+    return f"{checked}; not checked: {others}" if checked and others else checked
+
+
+def format_counts(verdicts: Mapping[str, int]) -> str:
+    """Return "5 valid, 2 invalid"."""
+    text = ", ".join(f"{count:,} {name}" for name, count in verdicts.items() if count)
+    return text or "no results"
+
+
+def versions(summary: Summary) -> dict[str, str]:
+    """Return the user's commit, the versions of their systems and Hearsay's, as far as known."""
+    systems = {f"{name} version": version for name, version in summary.versions.items()}
+    found = {"commit": summary.commit, **systems, "Hearsay": summary.hearsay}
+    return {name: value for name, value in found.items() if value}
+
+
+def describe_canary(summary: Summary) -> str:
+    """Say what the self-test has shown; "" if there was none."""
+    if (canary := summary.canary) is None:
+        return ""
+    intro = (
+        f"As a self-test, Hearsay planted the bug {canary.bug} in its own simulated cluster. This"
+        " tests Hearsay's checkers, not your system."
+    )
+    if canary.caught:
+        return f"{intro} They found the bug in run {canary.runs}."
+    runs = format_count(canary.runs, "run")
+    return f"{intro} They missed the bug in {runs}, so no run counts as valid."
+
+
+def describe_repeatability(group: FailureGroup) -> str:
+    """Say how often a failure was seen, and what repeating and shrinking it have shown."""
+    parts = [f"Seen in {format_count(group.size, 'run')}"]
+    if group.run_again:
+        parts[0] += f", and in {group.failed_again} of {format_count(group.run_again, 'replay')}"
+    if group.shrunk_run:
+        faults = ", ".join(dict.fromkeys(group.shape or ())) or "none"
+        parts.append(f"A smaller run fails too (faults: {faults})")
+        parts += ["Time ran out before it was fully shrunk"] if group.shrink_arguments else []
+    elif group.not_shrunk:
+        parts.append(f"It could not be shrunk: {group.not_shrunk}")
+    return " ".join(f"{part}." for part in parts)
+
+
+def shrink_command(group: FailureGroup) -> str:
+    """Return the command that goes on shrinking a failure in the default store."""
+    return shlex.join(("hearsay", "shrink", *group.shrink_arguments))
+
+
+def earlier_lines(summary: Summary) -> list[str]:
+    """Say for each failure of an earlier campaign whether it came back."""
+    return [
+        f"Earlier failure {it.recurrence.value}: {printable(it.failure.signature)}"
+        f" (from {printable(it.failure.campaign)})"
+        for it in summary.earlier
+    ]
+
+
+def describe_known(known: KnownSummary) -> str:
+    """Return the signature of a known failure, and the conditions under which it is accepted."""
+    return known.signature + (f" if {known.conditions}" if known.conditions else "")
+
+
+def describe_occurrences(known: KnownSummary) -> str:
+    """Say how often a known failure showed."""
+    return f"seen in {format_count(known.size, 'run')}" if known.size else "not seen this time"
+
+
+def warnings(summary: Summary, *, with_routine: bool = True) -> list[str]:
+    """Return the warnings, the most important first; see ``_ROUTINE_WARNINGS`` for the others."""
+    lines = [reason.detail for reason in summary.doubts]
+    lines += [
+        f"the campaign left out {', '.join(names)}, because {reason}"
+        for coverage in summary.coverage
+        for reason, names in coverage.left_out.items()
+        if set(names) & set(coverage.forbidden)
+    ]
+    live = summary.impacts.get("live", Impact())
+    if with_routine and live.failovers and (kinds := live.attempt_kinds - live.failed_over):
+        lines.append(no_failover_warning(kinds))
+    lines += [
+        f"stopped trying {value}, because the system does not start with it: {reason}"
+        for coverage in summary.coverage
+        for value, reason in coverage.dropped.items()
+    ]
+    lines += [
+        f"stopped trying {join_names(kinds)}, because {reason}"
+        for coverage in summary.coverage
+        for reason, kinds in coverage.inapplicable.items()
+    ]
+    for warning in summary.warnings:
+        line = f"{warning.example} (seen in {format_count(warning.runs, 'live run')})"
+        # However rare they are, the first may show a bug, and the second explains the others.
+        if warning.kind in (WarningKind.CONTRADICTING_POLLS, WarningKind.STARVED):
+            lines.insert(0, line)
+        elif with_routine or warning.kind not in _ROUTINE_WARNINGS:
+            lines.append(line)
+    return [f"warning: {line}" for line in lines]
+
+
+def known_file_hint(summary: Summary) -> str:
+    """Say where the entry for a new failure belongs."""
+    file = summary.known_file or "a file that you name with --known"
+    return (
+        f"Add this entry to {file}, and give a reason. Conditions keep it from hiding other bugs."
+    )
+
+
+def describe_end_reason(summary: Summary) -> str:
+    left = f"{summary.tasks - summary.done:,}"
+    match summary.ending:
+        case EndReason.COMPLETE:
+            seeded = f"The runs were generated from seed {summary.seed}."
+            return "All runs were made." if summary.seed is None else seeded
+        case EndReason.BUDGET_SPENT:
+            if summary.done == summary.tasks:
+                return "Time ran out before all failures were shrunk and replayed."
+            return f"Time ran out, so {left} of {summary.tasks:,} runs were not made."
+        case EndReason.ENOUGH_FAILURES:
+            if summary.seed is not None:  # Such runs only fill the time, so none is missing.
+                return "The campaign stopped early, because it had found enough failures."
+            return f"Enough runs had failed, so {left} of {summary.tasks:,} runs were not made."
+        case EndReason.INTERRUPTED:
+            rest = f" with {left} runs left" if summary.seed is None else ""
+            return (
+                f"The campaign was interrupted{rest}. To go on, repeat the command with --resume."
+            )
+        case _:
+            assert_never(summary.ending)
+
+
+def _format_run_counts(runs: Mapping[str, int]) -> str:
+    return ", ".join(f"{name} ({format_count(count, 'run')})" for name, count in runs.items())

@@ -1,0 +1,462 @@
+"""Perform one campaign item in a worker process: a run, a rerun, a shrink, or the canary.
+
+An item may be performed more than once, perhaps on different machines.  Only its first result
+record counts; stored runs that no record refers to are deleted later.
+"""
+
+from __future__ import annotations
+
+import math
+import signal
+import sys
+import traceback
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import AbstractContextManager, contextmanager, nullcontext
+from dataclasses import replace
+from functools import partial
+from pathlib import Path
+from typing import Final, assert_never
+
+from msgspec import structs
+
+from hearsay.analysis.progress import CheckProgress, budget_of
+from hearsay.base.errors import BadInput, EnvironmentFailure, HearsayError
+from hearsay.base.exit_codes import ExitCode
+from hearsay.base.installation import installation_problem
+from hearsay.base.units import Nanos
+from hearsay.base.wall_clock import RunClock
+from hearsay.campaign.failures.known_failures import KnownFailure, near_misses, without_signatures
+from hearsay.campaign.failures.subtraction import LOST_WRITE, STALE_READ, Subtraction
+from hearsay.campaign.records import (
+    KNOWN,
+    NO_EFFECT,
+    TOLERATED,
+    CanaryResult,
+    Record,
+    RerunResult,
+    ShrinkJobResult,
+    TaskResult,
+)
+from hearsay.campaign.sampling.sampling import FAULTS
+from hearsay.campaign.task import Task
+from hearsay.campaign.workers.jobs import (
+    CanaryJob,
+    Job,
+    RerunJob,
+    RunJob,
+    ShrinkJob,
+    WorkerSettings,
+)
+from hearsay.checker.interface.base import Budget
+from hearsay.checker.liveness.liveness import has_recovered
+from hearsay.checker.verdicts.causes import RULES, Cause, Tolerance
+from hearsay.checker.verdicts.signature import signatures
+from hearsay.checker.verdicts.verdict import Inconclusive, Invalid, combine
+from hearsay.driver.watcher import Watcher
+from hearsay.histories.cluster.event import FaultBegan, FaultEnded
+from hearsay.histories.errors import HistoryError
+from hearsay.nemesis.kinds.kinds import ALL, without_variant
+from hearsay.options.options import RunOptions
+from hearsay.report.text import failure_lines
+from hearsay.report.versions import version_changes
+from hearsay.report.wording import as_sentence
+from hearsay.store.store import CAMPAIGNS, RunDirectory, RunStore
+from hearsay.store.verdict_file import anomaly_labels, describe_verdict, verdict_message
+from hearsay.system_under_test.programs.processes.line_coverage import Line, measuring
+from hearsay.worlds.make_run import make_run
+from hearsay.worlds.run_result import RunResult
+from hearsay.worlds.world import RunWatcher, ShrinkOptions
+from hearsay.worlds.world_choice import shrink, simulated_system
+
+CANARY_RUNS_MAX: Final = 50
+SIMILAR_RUNS_MAX: Final = 10
+"""A live failure is looked for in this many simulated runs, before it is shrunk by live trials."""
+OVERTIME_S: Final = 120.0
+"""A run may outlast the budget by this long.
+
+A system that hangs needs its whole recovery time-out, and then slow final reads, to be found out.
+"""
+_KILL_GRACE_S: Final = 30.0
+"""A run is interrupted this long before its worker is killed, so that it can still be checked."""
+_NO_ANSWER_CAUSES: Final = (Cause.NOT_SERVING, Cause.NOTHING_TO_CHECK, Cause.FEW_ANSWERS)
+_META_CHECKERS: Final = ("answers", "faults", "vacuity")
+"""These checkers decide whether a run proves anything, and not whether the system is correct."""
+
+
+def run_job(settings: WorkerSettings, job: Job) -> Record:
+    """Do one job of a campaign (a run, rerun, shrink or canary), and return its result.
+
+    An error during the job becomes part of the result.
+
+    Raises:
+        EnvironmentFailure: This worker cannot find the campaign in the run store.
+    """
+    require_store(settings)
+    clock = RunClock()
+    watcher = _UnattendedWatcher(job.lines if isinstance(job, RunJob) else frozenset())
+    try:
+        match job:
+            case RunJob(task=task):
+                run = _run_task(settings, task, watcher, job.seconds_left)
+                executed = job.lines & watcher.executed if job.lines else None
+                return structs.replace(_task_result(settings, task, run, clock), executed=executed)
+            case RerunJob(task=task):
+                return _rerun_result(job, _run_task(settings, task, watcher), clock)
+            case ShrinkJob():
+                return _shrink(settings, job, clock)
+            case CanaryJob(bug=bug):
+                return _run_canary(settings, bug, clock)
+            case _:
+                assert_never(job)
+    except BadInput as error:
+        problem = str(error)
+        is_bad_input = True
+    except (HearsayError, HistoryError, OSError) as error:
+        problem = installation_problem(error) or str(error)
+        is_bad_input = False
+    except Exception as error:  # noqa: BLE001  One crash must not end the campaign.
+        problem = installation_problem(error) or _describe_crash(error)
+        is_bad_input = False
+    record = failure_record(job, problem, _elapsed_s(clock))
+    if isinstance(record, TaskResult):
+        return structs.replace(
+            record,
+            sentence=as_sentence(problem) if is_bad_input else record.sentence,
+            is_bad_input=is_bad_input,
+            logs=_run_name(watcher.directory),
+        )
+    return record
+
+
+def require_store(settings: WorkerSettings) -> None:
+    """Raise ``EnvironmentFailure`` if this worker cannot find the campaign in the run store."""
+    if not (_store(settings).root / CAMPAIGNS / settings.campaign / "campaign.json").is_file():
+        raise EnvironmentFailure(
+            f"{settings.store}: this worker cannot find the campaign's run store, which must have"
+            " the same path on every machine"
+        )
+
+
+def failure_record(job: Job, problem: str, seconds: float) -> Record:
+    """Return the record of an item that could not be performed; ``problem`` says why."""
+    match job:
+        case RunJob(task=task):
+            return TaskResult(
+                task=task.number,
+                verdict="environment",
+                sentence=f"The environment failed: {problem}",
+                cause=problem,
+                found=(),
+                faults=(),
+                run="",
+                seconds=seconds,
+            )
+        case RerunJob(task=task, attempt=attempt):
+            return RerunResult(
+                task=task.number,
+                attempt=attempt,
+                verdict="environment",
+                found=(),
+                run="",
+                seconds=seconds,
+            )
+        case ShrinkJob(task=task):
+            return ShrinkJobResult(
+                task=task.number, shape=(), story=(), run="", problem=problem, seconds=seconds
+            )
+        case CanaryJob(bug=bug):
+            return CanaryResult(bug=bug, seed=None, found=(), runs=0, seconds=seconds)
+        case _:
+            assert_never(job)
+
+
+def _describe_crash(error: Exception) -> str:
+    """Describe a bug in Hearsay, with the line at which it raised ``error``."""
+    frame = traceback.extract_tb(error.__traceback__)[-1]
+    where = f"{Path(frame.filename).name}:{frame.lineno}"
+    return f"a bug in Hearsay: {type(error).__name__}: {error} ({where})"
+
+
+class _UnattendedWatcher(RunWatcher):
+    directory: RunDirectory | None = None
+    """The directory of the live run, once it has one."""
+
+    def __init__(self, lines: frozenset[Line]) -> None:
+        self.executed: set[Line] = set()
+        self._measuring = partial(measuring, {path for path, _ in lines}, self.executed)
+        """Makes the context for the run itself. Its checks stay outside: they have time limits."""
+
+    @contextmanager
+    def running(
+        self, options: RunOptions, run: RunDirectory, now: Callable[[], Nanos], notes: list[str]
+    ) -> Iterator[Watcher]:
+        self.directory = run
+        # The clients and proxies share this process. If it were slow, a run might test too little.
+        with self._measuring(only_children=True), super().running(options, run, now, notes) as it:
+            yield it
+
+    def simulating(self) -> AbstractContextManager[None]:
+        return self._measuring()
+
+    def on_result(self, run: RunResult) -> None:
+        if run.has_user_error:
+            raise BadInput(describe_verdict(run.overall))
+
+
+def _run_task(
+    settings: WorkerSettings,
+    task: Task,
+    watcher: _UnattendedWatcher,
+    seconds_left: float | None = None,
+) -> RunResult:
+    plan = task.plan()
+    limit_s = max(settings.budget.task_seconds - _KILL_GRACE_S, settings.budget.task_seconds / 2)
+    if seconds_left is not None:
+        planned_s = task.expected_seconds + (plan.options.failover_time_s or 0)
+        limit_s = min(limit_s, max(seconds_left, planned_s) + OVERTIME_S)
+    # Only nodes that are processes can hang, and Dask makes simulated runs in threads.
+    with _interrupting_after(limit_s) if task.live else nullcontext():
+        return make_run(
+            _store(settings),
+            task.world(),
+            plan,
+            watcher,
+            keep_valid=settings.keep == "all",
+            check_seconds=settings.budget.check_seconds,
+            campaign=settings.campaign,
+        )
+
+
+@contextmanager
+def _interrupting_after(seconds: float) -> Iterator[None]:
+    """Interrupt the live run in this context as Ctrl-C does; it then heals, ends and is checked."""
+    # A run handles SIGINT only once its nodes have started, so the signal is repeated.
+    old_sigint = signal.signal(signal.SIGINT, signal.SIG_IGN)
+    old_sigalrm = signal.signal(signal.SIGALRM, lambda *_: signal.raise_signal(signal.SIGINT))
+    timer = signal.setitimer(signal.ITIMER_REAL, seconds, 1)
+    try:
+        yield
+    finally:
+        signal.setitimer(signal.ITIMER_REAL, *timer)
+        signal.signal(signal.SIGALRM, old_sigalrm)
+        signal.signal(signal.SIGINT, old_sigint)
+
+
+def verdict_in_campaign(run: RunResult, task: Task) -> str:
+    """Return the verdict by which a campaign counts a run, according to ``RULES``."""
+    if not isinstance(overall := run.overall, Inconclusive):
+        return run.word
+    is_random = task.is_random or (task.is_extra and not task.live)  # A seed chooses all settings.
+    rule = RULES[overall.cause]
+    match rule.tolerance:
+        case Tolerance.IN_ANY_RUN:
+            return NO_EFFECT if overall.cause is Cause.NO_EFFECT else TOLERATED
+        case Tolerance.IN_RANDOM_RUNS if is_random and run.faults:
+            return TOLERATED
+        case Tolerance.IN_RANDOM_RUNS | Tolerance.NEVER:
+            return "environment" if rule.exit_code is ExitCode.ENVIRONMENT else run.word
+        case _:
+            assert_never(rule.tolerance)
+
+
+def _calls_requested(run: RunResult) -> int:
+    """Return how many calls the rate asks for while no fault may keep the system from serving."""
+    faults_s = sum(fault.ended - fault.began for fault in run.history.effective_faults) / 1e9
+    return round(run.options.rate_hz * max(run.options.time_s - faults_s, run.options.time_s / 4))
+
+
+def _cause(run: RunResult) -> str:
+    return run.overall.cause.value if isinstance(run.overall, Inconclusive) else ""
+
+
+def _task_result(
+    settings: WorkerSettings, task: Task, run: RunResult, clock: RunClock
+) -> TaskResult:
+    decided = {name: it for name, it in run.verdicts.items() if not isinstance(it, Inconclusive)}
+    early_end = f" ({run.incomplete.reason})" if run.incomplete else ""
+    if isinstance(run.overall, Inconclusive) and run.overall.cause is Cause.INTERRUPTED:
+        early_end = " (the campaign was out of time or was stopped; replay the run to finish it)"
+    result = TaskResult(
+        task=task.number,
+        verdict=verdict_in_campaign(run, task),
+        sentence=run.message + early_end,
+        description=describe_verdict(run.overall) + early_end,
+        cause=_cause(run),
+        found=(),
+        faults=run.faults,
+        run=_run_name(run.directory),
+        seconds=_elapsed_s(clock),
+        workload=run.options.workload_alias or run.options.workload,
+        requested_faults=run.options.faults,
+        calls=run.history.counts()[0],
+        impact=run.impact,
+        checked=tuple(name for name in decided if name not in _META_CHECKERS),
+        invariants=tuple(name for it in decided.values() if it.scope for name in it.scope.checked),
+    )
+    # The summary would mislead if it counted these for simulated runs: most are never stored, and
+    # so have no warnings, and there are so many that they would hide what the live ones lack.
+    if task.live:
+        result = structs.replace(
+            result,
+            goals=_goals(task, run),
+            calls_requested=_calls_requested(run),
+            warnings=run.typed_warnings,
+        )
+    if result.verdict == "invalid":
+        budget = budget_of(settings.budget.check_seconds, CheckProgress())
+        result = apply_known_failures(result, task, run, settings.known, budget)
+    if result.verdict == NO_EFFECT and run.directory and settings.keep != "all":
+        _store(settings).delete(run.directory)
+        result = structs.replace(result, run="")
+    return result
+
+
+def apply_known_failures(
+    result: TaskResult, task: Task, run: RunResult, entries: Sequence[KnownFailure], budget: Budget
+) -> TaskResult:
+    """Add what is new in an invalid run to its record.
+
+    If nothing is, the run becomes ``KNOWN``, unless a check could not decide, for a cause that is
+    neither tolerated nor a consequence of the known failure.
+    """
+    budget = replace(budget, is_thorough=True)
+    subtraction = Subtraction(run._checkers, run.history, run.options.nodes, budget)  # noqa: SLF001
+    applicable = {
+        number: entry.signature
+        for number, entry in enumerate(entries)
+        if not entry.differences(run.options, run.faults)
+    }
+    known = set(applicable.values())
+    left = subtraction.remainders(run.verdicts, known) if known else run.verdicts
+    new = without_signatures(left, known)
+    general = subtraction.general_signatures(run.verdicts)
+    general |= {it: it for it in signatures(left) if it not in general}
+    shown = {*general, *general.values()}
+    if known.isdisjoint(shown) and not new:  # It takes both general signatures to cover the run.
+        shown |= {LOST_WRITE, STALE_READ}
+    matches = [number for number, signature in applicable.items() if signature in shown]
+    result = structs.replace(result, signatures=general, known=tuple(matches))
+    if not new:
+        rest = replace(run, verdicts=dict(_inconclusive_checks(replace(run, verdicts=left))))
+        verdict = verdict_in_campaign(rest, task)
+        if not rest.verdicts or verdict in (NO_EFFECT, TOLERATED):
+            return structs.replace(result, verdict=KNOWN)
+        return structs.replace(
+            result,
+            verdict=verdict,
+            sentence=rest.message,
+            description=describe_verdict(rest.overall),
+            cause=_cause(rest),
+        )
+    overall = combine(new.values())
+    found = {it: general[it] for it in signatures(new)}
+    unmatched = (it for number, it in enumerate(entries) if number not in matches)
+    misses = near_misses(unmatched, found, run.options, run.faults)
+    if general_known := " and ".join(sorted(known & {LOST_WRITE, STALE_READ})):
+        misses += (f'It remains in a second check that allows "{general_known}".',)
+    stack_traces = (f"warning: {it}" for it in run.stack_traces)
+    return structs.replace(
+        result,
+        sentence=verdict_message(overall),
+        description=describe_verdict(overall),
+        found=tuple(found),
+        replay=run.directory.command("replay") if run.directory else "",
+        severity=min(it.severity for verdict in new.values() for it in verdict.anomalies),
+        near_misses=misses,
+        evidence=(*failure_lines(new, run.history), *stack_traces),
+    )
+
+
+def _inconclusive_checks(run: RunResult) -> Iterator[tuple[str, Inconclusive]]:
+    """Yield the checks of an invalid run that could not decide, unless its failure is why."""
+    liveness = run.verdicts.get("liveness")
+    is_down = isinstance(liveness, Invalid) and not has_recovered(run.events)
+    for name, verdict in run.verdicts.items():
+        undecided = verdict.undecided if isinstance(verdict, Invalid) else verdict
+        if isinstance(undecided, Inconclusive):
+            is_consequence = (
+                is_down and verdict is not liveness and undecided.cause in _NO_ANSWER_CAUSES
+            )
+            if not is_consequence:
+                yield name, undecided
+
+
+def _goals(task: Task, run: RunResult) -> dict[str, bool]:
+    """Return which versions the run has reached, and which of the user's faults took effect."""
+    kinds = set(map(without_variant, run.options.faults if run.options.schedule is None else ()))
+    goals = {}
+    if kinds & {"upgrade", ALL}:
+        reached = {version for *_, version in version_changes(run.options, run.events)}
+        goals = {f"version {it}": it in reached for it in run.options.versions[1:]}
+    if FAULTS not in task.sampled:  # Kinds that the campaign chose need not suit the system.
+        futile = {it.fault for it in run.events if type(it) is FaultEnded and it.effect is False}
+        for began in (it for it in run.events if type(it) is FaultBegan):
+            if (kind := without_variant(began.kind)) in kinds:
+                goal = f"{kind} faults"
+                goals[goal] = goals.get(goal, False) or began.fault not in futile
+    return goals
+
+
+def _rerun_result(job: RerunJob, run: RunResult, clock: RunClock) -> RerunResult:
+    return RerunResult(
+        task=job.task.number,
+        attempt=job.attempt,
+        verdict=verdict_in_campaign(run, job.task),
+        found=run.signatures,
+        run=_run_name(run.directory),
+        seconds=_elapsed_s(clock),
+    )
+
+
+def _shrink(settings: WorkerSettings, job: ShrinkJob, clock: RunClock) -> Record:
+    limit_s = math.inf if job.seconds_left is None else job.seconds_left
+    options = ShrinkOptions(
+        anomaly=job.signature,
+        seconds=settings.budget.shrink_s,
+        seconds_left=lambda: limit_s - _elapsed_s(clock),
+        runs=sys.maxsize,
+        attempts=SIMILAR_RUNS_MAX,
+        jobs=job.jobs,
+        check_seconds=settings.budget.check_seconds,
+        campaign=settings.campaign,
+    )
+    shrunk = shrink(_store(settings), RunDirectory(Path(settings.store) / job.run), options)
+    if shrunk.run is None or shrunk.problem:
+        late = ", and then time ran out" if shrunk.end_reason and shrunk.trials else ""
+        return failure_record(job, shrunk.problem + late, _elapsed_s(clock))
+    return ShrinkJobResult(
+        task=job.task.number,
+        shape=shrunk.fault_kinds,
+        story=(f"{shrunk.size}; {shrunk.failure_rate}", *map(str.strip, shrunk.steps)),
+        run=_run_name(shrunk.run.directory),
+        problem="",
+        failures=shrunk.counts.failures,
+        trials=shrunk.counts.completed,
+        is_unfinished=bool(shrunk.end_reason),
+        seconds=_elapsed_s(clock),
+    )
+
+
+def _run_canary(settings: WorkerSettings, bug: str, clock: RunClock) -> CanaryResult:
+    simulator = simulated_system().simulator()
+    for seed in range(CANARY_RUNS_MAX):
+        budget = budget_of(settings.budget.check_seconds, CheckProgress())
+        if found := anomaly_labels(simulator.verdicts(simulator.plan(seed, {"bug": bug}), budget)):
+            return CanaryResult(
+                bug=bug, seed=seed, found=found, runs=seed + 1, seconds=_elapsed_s(clock)
+            )
+    return CanaryResult(
+        bug=bug, seed=None, found=(), runs=CANARY_RUNS_MAX, seconds=_elapsed_s(clock)
+    )
+
+
+def _elapsed_s(clock: RunClock) -> float:
+    return round(clock.now() / 1e9, 3)
+
+
+def _store(settings: WorkerSettings) -> RunStore:
+    return RunStore(Path(settings.store))
+
+
+def _run_name(run: RunDirectory | None) -> str:
+    return "" if run is None else run.name

@@ -1,0 +1,65 @@
+"""Execute a campaign's jobs, such as runs, in processes on this machine."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+from typing import Final
+
+from hearsay.base.operating_system import cpu_count, idle_seconds, throttled_seconds
+from hearsay.base.wall_clock import monotonic_seconds
+from hearsay.campaign.records import (
+    Record,
+)
+from hearsay.campaign.workers.job_runner import failure_record, run_job
+from hearsay.campaign.workers.jobs import Job, WorkerSettings
+from hearsay.worlds.pool import Pool
+
+_LOAD_WINDOW_S: Final = 3.0
+_IDLE_SHARE_MIN: Final = 0.35
+"""Another run begins if the cores were idle for this share of the last ``_LOAD_WINDOW_S``."""
+_THROTTLED_SHARE_MAX: Final = 0.1
+"""Idle cores are of no use if a cgroup's quota ran out in more than this share of that time."""
+
+
+class LocalWorkers(Pool[Job, Record]):
+    """A pool of ``jobs`` worker processes.
+
+    A worker that dies or takes too long is replaced, and its item fails.
+
+    Leaving the context ends the workers and whatever they started.
+    """
+
+    def __init__(
+        self, settings: WorkerSettings, jobs: int, on_tick: Callable[[], None], *, spare: int = 0
+    ) -> None:
+        """Start the workers; ``spare`` of them get an item only while cores are idle."""
+        self.count = jobs
+        super().__init__(
+            partial(run_job, settings),
+            jobs,
+            on_worker_death=lambda job, ended: failure_record(job, str(ended), 0.0),
+            timeout_s=settings.budget.timeout_s,
+            on_tick=on_tick,
+            has_capacity=_LoadLimiter(jobs - spare).has_capacity if spare else lambda _: True,
+        )
+
+
+class _LoadLimiter:
+    """Lets more live runs begin, one by one, for as long as they leave the cores partly idle."""
+
+    def __init__(self, jobs_min: int) -> None:
+        self._jobs_min = jobs_min
+        self._last_sample_s = monotonic_seconds(), idle_seconds(), throttled_seconds()
+
+    def has_capacity(self, busy: int) -> bool:
+        elapsed_s = monotonic_seconds() - self._last_sample_s[0]
+        if busy >= self._jobs_min and elapsed_s < _LOAD_WINDOW_S:
+            return False
+        idle_s = idle_seconds() - self._last_sample_s[1]
+        throttled_s = throttled_seconds() - self._last_sample_s[2]
+        self._last_sample_s = monotonic_seconds(), idle_seconds(), throttled_seconds()
+        return busy < self._jobs_min or (
+            idle_s > _IDLE_SHARE_MIN * elapsed_s * cpu_count()
+            and throttled_s <= _THROTTLED_SHARE_MAX * elapsed_s
+        )

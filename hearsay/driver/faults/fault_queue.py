@@ -1,0 +1,146 @@
+"""Decide when each fault of a schedule is due: at its time, or at the event that it waits for."""
+
+from __future__ import annotations
+
+import heapq
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+
+from hearsay.base.units import Nanos
+from hearsay.histories.op import FOREVER
+from hearsay.nemesis.schedules.trigger import ChangesFile, Trigger, TriggerEvent
+
+
+@dataclass(frozen=True, slots=True)
+class FaultTime:
+    """The start of a scheduled fault, counted from the start of the run, and its duration.
+
+    With a ``trigger``, the fault begins to wait at ``at``.  If it ``repeats_previous`` the fault
+    before it, it begins to wait only when that is over.  The last two fields are
+    ``TimedFault.waits`` and ``TimedFault.holds``.
+    """
+
+    at: Nanos
+    duration: Nanos
+    trigger: Trigger | None = None
+    repeats_previous: bool = False
+    waits_for_recovery: bool = False
+    holds_until_reaction: bool = False
+
+
+class FaultQueue:
+    """The faults of one run that have not begun.  All times count from the start of the run.
+
+    Every fault that was added is handed out exactly once: by ``pop_due``, ``pop_expired`` or
+    ``drain``.
+    """
+
+    def __init__(self, faults: Iterable[FaultTime] = ()) -> None:
+        self.trigger_events: dict[int, tuple[TriggerEvent, int]] = {}
+        """The event that has fired each triggered fault, and its time."""
+        self.faults: list[FaultTime] = []
+        self._remaining: set[int] = set()
+        self._timed: list[tuple[Nanos, int]] = []
+        self._fired: list[tuple[Nanos, int]] = []
+        self._to_arm: list[tuple[Nanos, int]] = []
+        self._armed: dict[int, int] = {}
+        """The faults that wait for an event, and how many matching ones each has seen."""
+        self._changed_at_ns: dict[TriggerEvent, int] = {}
+        for fault in faults:
+            self.add(fault)
+
+    def add(self, fault: FaultTime) -> None:
+        """Add the next fault, which must not be due before those that are there."""
+        assert not self.faults or self.faults[-1].at <= fault.at, fault
+        self._remaining.add(number := len(self.faults))
+        self.faults.append(fault)
+        if not fault.repeats_previous:
+            heapq.heappush(self._to_arm if fault.trigger else self._timed, (fault.at, number))
+
+    def fire_triggers(self, event: TriggerEvent, now_ns: int) -> bool:
+        """Fire the triggers that wait for ``event``; return whether there was one."""
+        self._arm(now_ns)
+        quiet_ns: int = FOREVER
+        if event.kind is ChangesFile:
+            quiet_ns = now_ns - self._changed_at_ns.get(event, -FOREVER)
+            self._changed_at_ns[event] = now_ns
+        fired = len(self._fired)
+        for number in tuple(self._armed):
+            trigger = self._trigger(number)
+            if now_ns < self._deadline_ns(number) and trigger.matches(event, quiet_ns):
+                self._armed[number] += 1
+                if self._armed[number] == trigger.count:
+                    del self._armed[number]
+                    self.trigger_events[number] = event, now_ns
+                    heapq.heappush(self._fired, (Nanos(now_ns + trigger.after_ns), number))
+        return len(self._fired) > fired
+
+    def has_triggered_due(self, now_ns: int) -> bool:
+        """Return whether a fault is due that an event has fired."""
+        return bool(self._fired) and self._fired[0][0] <= now_ns
+
+    def pop_due(self, now_ns: int) -> tuple[Nanos, int] | None:
+        """Hand out the first due fault of the schedule, as (time when it became due, number)."""
+        due = [heap for heap in (self._timed, self._fired) if heap and heap[0][0] <= now_ns]
+        if not due:
+            return None
+        time, number = heapq.heappop(min(due, key=lambda heap: heap[0][1]))
+        self._remaining.remove(number)
+        return time, number
+
+    def arm_repetition(self, number: int, now_ns: int) -> None:
+        """Note that a fault is being undone or was left out, so that its repetition may wait."""
+        if number + 1 < len(self.faults) and self.faults[number + 1].repeats_previous:
+            heapq.heappush(self._to_arm, (Nanos(now_ns), number + 1))
+
+    def pop_expired(self, now_ns: int) -> Iterator[tuple[int, str]]:
+        """Hand out the faults whose triggers have reached their limits, each with the reason."""
+        self._arm(now_ns)
+        while overdue := [number for number in self._armed if now_ns >= self._deadline_ns(number)]:
+            for number in overdue:
+                within_ns = self._deadline_ns(number) - self.faults[number].at
+                yield number, self._never_fired(number, f"within {within_ns / 1e9:g} s")
+                del self._armed[number]
+                self._remaining.remove(number)
+                self.arm_repetition(number, now_ns)
+            self._arm(now_ns)
+
+    def drain(self, now_ns: int) -> Iterator[tuple[int, str]]:
+        """Hand out all faults that are left when the workload ends, each with the reason."""
+        for number in sorted(self._remaining):
+            fault = self.faults[number]
+            if fault.trigger is None or number in self.trigger_events or now_ns < fault.at:
+                yield number, "was skipped, because the workload ended before the fault was due"
+            else:
+                yield number, self._never_fired(number, "before the workload ended")
+        self._remaining.clear()
+
+    def next_due_ns(self) -> int:
+        """Return when the next fault is due, as far as that is known; else ``FOREVER``."""
+        return min((heap[0][0] for heap in (self._timed, self._fired) if heap), default=FOREVER)
+
+    def wakeups_ns(self) -> Iterator[int]:
+        """Yield times among which is the next at which a fault is due or gives up."""
+        for heap in (self._timed, self._fired, self._to_arm):
+            if heap:
+                yield heap[0][0]
+        yield from map(self._deadline_ns, self._armed)
+
+    def _arm(self, now_ns: int) -> None:
+        while self._to_arm and self._to_arm[0][0] <= now_ns:
+            self._armed[heapq.heappop(self._to_arm)[1]] = 0
+
+    def _never_fired(self, number: int, until: str) -> str:
+        if seen := self._armed.get(number):
+            count = self._trigger(number).count
+            return f"never began, because its event happened only {seen} of {count} times {until}"
+        return f"never began, because its event did not happen {until}"
+
+    def _deadline_ns(self, number: int) -> int:
+        within_ns = self._trigger(number).within_ns
+        return FOREVER if within_ns is None else self.faults[number].at + within_ns
+
+    def _trigger(self, number: int) -> Trigger:
+        trigger = self.faults[number].trigger
+        assert trigger is not None, number
+        return trigger

@@ -1,1 +1,0 @@
-"""Run the built-in cluster: real processes, their clients, and the faults injected into them."""

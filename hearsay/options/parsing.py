@@ -1,0 +1,168 @@
+"""Turn what people type into the options of a run, and check their values."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from types import NoneType
+from typing import Any, Final, get_args
+
+from hearsay.base.errors import BadInput, BadOption
+from hearsay.base.loading import is_import_path
+from hearsay.base.spelling import not_one_of
+from hearsay.checker.metrics.metrics import MSGS_PER_OP
+from hearsay.options.ineffective import ineffective_options
+from hearsay.options.limits import OPERATIONS_MAX, check_number, unknown_bug_message
+from hearsay.options.machine_settings import machine_settings
+from hearsay.options.options import OPTIONS, GivenOptions, RunOptions
+from hearsay.options.system_table import check_nodes
+from hearsay.options.user_objects import NO_OBJECTS, UserObjects
+from hearsay.options.workload_file import (
+    absolute_import_path,
+    load_workload,
+    parse_workload_options,
+)
+from hearsay.workloads.aliases import resolve_alias
+from hearsay.workloads.base import Workload
+from hearsay.workloads.limits import limits_of
+from hearsay.workloads.options import Setting
+
+READ_MODES: Final = ("linearizable", "local", "lease", "mixed")
+_BY_SPELLING: Final = {name: one for one in OPTIONS.values() for name in one.spellings}
+
+
+def parse_options(raw: Mapping[str, Any], objects: UserObjects = NO_OBJECTS) -> dict[str, Any]:
+    """Convert user-supplied options to a dict of ``RunOptions`` field names and values.
+
+    Args:
+        raw: The values that the user gave, by the option's name in Python; ``None`` means that an
+            option is not set.  An option that is text on the command line may be given as text or
+            as a value: ``"kill,pause"`` or ``("kill", "pause")``.  Other tools' names for
+            workloads, such as Maelstrom's, are accepted as aliases.
+
+    Raises:
+        BadInput: An option is unknown, has a wrong value or contradicts another; the message
+            names it.
+    """
+    raw = normalize_options(raw)
+    given: dict[str, Any] = {}
+    for name, value in raw.items():
+        option = _BY_SPELLING[name]
+        if value != "none" or NoneType not in get_args(option.type):
+            given[option.field] = value
+    chosen: str | Workload | None = given.get("workload")
+    preset: Mapping[str, Setting] = {}
+    if isinstance(chosen, str) and not is_import_path(chosen):
+        peer = resolve_alias(chosen, is_foreign=False)
+        if peer.workload != chosen:
+            given["workload_alias"] = chosen
+        given["workload"] = chosen = peer.workload
+        preset = peer.settings
+    elif isinstance(chosen, str):
+        given["workload_place"] = absolute_import_path(chosen)
+        chosen = load_workload(given["workload_place"], parse_system_settings(raw), objects)
+        given["workload"] = chosen.name
+    for option in OPTIONS.values():
+        if option.field in given:
+            given[option.field] = option.parse(given[option.field], given)
+    if "workload_options" in given:  # Only the workload knows the types of its options.
+        given["workload_options"] = parse_workload_options(chosen, given["workload_options"])
+    _require_agreement(raw, given)
+    if preset:
+        given["workload_options"] = {**preset, **given.get("workload_options", {})}
+    return given
+
+
+def normalize_options(raw: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the options that are set, each under its ``identifier``.
+
+    Raises:
+        BadInput: An option is unknown, or is given in both of its spellings.
+    """
+    found: dict[str, Any] = {}
+    for name, value in raw.items():
+        if (option := _BY_SPELLING.get(name)) is None:
+            choices = sorted(one.identifier for one in OPTIONS.values())
+            raise BadInput(f"option {not_one_of(name, choices)}")
+        if value is None:
+            continue
+        if option.identifier in found:
+            raise BadInput(f"{' and '.join(option.spellings)} are the same option; give only one")
+        found[option.identifier] = value
+    return found
+
+
+def _require_agreement(raw: Mapping[str, Any], given: Mapping[str, Any]) -> None:
+    """Raise ``BadInput`` if two options decide the same thing, so that one would be ignored."""
+    is_eventual = given.get("workload_options", {}).get("consistency") == "eventual"
+    if is_eventual and (model := raw.get("consistency_model")) not in (None, "none"):
+        raise BadOption(
+            "--consistency-model",
+            f"{model} contradicts --option consistency=eventual; give only one",
+        )
+    shortcuts = (
+        ("--bug", "bug", raw.get("bug")),
+        ("--reads", "reads", raw.get("reads")),
+        ("--option", "retries", given.get("workload_options", {}).get("retries")),
+    )
+    for flag, name, value in shortcuts:
+        if value is not None and (setting := given.get("settings", {}).get(name, value)) != value:
+            raise BadOption(
+                flag, f"{name}={value} contradicts --set {name}={setting}; give only one of them"
+            )
+
+
+def refuse_ineffective(*runs: GivenOptions, among: Collection[str] = _BY_SPELLING.keys()) -> None:
+    """Raise ``BadInput`` if the user gave an option that has an effect in none of ``runs``.
+
+    Only the options whose identifiers are in ``among`` are refused.
+    """
+    for option in (it for it in OPTIONS.values() if it.identifier in among):
+        reasons = [ineffective_options(it).get(option.field) for it in runs if option.field in it]
+        if reasons and all(reasons):
+            raise BadOption(f"--{option.name}", str(reasons[0]))
+
+
+def system_in(raw: Mapping[str, Any]) -> str:
+    """Return the name of the system among options as ``parse_options`` takes them."""
+    return str(raw.get("system", OPTIONS["system"].default))
+
+
+def parse_system_settings(raw: Mapping[str, Any]) -> dict[str, str]:
+    """Return the settings of the system among options as ``parse_options`` takes them."""
+    settings: dict[str, str] = OPTIONS["set"].parse(raw.get("set") or (), {})
+    return settings
+
+
+def validate_options(options: RunOptions, bugs: Collection[str] = ()) -> None:
+    """Raise ``BadInput`` if an option is out of range or names something unknown.
+
+    ``bugs`` are those that can be planted in the system.  The system itself, the workload and the
+    faults are checked when they are loaded.
+    """
+    for name, option in OPTIONS.items():
+        value = getattr(options, option.field)
+        if isinstance(value, int | float) and not isinstance(value, bool):
+            check_number(name, value)
+    check_nodes(options.system, options.nodes)
+    if options.time_s * options.rate_hz > OPERATIONS_MAX:
+        calls = f"{options.rate_hz:g} operations a second for {options.time_s:g} s"
+        raise BadOption(
+            "--rate",
+            f"{calls} would exceed the limit of {OPERATIONS_MAX:,} operations per run;"
+            " lower --rate or --time",
+        )
+    if options.reads not in READ_MODES:
+        raise BadOption("--reads", not_one_of(options.reads, READ_MODES))
+    if bugs and options.bug is not None and options.bug not in bugs:
+        raise BadOption("--bug", unknown_bug_message(options.bug, bugs))
+    machine_settings(options.machine, options.seed)
+
+
+def refuse_message_limit(options: RunOptions) -> None:
+    """Raise ``BadInput`` if a run limits its messages; call this if its system records none."""
+    for limit in limits_of(None, options.workload_options):
+        if limit.metric == MSGS_PER_OP:
+            raise BadInput(
+                f"--option {limit.option}: {options.system} does not record its messages, so they"
+                " cannot be counted; leave the option out"
+            )

@@ -1,0 +1,58 @@
+"""Export operations as rows, for spreadsheets and data frames."""
+
+from __future__ import annotations
+
+import csv
+import json
+from pathlib import Path
+from typing import Any, TextIO
+
+from hearsay.base.errors import BadInput
+from hearsay.histories.calls.json_values import to_json
+from hearsay.histories.columns.table import column_type, table_of
+from hearsay.histories.history import History
+from hearsay.histories.text.notation import describe_call, describe_outcome
+
+
+def write_csv(history: History, file: TextIO) -> None:
+    """Write the operations as CSV (RFC 4180), with the names of the columns in the first line."""
+    columns = _columns(history)
+    writer = csv.writer(file)
+    writer.writerow(columns)
+    for row in zip(*columns.values(), strict=True):
+        writer.writerow(cell if isinstance(cell, str) else _as_text(cell) for cell in row)
+
+
+def write_parquet(history: History, path: Path) -> None:
+    """Write the operations as a Parquet file with typed columns.
+
+    A column that holds collections, or values of several types, holds their JSON.
+
+    Raises:
+        BadInput: pyarrow is not installed.
+    """
+    try:
+        import pyarrow
+        from pyarrow import parquet
+    except ModuleNotFoundError as error:
+        raise BadInput("--to parquet: needs pyarrow; install it: pip install pyarrow") from error
+    types = {bool: "bool", int: "int64", float: "double", str: "string", bytes: "binary"}
+    arrays = {}
+    for name, cells in _columns(history).items():
+        if kind := types.get(column_type(name, cells)):
+            arrays[name] = pyarrow.array(cells, type=kind)
+        else:
+            arrays[name] = pyarrow.array(list(map(_as_text, cells)), type="string")
+    parquet.write_table(pyarrow.table(arrays), path)
+
+
+def _columns(history: History) -> dict[str, list[Any]]:
+    """Return the columns of ``History.to_frame``, and ``call`` and ``answer`` for people."""
+    return table_of(history.ops) | {
+        "call": [describe_call(op.call) for op in history.ops],
+        "answer": [describe_outcome(op.call, op.outcome) for op in history.ops],
+    }
+
+
+def _as_text(cell: object) -> str | None:
+    return None if cell is None else json.dumps(to_json(cell), ensure_ascii=False)

@@ -1,0 +1,243 @@
+"""Render the report of one run as a single HTML file, which needs no other file and no network."""
+
+from __future__ import annotations
+
+import base64
+from dataclasses import dataclass
+from functools import cache
+from hashlib import sha256
+from typing import Final
+
+from jinja2 import Environment
+
+from hearsay.base.errors import ReportError
+from hearsay.checker.metrics.stats import UNAVAILABLE_AFTER, TimeSpan, stats
+from hearsay.checker.verdicts.anomalies import headline_of, name_of_kind
+from hearsay.checker.verdicts.failure import diagnosis_of, failure_of, rule_of
+from hearsay.checker.verdicts.verdict import Anomaly, AnomalySpan, Invalid, Valid, Verdict
+from hearsay.histories.history import FaultWindow
+from hearsay.histories.text.formatting import format_count, format_seconds
+from hearsay.histories.text.notation import event_number
+from hearsay.report.data import ReportData, number_faults, span_of
+from hearsay.report.html.cycles import draw_cycle
+from hearsay.report.html.measurements import FaultEffect, effect_of, summary_rows
+from hearsay.report.html.op_diagram import Drawing, layout_ops
+from hearsay.report.html.payload import (
+    evidence_of,
+    payload_of,
+    run_span_ns,
+    sample_of,
+    to_script_json,
+)
+from hearsay.report.html.templating import jinja_environment, read_static
+from hearsay.report.log_diff import log_diff_rows
+from hearsay.report.text import describe_scope
+from hearsay.report.wording import (
+    as_sentence,
+    printable,
+    relevant_elements,
+)
+from hearsay.store.verdict_file import describe_verdict, verdict_name
+
+SCRIPT: Final = "report.js"
+STYLES: Final = ("uPlot.min.css", "report.css")
+
+ANOMALIES_MAX: Final = 50
+"""The number of anomalies shown with their evidence; a broken node can cause thousands."""
+
+DETAIL_LINES_MAX: Final = 60
+
+DRAWING_WIDTH_MAX_PX: Final = 720
+"""The widest drawing of operations, in pixels, that fits beside the drawing of the nodes.
+
+If the drawing is wider, the operations are listed instead.
+"""
+
+NOTES_MAX: Final = 500
+
+
+def render(report: ReportData) -> str:
+    """Return the page, ready to be written as UTF-8.
+
+    Raises:
+        ReportError: Anything went wrong.  The verdict stands, so callers should just warn.
+
+    Cost: O(n log n) in operations.  The page grows by about 40 bytes for each operation, up to
+    ``payload.TIMELINE_OPS_MAX`` of them.
+    """
+    try:
+        return _render(report)
+    except Exception as error:
+        # Catch everything: not even a bug in a report may cost the verdict of a run.
+        raise ReportError(
+            f"the report of {printable(report.run_name)} could not be made: "
+            f"{type(error).__name__}: {printable(str(error))}"
+        ) from error
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class AnomalyView:
+    """An anomaly as the page shows it.
+
+    Attributes:
+        number: Its position on the page, counted from 0.
+        is_first: True if it is the first of its kind.
+        span: The time at which it happened, or ``None`` if that is unknown.
+        drawing: A timeline of its operations; ``None`` if it is a cycle or has no operations.
+        cycle: Its dependency cycle as an ``<svg>`` element, if it is one.
+    """
+
+    number: int
+    anomaly: Anomaly
+    is_first: bool
+    span: AnomalySpan | None
+    drawing: Drawing | None
+    cycle: str | None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class FaultView:
+    number: int
+    fault: FaultWindow
+    effect: FaultEffect
+
+
+@dataclass(frozen=True, slots=True)
+class UnavailableView:
+    window: TimeSpan
+    during: tuple[FaultView, ...]
+
+
+def _render(report: ReportData) -> str:
+    columns = report.history.columns()
+    begin, end = run_span_ns(report)
+    statistics = stats(report.history)
+    faults = tuple(
+        FaultView(number=number, fault=fault, effect=effect_of(fault, columns, end))
+        for number, fault in number_faults(report.history.faults)
+    )
+    script = _static(SCRIPT)
+    anomalies = anomaly_views(report)
+    shown = [view.anomaly for view in anomalies]
+    sample = sample_of(report.history, columns, evidence_of(report.verdict))
+    return (
+        _environment()
+        .get_template("report.html")
+        .render(
+            report=report,
+            overall=verdict_name(report.verdict),
+            headline=headline(report),
+            failure=failure_of(report.verdict) if isinstance(report.verdict, Invalid) else None,
+            anomalies=anomalies,
+            detail_lines_max=DETAIL_LINES_MAX,
+            drawing_width_max=DRAWING_WIDTH_MAX_PX,
+            configuration={str(name): str(value) for name, value in report.configuration.items()},
+            rows=summary_rows(statistics, columns),
+            faults=faults,
+            # A leader that was deposed before the first call is not on the timeline.
+            leadership_count=sum(
+                led.since_ns <= end and begin <= led.until_ns for led in report.cluster.leaderships
+            ),
+            unavailable=tuple(
+                UnavailableView(window, _faults_during(window, faults))
+                for window in statistics.unavailable
+            ),
+            unavailable_after=UNAVAILABLE_AFTER,
+            notes=report.notes[:NOTES_MAX],
+            format_time=format_seconds if report.is_timed else event_number,
+            begin=begin,
+            end=end,
+            script=script,
+            script_hash=_script_hash(),
+            licence=_static("LICENSE"),
+            styles="\n".join(_static(name) for name in STYLES),
+            sample_note=sample.note,
+            payload=to_script_json(
+                payload_of(report, shown, columns, sample, statistics.unavailable)
+            ),
+        )
+    )
+
+
+def _script_hash() -> str:
+    return base64.b64encode(sha256(_static(SCRIPT).encode()).digest()).decode("ascii")
+
+
+def headline(report: ReportData) -> str:
+    """Summarize the verdict in one sentence."""
+    match report.verdict:
+        case Valid(note=note) if list(report.checks) == ["raft"]:
+            return f"No violation was found in {note}."
+        case Valid():
+            ops = format_count(len(report.history.ops), "operation")
+            faults = format_count(len(report.history.effective_faults), "fault")
+            return f"No violation was found in {ops} under {faults}."
+        case _:
+            return as_sentence(describe_verdict(report.verdict))
+
+
+def verdict_note(verdict: Verdict) -> str:
+    """Return the text that the report's table of checks shows beside ``verdict``."""
+    match verdict:
+        case Valid(note=note):
+            return note
+        case Invalid(anomalies=anomalies):
+            return anomalies[0].explanation
+        case _:
+            return describe_verdict(verdict)
+
+
+def anomaly_views(report: ReportData) -> tuple[AnomalyView, ...]:
+    """Return the anomalies to show: those of the ``Failure`` in its order, and then the rest."""
+    if not isinstance(report.verdict, Invalid):
+        return ()
+    failure = failure_of(report.verdict)
+    firsts = (*failure.leading, *failure.others)
+    ordered = (*firsts, *(it for it in report.verdict.anomalies if it not in firsts))
+    return tuple(
+        AnomalyView(
+            number=number,
+            anomaly=anomaly,
+            is_first=number < len(firsts),
+            span=span_of(anomaly, report.history),
+            drawing=None if anomaly.cycle else _drawing(anomaly, report),
+            cycle=draw_cycle(anomaly, report.history),
+        )
+        for number, anomaly in enumerate(ordered[:ANOMALIES_MAX])
+    )
+
+
+def _drawing(anomaly: Anomaly, report: ReportData) -> Drawing | None:
+    history = report.history
+    elements = relevant_elements(anomaly, report.history)
+    return layout_ops(
+        history, anomaly.evidence, anomaly.culprit, is_timed=report.is_timed, elements=elements
+    )
+
+
+def _faults_during(window: TimeSpan, faults: tuple[FaultView, ...]) -> tuple[FaultView, ...]:
+    return tuple(
+        view
+        for view in faults
+        if view.fault.began <= window.ended and view.fault.ended >= window.began
+    )
+
+
+def _static(name: str) -> str:
+    return read_static("hearsay.report.html", name)
+
+
+@cache
+def _environment() -> Environment:
+    return jinja_environment(
+        "hearsay.report.html",
+        verdict_name=verdict_name,
+        verdict_note=verdict_note,
+        scope=describe_scope,
+        sentence=as_sentence,
+        headline=headline_of,
+        kind_name=name_of_kind,
+        rule=rule_of,
+        diagnosis=diagnosis_of,
+        log_rows=log_diff_rows,
+    )

@@ -1,0 +1,533 @@
+"""Collect the data that the HTML report's scripts draw, as one JSON value of bounded size."""
+
+from __future__ import annotations
+
+import json
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from heapq import heappop, heappush
+from itertools import chain
+from typing import Final, TypeAlias, TypeVar
+
+import numpy as np
+
+from hearsay.analysis.diagnosis.messages import CLIENTS, MESSAGE_KINDS, Messages
+from hearsay.base.units import MS
+from hearsay.checker.inconclusive.vacuity import peak_concurrency
+from hearsay.checker.metrics.stats import TimeSpan
+from hearsay.checker.raft.timeline import FOLLOWER, ClusterTimeline, Point
+from hearsay.checker.verdicts.anomalies import name_of_kind
+from hearsay.checker.verdicts.verdict import Anomaly, AnomalySpan, Invalid, Verdict
+from hearsay.histories.calls.call import Call, function_of
+from hearsay.histories.cluster.fault_effects import Effect, effects_of
+from hearsay.histories.columns.columns import Columns, outcome_code
+from hearsay.histories.history import FaultWindow, History
+from hearsay.histories.op import FOREVER, Op
+from hearsay.histories.text.formatting import natural_key
+from hearsay.histories.text.notation import describe_value
+from hearsay.nemesis.conditions import Link
+from hearsay.nemesis.faults.partition_shapes import describe_partition
+from hearsay.nemesis.kinds.kinds import FAULT_KINDS
+from hearsay.report.data import (
+    ReportData,
+    failing_keys,
+    keys_in,
+    number_faults,
+    span_of,
+)
+from hearsay.report.html.cycles import names_in_cycle
+from hearsay.report.html.measurements import OK, Series, series_by_function, series_of
+from hearsay.report.html.varint import pack
+from hearsay.report.logs.node_logs import Excerpt
+from hearsay.report.wording import (
+    describe_answer,
+    describe_call,
+    relevant_elements,
+    shorten,
+    value_formatter,
+)
+from hearsay.shrinking.bisection import Bisection
+
+Json: TypeAlias = "bool | int | float | str | Sequence[Json] | Mapping[str, Json] | None"
+
+TIMELINE_OPS_MAX: Final = 100_000
+"""The most operations that the timeline draws; rates and quantiles always use all of them."""
+
+ROWS_MAX: Final = 40
+"""Above this many processes, the timeline lets a new process reuse any finished process's row.
+
+In smaller histories, a row is reused only after a call that got no answer.
+"""
+
+MESSAGE_KINDS_MAX: Final = 18
+MESSAGE_TEXT_MAX: Final = 300
+
+UNKNOWN: Final = -1
+"""Marks a missing number in the report's JSON data, such as the latency of an unanswered call."""
+
+LOG_LINE_MAX: Final = 500
+"""The report cuts a line of a log to this many characters."""
+
+ROLES: Final = (FOLLOWER, "pre_candidate", "candidate", "leader")
+
+T = TypeVar("T")
+
+
+def to_script_json(value: Json) -> str:
+    """Return JSON that is safe inside a ``<script>`` element, whatever strings it holds.
+
+    It is plain ASCII, so that lone surrogates (which msgspec and UTF-8 refuse) survive as escapes.
+    It has no ``<``, ``>`` or ``&``, so that no string can close the element or open another one.
+    """
+    text = json.dumps(value, ensure_ascii=True, allow_nan=False, separators=(",", ":"))
+    return text.replace("<", "\\u003c").replace(">", "\\u003e").replace("&", "\\u0026")
+
+
+def evidence_of(verdict: Verdict) -> frozenset[int]:
+    """Return the indices of all operations that are evidence of an anomaly."""
+    if not isinstance(verdict, Invalid):
+        return frozenset()
+    return frozenset(index for anomaly in verdict.anomalies for index in anomaly.evidence)
+
+
+_LEAD_IN_NS: Final = 100 * MS
+
+
+def run_span_ns(data: ReportData) -> tuple[int, int]:
+    """Return the start and end of the time span that the report shows, in nanoseconds.
+
+    The span starts with the first call or fault, or shortly before a node broke an invariant if
+    that was earlier. It ends with the last operation, fault or journal note. Node traces determine
+    the end only if there are none of those, since nodes may outlive the run and their clocks are
+    imprecise. If the history has real times, the span is at least 1 ms long, so that it can be
+    drawn.
+    """
+    history = data.history
+    end_times = chain(
+        (op.invoked if op.completed == FOREVER else op.completed for op in history.ops),
+        (fault.ended for fault in history.faults),
+        (note.time for note in data.notes),
+    )
+    times = chain(
+        (lead.until_ns for lead in data.cluster.leaderships if lead.until_ns != FOREVER),
+        (boot.at for boot in data.cluster.boots),
+    )
+    start_times = (
+        (each.invoked for each in history.ops[:1]),
+        (fault.began for fault in history.faults),
+    )
+    found = data.verdict.anomalies if isinstance(data.verdict, Invalid) else ()
+    violations = (
+        max(0, each.at - _LEAD_IN_NS) for each in found if each.at is not None and not each.evidence
+    )
+    first = min([min(chain(*start_times), default=0), *violations])
+    last = max(end_times, default=0) or max(times, default=0)
+    return first, max(last, first + (MS if data.is_timed else 1))
+
+
+@dataclass(frozen=True, slots=True)
+class Sample:
+    """The operations to draw; ``note`` explains the sampling, or is ``None`` if all are drawn."""
+
+    ops: tuple[Op, ...]
+    note: str | None
+
+
+def sample_of(history: History, columns: Columns, evidence: frozenset[int]) -> Sample:
+    """Return the operations to draw: all of them, or at most about ``TIMELINE_OPS_MAX``.
+
+    Operations whose index is in ``evidence`` are always kept. So are failed and indeterminate ones,
+    if they number at most half of the limit. The rest is thinned out to every n-th operation, so
+    the result is deterministic.
+    """
+    count = len(history.ops)
+    if count <= TIMELINE_OPS_MAX:
+        return Sample(tuple(history.ops), None)
+    chosen = np.isin(columns.index, np.fromiter(evidence, np.int64, len(evidence)))
+    not_ok = columns.outcome != OK
+    keeps_not_ok = int(not_ok.sum()) <= TIMELINE_OPS_MAX // 2
+    if keeps_not_ok:
+        chosen |= not_ok
+    rest = np.flatnonzero(~chosen)
+    stride = -(-len(rest) // max(1, TIMELINE_OPS_MAX - int(chosen.sum())))
+    chosen[rest[::stride]] = True
+    kept = np.flatnonzero(chosen).tolist()
+    exceptions = ["the evidence"] if evidence else []
+    if keeps_not_ok:
+        exceptions.append("every operation that was not acknowledged")
+    note = (
+        f"Shows {len(kept):,} of {count:,} operations: "
+        + "".join(f"{exception}, " for exception in exceptions)
+        + f"and one in {stride:,} of the rest. Rates, quantiles and counts use all operations."
+    )
+    return Sample(tuple(history.ops[position] for position in kept), note)
+
+
+def clients_of(ops: Sequence[Op]) -> list[int]:
+    """Infer which client made each operation, so that the timeline can give each client one row.
+
+    After a call without an answer, a client goes on as a new process. By convention, with 5
+    clients, client 2 is process 2, then 7, then 12. A process that breaks this convention is
+    assigned to the client that has been free longest, or else to a new client.
+
+    A client is free once its process has made a call that got no answer. To save rows in a history
+    of more than ``ROWS_MAX`` processes, a client is also free once its process has finished.
+    """
+    begins = {op.process: op.invoked for op in reversed(ops)}
+    ends = {op.process: op.invoked if op.completed == FOREVER else op.completed for op in ops}
+    retired = {op.process for op in ops if op.completed == FOREVER}
+    # Subtract 1, so that a process that begins just as another ends does not overlap with it.
+    clients = peak_concurrency(begins.values(), (end - 1 for end in ends.values()))
+    client_of: dict[int, int] = {}
+    idle_from: dict[int, int] = {}
+    longest_idle: list[tuple[int, int]] = []
+    for process, begins_at in sorted(begins.items(), key=lambda item: item[1]):
+        client = client_of.get(process - clients, process)
+        if process >= clients and idle_from.get(client, FOREVER) > begins_at:
+            client = process
+            while longest_idle and longest_idle[0][0] <= begins_at and client == process:
+                since, other = heappop(longest_idle)
+                client = other if idle_from[other] == since else client
+        client_of[process] = client
+        if process in retired or len(begins) > ROWS_MAX:
+            idle_from[client] = ends[process]
+            heappush(longest_idle, (ends[process], client))
+        else:
+            idle_from[client] = FOREVER
+    return [client_of[op.process] for op in ops]
+
+
+class StringTable:
+    """A list of distinct texts; columns refer to a text by its index, so each is stored once."""
+
+    def __init__(self, known: Sequence[str] = ()) -> None:
+        self._indexes = {text: number for number, text in enumerate(known)}
+
+    def intern(self, text: str) -> int:
+        return self._indexes.setdefault(text, len(self._indexes))
+
+    def as_list(self) -> list[str]:
+        return list(self._indexes)
+
+
+def _packed(values: Iterable[int]) -> str:
+    return pack(np.fromiter(values, np.int64))
+
+
+def ops_payload(
+    sample: Sample,
+    evidence: frozenset[int],
+    routes: Mapping[int, str],
+    elements: Mapping[int, Sequence[str]],
+) -> dict[str, Json]:
+    """Return one packed column for each property of the operations.
+
+    ``elements`` has, by op index, the elements around which a long answer is shown. Some columns
+    hold indices into lists that the result also contains:
+
+    - ``call``, ``answer`` and ``route_index`` (the nodes that were asked) index ``texts``.
+    - ``lane`` (the timeline row) indexes ``clients``, and ``f`` (the function) indexes ``fs``.
+    - ``keyset`` indexes ``keysets``, and each of those is a list of indices into ``keys``.
+    """
+    ops = sample.ops
+    op_clients = clients_of(ops)
+    lanes = {client: lane for lane, client in enumerate(sorted(set(op_clients)))}
+    texts, keys, fs = StringTable(), StringTable(), StringTable()
+    keysets: dict[tuple[int, ...], int] = {}
+
+    def keyset(call: Call) -> int:
+        numbers = tuple(keys.intern(shorten(key)) for key in keys_in(call))
+        return keysets.setdefault(numbers, len(keysets))
+
+    def answer(op: Op) -> int:
+        describe = (
+            value_formatter(op, elements[op.index]) if op.index in elements else describe_value
+        )
+        return texts.intern(describe_answer(op.call, op.outcome, describe))
+
+    def route_index(op: Op) -> int:
+        route = routes.get(op.index)
+        return UNKNOWN if route is None else texts.intern(shorten(route))
+
+    columns: dict[str, Iterable[int]] = {
+        "index": (op.index for op in ops),
+        "process": (int(op.process) for op in ops),
+        "lane": (lanes[client] for client in op_clients),
+        "invoked": (op.invoked for op in ops),
+        "took": (UNKNOWN if op.completed == FOREVER else op.completed - op.invoked for op in ops),
+        "outcome": (outcome_code(op.outcome) for op in ops),
+        "f": (fs.intern(function_of(op.call)) for op in ops),
+        "keyset": (keyset(op.call) for op in ops),
+        "call": (texts.intern(describe_call(op.call)) for op in ops),
+        "answer": (answer(op) for op in ops),
+        "trail": (route_index(op) for op in ops),
+    }
+    return {
+        "count": len(ops),
+        **{name: _packed(values) for name, values in columns.items()},
+        "clients": list(lanes),
+        "fs": fs.as_list(),
+        "keys": keys.as_list(),
+        "keysets": [list(numbers) for numbers in keysets],
+        "texts": texts.as_list(),
+        "evidence": sorted(evidence),
+    }
+
+
+_COLOURS: Final = {
+    "disk": Effect.LOSES_DATA | Effect.DEGRADES_DISK,
+    "kill": Effect.ENDS_PROCESS | Effect.MAY_END_PROCESS,
+    "pause": Effect.PAUSES_PROCESS | Effect.SHIFTS_CLOCK,
+    "cut": Effect.CUTS_LINKS,
+}
+
+
+def _colour_of(kind: str, *, cuts_links: bool) -> str:
+    """Return the name of the colour that a kind of fault is drawn in."""
+    effects = effects_of(kind)
+    otherwise = "cut" if cuts_links else "other"
+    return next((name for name, flags in _COLOURS.items() if effects & flags), otherwise)
+
+
+def _degradation(fault: FaultWindow) -> str:
+    """Return what is wrong with a fault's links, if they are not simply cut: "slow"; else ""."""
+    if effects_of(fault.kind) & Effect.DEGRADES_LINKS:
+        return fault.kind
+    return "cut in turn" if fault.kind == "partition:flapping" else ""
+
+
+def _fault_summary(kind: str) -> str:
+    return FAULT_KINDS[kind].summary if kind in FAULT_KINDS else ""
+
+
+def faults_payload(faults: Sequence[FaultWindow], end_ns: int) -> list[dict[str, Json]]:
+    """Return the faults as JSON objects with descriptions; end times are capped at ``end_ns``.
+
+    ``cuts`` are the links that a fault names.  If it ``degrades``, they are degraded instead of
+    cut; if it names none, all links of its nodes are.
+    """
+    return [_fault_payload(number, fault, end_ns) for number, fault in number_faults(faults)]
+
+
+def _fault_payload(number: int, fault: FaultWindow, end_ns: int) -> dict[str, Json]:
+    cuts = [Link(*cut) for cut in fault.cuts]
+    degradation = _degradation(fault)
+    return {
+        "number": number,
+        "kind": shorten(fault.kind),
+        "nodes": [shorten(node) for node in sorted(fault.nodes, key=natural_key)],
+        "detail": shorten(fault.detail),
+        "meaning": describe_partition(cuts)
+        if cuts and not degradation
+        else _fault_summary(fault.kind),
+        "began": int(fault.began),
+        "ended": min(int(fault.ended), end_ns),
+        "cuts": [[link.source, link.target] for link in cuts],
+        "degrades": shorten(degradation),
+        "pauses": bool(effects_of(fault.kind) & Effect.PAUSES_PROCESS),
+        "colour": _colour_of(fault.kind, cuts_links=bool(cuts) and not degradation),
+    }
+
+
+def cluster_payload(
+    cluster: ClusterTimeline, faults: Sequence[FaultWindow], names: StringTable, end_ns: int
+) -> dict[str, Json]:
+    """Return each node's timeline as JSON, with all times clamped to between 0 and ``end_ns``.
+
+    Roles, terms, commit indices, last log positions and sync sources are step functions, each
+    stored as two packed columns: the times of the changes (``at``), and the new ``value``. A sync
+    source is an index into ``names``, and a role is an index into the result's ``roles``.
+    """
+    roles = StringTable(ROLES)
+
+    def track(points: Sequence[Point[T]], number: Callable[[T], int]) -> dict[str, Json]:
+        return {
+            "at": _packed(min(max(point.at, 0), end_ns) for point in points),
+            "value": _packed(number(point.value) for point in points),
+        }
+
+    nodes: list[Json] = []
+    for node in cluster.terms:
+        names.intern(shorten(node))  # The nodes come first, so that their colours differ.
+    for node in cluster.terms:
+        logs = cluster.logs.get(node, ())
+        down = list(_outages(node, cluster, faults, end_ns))
+        nodes.append(
+            {
+                "name": shorten(node),
+                "boots": [
+                    [min(max(boot.at, 0), end_ns), boot.incarnation, boot.term]
+                    for boot in cluster.boots
+                    if boot.node == node
+                ],
+                "down": [[began_ns, until, reason] for began_ns, until, reason in down],
+                "roles": track(cluster.roles.get(node, ()), roles.intern),
+                "terms": track(cluster.terms[node], int),
+                "commits": track(cluster.commit_points.get(node, ()), int),
+                "logIndex": track(logs, lambda last: last[0]),
+                "logTerm": track(logs, lambda last: last[1]),
+                "sources": track(
+                    cluster.sources.get(node, ()), lambda source: names.intern(shorten(source))
+                ),
+            }
+        )
+    return {"roles": [shorten(role) for role in roles.as_list()], "nodes": nodes}
+
+
+def _outages(
+    node: str, cluster: ClusterTimeline, faults: Sequence[FaultWindow], end_ns: int
+) -> Iterator[tuple[int, int, str]]:
+    """Yield (start, end, reason) for each outage of a node; the reason may be "".
+
+    A killed node cannot record when it died. So look for faults that hit it between its last event
+    and its restart. The outage begins with the last such fault, or else with the last event.
+    """
+    boots = [boot.at for boot in cluster.boots if boot.node == node]
+    for last in (each for each in cluster.ends if each.node == node):
+        restart_ns = next((at for at in boots if at > last.at), end_ns)
+        fault_times = (
+            fault.confirmed
+            for fault in faults
+            if node in fault.nodes and last.at < fault.confirmed <= restart_ns
+        )
+        began_ns = last.at if last.reason else max(fault_times, default=last.at)
+        if began_ns < end_ns and restart_ns > 0:
+            yield max(began_ns, 0), min(restart_ns, end_ns), shorten(last.reason)
+    # A trace reveals a crash only when the node restarts, so look for a final kill in the faults.
+    if boots and not any(each.node == node and each.at >= boots[-1] for each in cluster.ends):
+        last_alive_ns = max([boots[-1], *(point.at for point in cluster.logs.get(node, ()))])
+        for fault in faults:
+            kills = node in fault.nodes and effects_of(fault.kind) & Effect.ENDS_PROCESS
+            if kills and last_alive_ns < fault.confirmed < end_ns:
+                yield fault.confirmed, end_ns, ""
+                break
+
+
+def logs_payload(logs: Excerpt, names: StringTable) -> dict[str, Json]:
+    """Return the lines of the nodes' logs as columns; ``node`` holds indices into ``names``."""
+    return {
+        "at": _packed(line.at for line in logs.lines),
+        "node": _packed(names.intern(shorten(line.node)) for line in logs.lines),
+        "texts": [shorten(line.text, LOG_LINE_MAX) for line in logs.lines],
+    }
+
+
+def messages_payload(messages: Messages, names: StringTable) -> dict[str, Json]:
+    """Return one packed column for each property of the messages.
+
+    The columns ``source`` and ``target`` hold indices into ``names``. The columns ``kind`` and
+    ``text`` hold indices into the lists ``kinds`` and ``texts``, which the result also contains.
+    ``raft`` is true if all kinds are among those of ``MESSAGE_KINDS``.
+    """
+    arrows = messages.arrows
+    counts = Counter(arrow.kind for arrow in arrows)
+    is_raft = counts.keys() <= set(MESSAGE_KINDS)
+    # The most frequent types come first, and get the most distinct colours.
+    named = (
+        MESSAGE_KINDS if is_raft else [kind for kind, _ in counts.most_common(MESSAGE_KINDS_MAX)]
+    )
+    labels = {kind: shorten(kind, 40) for kind in named}
+    texts, kinds = StringTable(), StringTable(list(dict.fromkeys(labels.values())))
+    columns: dict[str, Iterable[int]] = {
+        "departed": (arrow.departed for arrow in arrows),
+        "took": (
+            UNKNOWN if arrow.arrived is None else arrow.arrived - arrow.departed for arrow in arrows
+        ),
+        "source": (names.intern(shorten(arrow.source)) for arrow in arrows),
+        "target": (names.intern(shorten(arrow.target)) for arrow in arrows),
+        "kind": (kinds.intern(labels.get(arrow.kind, "others")) for arrow in arrows),
+        "text": (texts.intern(shorten(arrow.text, MESSAGE_TEXT_MAX)) for arrow in arrows),
+    }
+    return {
+        **{name: _packed(values) for name, values in columns.items()},
+        "kinds": kinds.as_list(),
+        "raft": is_raft,
+        "texts": texts.as_list(),
+    }
+
+
+def anomalies_payload(anomalies: Sequence[Anomaly], history: History, end_ns: int) -> list[Json]:
+    """Return the anomalies as JSON objects; the times are -1 if they are unknown."""
+    listed: list[Json] = []
+    for anomaly in anomalies:
+        span = span_of(anomaly, history) or AnomalySpan(UNKNOWN, UNKNOWN, UNKNOWN)
+        listed.append(
+            {
+                "kind": shorten(name_of_kind(anomaly.kind)),
+                "at": min(span.at_ns, end_ns),
+                "from": min(span.began_ns, end_ns),
+                "to": min(span.ended_ns, end_ns),
+                "evidence": list(anomaly.evidence),
+                "culprit": anomaly.culprit,
+                "order": list(anomaly.order),
+                "nodes": [shorten(node) for node in anomaly.nodes],
+                "names": {str(op): name for op, name in names_in_cycle(anomaly).items()},
+                "keys": [shorten(key) for key in failing_keys(anomaly, history)],
+            }
+        )
+    return listed
+
+
+def series_payload(columns: Columns, began_ns: int, ended_ns: int) -> dict[str, Json]:
+    def to_json(name: str, series: Series) -> Json:
+        return {"name": name, "rates": series.rates, "quantiles": series.quantiles_ns}
+
+    overall = series_of(columns, began_ns, ended_ns)
+    return {
+        "width": overall.width_ns,
+        "all": to_json("all", overall),
+        "functions": [
+            to_json(f, series)
+            for f, series in series_by_function(columns, began_ns, ended_ns).items()
+        ],
+    }
+
+
+def payload_of(
+    data: ReportData,
+    anomalies: Sequence[Anomaly],
+    columns: Columns,
+    sample: Sample,
+    unavailable: Sequence[TimeSpan],
+) -> dict[str, Json]:
+    """Return all data for the report's JavaScript; times are nanoseconds since the run's start.
+
+    ``anomalies`` are those that the page shows, in the page's order; ``sample`` has the operations
+    that are drawn.
+    """
+    began_ns, end_ns = run_span_ns(data)
+    evidence = evidence_of(data.verdict)
+    elements: dict[int, Sequence[str]] = {}
+    for anomaly in reversed(anomalies):
+        if relevant := relevant_elements(anomaly, data.history):
+            elements |= dict.fromkeys(anomaly.evidence, relevant)
+    names = StringTable()
+    cluster = cluster_payload(data.cluster, data.history.faults, names, end_ns)
+    names.intern(CLIENTS)
+    messages = messages_payload(data.messages, names)
+    return {
+        "timed": data.is_timed,
+        "begin": began_ns,
+        "end": end_ns,
+        "ops": ops_payload(sample, evidence, data.routes, elements),
+        "faults": faults_payload(data.history.faults, end_ns),
+        "series": series_payload(columns, began_ns, end_ns),
+        "futures": _futures(data.bisection) if data.bisection else None,
+        "unavailable": [[window.began, window.ended] for window in unavailable],
+        "anomalies": anomalies_payload(anomalies, data.history, end_ns),
+        "logs": logs_payload(data.logs, names),
+        "cluster": {**cluster, "names": names.as_list()},
+        "messages": messages,
+    }
+
+
+def _futures(bisection: Bisection) -> Json:
+    return {
+        "points": [
+            {"at": it.at_ns, "failed": it.failed, "decided": it.decided}
+            for it in bisection.points
+            if it.decided
+        ],
+        "interval": bisection.interval_ns(),
+    }

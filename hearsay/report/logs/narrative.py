@@ -1,0 +1,281 @@
+"""Pick from a run's log what leads up to a violation, for ``hearsay log`` and for the report."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
+from itertools import groupby
+from operator import attrgetter
+from typing import Final
+
+from hearsay.analysis.diagnosis.messages import Arrow
+from hearsay.base.units import MS, SECOND, Nanos
+from hearsay.checker.by_workload.missed_writes import lost_addition
+from hearsay.checker.verdicts.anomalies import headline_of
+from hearsay.checker.verdicts.failure import Failure
+from hearsay.checker.verdicts.verdict import Anomaly, AnomalySpan
+from hearsay.histories.calls.call import Failed
+from hearsay.histories.cluster import trace
+from hearsay.histories.cluster.event import Event, Note, without_calls
+from hearsay.histories.history import History
+from hearsay.histories.journal.journal import read_observations
+from hearsay.histories.journal.messages import is_client, read_messages
+from hearsay.histories.op import FOREVER, Op
+from hearsay.histories.text.formatting import format_count, format_seconds, list_names
+from hearsay.histories.text.notation import describe_key
+from hearsay.report.data import Narrative, failing_keys, keys_in, span_of
+from hearsay.report.logs.log import (
+    journal_lines,
+    message_line,
+    process_lines,
+    read_run_log,
+    trace_lines,
+)
+from hearsay.report.logs.node_logs import LogLine, NodeLogs
+from hearsay.report.wording import (
+    describe_answer,
+    describe_call,
+    printable,
+    relevant_elements,
+    value_formatter,
+)
+from hearsay.store.store import RunDirectory
+
+MARGIN_NS: Final = 100 * MS
+
+_STATE_CHANGES: Final = (
+    trace.Booted,
+    trace.Stopped,
+    trace.RoleChanged,
+    trace.Truncated,
+    trace.SnapshotInstalled,
+    trace.MembershipChanged,
+)
+"""The events of a trace that are rare, and that change what a node is."""
+
+_CONTEXT_LINES: Final = 3
+_MESSAGES_BEFORE: Final = 12
+_TRAFFIC: Final = ("operations", "messages")
+_TIME: Final = re.compile(r"(\d+\.\d{3,}) s\b")
+"""A diagnosis, even a user's, cites a fault or an event by its time."""
+
+
+def narrative_of(
+    failure: Failure,
+    run: RunDirectory,
+    history: History,
+    events: Sequence[Event],
+    traces: Mapping[str, Sequence[trace.NodeEvent]],
+    *,
+    arrows: Sequence[Arrow] = (),
+    margin_ns: int = MARGIN_NS,
+) -> Narrative | None:
+    """Return what happened from the beginning of a proof to its end; ``None`` if it has no time.
+
+    These are the operations on the failing keys that may have taken effect, the faults, the nodes'
+    restarts, changes of role and log lines, and the messages that were lost or name a lost element.
+    If the run has no record of messages, the ``arrows`` next to the violation stand in for it.
+    Whatever the failure's rule or diagnosis cites is included too, however early it was.
+
+    Raises:
+        HistoryError: The record of messages cannot be read.
+    """
+    anomaly = failure.headline
+    if (span := span_of(anomaly, history)) is None:
+        return None
+    begin_ns, end_ns = span.began_ns - margin_ns, span.ended_ns + margin_ns
+    keys = failing_keys(anomaly, history)
+    observations = read_observations(run.observations)
+    logs = NodeLogs(run.logs(), observations, run.read_record().clock_origin_ns)
+    spans = [(it, found) for it in failure.leading if (found := span_of(it, history))]
+    # A fault that began earlier may still be at work.
+    moments_ns = (begin_ns, *(it.at_ns for _, it in spans))
+    cited = {
+        format_seconds(fault.began)
+        for fault in history.faults
+        if any(fault.began <= at_ns <= fault.ended for at_ns in moments_ns)
+    }
+    cited.update(
+        format_seconds(round(float(it) * SECOND)) for it in _TIME.findall(failure.diagnosis)
+    )
+    quoted = {line.strip() for line in anomaly.details}
+    journal = journal_lines([it for it in without_calls(events) if not _is_phase_note(it)])
+    others = (
+        *journal,
+        *process_lines(observations),
+        *(line for node in traces for line in _node_lines(node, traces[node], failure)),
+        *(replace(it, is_proof=it.text.strip() in quoted) for it in logs.lines(begin_ns, end_ns)),
+        *_message_lines(run, anomaly, history, begin_ns, end_ns),
+    )
+    before, after = _arrow_lines(() if run.messages.exists() else arrows, failure, span)
+    # Lines of the same instant keep this order, which is that of cause and effect.
+    lines = [
+        *before,
+        *_op_lines(anomaly, history, span, keys),
+        *(
+            it
+            for it in others
+            if begin_ns <= it.at <= end_ns or it.is_proof or format_seconds(it.at) in cited
+        ),
+        *(
+            LogLine(
+                at=Nanos(when.at_ns),
+                source="violation",
+                who=",".join(it.nodes),
+                text=printable(headline_of(it)),
+                is_proof=True,
+            )
+            for it, when in reversed(spans)
+        ),
+        *after,
+    ]
+    first_ns = min(span.began_ns, *moments_ns[1:])
+    on = f" on {list_names([describe_key(key) for key in keys])}" if any(keys) else ""
+    when = f"from {format_seconds(first_ns)} to" if first_ns < span.ended_ns else "around"
+    return Narrative(
+        f"What happened{on} {when} {format_seconds(span.ended_ns)}",
+        tuple(sorted(lines, key=attrgetter("at"))),
+    )
+
+
+def narrative_between(
+    run: RunDirectory, begin_ns: int, end_ns: int, proof: Collection[int]
+) -> Narrative:
+    """Return the abridged log of an interval, and the faults and operations of ``proof`` near it.
+
+    Errors are those of ``read_run_log``.
+    """
+    near = (
+        replace(it, is_proof=it.op in proof)
+        for it in read_run_log(run)
+        if begin_ns - MARGIN_NS <= it.at <= end_ns + MARGIN_NS
+    )
+    return Narrative(
+        f"What happened from {format_seconds(begin_ns)} to {format_seconds(end_ns)}",
+        _abridged(
+            (it for it in near if begin_ns <= it.at <= end_ns or _is_essential(it)), _is_essential
+        ),
+    )
+
+
+def without_traffic(narrative: Narrative) -> Narrative:
+    """Drop the operations and messages that the proof does not cite; abridge the nodes' logs."""
+    lines = (it for it in narrative.lines if it.is_proof or it.source not in _TRAFFIC)
+    return replace(narrative, lines=_abridged(lines, lambda it: it.source != "log" or it.is_proof))
+
+
+def _is_essential(line: LogLine) -> bool:
+    return line.is_proof or line.source in ("faults", "run")
+
+
+def _abridged(
+    lines: Iterable[LogLine], must_stay: Callable[[LogLine], bool]
+) -> tuple[LogLine, ...]:
+    """Cut each long sequence of lines that need not stay down to its two ends."""
+    kept: list[LogLine] = []
+    for stays, group in groupby(lines, must_stay):
+        part = list(group)
+        if not stays and len(middle := part[_CONTEXT_LINES:-_CONTEXT_LINES]) > 1:
+            text = f"... {format_count(len(middle), 'more line')}; 'hearsay log' shows them"
+            part[_CONTEXT_LINES:-_CONTEXT_LINES] = [
+                LogLine(at=middle[0].at, source="", who="", text=text)
+            ]
+        kept += part
+    return tuple(kept)
+
+
+def _is_phase_note(event: Event) -> bool:
+    return isinstance(event, Note) and event.fault is None
+
+
+def _op_lines(
+    anomaly: Anomaly, history: History, span: AnomalySpan, keys: Sequence[str]
+) -> Iterator[LogLine]:
+    """Yield a line for each operation, at the time of its answer if it has one."""
+    proof = frozenset(anomaly.evidence)
+    elements = relevant_elements(anomaly, history)
+    if keys:
+        for op in history.ops:
+            at = op.invoked if op.completed == FOREVER else op.completed
+            is_near = op.invoked <= span.ended_ns and at >= span.began_ns
+            if op.index in proof or (is_near and _may_touch(op, keys)):
+                answer = describe_answer(op.call, op.outcome, value_formatter(op, elements))
+                description = (
+                    f"{describe_call(op.call)}{' ' if answer.startswith('->') else ': '}{answer}"
+                )
+                called = f"called at {format_seconds(op.invoked)}"
+                if op.completed == FOREVER:
+                    called = (
+                        "called now and never answered, so it may take effect at any later time"
+                    )
+                yield LogLine(
+                    at=at,
+                    source="operations",
+                    who=f"p{op.process}",
+                    text=f"op {op.index}{op.node and f' at {op.node}'}: {description} ({called})",
+                    op=op.index,
+                    is_proof=op.index in proof,
+                )
+
+
+def _may_touch(op: Op, keys: Sequence[str]) -> bool:
+    return not isinstance(op.outcome, Failed) and any(key in keys for key in keys_in(op.call))
+
+
+def _node_lines(
+    node: str, events: Sequence[trace.NodeEvent], failure: Failure
+) -> Iterator[LogLine]:
+    """Yield a node's rare events, and those that prove a broken rule or a wrong step."""
+    cited = [event for it in failure.leading for owner, event in it.node_events if owner == node]
+    chosen = [it for it in events if isinstance(it, _STATE_CHANGES) or it in cited]
+    for event, line in zip(chosen, trace_lines(node, chosen), strict=True):
+        yield replace(line, is_proof=event in cited)
+
+
+def _arrow_lines(
+    arrows: Sequence[Arrow], failure: Failure, span: AnomalySpan
+) -> tuple[list[LogLine], list[LogLine]]:
+    """Return the last messages of the blamed nodes before the violation, and the first after it.
+
+    The messages that a node handled in a wrong step are part of the proof, wherever they are.
+    """
+    nodes = {node for it in failure.leading for node in it.nodes}
+    steps = {(node, it.at) for it in failure.leading if not it.evidence for node in it.nodes}
+    # A blamed client has no lane of its own.
+    own = [it for it in arrows if nodes & {it.source, it.target}] or arrows
+    before, after = list[LogLine](), list[LogLine]()
+    for arrow in own:
+        line = replace(_arrow_line(arrow, nodes), is_proof=(arrow.target, arrow.arrived) in steps)
+        is_before = arrow.departed < span.at_ns and line.at <= span.at_ns
+        (before if is_before or line.is_proof else after).append(line)
+    before.sort(key=attrgetter("at"))
+    after.sort(key=attrgetter("at"))
+    guilty = [it for it in before[:-_MESSAGES_BEFORE] if it.is_proof]
+    return guilty + before[-_MESSAGES_BEFORE:], after[:_CONTEXT_LINES]
+
+
+def _arrow_line(arrow: Arrow, nodes: Collection[str]) -> LogLine:
+    """Describe a message as ``nodes`` saw it: at its arrival if one of them received it."""
+    if arrow.target in nodes and arrow.arrived is not None:
+        at_ns, who, action = arrow.arrived, arrow.target, f"receives from {arrow.source}"
+    else:
+        doubt = " (not seen to arrive)" if arrow.arrived is None else ""
+        at_ns, who, action = arrow.departed, arrow.source, f"sends to {arrow.target}{doubt}"
+    text = f"{action}: {printable(arrow.text)}"
+    return LogLine(at=Nanos(at_ns), source="messages", who=who, text=text)
+
+
+def _message_lines(
+    run: RunDirectory, anomaly: Anomaly, history: History, begin_ns: int, end_ns: int
+) -> Iterator[LogLine]:
+    lost = lost_addition(history, anomaly)
+    if run.messages.exists():
+        for message in read_messages(run.messages):
+            involves_client = is_client(message.source) or is_client(message.target)
+            if involves_client or not begin_ns <= message.departed <= end_ns:
+                continue
+            if lost and message.mentions(lost.element):
+                yield replace(message_line(message), is_proof=message.target == lost.read.node)
+            elif not lost and message.arrived is None:
+                yield message_line(message)

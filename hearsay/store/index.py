@@ -1,0 +1,470 @@
+"""A SQLite index of the run store, for searching and pruning hundreds of thousands of runs.
+
+The run directories are the source of truth; the table is a cache that ``refresh`` updates.  So code
+that makes, checks or deletes runs can ignore the table, and it can be deleted at any time. A
+*folder* holds the runs of one workload.  It is scanned again only if its modification time has
+changed.  Writing a verdict inside a run does not change that time, so ``RunStore.record_verdict``
+touches the folder.
+"""
+
+from __future__ import annotations
+
+import os
+import sqlite3
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Final
+
+from msgspec import Struct
+
+from hearsay.base.errors import BadInput, EnvironmentFailure
+from hearsay.base.files import confined, read_json
+from hearsay.base.wall_clock import utc_now
+from hearsay.nemesis.kinds.kinds import is_default_variant, variants_of, without_variant
+from hearsay.store.store import CAMPAIGNS, SCHEDULES, RunDirectory
+from hearsay.workloads.aliases import WORKLOAD_ALIASES
+
+FILE_NAME: Final = ".hearsay-index.sqlite"
+SCHEMA_VERSION: Final = 7
+"""The schema version of the SQLite table of runs. A table of another version is rebuilt."""
+
+UNCHECKED: Final = "not checked"
+UNREADABLE: Final = "unreadable"
+VERDICTS: Final = ("valid", "invalid", "inconclusive", UNCHECKED, UNREADABLE)
+"""The possible values of ``RunSummary.verdict``."""
+
+_RACY_NS: Final = 2_000_000_000
+"""A folder's mtime is not trusted if it is this recent: a second change may get the same mtime."""
+
+_BLOCK_BYTES: Final = 512
+"""The unit of ``st_blocks``, in bytes."""
+
+_BUSY_TIMEOUT_S: Final = 30.0
+_BATCH_SIZE: Final = 500
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RunSummary:
+    """One run, as a row of the run store's index.
+
+    Attributes:
+        name: The run's path below the store: "register/20261128T101010Z-7".
+        verdict: One of ``VERDICTS``.
+        sentence: The verdict as a sentence, or why the run cannot be read.
+        description: The same without the word for the verdict.
+        found: "checker: kind" for each kind of anomaly.
+        system: The system that was tested; empty if the run cannot be read.
+        bug: The planted bug that its nodes had; empty for correct nodes.
+        campaign: The campaign that it belongs to, or empty.
+        size: The disk space that its files took when the row was made, in bytes.
+    """
+
+    name: str
+    workload: str
+    started: str
+    seed: int
+    nodes: int
+    faults: tuple[str, ...]
+    system: str
+    bug: str
+    simulated: bool
+    verdict: str
+    sentence: str
+    description: str
+    found: tuple[str, ...]
+    campaign: str
+    size: int
+
+    @property
+    def title(self) -> str:
+        """Return the name of the run's own directory, without the folders above it."""
+        return self.name.rpartition("/")[2]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RunFilter:
+    """Conditions on runs.  A run must meet all criteria that are not ``None``.
+
+    Attributes:
+        system: A system's name or file; the file's directory and ".py" may be left out.
+        workload: One of our names includes the runs that were asked for by other tools' names.
+        fault: A kind or variant of fault that the run's options include, or "none".
+        bug: The name of a bug; "none" for correct nodes, "any" for nodes with any bug.
+        since, before: Prefixes of ISO timestamps ("2026-11-28", "2026-11-28T10"); the first is
+            inclusive, the second is not.
+        text: Must occur in the run's name, one-line verdict, anomalies, system, bug or campaign;
+            case is ignored.
+    """
+
+    verdict: str | None = None
+    system: str | None = None
+    workload: str | None = None
+    fault: str | None = None
+    bug: str | None = None
+    since: str | None = None
+    before: str | None = None
+    campaign: str | None = None
+    text: str | None = None
+
+
+ALL_RUNS: Final = RunFilter()
+
+
+class _StoredAnomaly(Struct, frozen=True):
+    kind: str
+
+
+class _StoredCheck(Struct, frozen=True):
+    checker: str
+    anomalies: tuple[_StoredAnomaly, ...] = ()
+
+
+class _StoredResult(Struct, frozen=True):
+    """The parts of ``verdict.json`` that the index stores."""
+
+    verdict: str
+    sentence: str
+    description: str = ""
+    checkers: tuple[_StoredCheck, ...] = ()
+
+
+_COLUMNS: Final = tuple(RunSummary.__dataclass_fields__)
+_SCHEMA: Final = f"""
+create table folder (name text primary key, changed integer not null);
+create table run ({", ".join(f"{name} not null" for name in _COLUMNS)},
+    judged integer not null, primary key (name));
+create index run_started on run (started, name);
+create index run_verdict on run (verdict, started);
+create index run_valid_last on run (verdict = 'valid', started desc, name desc);
+create index run_workload on run (workload, started);
+create index run_bug on run (bug, started) where bug != '';
+create index run_campaign on run (campaign, started) where campaign != '';
+"""
+
+
+class RunIndex:
+    """The index of one run store.  Searches see the runs as they were at the last ``refresh``."""
+
+    def __init__(self, root: Path) -> None:
+        self._root = root
+        self._database = _connect(root)
+
+    def close(self) -> None:
+        self._database.close()
+
+    # --- queries -----------------------------------------------------------------------
+
+    def search(
+        self,
+        query: RunFilter = ALL_RUNS,
+        *,
+        limit: int = -1,
+        offset: int = 0,
+        valid_last: bool = False,
+    ) -> list[RunSummary]:
+        """Return at most ``limit`` runs, the newest first; a negative ``limit`` means all.
+
+        If ``valid_last`` is set, valid runs come after all others.
+        """
+        condition, values = _where_clause(query)
+        first = "verdict = 'valid', " if valid_last else ""
+        rows = self._database.execute(
+            f"select {', '.join(_COLUMNS)} from run where {condition}"  # noqa: S608  No user input.
+            f" order by {first}started desc, name desc limit ? offset ?",
+            (*values, limit, offset),
+        )
+        return [_from_row(row) for row in rows]
+
+    def count(self, run_filter: RunFilter = ALL_RUNS) -> int:
+        condition, values = _where_clause(run_filter)
+        query = f"select count(*) from run where {condition}"  # noqa: S608  No user input.
+        return int(self._database.execute(query, values).fetchone()[0])
+
+    def size_bytes(self) -> int:
+        """Return how many bytes all runs take on the disk."""
+        return int(self._database.execute("select sum(size) from run").fetchone()[0] or 0)
+
+    def distinct(self, column: str) -> tuple[str, ...]:
+        """Return the distinct non-empty values of ``column``, sorted."""
+        assert column in _COLUMNS, column
+        query = f"select distinct {column} from run where {column} != '' order by 1"  # noqa: S608
+        return tuple(str(row[0]) for row in self._database.execute(query))
+
+    # --- keeping up --------------------------------------------------------------------
+
+    def rebuild(self) -> int:
+        """Read all directories again, and return the number of runs.
+
+        Raises:
+            EnvironmentFailure: As for ``refresh``.
+        """
+        with self._database:
+            self._database.execute("delete from run")
+            self._database.execute("delete from folder")
+        return self.refresh()
+
+    def refresh(self) -> int:
+        """Bring the table up to date with the directories, and return how many rows changed.
+
+        Raises:
+            EnvironmentFailure: Another process keeps the table locked, or the disk is full.
+        """
+        now_ns = int(utc_now().timestamp() * 1e9)
+        try:
+            # Locked from the start, so that two processes do not read the same directories.
+            self._database.execute("begin immediate")
+            with self._database:
+                return self._sync_folders(now_ns)
+        except sqlite3.Error as error:
+            raise EnvironmentFailure(f"{self._root / FILE_NAME}: {error}") from error
+
+    def _sync_folders(self, now_ns: int) -> int:
+        known = dict(self._database.execute("select name, changed from folder"))
+        on_disk = _folder_mtimes(self._root)
+        changed = 0
+        for name in known.keys() - on_disk.keys():
+            self._database.execute("delete from folder where name = ?", (name,))
+            changed += self._delete(self._rows_of(name))
+        for name, mtime_ns in on_disk.items():
+            if known.get(name) != mtime_ns:
+                more, complete = self._sync_folder(name)
+                changed += more
+                if complete and mtime_ns < now_ns - _RACY_NS:
+                    row = (name, mtime_ns)
+                    self._database.execute("insert or replace into folder values (?, ?)", row)
+        return changed + self._sync_unchecked()
+
+    def _sync_folder(self, folder: str) -> tuple[int, bool]:
+        """Update the index to match the runs in ``folder``.
+
+        Return the number of runs added, updated or removed, and a flag. The flag is false if a
+        subdirectory or file in ``folder`` could not be indexed because it has no ``run.json`` yet.
+        """
+        known = self._rows_of(folder)
+        complete = True
+        changed = 0
+        fresh: list[str] = []
+        for entry in os.scandir(self._root / folder):
+            name = f"{folder}/{entry.name}"
+            mtime_ns = known.pop(name, None)
+            if mtime_ns is None and not Path(entry.path, "run.json").is_file():
+                complete = False
+            elif mtime_ns != _verdict_mtime_ns(entry.path):
+                fresh.append(name)
+        changed += self._delete(known)
+        return changed + self._upsert(fresh), complete
+
+    def _sync_unchecked(self) -> int:
+        """Update the rows of runs that have got a verdict since they were indexed; count them.
+
+        Normally ``RunStore.record_verdict`` touches the run's folder, and the new mtime triggers a
+        rescan. This method covers a process that wrote a verdict but died before it touched the
+        folder.
+        """
+        rows = self._database.execute("select name from run where judged = 0")
+        names = [str(row[0]) for row in rows]
+        return self._upsert([name for name in names if _verdict_mtime_ns(f"{self._root}/{name}")])
+
+    def _rows_of(self, folder: str) -> dict[str, int]:
+        query = "select name, judged from run where name > ? and name < ?"
+        # "0" follows "/" in ASCII, so this range is all names that begin with ``folder/``.
+        return dict(self._database.execute(query, (f"{folder}/", f"{folder}0")))
+
+    def _upsert(self, names: list[str]) -> int:
+        placeholders = ", ".join("?" for _ in range(len(_COLUMNS) + 1))
+        for start in range(0, len(names), _BATCH_SIZE):
+            rows = [_row(self._root, name) for name in names[start : start + _BATCH_SIZE]]
+            statement = f"insert or replace into run values ({placeholders})"  # noqa: S608  No user input.
+            self._database.executemany(statement, rows)
+        return len(names)
+
+    def _delete(self, names: Iterable[str]) -> int:
+        gone = [(name,) for name in names]
+        self._database.executemany("delete from run where name = ?", gone)
+        return len(gone)
+
+
+def _connect(root: Path) -> sqlite3.Connection:
+    """Open the index's SQLite file, recreating it if damaged; if read-only, index in memory."""
+    path = root / FILE_NAME
+    may_write = os.access(root, os.W_OK) and (not path.exists() or os.access(path, os.W_OK))
+    if may_write and not path.is_symlink():
+        for attempt in (1, 2):
+            try:
+                return _ensure_schema(
+                    sqlite3.connect(path, timeout=_BUSY_TIMEOUT_S, check_same_thread=False)
+                )
+            except sqlite3.OperationalError:
+                break
+            except sqlite3.DatabaseError:
+                if attempt == 1:
+                    path.unlink(missing_ok=True)
+    return _ensure_schema(sqlite3.connect(":memory:", check_same_thread=False))
+
+
+def _ensure_schema(database: sqlite3.Connection) -> sqlite3.Connection:
+    try:
+        with database:
+            if database.execute("pragma user_version").fetchone()[0] != SCHEMA_VERSION:
+                database.execute("begin immediate")
+                if database.execute("pragma user_version").fetchone()[0] != SCHEMA_VERSION:
+                    for table in ("folder", "run"):
+                        database.execute(f"drop table if exists {table}")
+                    for statement in filter(str.strip, _SCHEMA.split(";")):
+                        database.execute(statement)
+                    database.execute(f"pragma user_version = {SCHEMA_VERSION}")
+    except sqlite3.Error:
+        database.close()
+        raise
+    return database
+
+
+def _folder_mtimes(root: Path) -> dict[str, int]:
+    """Return the folders that may hold runs, by name, with their modification times."""
+    try:
+        entries = list(os.scandir(root))
+    except OSError:
+        return {}
+    return {
+        entry.name: entry.stat().st_mtime_ns
+        for entry in sorted(entries, key=lambda entry: entry.name)
+        if entry.is_dir(follow_symlinks=False)
+        and entry.name not in (CAMPAIGNS, SCHEDULES)
+        and not entry.name.startswith(".")
+    }
+
+
+def _verdict_mtime_ns(run: str) -> int:
+    """Return the mtime of the run's ``verdict.json`` in nanoseconds, or 0 if there is no such file.
+
+    This is called for many runs, so it uses ``os.stat``, which is faster than ``Path.stat``.
+    """
+    try:
+        return os.stat(f"{run}/verdict.json").st_mtime_ns  # noqa: PTH116
+    except OSError:
+        return 0
+
+
+def _row(root: Path, name: str) -> tuple[object, ...]:
+    run = RunDirectory(root / name)
+    mtime_ns = _verdict_mtime_ns(str(run.path))
+    summary = _read_summary(run, name)
+    return (*(_to_sql(getattr(summary, column)) for column in _COLUMNS), mtime_ns)
+
+
+def _read_summary(run: RunDirectory, name: str) -> RunSummary:
+    folder = name.partition("/")[0]
+    size_bytes = sum(file.st_blocks * _BLOCK_BYTES for file in run.file_stats())
+    try:
+        record = run.read_record()
+        result = _read_result(run)
+    except BadInput as error:
+        return RunSummary(
+            name=name,
+            workload=folder,
+            started="",
+            seed=0,
+            nodes=0,
+            faults=(),
+            system="",
+            bug="",
+            simulated=False,
+            verdict=UNREADABLE,
+            sentence=str(error),
+            description=str(error),
+            found=(),
+            campaign="",
+            size=size_bytes,
+        )
+    options = record.options
+    return RunSummary(
+        name=name,
+        workload=options.workload_alias or options.workload,
+        started=record.started,
+        seed=options.seed,
+        nodes=options.nodes,
+        faults=options.faults,
+        # The default goes unnamed, or a search for anomalies of "raft" would find all its runs.
+        system=options.system,
+        bug=options.bug or "",
+        simulated=record.is_simulated,
+        verdict=result.verdict,
+        sentence=result.sentence,
+        description=result.description or result.sentence,  # Older runs have none.
+        found=_anomaly_labels(result.checkers),
+        campaign=record.campaign,
+        size=size_bytes,
+    )
+
+
+def _read_result(run: RunDirectory) -> _StoredResult:
+    if not run.verdict.exists():
+        return _StoredResult(verdict=UNCHECKED, sentence="")
+    return read_json(confined(run.verdict), _StoredResult)
+
+
+def _anomaly_labels(checkers: tuple[_StoredCheck, ...]) -> tuple[str, ...]:
+    named = (f"{one.checker}: {anomaly.kind}" for one in checkers for anomaly in one.anomalies)
+    return tuple(dict.fromkeys(named))
+
+
+def _to_sql(value: object) -> object:
+    """Convert a field to its SQLite value: a tuple becomes text, other values stay as they are.
+
+    Each element gets a newline on both sides, so that SQL's ``instr`` can match whole elements.
+    """
+    return "\n".join(("", *map(str, value), "")) if isinstance(value, tuple) else value
+
+
+def _from_row(row: Iterable[object]) -> RunSummary:
+    values = dict(zip(_COLUMNS, row, strict=True))
+    for column in ("faults", "found"):
+        values[column] = tuple(filter(None, str(values[column]).split("\n")))
+    values["simulated"] = bool(values["simulated"])
+    return RunSummary(**values)  # type: ignore[arg-type]  # We stored these types ourselves.
+
+
+def _where_clause(query: RunFilter) -> tuple[str, tuple[str, ...]]:
+    parts = list(_conditions(query))
+    return " and ".join(part for part, _ in parts) or "1", tuple(v for _, vs in parts for v in vs)
+
+
+def _conditions(query: RunFilter) -> Iterator[tuple[str, tuple[str, ...]]]:
+    for column in ("verdict", "campaign"):
+        if (value := getattr(query, column)) is not None:
+            yield f"{column} = ?", (value,)
+    if query.system is not None:
+        # The slash and the colon mark both ends of the file in "path/FILE.py:NAME".
+        name = f"/{query.system.lstrip('./')}"
+        has = "instr('/' || system || ':', ?)"
+        yield f"({has} or {has})", (f"{name}:", f"{name}.py:")
+    if query.workload is not None:
+        aliases = [
+            name for name, peer in WORKLOAD_ALIASES.items() if peer.workload == query.workload
+        ]
+        yield f"workload in (?{', ?' * len(aliases)})", (query.workload, *aliases)
+    if query.bug == "none":
+        yield "bug = ''", ()
+    elif query.bug == "any":
+        yield "bug != ''", ()
+    elif query.bug is not None:
+        yield "bug = ?", (query.bug,)
+    if query.fault == "none":
+        yield "faults = ?", (str(_to_sql(())),)
+    elif query.fault is not None:
+        kind = [without_variant(query.fault)] if is_default_variant(query.fault) else []
+        names = [query.fault, *variants_of(query.fault), *kind]
+        any_of = " OR ".join(["instr(faults, ?)"] * len(names))
+        yield f"({any_of})", tuple(str(_to_sql((name,))) for name in names)
+    if query.since is not None:
+        yield "started >= ?", (query.since,)
+    if query.before is not None:
+        yield "started < ?", (query.before,)
+    if query.text is not None:
+        text = query.text.lower()
+        columns = ("name", "sentence", "found", "system", "bug", "campaign")
+        yield (
+            "(" + " or ".join(f"instr(lower({column}), ?)" for column in columns) + ")",
+            (text,) * len(columns),
+        )

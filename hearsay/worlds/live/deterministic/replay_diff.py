@@ -1,0 +1,72 @@
+"""Compare a replay with its original."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from itertools import takewhile, zip_longest
+from pathlib import Path
+
+from hearsay.base.files import digest_of
+from hearsay.base.units import MS
+from hearsay.histories.cluster.event import JournalHeader
+from hearsay.histories.journal.journal import read_journal
+from hearsay.store.store import RunDirectory
+from hearsay.worlds.live.deterministic.kernel import find_kernel
+from hearsay.worlds.live.deterministic.machine_record import read_machine
+
+
+def first_difference(
+    original: RunDirectory, replay: RunDirectory, until_ns: int | None = None
+) -> tuple[Path, int, str, str] | None:
+    """Return the first file and line in which two runs differ, and that line of each.
+
+    The journal is compared first, then the nodes' logs.  If the replay has stopped at ``until_ns``,
+    only the journal up to that time counts.
+
+    Raises:
+        BadInput, HistoryError: A file of either run cannot be read.
+    """
+    for file in (original.journal, *(original.logs().values() if until_ns is None else ())):
+        name = file.relative_to(original.path)
+        ours, theirs = (
+            it.read_text(encoding="utf-8", errors="replace").splitlines() if it.exists() else []
+            for it in (file, replay.path / name)
+        )
+        if until_ns is not None:
+            ours = ours[: max(len(theirs), _lines_until(original, until_ns))]
+        for number, pair in enumerate(zip_longest(ours, theirs, fillvalue="(its end)"), 1):
+            if pair[0] != pair[1]:
+                return name, number, *pair
+    return None
+
+
+def journal_lag_ns(run: RunDirectory) -> int:
+    """Return the time within which an event of a deterministic run is in its journal."""
+    # A few system calls lie between an event and the writing of its line.
+    return 10 * (MS + read_machine(run).settings.call_ns)
+
+
+def _lines_until(run: RunDirectory, until_ns: int) -> int:
+    """Return the number of lines that the journal of ``run`` certainly had at that time."""
+    written_ns = until_ns - journal_lag_ns(run)
+    times = (
+        0 if isinstance(it, JournalHeader) else it.time for it in read_journal(run.journal).events
+    )
+    due = list(takewhile(lambda time: time <= written_ns, times))
+    return len(due) if any(due) else 0  # The lines of time 0 are written later than that.
+
+
+def changes_since(original: RunDirectory, files: dict[str, str]) -> Iterator[str]:
+    """Name what has changed since a run; ``files`` are those that its replay has read.
+
+    Raises:
+        BadInput: The run cannot be read.
+        EnvironmentFailure: The kernel is not available.
+    """
+    record = read_machine(original)
+    if digest_of(original.journal) != record.journal:
+        yield "the original's journal"
+    if digest_of(find_kernel()) != record.kernel:
+        yield "the kernel"
+    yield from (path for path, digest in files.items() if record.files.get(path, digest) != digest)
+    yield from (f"{path} (it is gone)" for path in record.files if not Path(path).exists())

@@ -1,0 +1,343 @@
+"""Make one live run, from its configuration to its journal."""
+
+from __future__ import annotations
+
+import asyncio
+import copy
+import random
+import resource
+import signal
+import threading
+from collections.abc import Callable, Iterator
+from contextlib import AsyncExitStack, ExitStack, contextmanager, suppress
+from functools import partial
+
+from hearsay.analysis.workload_state import changed_state, state_of
+from hearsay.base.errors import BadOption, EnvironmentFailure
+from hearsay.base.files import write_atomically
+from hearsay.base.loop_errors import LoopErrors
+from hearsay.base.seeds import RandomStreams
+from hearsay.base.units import Nanos
+from hearsay.base.user_errors import call_with_watchdog, user_error_in, wrap_user_errors
+from hearsay.base.wall_clock import RunClock, pause
+from hearsay.driver.driver import Driver
+from hearsay.driver.watcher import Watcher
+from hearsay.histories.cluster.event import Note, WorkloadState
+from hearsay.histories.journal.journal import JournalWriter, append_poll
+from hearsay.nemesis.errors import NeedsHosts, ProxyUnavailable
+from hearsay.nemesis.schedules import schedule as schedules
+from hearsay.nemesis.schedules.schedule import Schedule
+from hearsay.options.options import RunOptions
+from hearsay.options.workload_file import client_options_of
+from hearsay.planning.driver_setup import actual_schedule, make_driver
+from hearsay.planning.faults import describe_omitted_faults, scale_of
+from hearsay.planning.journal_header import journal_header
+from hearsay.planning.system_file import system_directory, with_network
+from hearsay.store.incomplete import EarlyEnd, Incomplete
+from hearsay.store.store import RunDirectory
+from hearsay.store.trace_digests import write_trace_digests
+from hearsay.system_under_test.interface.definition import recovery_timeout_s
+from hearsay.system_under_test.interface.system import System, overrides
+from hearsay.system_under_test.nodes.user_code.guarded import QUERY_TIMEOUT_S
+from hearsay.system_under_test.programs.processes.errors import (
+    HarnessInterference,
+    LiveError,
+    NotReady,
+)
+from hearsay.workloads.base import Workload
+from hearsay.workloads.shapes import shapes_of
+from hearsay.worlds.live.executor import LiveRun
+from hearsay.worlds.live.monitors.observer import Observer
+from hearsay.worlds.live.monitors.online_check import StopOnViolation, monitor_for
+from hearsay.worlds.live.monitors.starvation import StarvationMeter
+from hearsay.worlds.live.plan import LivePlan
+from hearsay.worlds.live.short_directory import short_directory
+from hearsay.worlds.live.system import LiveSystem
+
+
+async def run_live(
+    plan: LivePlan,
+    run: RunDirectory,
+    clock: RunClock,
+    watcher: Watcher,
+    *,
+    stop_on_violation: bool = False,
+    start_delay_s: float = 0,
+    on_begin: Callable[[LiveRun, LiveSystem], None] = lambda *_: None,
+) -> Incomplete | None:
+    """Run a cluster with clients and faults; write the journal and the traces to ``run``.
+
+    On SIGINT or SIGTERM the faults are healed, the nodes are stopped, and the records are kept.
+
+    Args:
+        stop_on_violation: If true, end the run as soon as a violation is certain.
+        start_delay_s: How long the nodes are left alone after their start.
+        on_begin: Called when the nodes are ready, before the first call.
+
+    Returns:
+        The reason why the run is incomplete ("interrupted"), or ``None`` if it is complete.
+
+    Raises:
+        BadInput: The workload does not support ``stop_on_violation``, or the system sends what
+            proxies cannot carry.
+        UserCodeFailed: The user's code is wrong, and there are no answers to check.
+        EnvironmentFailure: A process or port was not available, the system did not settle before
+            the run, or a node could not be killed.
+        UnwritableHistory: The journal could not be written.
+    """
+    options, workload, schedule = plan.options, plan.workload, plan.schedule
+    system = _call_for_run(plan.system, options)
+    monitor = monitor_for(workload.name, plan.checkers) if stop_on_violation else None
+    run.schedule.write_bytes(schedules.encode(schedule))
+    streams = RandomStreams(options.seed)
+    driver = make_driver(
+        options,
+        workload,
+        schedule,
+        recovery_max=Nanos(round(recovery_timeout_s(system) * 1e9)),
+        workload_rng=streams.get("workload"),
+        first_read=workload.first_read,
+        grace_ms=system.clients.grace_ms,
+        interleaves_transactions=system.clients.interleaves_transactions,
+        serving_nodes_min=system.serving_nodes_min or 0,
+    )
+    header = journal_header(
+        options,
+        schedule,
+        is_live=True,
+        file_checks=("raft", "inspector") if system.inspector else ("raft",),
+    )
+    stopper: StopOnViolation | None = None
+    resources = ExitStack()
+    try:
+        live_system = _make_live_system(
+            plan, run, system, clock=clock, rng=streams.get("system"), resources=resources
+        )
+        live_system.polling.next_fault_ns = driver.next_fault_ns
+        with (
+            JournalWriter(run.journal, header) as journal,
+            _journaling_state(workload, journal, clock),
+            _journaling_user_error(driver, live_system, journal, clock),
+            _journaling_last_assertions(live_system, journal, clock),
+            _journaling_starvation(journal, clock),
+            LoopErrors() as errors,
+        ):
+            notes = describe_omitted_faults(options, plan.catalogue)
+            journal.write(*(Note(time=Nanos(0), text=line) for line in notes))
+            async with AsyncExitStack() as stack, errors.cancel_on_error():
+                observer = Observer(live_system, run.observations, clock.now)
+                await stack.enter_async_context(observer.watching_nodes())
+                await stack.enter_async_context(live_system)
+                await pause(start_delay_s)
+                await _await_first_settling(options, run, live_system)
+                await _prepare_main_phase(driver, live_system)
+                live = LiveRun(
+                    driver=driver,
+                    system=live_system,
+                    schedule=schedule,
+                    journal=journal,
+                    clock=clock,
+                    streams=streams,
+                    watcher=watcher,
+                )
+                if monitor is not None:
+                    live.watcher = stopper = StopOnViolation(watcher, monitor, live.interrupt)
+                _wire_callbacks(live, live_system, schedule)
+                if live_system.polling.knows_roles() or overrides(system, "leader"):
+                    await stack.enter_async_context(observer.watching_leader(live.on_leader))
+                on_begin(live, live_system)
+                abort_reason = await _run_interruptibly(live)
+                await live_system.polling.finish(may_wait=abort_reason is None)
+                journal.write(*observer.warnings(), live_system.usage_note())
+        _raise_user_error(live_system, is_complete=abort_reason is None)
+    except (HarnessInterference, _FailedAtStart) as error:
+        return Incomplete(str(error), EarlyEnd.ABORTED)
+    except NeedsHosts as error:
+        raise BadOption("--system", str(error)) from error
+    except (LiveError, ProxyUnavailable) as error:
+        raise EnvironmentFailure(str(error)) from error
+    finally:
+        resources.close()
+        _store_actual_schedule(plan, run, driver)
+    write_trace_digests(run)
+    if user_error := driver.user_error or (stopper and stopper.user_error):
+        raise user_error
+    if live_system.guarded.user_error is not None:
+        return Incomplete(live_system.guarded.user_error, EarlyEnd.USER_ERROR)
+    if abort_reason is None:
+        return None
+    return Incomplete(abort_reason, EarlyEnd.INTERRUPTED if live.is_signalled else EarlyEnd.ABORTED)
+
+
+class _FailedAtStart(Exception):
+    """The system did not start, and has violated an assertion; so the run can be checked."""
+
+
+@contextmanager
+def _journaling_last_assertions(
+    live_system: LiveSystem, journal: JournalWriter, clock: RunClock
+) -> Iterator[None]:
+    """Journal the violations that are found when the nodes have ended."""
+    try:
+        yield
+    except (LiveError, EnvironmentFailure) as error:
+        has_begun = live_system.on_failed_assertion is not None
+        if has_begun or not (violations := live_system.assertions.new_violations()):
+            raise
+        journal.write(*(it.as_event(node, clock.now()) for node, it in violations))
+        raise _FailedAtStart(str(error)) from error
+    live_system.report_failed_assertions()
+
+
+@contextmanager
+def _journaling_starvation(journal: JournalWriter, clock: RunClock) -> Iterator[None]:
+    """Journal a lack of CPU, or add it to the error of a system that was not ready in time."""
+    meter = StarvationMeter()
+    try:
+        yield
+    except (NotReady, EnvironmentFailure) as error:
+        if text := meter.describe():
+            raise EnvironmentFailure(f"{error}; {text}") from error
+        raise
+    if text := meter.describe():
+        journal.write(Note(time=clock.now(), text=text, topic="starved"))
+
+
+@contextmanager
+def _journaling_state(
+    workload: Workload, journal: JournalWriter, clock: RunClock
+) -> Iterator[None]:
+    """Journal what the workload notes for its checkers."""
+    before = state_of(workload)
+    yield
+    if state := changed_state(workload, before):
+        journal.write(WorkloadState(time=clock.now(), values=state))
+
+
+@contextmanager
+def _journaling_user_error(
+    driver: Driver, live_system: LiveSystem, journal: JournalWriter, clock: RunClock
+) -> Iterator[None]:
+    """Journal a bug in the user's code, so that every later check of the run names it, too."""
+    yield
+    if problem := driver.user_error or live_system.guarded.user_error:
+        journal.write(Note(time=clock.now(), text=str(problem), topic="user-error"))
+
+
+async def _prepare_main_phase(driver: Driver, live_system: LiveSystem) -> None:
+    driver.extend_recovery(Nanos(round(live_system.nodes.restart_timeout_min_s * 1e9)))
+    await live_system.connect_first_clients(driver.concurrency)
+
+
+def _raise_user_error(live_system: LiveSystem, *, is_complete: bool) -> None:
+    """Raise ``UserCodeFailed`` if the user's code has left the ended run nothing to check."""
+    live_system.guarded.raise_user_error()
+    if is_complete and not live_system.guarded.has_node_died:  # A death explains silence.
+        live_system.guarded.require_program_answer()
+
+
+def _store_actual_schedule(plan: LivePlan, run: RunDirectory, driver: Driver) -> None:
+    """Replace the planned schedule if the driver has chosen the times of its faults."""
+    if plan.schedule.is_paced or plan.options.fault_time is not None:
+        with suppress(OSError):  # The journal reports a full disk.
+            write_atomically(run.schedule, schedules.encode(actual_schedule(plan.schedule, driver)))
+
+
+def _wire_callbacks(live: LiveRun, live_system: LiveSystem, schedule: Schedule) -> None:
+    """Let ``live`` learn of what happens at the nodes from now on."""
+    live_system.guarded.on_user_error = live.interrupt
+    live_system.disks.on_note = live.record_note
+    live_system.disks.on_refusal = lambda text: live.record_note(text, "refusal")
+    live_system.on_alarm = live.on_log_alarm
+    live_system.on_failed_assertion = live.on_failed_assertion
+    trigger_types = {type(step.when) for step in schedule.steps if step.when is not None}
+    live_system.events.start(trigger_types, live.fire_triggers)
+
+
+async def _await_first_settling(options: RunOptions, run: RunDirectory, system: LiveSystem) -> None:
+    """Wait until ``system`` has settled: a system that never worked cannot be tested.
+
+    Raises:
+        UserCodeFailed: The user's code is wrong.
+        EnvironmentFailure: The system did not settle in time.
+    """
+    timeout_s = recovery_timeout_s(system.guarded.system)
+    reason = (await system.settle(timeout_s)).reason
+    await system.polling.catch_up()  # The first fault may aim at the leader.
+    system.guarded.raise_user_error()
+    if reason is not None and options.bug is None:  # A planted bug may well be the reason.
+        raise EnvironmentFailure(
+            f"the system was not ready for the test within {timeout_s:g} s of its start"
+            f" (recovery_timeout_s), so nothing was tested: {system.with_election(reason)}; see"
+            f" the logs in {run.nodes}"
+        )
+
+
+def _call_for_run(system: System, options: RunOptions) -> System:
+    system = copy.copy(system)
+    with wrap_user_errors("error in your code: for_run()", system.for_run):
+        configured: object = call_with_watchdog(
+            partial(system.for_run, options), "for_run()", QUERY_TIMEOUT_S
+        )
+    if not isinstance(configured, System):
+        raise user_error_in(
+            system.for_run, f"error in your code: for_run() returned {configured!r}, not a System"
+        )
+    return with_network(configured, system.network)
+
+
+def _make_live_system(
+    plan: LivePlan,
+    run: RunDirectory,
+    system: System,
+    *,
+    clock: RunClock,
+    rng: random.Random,
+    resources: ExitStack,
+) -> LiveSystem:
+    options, workload, schedule = plan.options, plan.workload, plan.schedule
+    _raise_nofile_limit()
+    live_system = LiveSystem(
+        system,
+        options.nodes,
+        resources.enter_context(short_directory(run.nodes)),
+        rng,
+        routing=client_options_of(options).clients,
+        workload=workload.name,
+        clock=clock,
+        faults=[step.fault for step in schedule.steps],
+        messages=run.messages,
+        images=plan.images,
+        system_directory=system_directory(options.system),
+    )
+    resources.callback(live_system.release_ports)
+    live_system.operator.transfer_timeout_s *= scale_of(options)
+    live_system.guarded.shapes = shapes_of(workload.answers)
+    if workload.connect_client:
+        live_system.guarded.connect_client = workload.connect_client
+    live_system.polling.on_poll = partial(append_poll, run.polls)
+    return live_system
+
+
+def _raise_nofile_limit() -> None:
+    """Raise the limit of open files: a cut link keeps its dead connections open until it heals."""
+    _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
+
+
+async def _run_interruptibly(live: LiveRun) -> str | None:
+    """Run ``live`` until it ends or gets SIGINT or SIGTERM; return why it is incomplete, if it is.
+
+    Later signals are ignored until the event loop is closed: stopping the nodes takes seconds, and
+    the run cannot be checked if that is interrupted.
+    """
+    if threading.current_thread() is not threading.main_thread():
+        return await live.run()  # Only the main thread can handle signals.
+    loop = asyncio.get_running_loop()
+    for signum in (signal.SIGINT, signal.SIGTERM):
+        loop.add_signal_handler(signum, live.interrupt_by_signal)
+    try:
+        return await live.run()
+    finally:
+        for signum in (signal.SIGINT, signal.SIGTERM):
+            loop.add_signal_handler(signum, lambda: None)

@@ -1,0 +1,550 @@
+"""Put the parts of a live run together: the nodes, the means to break them, and their clients."""
+
+from __future__ import annotations
+
+import asyncio
+import itertools
+import os
+import random
+from collections.abc import Callable, Collection, Coroutine, Iterable, Iterator, Mapping, Sequence
+from contextlib import ExitStack
+from dataclasses import replace
+from pathlib import Path
+from typing import Any, Final, Self, assert_never
+
+from hearsay.base.errors import BadInput
+from hearsay.base.names import NodeId
+from hearsay.base.tasks import spawn, wait_all
+from hearsay.base.units import SECOND, Nanos
+from hearsay.base.user_errors import UserCodeFailed
+from hearsay.base.wall_clock import RunClock, loop_deadline, monotonic_ns, pause
+from hearsay.checker.inconclusive.failover import NEVER_ELECTED
+from hearsay.histories.cluster.assertions import Assertion
+from hearsay.histories.cluster.event import Interference, InterferenceKind, Note, Wait
+from hearsay.histories.cluster.resources import Resource
+from hearsay.histories.cluster.roles import Roles
+from hearsay.histories.op import FOREVER, ProcessId
+from hearsay.nemesis.clocks.clocks import Clocks
+from hearsay.nemesis.conditions import CLIENTS
+from hearsay.nemesis.controls import Controls
+from hearsay.nemesis.disks.disks import Disks
+from hearsay.nemesis.faults.disk import DiskFull, DiskReadOnly
+from hearsay.nemesis.faults.fault import Fault
+from hearsay.nemesis.injection.operator import Operator
+from hearsay.nemesis.links.links import Links
+from hearsay.nemesis.links.maelstrom.network import StdioNetwork
+from hearsay.nemesis.links.network import Network, NodeViews, ProxyNetwork
+from hearsay.nemesis.links.switch.hosts import HostNetwork
+from hearsay.nemesis.supervisor.supervisor import Supervisors
+from hearsay.store.full_disk import describe_full_disk
+from hearsay.system_under_test.interface.addresses import fixed_addresses, uses_hosts
+from hearsay.system_under_test.interface.definition import nodes_by_role
+from hearsay.system_under_test.interface.maelstrom_network import MaelstromNetwork
+from hearsay.system_under_test.interface.node_handle import LOG_FILE
+from hearsay.system_under_test.interface.system import Settling, System, knows_leader, overrides
+from hearsay.system_under_test.nodes.logs import AlarmScanner, LogFollower
+from hearsay.system_under_test.nodes.nodes import POLL_INTERVAL_S, Nodes
+from hearsay.system_under_test.nodes.polling import Poller
+from hearsay.system_under_test.nodes.user_code.client import Connections, RoutedClient
+from hearsay.system_under_test.nodes.user_code.guarded import GuardedSystem
+from hearsay.system_under_test.nodes.user_code.threads import logging_to
+from hearsay.system_under_test.programs.hosts.host import HARNESS
+from hearsay.system_under_test.programs.images.image import Image
+from hearsay.system_under_test.programs.processes.errors import HarnessInterference, ProcessFailed
+from hearsay.workloads.client_options import Contact
+from hearsay.worlds.live.monitors.trigger_events import TriggerEventWatcher
+
+WATCH_INTERVAL_S: Final = 0.25
+"""The seconds between two checks of which node leads, and of the nodes' logs and sockets."""
+
+REBOOTSTRAP_AFTER_S: Final = 6.0
+"""The seconds after which a healed cluster without a ready node is bootstrapped again."""
+
+DEGRADED_SETTLING_S: Final = 4.0
+"""The seconds that the others get to agree if a node is dead for good: they may wait for it."""
+
+RESTART_TIMEOUT_FACTOR: Final = 2
+"""A restart or a recovery may always take this many times as long as the first start did."""
+
+
+class LiveSystem:
+    """A ``System`` with the harness on every link.  Its nodes run inside ``async with``.
+
+    Attributes:
+        controls: What faults act on.
+        harness_host: The host from which all nodes can be reached, if there are hosts.
+        cut_off: The latest ``Driver.cut_off``, for the clients that follow the leader.
+        names_nodes_of_calls: False if clients look for a node that serves them, so that the node
+            that answers says nothing about the others.
+        on_alarm: Gets the node, the line and the pattern of each alarm in a log.
+        on_failed_assertion: Gets the node and each of its own assertions that it has violated.
+    """
+
+    def __init__(
+        self,
+        system: System,
+        nodes: int,
+        directory: Path,
+        rng: random.Random,
+        *,
+        routing: Contact = Contact.PINNED,
+        workload: str = "",
+        clock: RunClock | None = None,
+        faults: Collection[Fault] = (),
+        messages: Path = Path(os.devnull),
+        images: Mapping[str, Image] | None = None,
+        system_directory: Path | None = None,
+    ) -> None:
+        """Make the network, without starting anything.
+
+        Args:
+            system: The user's description of the system.
+            nodes: The number of nodes.
+            directory: Gets one directory for each node; an absolute path, which may be a link.
+            rng: Makes the random choices of link delays and file damage.
+            routing: The policy by which clients choose a node: pinned, roaming, or the leader.
+            workload: The name of the run's workload, for the user's code.
+            clock: The run's clock, which stamps the polls.
+            faults: Those that may be injected. Some need means that are set up before nodes start.
+            messages: The file for the record of all messages, if they pass a router.
+            images: The unpacked ``System.images``.
+            system_directory: The directory of the system file; by default the current one.
+
+        Raises:
+            BadInput: Clients must follow the leader, but the system cannot name its leader.
+        """
+        self._routing = Contact.PINNED if system.clients.smart else routing
+        if self._routing is Contact.LEADER and not knows_leader(system):
+            raise BadInput(
+                f"--option clients=leader: {type(system).__name__} has no method leader(); add one"
+            )
+        if self._routing is not Contact.PINNED and system.locks_end_with_holder:
+            raise BadInput(
+                f"--option clients={routing.value}: {type(system).__name__} has"
+                " locks_end_with_holder, so each client must stay at its node; leave this out"
+            )
+        self.names_nodes_of_calls: Final = (
+            not system.clients.smart and routing is not Contact.LEADER
+        )
+        self.names: Final = tuple(NodeId(f"n{number}") for number in range(nodes))
+        self.on_alarm: Callable[[str, str, str], None] | None = None
+        self.on_failed_assertion: Callable[[NodeId, Assertion], None] | None = None
+        self._directory = directory.resolve()
+        self._clock = clock = clock or RunClock()
+        network: Network
+        if isinstance(routed := system.messages, MaelstromNetwork):
+            network = StdioNetwork(
+                routed, self.names, workload, rng, clock=clock, messages_path=messages
+            )
+        elif uses_hosts(system):
+            fixed = fixed_addresses(system, nodes_by_role(system))
+            network = HostNetwork(self.names, system.ports, rng, fixed)
+        else:
+            network = ProxyNetwork(system, self.names, rng, self._processes)
+        self._network = network
+        self._views = NodeViews(
+            network,
+            system,
+            self.names,
+            directory,
+            workload,
+            images=images or {},
+            system_directory=system_directory or Path.cwd(),
+        )
+        self.harness_host: Final = network.host(HARNESS)
+        self.guarded: Final = GuardedSystem(system, self.harness_host, network.host(CLIENTS))
+        self.polling: Final = Poller(self.guarded, clock.now)
+        self.nodes: Final = Nodes(self.guarded, self.polling, network.host, self._views.of_node)
+        self.logs: Final = LogFollower({name: directory / name / LOG_FILE for name in self.names})
+        self.events: Final = TriggerEventWatcher(
+            directory, self.logs, self.nodes.leader, self.nodes.is_running
+        )
+        self.nodes.on_start = self.events.on_node_start
+        self._alarms = AlarmScanner(self.logs, system.logs.alarms)
+        self.assertions = self._views.assertions
+        self._attach_injectors(faults, rng)
+        self._pending_connects: dict[int, list[Connections]] = {n: [] for n in range(nodes)}
+        """The connections that closed clients were still making, by their contact node."""
+        self._first_clients: dict[ProcessId, RoutedClient] = {}
+        self._leader: str | None = None
+        self._set_up_ns = 0
+        self.cut_off: frozenset[str] = frozenset()
+        self._is_rebootstrap_due: Callable[[], bool] | None = None
+        self._was_rebootstrapped = self._was_disk_full = False
+        self._watch_tasks: list[asyncio.Task[None]] = []
+        self._logging = ExitStack()
+
+    def _processes(self) -> dict[str, int]:
+        return self.nodes.root_pids()  # The proxies are made before the nodes.
+
+    def proxy_ports(self) -> dict[int, str]:
+        """Return the node to which each port of a proxy leads."""
+        return self._network.links.targets() if isinstance(self._network, ProxyNetwork) else {}
+
+    def host_addresses(self) -> dict[str, str]:
+        """Return the IP address of each node that has a host of its own."""
+        if not isinstance(self._network, HostNetwork):
+            return {}
+        return {node: self._network.ip_address(node) for node in self.names}
+
+    def _attach_injectors(self, faults: Collection[Fault], rng: random.Random) -> None:
+        nodes, system = self.nodes, self.guarded.system
+        self._links = Links(self._network.links, nodes)
+        self.operator = operator = Operator(nodes)
+        self.disks = Disks(
+            nodes, faults, rng, logs=self.logs, alarms=self._alarms, removed=operator.removed
+        )
+        self._has_read_only_faults = any(isinstance(fault, DiskReadOnly) for fault in faults)
+        self._has_full_disk_faults = any(isinstance(fault, DiskFull) for fault in faults)
+        self._clocks = clocks = Clocks(self.names, faults)
+        self._supervisors = Supervisors(self.disks.handlers, clocks.handlers)
+        network_hooks = [self._network] if isinstance(self._network, StdioNetwork) else []
+        nodes.hooks = (operator, self.disks, self._supervisors, *network_hooks)
+        roles = nodes_by_role(system)
+        self._client_nodes = [node for role in system.clients.roles for node in roles[role]]
+        self.controls = Controls(
+            names=self.names,
+            nodes=nodes,
+            links=self._links,
+            disks=self.disks,
+            clocks=clocks,
+            members=operator,
+            versions=nodes,
+            custom=operator,
+            roles=roles,
+            reports_leader=knows_leader(system),
+        )
+
+    # --- beginning and end -----------------------------------------------------
+
+    async def __aenter__(self) -> Self:
+        try:
+            self._logging.enter_context(logging_to(self._directory / "drivers.log"))
+            self.guarded.open()
+            await self._start_cluster()
+            await self.guarded.setup(self.nodes.all)
+            await self.disks.record_baseline()
+            self._set_up_ns = monotonic_ns()
+            for poll in (self._report_alarms, self._links.detect_bypasses, self.disks.catch_up):
+                self._poll_periodically(poll)
+            if self._routing is Contact.LEADER:
+                self._poll_periodically(self.follow_leader)
+        except BaseException as error:  # Even if cancelled: no process may outlive a failed start.
+            is_start = isinstance(error, ProcessFailed)
+            cause = next(self.side_effects(self.names if is_start else (), self._clock.now()), None)
+            await self.__aexit__()
+            if cause is not None:
+                raise HarnessInterference(f"{error}\n{cause.description}") from error
+            raise
+        return self
+
+    async def _start_cluster(self) -> None:
+        """Start all nodes, wait until they are ready, and learn how long that takes here."""
+
+        async def not_ready_reason(node: NodeId) -> str | None:
+            reason = await self.nodes.not_ready_reason(node)
+            return reason and self.with_election(reason)
+
+        nodes = self.nodes
+        began = self._clock.now()
+        await nodes.add([self._views.own_view(name) for name in self.names])
+        # The proxies lead to these ports even while a node is down.  A node that starts may look
+        # for itself at its advertised address at once, long before we see that it listens.
+        for node in nodes.all:
+            self._network.attach(node)
+        await nodes.start(*self.names)
+        ready_max_s = 2 * self.guarded.system.start_timeout_s
+        await wait_all(nodes.wait_for(name, not_ready_reason, ready_max_s) for name in self.names)
+        nodes.restart_timeout_min_s = RESTART_TIMEOUT_FACTOR * round(
+            (self._clock.now() - began) / 1e9
+        )
+        nodes.finish_set_up()
+
+    async def __aexit__(self, *_: object) -> None:
+        self.events.close()
+        for task in self._watch_tasks:
+            task.cancel()
+        await self.polling.close()
+        await self.disks.disarm()
+        await self.nodes.cancel_starts()
+        pending = itertools.chain.from_iterable(self._pending_connects.values())
+        await wait_all(client.close() for connections in pending for client in connections.values())
+        await wait_all(client.close() for client in self._first_clients.values())
+        await self.guarded.close_programs()
+        if self.nodes.is_set_up:
+            await self._links.heal()
+            await self.operator.close()
+            await self.guarded.teardown(self.nodes.all)
+        try:
+            await self.nodes.close()
+        finally:
+            self._supervisors.close()
+            self.disks.close()
+            self.assertions.close()
+            await self.guarded.close()
+            self._logging.close()
+            self.release_ports()
+
+    def release_ports(self) -> None:
+        """Close the ports, which are held even if the nodes never start; this may be repeated."""
+        self._network.close()
+
+    # --- clients ---------------------------------------------------------------
+
+    async def connect_first_clients(self, count: int) -> None:
+        """Connect the first ``count`` processes, whose clients ``client`` then hands out.
+
+        Otherwise a client that is slow to start would look like a node that ignores calls.
+
+        Raises:
+            ProcessFailed: A node has died meanwhile.
+        """
+        for process in map(ProcessId, range(count)):
+            self._first_clients[process] = self.client(process, process % len(self.names))
+        await self.connect(self._first_clients.values())
+        self.nodes.require_no_early_death()
+
+    async def connect(self, clients: Iterable[RoutedClient]) -> None:
+        """Connect ``clients`` before their first calls, which then need no time for that."""
+        attempts = [client.connect() for client in clients]
+        began_ns = self._clock.now()
+        await asyncio.wait(attempts, return_when=asyncio.FIRST_COMPLETED)
+        # A standby may never accept its clients, so the others get only about as long again.
+        await asyncio.wait(attempts, timeout=(self._clock.now() - began_ns + SECOND // 2) / 1e9)
+
+    def client(self, process: ProcessId, node_index: int) -> RoutedClient:
+        """Return a client that reaches the nodes through the network.
+
+        By default it sends all calls to node number ``node_index``. With ``clients=roaming`` it
+        asks all nodes in turn, and with ``clients=leader`` it asks the leader if one is known.
+        """
+        if process in self._first_clients:
+            return self._first_clients.pop(process)
+        nodes = self._views.of_client(process, self.nodes.all, self.guarded.programs)
+        # A smart client is called even while its node is down.
+        serves = (lambda _: True) if self.guarded.system.clients.smart else self.nodes.is_serving
+        choose = self._node_selector(self._client_nodes or self.names, node_index)
+        return RoutedClient(self.guarded, nodes, serves, choose, self._pending_connects[node_index])
+
+    def _node_selector(self, nodes: Sequence[str], node_index: int) -> Callable[[], str]:
+        """Return a function that names one of ``nodes`` for each call of a client."""
+
+        def or_fallback(node: str) -> str:
+            if node not in (absent := self.permanently_down()):
+                return node
+            return next((other for other in nodes if other not in absent), node)
+
+        first = node_index % len(nodes)
+        match self._routing:
+            case Contact.PINNED if self.guarded.system.clients.smart:
+                # It stays if its node is lost: a second client would start its session over.
+                pinned = or_fallback(nodes[first])
+                return lambda: pinned
+            case Contact.PINNED:
+                return lambda: or_fallback(nodes[first])
+            case Contact.ROAMING:
+                round_robin = itertools.cycle((*nodes[first:], *nodes[:first]))
+                return lambda: or_fallback(next(round_robin))
+            case Contact.LEADER:
+                return lambda: or_fallback(self._leader_for(nodes[first]))
+            case _:
+                assert_never(self._routing)
+
+    def _leader_for(self, own: str) -> str:
+        """Return the node that a client of the node ``own`` takes for the leader."""
+        # Both sides of a fault need calls: one to move on, and the other to show stale answers.
+        stays = self._leader in self.cut_off or (own in self.cut_off and self.nodes.is_serving(own))
+        return own if stays else self._leader or own
+
+    async def follow_leader(self) -> None:
+        """Send clients to the leader from now on, if it is known and serves clients."""
+        leader = await self.nodes.leader()
+        self._leader = leader if leader in (self._client_nodes or self.names) else None
+
+    # --- being ready -----------------------------------------------------------
+
+    def side_effects(
+        self, nodes: Collection[NodeId], now: Nanos, *, disk_errors: bool = True
+    ) -> Iterator[Interference]:
+        """Yield what Hearsay has done to ``nodes`` that may explain their present trouble.
+
+        Injected errors count as such a cause only if ``disk_errors``.
+        """
+        # A first start that fails says so itself, and is no verdict.
+        may_blame_image = self.nodes.is_set_up and not self._has_read_only_faults
+        for node in filter(self.names.__contains__, nodes):
+            text = (
+                self._supervisors.possible_cause(node)
+                or (self.disks.possible_cause(node) if disk_errors else "")
+                or self.nodes.describe_unclean_upgrade(node)
+                or (self.nodes.describe_write_to_image(node) if may_blame_image else "")
+            )
+            if text:
+                kind = InterferenceKind.SIDE_EFFECT
+                yield Interference(
+                    time=now, kind=kind, since=now, until=now, description=text, node=node
+                )
+
+    def shortages(self, now: Nanos) -> Iterator[Interference]:
+        """Yield what the nodes lack at present because of Hearsay: time, or room on the disk."""
+        if text := self._supervisors.describe_overload():
+            since, until = Nanos(max(0, now - SECOND)), Nanos(now + SECOND)
+            kind = InterferenceKind.OVERLOAD
+            yield Interference(time=now, kind=kind, since=since, until=until, description=text)
+        yield from self.full_disk(now)
+
+    def full_disk(self, now: Nanos) -> Iterator[Interference]:
+        """Yield that the real disk is full, the first time that it is."""
+        # With a fault that fills the disk, a log cannot tell which disk is meant.
+        logs = () if self._has_full_disk_faults else self.logs.paths()
+        if not self._was_disk_full and (text := describe_full_disk(self._directory, logs)):
+            self._was_disk_full = True  # A node may never get over one failed write.
+            kind = InterferenceKind.FULL_DISK
+            yield Interference(time=now, kind=kind, since=now, until=FOREVER, description=text)
+
+    def with_election(self, problem: str) -> str:
+        """Add to the ``problem`` of a start that no node has led, if the polls show that."""
+        evidence = self.polling.no_leader_evidence()
+        return f"{problem}; {NEVER_ELECTED} ({evidence})" if evidence else problem
+
+    def permanently_down(self) -> Collection[str]:
+        """Return the nodes that are down for good."""
+        dead = self.nodes.crashed()
+        return {*self.disks.absent, *dead} if dead else self.disks.absent
+
+    def lacks_quorum(self) -> bool:
+        """Return whether the nodes that are down for good leave some role without a majority."""
+        roles = Roles.of(self.names, self.guarded.system.roles.values())
+        return not roles.has_majority(roles.nodes.difference(self.permanently_down()))
+
+    def is_down_or_paused(self) -> bool:
+        """Return whether all nodes that clients may ask are down or paused."""
+        return not any(map(self.nodes.is_active, self._client_nodes or self.names))
+
+    async def probe_connectivity(self) -> str | None:
+        """Say why some nodes are not in touch, or return ``None`` if all are."""
+        if self.nodes.crashed():  # That would be the answer for good.
+            return None
+        try:
+            if overrides(self.guarded.system, "bootstrap") and not self._was_rebootstrapped:
+                await self._maybe_rebootstrap()
+            return (await self._check_settled()).disconnected
+        except UserCodeFailed as error:
+            return str(error)
+
+    async def _maybe_rebootstrap(self) -> None:
+        """Restart a healed cluster in which no node gets ready, so that it is bootstrapped.
+
+        It may need that although some node ran all the time: one that was only waiting to join.
+        """
+        if None in await asyncio.gather(*map(self.nodes.not_ready_reason, self.names)):
+            self._is_rebootstrap_due = None
+        elif self._is_rebootstrap_due is None:
+            self._is_rebootstrap_due = loop_deadline(
+                max(REBOOTSTRAP_AFTER_S, self.nodes.restart_timeout_min_s / 4)
+            )
+        elif self._is_rebootstrap_due():
+            self._was_rebootstrapped = True
+            await self.nodes.kill(*self.names)
+            await self.nodes.start(*self.names)
+
+    async def _check_settled(self) -> Settling:
+        """Say which node is not ready, or else return the answer of ``System.unsettled``.
+
+        Raises:
+            UserCodeFailed: The method timed out or has a bug.
+        """
+        present = [name for name in self.names if name not in self.permanently_down()]
+        for name in present:
+            problem = await self.nodes.not_ready_reason(name)
+            if problem is None and self.disks.is_down_with_damage(name):
+                problem = "it is starting with damaged files"
+            if problem is not None:
+                return Settling(reason=f"{name}: {problem}", disconnected=f"{name}: {problem}")
+        if not present:
+            return Settling()
+        return await self.guarded.unsettled(tuple(self.nodes[name] for name in present))
+
+    async def settle(self, seconds: float) -> Settling:
+        """Wait for at most ``seconds`` until the system is at rest, and say how it is then."""
+        is_expired, is_degraded_expired = (
+            loop_deadline(seconds),
+            loop_deadline(DEGRADED_SETTLING_S),
+        )
+        while True:
+            user_code_failed = gives_up = False
+            try:
+                state = await self._check_settled()
+            except UserCodeFailed as error:
+                state = Settling(reason=str(error))
+                user_code_failed = True
+            self.nodes.require_no_early_death()
+            await self._report_alarms()
+            dead = self.nodes.crashed()
+            if lagging := self._lagging():
+                reasons = (state.reason, *(f"{it.node} {it.reason}" for it in lagging))
+                state = Settling(reason="; ".join(filter(None, reasons)), waits=tuple(lagging))
+            elif dead:
+                gives_up = state.reason is None or self.lacks_quorum() or is_degraded_expired()
+                state = Settling(reason=f"{', '.join(dead)} died for good", waits=state.waits)
+                user_code_failed = False
+            if state.reason is None:
+                if down := ", ".join(sorted(self.disks.absent)):
+                    return Settling(summary=f"left down with damaged files: {down}")
+                suffix = (
+                    ", after a restart of all nodes and a bootstrap"
+                    if self._was_rebootstrapped
+                    else ""
+                )
+                return replace(state, summary=state.summary + suffix, waits=())
+            if gives_up or is_expired() or self.guarded.user_error is not None:
+                if user_code_failed:  # The user's code failed, so the system is not to blame.
+                    self.guarded.report_user_error(state.reason)
+                return state
+            await pause(POLL_INTERVAL_S)
+
+    def _lagging(self) -> list[Wait]:
+        """Return the members that are behind, unless a death has left them without a leader."""
+        leader = self.polling.leader()
+        if self.nodes.crashed() and (leader is None or self.lacks_quorum()):
+            return []
+        absent = {*self.permanently_down(), *self.operator.removed}
+        members = {node.name: node.role for node in self.nodes.all if node.name not in absent}
+        return self.polling.lag.lagging(members, leader)
+
+    # --- watching --------------------------------------------------------------
+
+    def _poll_periodically(self, poll: Callable[[], Coroutine[Any, Any, None]]) -> None:
+        """Call ``poll`` again and again, as long as the nodes run."""
+
+        async def watch() -> None:
+            while True:
+                await poll()
+                await pause(WATCH_INTERVAL_S)
+
+        self._watch_tasks.append(spawn(watch()))
+
+    def usage_note(self) -> Note:
+        """Return the note that says which resources the nodes have used since they were set up."""
+        measured = {
+            Resource.FILES: self.disks.has_written,
+            Resource.PEER_LINKS: self._links.has_peer_traffic if self.names[1:] else None,
+            Resource.CLOCKS: self._clocks.were_read_since(self._set_up_ns),
+        }
+        used = {resource: it for resource, it in measured.items() if it is not None}
+        names = (resource.value if it else f"no {resource.value}" for resource, it in used.items())
+        return Note(time=self._clock.now(), text=f"the nodes used {', '.join(names)}", used=used)
+
+    def report_failed_assertions(self) -> None:
+        """Pass the new ones to ``on_failed_assertion``; they are kept until that is set."""
+        if self.on_failed_assertion is not None:
+            for node, assertion in self.assertions.new_violations():
+                self.on_failed_assertion(node, assertion)
+
+    async def _report_alarms(self) -> None:
+        self.report_failed_assertions()
+        for node in self.names:
+            self.disks.skip_explained_alarms(node)
+        if self.on_alarm is not None:  # Before the run begins, alarms cannot be journaled.
+            for alarm in self._alarms.new_alarms():
+                self.on_alarm(alarm.node, alarm.line, alarm.pattern)

@@ -1,0 +1,64 @@
+"""Turn the report of a simulated run's audits into a verdict, and store it with the run."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Final
+
+import msgspec
+
+from hearsay.base.files import confined, read_json, wrap_os_errors
+from hearsay.checker.verdicts.causes import Cause
+from hearsay.checker.verdicts.severity import Severity
+from hearsay.checker.verdicts.verdict import (
+    Anomaly,
+    Inconclusive,
+    Invalid,
+    Observations,
+    Verdict,
+    conclude,
+)
+from hearsay.histories.cluster.trace import describe_clients
+from hearsay.histories.text.formatting import format_seconds
+from hearsay.store.store import RunDirectory
+from hearsay.system_under_test.gossip_raft.simulation.audits.catalogue import AuditReport
+
+AUDITS: Final = "audits"
+"""The name of the check."""
+
+
+def check_audits(report: AuditReport) -> Verdict:
+    if report.crash:
+        return Inconclusive(Cause.CHECKER_CRASHED, report.crash)
+    if (violation := report.violation) is None:
+        return conclude((), Observations(used=report.steps, what="steps of nodes and clients"))
+    anomaly = Anomaly(
+        kind=violation.audit,
+        severity=Severity.WRONG_STEP,
+        explanation=describe_clients(
+            f"at {format_seconds(violation.at_ns)}, {violation.explanation}"
+        ),
+        source=f"'hearsay docs protocol', {violation.source}; audited in {violation.location}",
+        rule=violation.rule,
+        at=violation.at_ns,
+        nodes=(violation.culprit,),
+        node_events=tuple((violation.culprit, event) for event in violation.events),
+        details=(f"the message of that step, {violation.message}",) if violation.message else (),
+    )
+    return Invalid((anomaly,))
+
+
+def write_audits(run: RunDirectory, report: AuditReport) -> None:
+    with wrap_os_errors(run.path):
+        _file_of(run).write_bytes(msgspec.json.encode(report) + b"\n")
+
+
+def check_stored_audits(run: RunDirectory) -> Verdict:
+    """Return the verdict of the audits, which ran with the run; raise ``BadInput`` if malformed."""
+    if not _file_of(run).exists():
+        return Inconclusive(Cause.INCOMPLETE_EVIDENCE, f"{_file_of(run)} is missing")
+    return check_audits(read_json(_file_of(run), AuditReport))
+
+
+def _file_of(run: RunDirectory) -> Path:
+    return confined(run.path / "audits.json")

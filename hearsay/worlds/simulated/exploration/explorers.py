@@ -1,0 +1,42 @@
+"""Choose the simulated run for a seed: at random, or in order."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Final, TypeAlias
+
+from hearsay.base.errors import BadOption
+from hearsay.base.spelling import not_one_of
+from hearsay.options.options import GivenOptions
+from hearsay.worlds.simulated.exploration.ordered import (
+    aged,
+    alone,
+    branches,
+    long_faults,
+    pairs,
+    resizes,
+)
+from hearsay.worlds.simulated.exploration.swarm import sample_plan
+from hearsay.worlds.simulated.plan import SimulatedPlan
+
+Explorer: TypeAlias = Callable[[int, GivenOptions], SimulatedPlan]
+"""A function that returns the plan for a seed; its arguments are those of ``sample_plan``."""
+
+
+EXPLORERS: Final[dict[str, Explorer]] = {
+    "random": sample_plan,
+    "alone": alone,
+    "pairs": pairs,
+    "long": long_faults,
+    "aged": aged,
+    "branches": branches,
+    "resizes": resizes,
+}
+
+
+def explorer_of(name: str) -> Explorer:
+    """Return the explorer that ``--explore`` selects by this name.  Raises BadInput."""
+    try:
+        return EXPLORERS[name]
+    except KeyError:
+        raise BadOption("--explore", not_one_of(name, EXPLORERS)) from None

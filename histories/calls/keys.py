@@ -1,0 +1,69 @@
+"""Find the keys in calls and answers, and put a run's prefix before them."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from copy import copy
+from typing import Any
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from hearsay.histories.calls.call import (
+    Call,
+    Ok,
+    Outcome,
+    Read,
+    Scan,
+    Transfer,
+    Txn,
+    answered_steps,
+    fields_of,
+    functions_of,
+    rows_of,
+)
+from hearsay.histories.calls.values import set_fields
+
+
+def keys_of(call: Call) -> Sequence[str]:
+    """Return the keys of the objects that a call involves: its own, or those of its steps."""
+    match call:
+        case Txn(micro=micro):
+            return [step.key for step in micro if type(step) is not Scan]
+        case Transfer(source=source, target=target):
+            return source, target
+        case _:
+            return (call.key,)
+
+
+def with_prefix(call: Call, prefix: str) -> Call:
+    """Return ``call`` with ``prefix`` before every key in it that is a text."""
+    match call:
+        case Txn(key=key, micro=micro):
+            steps: Any = tuple(with_prefix(step, prefix) for step in micro)
+            return Txn(prefix + key, steps)
+        case Scan(key=key, end=end):
+            # Other runs have other prefixes, so a range without an end must get one.
+            return replace(call, key=prefix + key, end=prefix + ("~" if end is None else end))
+        case Transfer(key=key, source=source, target=target, amount=amount):
+            return Transfer(prefix + key, prefix + source, prefix + target, amount)
+        case Struct():
+            return replace(call, key=prefix + call.key)
+        case _ if isinstance(fields_of(call).get("key"), str):
+            return set_fields(copy(call), {"key": prefix + call.key})
+        case _:
+            return call
+
+
+def without_prefix(call: Call, outcome: Outcome, prefix: str) -> Outcome:
+    """Return ``outcome`` without ``prefix`` before the keys that its scans found."""
+    if not prefix or type(outcome) is not Ok or "scan" not in functions_of(call):
+        return outcome
+    values = [
+        tuple(part for key, value in rows_of(answer) for part in (key.removeprefix(prefix), value))
+        if type(step) is Scan
+        else answer
+        for step, answer in answered_steps(call, outcome)
+        if isinstance(step, Read | Scan)
+    ]
+    return replace(outcome, values=tuple(values))

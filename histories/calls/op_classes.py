@@ -1,0 +1,93 @@
+"""Sort calls by what they need from a system: it may go on serving reads, say, but no changes."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Literal, TypeAlias
+
+from hearsay.histories.calls.call import (
+    Acquire,
+    Call,
+    CompareAndSet,
+    Dequeue,
+    Increment,
+    Ok,
+    Outcome,
+    Put,
+    Read,
+    Release,
+    Remove,
+    Scan,
+    Transfer,
+    Txn,
+    Write,
+    function_of,
+    key_of,
+)
+from hearsay.histories.calls.program_runs import RunProgram
+from hearsay.histories.calls.values import strict_equal
+from hearsay.histories.final_reads import steps_of
+from hearsay.histories.history import History
+from hearsay.histories.op import Op
+
+OpClass: TypeAlias = Literal["reads", "changes"]
+
+
+def class_of(call: Call, outcome: Outcome) -> OpClass | None:
+    """Return whether ``call`` counts as a read or as a change, even if it failed.
+
+    A change that was answered but changed nothing, such as a compare-and-set that found another
+    value, is ``None``: a system that cannot write may answer it all the same.
+    """
+    if call.read_only:
+        return "reads"
+    return None if type(outcome) is Ok and _changed_nothing(call, outcome) else "changes"
+
+
+def ops_by_class(history: History) -> dict[OpClass, list[Op]]:
+    """Return the reads and the changes of ``history``, each in the order of their invocations."""
+    found: dict[OpClass, list[Op]] = {"reads": [], "changes": []}
+    for op in history.ops:
+        if (op_class := class_of(op.call, op.outcome)) is not None:
+            found[op_class].append(op)
+    return found
+
+
+def kind_of(call: Call) -> str:
+    """Return the kind of a call: "cas", "delete", or for a transaction "multi-key append+read"."""
+    if type(call) is RunProgram:
+        return call.key
+    if type(call) is not Txn:
+        return "delete" if type(call) is Write and call.value is None else function_of(call)
+    functions = "+".join(sorted(set(map(function_of, call.micro))))
+    return f"multi-key {functions}" if len({step.key for step in call.micro}) > 1 else functions
+
+
+def keys_served(call: Call) -> Iterator[tuple[str, bool]]:
+    """Yield each key at which a healthy system serves ``call``, and whether the call reads it."""
+    for step in steps_of(call):
+        # A lock may stay held because its release was lost.
+        if type(step) not in (Acquire, Release):
+            for key in (step.source, step.target) if type(step) is Transfer else (key_of(step),):
+                # The final reads of a queue are dequeues, and one that finds nothing has read it.
+                yield key, type(step) in (Read, Scan, Dequeue)
+
+
+def did_not_swap(op: Op) -> bool:
+    """Return whether ``op`` is a compare-and-set that found another value than it expected."""
+    held = op.outcome.values if type(op.outcome) is Ok else ()
+    return type(op.call) is CompareAndSet and any(
+        not strict_equal(it, op.call.expected) for it in held
+    )
+
+
+def _changed_nothing(call: Call, outcome: Ok) -> bool:
+    if type(call) is CompareAndSet:
+        return outcome.values != (call.expected,)
+    if type(call) is Transfer:
+        return not call.amount
+    if type(call) is Increment:
+        return not call.by
+    if type(call) is Dequeue:
+        return not outcome.values
+    return type(call) in (Put, Remove) and outcome.values == (False,)

@@ -1,0 +1,148 @@
+"""Read operations as Jepsen prints them, one line per entry.
+
+    0	:invoke	:write	4
+    INFO [2026-03-02 10:11:12,355] jepsen worker 0 - jepsen.util 0	:invoke	:write	4
+    INFO  jepsen.util - 0	:invoke	:read	nil
+
+The first line is from ``history.txt``.  The second is from ``jepsen.log``, where many other lines
+appear between the entries; newer versions of Jepsen name the logger ``jepsen.print``.  The third is
+from the logs of an etcd test that Porcupine is tested with.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from itertools import islice
+from typing import Final, cast
+
+from msgspec import Struct, field
+
+from hearsay.base.units import SECOND
+from hearsay.histories.formats.entry import Data
+from hearsay.histories.formats.syntax.edn import parse_values
+from hearsay.histories.formats.syntax.text_file import Location, Progress, TextFile
+from hearsay.histories.formats.syntax.timestamps import parse_date
+from hearsay.histories.formats.tools.jepsen import NEMESIS
+
+_LOG_PREFIX: Final = r"\s*(?P<head>.*?\bjepsen\.(?:util|print)\b[\s:-]*)"
+_ENTRY: Final = (
+    r"(?P<process>:?[\w.-]{1,4000})[\t ]+:(?P<type>invoke|ok|fail|info)[\t ]+"
+    r"(?P<f>:\S+|nil)(?:[\t ]+(?P<value>[^\t]*)(?:\t(?P<error>.*))?)?\s*"
+)
+_TIMESTAMP: Final = re.compile(r"\d{4}-\d\d-\d\d[ T]\d\d:\d\d:\d\d[,.]\d+")
+_BROKEN_ENTRY: Final = re.compile(r"\s*:?[\w.-]+\t:\w+\t")
+_BROKEN_LOG_ENTRY: Final = re.compile(_LOG_PREFIX + _BROKEN_ENTRY.pattern)
+_BATCH_LINES: Final = 4096
+
+
+class LogFile(Struct, frozen=True):
+    """A file with one entry per line.
+
+    Attributes:
+        has_prefix: True if each line begins with a logger's prefix, such as level and timestamp.
+        has_other_lines: True if other lines appear between entries.
+        left_out: Counts the lines read so far that may matter but are no entries, by reason.
+    """
+
+    source: TextFile
+    has_prefix: bool = False
+    has_other_lines: bool = False
+    left_out: Counter[str] = field(default_factory=Counter)
+
+    def records(self, progress: Progress = lambda _: None) -> Iterator[tuple[int, Data]]:
+        """Yield each entry as a map, with the index of its line.
+
+        Raises:
+            MalformedHistory: A line is not an entry.
+            UnreadableHistory: The file cannot be opened or read.
+        """
+        lines = self._entries(progress)
+        latest_ns = 0
+        while batch := list(islice(lines, _BATCH_LINES)):
+            parsed = self._values(batch)
+            for (number, parts), items in zip(batch, parsed, strict=True):
+                entry: dict[Data, Data] = {
+                    "process": parts["process"].removeprefix(":"),
+                    "type": parts["type"],
+                    "f": parts["f"].removeprefix(":"),
+                    "value": parts["value"] if _is_nemesis(parts) else items[0] if items else None,
+                    "error": _error(parts, items),
+                }
+                if items[1:] and entry["error"] != items[1]:
+                    entry["after the value"] = items[1:]
+                timestamp = self.has_prefix and _TIMESTAMP.search(parts["head"])
+                if timestamp and (now_ns := parse_date(timestamp[0])) is not None:
+                    # Threads read the clock before their turn to write, so the order of lines
+                    # counts. A step back by a second or more is where another log begins.
+                    latest_ns = entry["time"] = (
+                        now_ns if now_ns <= latest_ns - SECOND else max(now_ns, latest_ns)
+                    )
+                yield number, entry
+
+    def locate(self, number: int, name: str) -> Location:
+        """Return where a field starts in entry ``number``; if absent, where the entry starts."""
+        line = next(islice(self.source.lines(), number, None))
+        parts = self._pattern.fullmatch(line)
+        assert parts is not None, "the line no longer parses: has the file changed?"
+        known = name in parts.groupdict() and parts[name] is not None
+        return Location(number + 1, parts.start(name if known else "process") + 1)
+
+    @property
+    def _pattern(self) -> re.Pattern[str]:
+        return re.compile((_LOG_PREFIX if self.has_prefix else r"\s*") + _ENTRY)
+
+    def _entries(self, progress: Progress) -> Iterator[tuple[int, re.Match[str]]]:
+        """Yield the index and the fields of each line that is an entry.
+
+        Jepsen prints errors as they are, with their line breaks. Any other line that is not blank
+        raises ``MalformedHistory``, unless ``self.has_other_lines``.
+        """
+        pattern, may_continue = self._pattern, False
+        for number, line in enumerate(self.source.lines(progress)):
+            if parts := pattern.fullmatch(line):
+                may_continue = parts["error"] is not None or _is_nemesis(parts)
+                yield number, parts
+            elif self.has_other_lines and _BROKEN_LOG_ENTRY.match(line):
+                self.left_out["lines that only resemble entries"] += 1
+            elif self.has_other_lines or not line.strip():
+                continue
+            elif may_continue and not _BROKEN_ENTRY.match(line):
+                self.left_out["lines after the first line of an error"] += 1
+            else:
+                raise self.source.error_at(
+                    "must have the form 'process :type :f value', as in a Jepsen log",
+                    Location(number + 1, 1),
+                )
+
+    def _values(self, batch: Sequence[tuple[int, re.Match[str]]]) -> list[list[Data]]:
+        """Parse the EDN after the function name in each line: a value, and perhaps an error."""
+        # The value of a nemesis entry need not be EDN.
+        texts = [f"[{'' if _is_nemesis(parts) else parts['value'] or ''}]" for _, parts in batch]
+        try:
+            parsed = parse_values("\n".join(texts))
+        except (ValueError, RecursionError):
+            parsed = []
+        if len(parsed) == len(batch):
+            return cast("list[list[Data]]", parsed)
+        for (number, parts), text in zip(batch, texts, strict=True):
+            location = Location(number + 1, parts.start("value") + 1)
+            try:
+                vectors = parse_values(text)
+            except (ValueError, RecursionError) as error:
+                raise self.source.error_at("is not EDN", location, "value") from error
+            if len(vectors) != 1:  # A value such as "1] [2" closes the bracket that we added.
+                raise self.source.error_at("is not EDN", location, "value")
+        raise AssertionError("these lines' EDN values parse one by one, but not when joined")
+
+
+def _is_nemesis(parts: re.Match[str]) -> bool:
+    return parts["process"] == f":{NEMESIS}"
+
+
+def _error(parts: re.Match[str], items: list[Data]) -> Data:
+    """Return the error of a log line, if any.  Some logs have it as the last of the values."""
+    if parts["error"]:
+        return parts["error"]
+    return items[-1] if items and parts["type"] in {"fail", "info"} else None

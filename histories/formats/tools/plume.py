@@ -1,0 +1,78 @@
+"""The text format of checkers of isolation levels (Plume, PolySI, AWDIT), one step per line.
+
+    w(7,1,0,3)
+    r(7,1,1,4)
+
+The numbers are key, value, session and transaction; transaction -1 marks an aborted step. Each key
+holds 0 at first. The format has no times, only the order within each session.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Sequence
+from typing import Final, NamedTuple
+
+from hearsay.histories.formats.entry import Data, HistoryEntry
+from hearsay.histories.formats.tools.jepsen import MalformedRecord
+
+_STEP: Final = re.compile(
+    r"\s*([rw])\(\s*(\d{1,18})\s*,\s*(\d{1,18})\s*,\s*(\d{1,18})\s*,\s*(-?\d{1,18})\s*\)\s*"
+)
+_ABORTED: Final = "-1"
+
+
+class Transaction(NamedTuple):
+    """A transaction without times.  ``number`` is its entry's; a step is [f, key, value]."""
+
+    number: int
+    session: int
+    is_committed: bool
+    steps: list[list[Data]]
+
+
+def entries_of(lines: Iterable[str]) -> list[HistoryEntry]:
+    """Group the lines by transaction, and return one completion entry for each transaction.
+
+    Each line must be one read or write, such as ``r(key,value,session,transaction)``. Any other
+    line that is not blank raises ``MalformedRecord``.
+    """
+    transactions: dict[tuple[str, ...], Transaction] = {}
+    for number, line in enumerate(lines):
+        if not line.strip():
+            continue
+        step = _STEP.fullmatch(line)
+        if step is None:
+            raise MalformedRecord(
+                "must have the form r(key,value,session,transaction) or w(...)", number
+            )
+        f = step[1]
+        key = int(step[2])
+        value = int(step[3])
+        # Nothing tells which aborted steps belong together, so each becomes its own transaction.
+        name = (*step.groups()[3:], str(number) if step[5] == _ABORTED else "")
+        new_txn = Transaction(number, int(step[4]), step[5] != _ABORTED, [])
+        transactions.setdefault(name, new_txn).steps.append([f, key, value])
+    return completion_entries(list(transactions.values()))
+
+
+def completion_entries(transactions: Sequence[Transaction]) -> list[HistoryEntry]:
+    """Return one completion entry for each transaction.
+
+    A read of 0 becomes a read of nil if nobody wrote that 0: it is the initial value.
+    """
+    steps = (step for each in transactions for step in each.steps)
+    zeroed = {repr(key) for f, key, value in steps if f == "w" and value == 0}
+    return [
+        HistoryEntry(
+            number=each.number,
+            process=each.session,
+            type="ok" if each.is_committed else "fail",
+            f="txn",
+            value=[
+                [f, key, None if value == 0 and repr(key) not in zeroed else value]
+                for f, key, value in each.steps
+            ],
+        )
+        for each in transactions
+    ]

@@ -1,0 +1,539 @@
+"""Read histories of Porcupine: its operations or events as JSON, or its visualization (the *page*).
+
+    {"ClientId": 4, "Input": {"Op": "put", "Key": "x", "Value": "2"}, "Call": 5,
+     "Output": {}, "Return": 9}
+
+Each user of Porcupine defines the fields of ``Input`` and ``Output``. This module understands the
+names above and those of MIT's course 6.5840. The page has a text for each operation instead, such
+as ``get('x') -> '2'``.
+
+Go writes every field of a struct, so a field with a zero value ("", 0, false) may be one that the
+call does not use. And unlike Jepsen's ``:fail``, an answer of false or "not found" tells something
+about the state: the compare-and-set found another value, or the key was absent.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from math import inf
+from typing import Final, NamedTuple, cast
+
+from msgspec.structs import replace
+
+from hearsay.histories.formats.codecs.base import DELETES, READS, is_integer, is_same, to_text
+from hearsay.histories.formats.codecs.registers import PREVIOUS
+from hearsay.histories.formats.entry import Data, HistoryEntry, is_over
+from hearsay.histories.formats.syntax.timestamps import parse_time
+from hearsay.histories.formats.tools.jepsen import MalformedRecord, assign_process_ids
+
+PAGE_DATA: Final = re.compile(r"\s*(?:const|var|let) data = (?P<data>[\[{].*?);?\s*")
+"""Matches the line that holds the history in an HTML visualization written by Porcupine."""
+
+NEVER_RETURNED: Final = "never returned"
+
+_DESCRIPTION: Final = re.compile(
+    r"(?P<f>[A-Za-z][\w-]*)\s*\((?P<given>.*?)\)(?:\s*->\s*(?P<told>.*))?", re.DOTALL
+)
+_ITEM: Final = re.compile(
+    r"""\s*(?:'(?P<single>.*?)'|"(?P<double>.*?)"|(?P<bare>[^,]*?))\s*(?:,|\Z)""", re.DOTALL
+)
+_NEVER: Final = 2**62 - 1
+"""Half of MaxInt64; as nanoseconds since 1970, it lies in the next century."""
+_MAX_SENTINELS: Final = frozenset({2**31 - 1, 2**32 - 1, 2**53 - 1})
+"""MaxInt32, MaxUint32, and the largest safe integer of JavaScript."""
+_INTEGER: Final = re.compile(r"-?[0-9]{1,18}")
+_OP_CODES: Final = {"0": "get", "1": "put", "2": "append", "3": "append"}
+"""The functions of op codes, as in the labs of MIT's course 6.5840; 3 returns the old text."""
+_KINDS: Final = {
+    **dict.fromkeys(("false", "0", "call"), "call"),
+    **dict.fromkeys(("true", "1", "return"), "return"),
+}
+
+_INDETERMINATE_ERRORS: Final = ("maybe", "unknown", "timeout", "timed out", "deadline")
+_DEFINITE_ERROR: Final = re.compile(
+    r"^fail(ed)?$|version|nokey|mismatch|wrong|not ?leader|refus|reject"
+)
+"""Matches errors that prove a call had no effect.  After any other, its outcome is unknown."""
+_NOT_FOUND_ERROR: Final = re.compile(r"no.?key|no.?such.?key|not.?found|not.?exist|^(err)?empty$")
+"""Matches errors that are answers: the key or the element was not there."""
+_MISMATCH_ERROR: Final = re.compile(r"mismatch|(compare|cas|precondition).?fail")
+"""Matches errors that say that a compare-and-set found another value."""
+_WRITES: Final = frozenset({"put", "write", "set", "append"})
+_LOOKUPS: Final = frozenset({"contains", "remove", *DELETES})
+_DEQUEUES: Final = frozenset({"dequeue", "pop", "poll", "delete-min"})
+
+_OPS: Final = ("op", "f", "kind", "type", "method")
+_VALUES: Final = ("value", "v", "val", "arg", "arg1", "values", "element", "result")
+_EXPECTED: Final = ("expected", "old", "oldvalue", "from", "arg1")
+_NEW: Final = ("new", "newvalue", "replacement", "to", "arg2", "value")
+_PREVIOUS: Final = ("previous", "prev", "old", "oldvalue", "prevvalue", "previousvalue")
+_PRESENCE: Final = ("found", "exists", "existed", "present")
+_SUCCESS: Final = (
+    "swapped",
+    "added",
+    "removed",
+    "deleted",
+    "acquired",
+    "succeeded",
+    "success",
+    "ok",
+)
+_OPERATION_FIELDS: Final = frozenset({"clientid", "input", "output", "call", "return", "metadata"})
+_PAGE_FIELDS: Final = frozenset(
+    {"partitions", "annotations", "history", "partiallinearizations", "largest"}
+    | {"clientid", "start", "end", "originalstart", "originalend", "description", "metadata"}
+)
+
+
+class Operation(NamedTuple):
+    """A call with its answer.
+
+    ``error`` is the error that it ended with, or "".  ``returned`` is ``None`` if the call never
+    returned.  ``unused`` is as in ``HistoryEntry``.
+    """
+
+    number: int
+    client: int
+    called: float
+    returned: float | None
+    f: str
+    key: Data
+    input: Data
+    output: Data
+    error: str
+    unused: tuple[str, ...] = ()
+
+
+def operations_of(
+    maps: Iterable[tuple[int, Data]], renames: Mapping[str, str]
+) -> Iterator[Operation]:
+    """Convert (index, JSON record) pairs to operations.
+
+    A malformed record raises ``MalformedRecord``.
+    """
+    for number, value in maps:
+        fields = _fields(value)
+        called, returned = (
+            _parse_timestamp(fields.get("call")),
+            _parse_timestamp(fields.get("return")),
+        )
+        if called is None or (returned is None and fields.get("return") is not None):
+            raise MalformedRecord(
+                "an operation needs the fields Call and Return, with times", number
+            )
+        is_open = returned is None or _never_returned(called, returned)
+        request, output = _GoStruct(fields.get("input")), _GoStruct(fields.get("output"))
+        op = request.take(*_OPS)
+        if not isinstance(op, str | int):
+            raise MalformedRecord(
+                "needs a field Op that names the call, such as get, put or cas", number, "Input"
+            )
+        f = _function(op, renames)
+        key = request.take("key", "k")
+        argument = _argument(f, request)
+        error = _error_in(output)
+        is_empty = not error and not output.has(*_VALUES, *_PRESENCE)
+        answer = _answer(f, output)
+        if is_empty and (f in READS or f in _DEQUEUES) and any(output.unused_fields("Output")):
+            # To go on would take the answer as "nothing was there".
+            raise MalformedRecord(
+                "has no field Value with the answer of this call", number, "Output"
+            )
+        if argument is None and f in _WRITES and any(request.unused_fields("Input")):
+            raise MalformedRecord("has no field Value with the value to write", number, "Input")
+        if op == 3 and f == "append" and isinstance(answer, str):
+            answer = {PREVIOUS: answer}
+        others = (
+            name
+            for name, item in fields.items()
+            if name not in _OPERATION_FIELDS and item is not None
+        )
+        client = fields.get("clientid")
+        yield Operation(
+            number=number,
+            client=client if is_integer(client) else 0,
+            called=called,
+            returned=None if is_open else returned,
+            f=f,
+            key=key,
+            input=argument,
+            output=answer,
+            error=error,
+            unused=(*others, *request.unused_fields("Input"), *output.unused_fields("Output")),
+        )
+
+
+def entries_of_events(
+    maps: Iterable[tuple[int, Data]], renames: Mapping[str, str]
+) -> list[HistoryEntry]:
+    """Convert (index, JSON record) pairs of Porcupine's events, which have no times, to entries.
+
+    An event is ``{"ClientId": 4, "Kind": false, "Value": ..., "Id": 7}``. ``Kind`` is false for a
+    call and true for its return, which has the same ``Id``. ``Value`` is the Input or the Output.
+
+    Raises:
+        MalformedRecord: An event is malformed, or its ``Id`` does not fit.
+    """
+    records: dict[int, dict[Data, Data]] = {}
+    pending: dict[str, int] = {}
+    for number, value in maps:
+        fields = _fields(value)
+        kind = _KINDS.get(to_text(fields.pop("kind", None)).lower())
+        name = fields.pop("id", None)
+        if kind is None or name is None:
+            raise MalformedRecord("an event needs an Id, and a Kind that is false or true", number)
+        if (str(name) in pending) != (kind == "return"):
+            raise MalformedRecord("must be that of one call, and then of its return", number, "Id")
+        if kind == "call":
+            pending[str(name)] = number
+        record = records.setdefault(number if kind == "call" else pending.pop(str(name)), {})
+        record |= {kind: number, "input" if kind == "call" else "output": fields.pop("value", None)}
+        record |= {field: item for field, item in fields.items() if field not in record}
+    try:
+        entries = entries_of(operations_of(records.items(), renames))
+    except MalformedRecord as error:
+        at = records[error.number]["return" if error.field == "Output" else "call"]
+        raise MalformedRecord(error.problem, cast("int", at), "Value") from error
+    entries.sort(key=lambda entry: cast("int", entry.time))
+    return [replace(entry, time=None) for entry in entries]
+
+
+def operations_from_page(page: Data, line: int, renames: Mapping[str, str]) -> Iterator[Operation]:
+    """Yield the operations in an HTML visualization written by Porcupine.
+
+    ``page`` is the JSON data embedded in the HTML, and ``line`` the index of the line that has it.
+
+    Raises:
+        MalformedRecord: The data has no history, or describes its operations in an unknown way.
+    """
+    partitions = page.get("Partitions") if isinstance(page, dict) else page
+    if not isinstance(partitions, list):
+        raise MalformedRecord("Porcupine's HTML page contains no history", line)
+    outer_unknown = _unknown_page_fields(
+        page
+    )  # Fields outside the operations are named with the next operation.
+    for at, partition in enumerate(partitions):
+        records = partition.get("History") if isinstance(partition, dict) else None
+        if not isinstance(partition, dict) or not isinstance(records, list | None):
+            raise MalformedRecord("a partition must have a list of operations, its History", line)
+        outer_unknown += _unknown_page_fields(partition)
+        found: list[Operation] = []
+        for value in records or ():
+            fields = _fields(value)
+            begin, end, client = map(fields.get, ("start", "end", "clientid"))
+            if not (is_integer(begin) and is_integer(end) and is_integer(client)):
+                raise MalformedRecord("an operation lacks its client, start or end", line)
+            described = _parse_description(to_text(fields.get("description")), line, renames)
+            returned = None if _never_returned(begin, end) else end
+            found.append(
+                Operation(
+                    line,
+                    client,
+                    begin,
+                    returned,
+                    *described,
+                    outer_unknown + _unknown_page_fields(value),
+                )
+            )
+            outer_unknown = ()
+        if any(each.key is not None for each in found):
+            found = [_with_key(each) for each in found]
+        elif len(partitions) > 1:
+            found = [each._replace(key=at) for each in found]  # Each is an object of its own.
+        yield from found
+
+
+def entries_of(operations: Iterable[Operation]) -> list[HistoryEntry]:
+    """Return an invocation and a completion for each operation, in the order of the calls.
+
+    Some test programs record client 0 for every call, but a process can make only one call at a
+    time. So if any calls of a client overlap, each call of that client gets its own process.
+    """
+    ordered = sorted(operations, key=lambda operation: operation.called)
+    overlapping = _overlapping_clients(ordered)
+    returning_old = _writes_returning_old(ordered)
+    entries: list[HistoryEntry] = []
+    for at, each in enumerate(ordered):
+        process = -1 - at if each.client in overlapping or each.client < 0 else each.client
+        kind, output, error = _completion(each)
+        if each.f in returning_old and type(output) is type(each.input):
+            output = {PREVIOUS: None if output == "" else output}
+        invocation = HistoryEntry(
+            number=each.number,
+            process=process,
+            type="invoke",
+            f=each.f,
+            key=each.key,
+            value=each.input,
+            time=each.called,
+            is_return_value=True,
+        )
+        completion = replace(invocation, type=kind, value=output, time=_end_time(each), error=error)
+        entries += (replace(invocation, unknown_fields=each.unused), completion)
+    return assign_process_ids(entries)
+
+
+def _unknown_page_fields(part: Data) -> tuple[str, ...]:
+    """Return the names of the unknown fields in one part of a page's data."""
+    return tuple(name for name, item in _fields(part).items() if item and name not in _PAGE_FIELDS)
+
+
+def _parse_timestamp(time: Data) -> float | None:
+    """Return a time as a number; a date becomes nanoseconds.  Return ``None`` for anything else."""
+    if isinstance(time, str):
+        return parse_time(time)
+    return time if isinstance(time, int | float) and not isinstance(time, bool) else None
+
+
+def _never_returned(called: float, returned: float) -> bool:
+    """Return whether the time ``returned`` stands for "never".
+
+    Porcupine knows no unknown outcomes, so its users write the largest number that they have, or
+    leave the field at 0 or -1.
+    """
+    return (
+        returned >= _NEVER
+        or returned in _MAX_SENTINELS
+        or (returned in {0, -1} and returned < called)
+    )
+
+
+def _with_key(operation: Operation) -> Operation:
+    """Take the only argument of a delete as its key; for a set it would be an element."""
+    if operation.f in DELETES and operation.key is None:
+        return operation._replace(key=operation.input, input=None)
+    return operation
+
+
+def _completion(operation: Operation) -> tuple[str, Data, str]:
+    """Return the type of an operation's completion, its value and its error."""
+    f = operation.f
+    error = operation.error.lower()
+    if operation.returned is None:
+        return "info", None, operation.error or NEVER_RETURNED
+    if not error:
+        return "ok", operation.output, ""
+    if any(word in error for word in _INDETERMINATE_ERRORS):
+        return "info", operation.output, operation.error
+    if _NOT_FOUND_ERROR.search(error) and (f in READS or f in _DEQUEUES):
+        return "ok", None, ""
+    if _NOT_FOUND_ERROR.search(error) and (f in _LOOKUPS or f == "cas"):
+        return "ok", False, ""
+    if _MISMATCH_ERROR.search(error) and f == "cas":
+        return "ok", False, ""
+    return "fail" if _DEFINITE_ERROR.search(error) else "info", operation.output, operation.error
+
+
+def _writes_returning_old(operations: Sequence[Operation]) -> set[str]:
+    """Return the kinds of writes that answer with the old value.
+
+    These answer with a value of the type that they write, and not always with the new value. Unless
+    they append, most of their answers have been written before; else they are receipts.
+    """
+    first_sent = {(str(each.key), str(each.input)): each.called for each in reversed(operations)}
+    old_value_votes = Counter[str]()
+    differing: set[str] = set()
+    for each in operations:
+        argument, output = each.input, each.output
+        if (
+            each.f in _WRITES
+            and _completion(each)[0] == "ok"
+            and type(output) is type(argument) is not bool
+        ):
+            is_new = (
+                str(output).endswith(str(argument))
+                if each.f == "append"
+                else is_same(output, argument)
+            )
+            if output and (each.f == "append" or not is_new):
+                is_old = first_sent.get((str(each.key), str(output)), inf) <= _end_time(each)
+                old_value_votes[each.f] += 1 if each.f == "append" or is_old else -1
+            differing.update(() if is_new else [each.f])
+    return {f for f, votes in old_value_votes.items() if votes >= 0} & differing
+
+
+def _end_time(operation: Operation) -> float:
+    """Return when the client was free again: at once, if it gave up at some unknown time.
+
+    Some users end such a call with the history, so its time of return says nothing either.
+    """
+    gave_up = _completion(operation)[0] == "info" and not is_over(operation.error)
+    return operation.called if gave_up or operation.returned is None else operation.returned
+
+
+def _overlapping_clients(operations: Sequence[Operation]) -> set[int]:
+    last_completed: dict[int, float] = {}
+    found: set[int] = set()
+    for each in operations:
+        if each.called < last_completed.get(each.client, each.called):
+            found.add(each.client)
+        ended = _end_time(each)
+        last_completed[each.client] = max(ended, last_completed.get(each.client, ended))
+    return found
+
+
+def _fields(value: Data) -> dict[str, Data]:
+    """Return the map ``value`` with normalized keys: "Client_Id" becomes "clientid".
+
+    Return an empty dict if ``value`` is not a map.
+    """
+    if not isinstance(value, dict):
+        return {}
+    return {str(name).replace("_", "").lower(): item for name, item in value.items()}
+
+
+class _GoStruct:
+    """The Input or Output of an operation.  It keeps track of the fields that nobody has taken."""
+
+    def __init__(self, value: Data) -> None:
+        self._remaining = _fields(value) if isinstance(value, dict) else {"value": value}
+        self._names = list(value) if isinstance(value, dict) else []
+
+    def has(self, *names: str) -> bool:
+        return any(name in self._remaining for name in names)
+
+    def take(self, *names: str) -> Data:
+        """Remove and return the first of these fields that is there; ``None`` if none is."""
+        return next((self._remaining.pop(name) for name in names if name in self._remaining), None)
+
+    def flag(self, *names: str) -> bool | None:
+        """Remove and return the first of these fields that is true or false, or 1 or 0."""
+        flags = [name for name in names if self._remaining.get(name) in (True, False)]
+        return bool(self.take(*flags)) if flags else None
+
+    def drop_zeros(self, *names: str) -> None:
+        """Remove these fields if they hold a zero value: other kinds of calls use them."""
+        for name in names:
+            if not self._remaining.get(name):
+                self._remaining.pop(name, None)
+
+    def unused_fields(self, title: str) -> Iterator[str]:
+        """Yield the names of the fields that are left and say something, such as "Output.Rev"."""
+        original_names = _fields({name: name for name in self._names})
+        for name, item in self._remaining.items():
+            if item not in (None, ""):
+                yield f"{title}.{original_names[name]}" if name in original_names else title
+
+
+def _function(op: str | int, renames: Mapping[str, str]) -> str:
+    """Return the function for a name or an op code; the user may rename either."""
+    written = str(op).lower()
+    canonical = _OP_CODES.get(written, written)
+    return renames.get(str(op), "") or renames.get(written, "") or renames.get(canonical, canonical)
+
+
+def _argument(f: str, request: _GoStruct) -> Data:
+    """Return the value in an Input: a plain one, [value, version], or [expected, new]."""
+    if f == "cas" and request.has(*_EXPECTED):
+        value: Data = [request.take(*_EXPECTED), request.take(*_NEW)]
+    elif f in READS or f in _DEQUEUES:
+        value = None
+    else:
+        value, version = request.take(*_VALUES), request.take("version")
+        value = value if version is None else [value, version]
+    request.drop_zeros(*_VALUES, *_EXPECTED, *_NEW, "version")
+    return value
+
+
+def _answer(f: str, output: _GoStruct) -> Data:
+    """Return the answer in an Output; false stands for "not there" and for "not done"."""
+    is_present, succeeded = output.flag(*_PRESENCE), output.flag(*_SUCCESS)
+    answer: Data
+    if f in READS or f in _DEQUEUES:
+        value, version = output.take(*_VALUES), output.take("version")
+        is_absent = is_present is False or (is_present is None and succeeded is False and not value)
+        answer = None if is_absent else value if version is None else [value, version]
+    elif f in _LOOKUPS:
+        answer = (
+            is_present
+            if is_present is not None
+            else succeeded
+            if succeeded is not None
+            else output.take(*_VALUES)
+        )
+    elif succeeded is False and (f == "cas" or is_present is None):
+        # With a field for reads beside it, the flag is one that only a compare-and-set sets.
+        answer = False
+    elif output.has(*_PREVIOUS) and (f != "cas" or succeeded is None):
+        old = output.take(*_PREVIOUS)
+        answer = {PREVIOUS: None if is_present is False or old == "" else old}
+    else:
+        answer = True if f == "cas" and succeeded is True else output.take(*_VALUES)
+        if f in _WRITES and not answer and (version := output.take("version")):
+            answer = {"version": version}  # Reads may return it with the value.
+    output.drop_zeros(*_VALUES, *_PREVIOUS, *_PRESENCE, *_SUCCESS, "version")
+    return answer
+
+
+def _error_in(output: _GoStruct) -> str:
+    is_unknown = output.flag("unknown")
+    error = _error(output.take("err", "error"))
+    return "unknown" if is_unknown else error
+
+
+def _error(value: Data) -> str:
+    error = to_text(value)
+    return "" if error.lower() == "ok" else error
+
+
+def _parse_description(
+    text: str, line: int, renames: Mapping[str, str]
+) -> tuple[str, Data, Data, Data, str]:
+    """Parse a text such as ``get('x') -> '2'`` into function, key, argument, answer and error."""
+    parts = _DESCRIPTION.fullmatch(text.strip())
+    if parts is None:
+        raise MalformedRecord(f"{text[:60]!r} does not have the form f(key, value) -> answer", line)
+    f = _function(parts["f"], renames)
+    args = _parse_list(parts["given"])
+    output = parts["told"] or ""
+    answers = _parse_list(output[1:-1] if output.startswith("(") else output)
+    is_bare = not output.startswith(("'", '"'))
+    is_versioned = f in READS and len(answers) == 3  # A value, its version and an error.
+    if len(answers) > 1 and not is_versioned:
+        raise MalformedRecord(f"{text[:60]!r} has more than one answer", line)
+    if f in READS:
+        if len(args) > 1:
+            raise MalformedRecord(f"{text[:60]!r} reads more than one key", line)
+        key = args[0] if args else None
+        if is_versioned:
+            value, version, error = answers
+            return f, key, None, [value, _integer(version)], _error(error)
+        is_error = is_bare and (
+            output in _INDETERMINATE_ERRORS or _NOT_FOUND_ERROR.search(output.lower())
+        )
+        return f, key, None, answers[0] if answers else None, output if is_error else ""
+    answer = answers[0] if answers else None
+    error = ""
+    if answer in ("true", "false") or (f == "cas" and output == "fail"):
+        answer = answer == "true"
+    elif isinstance(answer, str) and (is_bare or answer.startswith("Err")):
+        answer, error = None, _error(answer)
+    elif f == "append" and isinstance(answer, str):
+        answer = {PREVIOUS: answer}  # That is how MIT's course describes its op 3.
+    key = None
+    if len(args) > (2 if f == "cas" else 0 if f in _DEQUEUES else 1):
+        key, *args = args
+    if f != "cas" and len(args) == 2:
+        args[1] = _integer(args[1])
+    return f, key, args[0] if len(args) == 1 else args or None, answer, error
+
+
+def _parse_list(text: str) -> list[Data]:
+    """Split comma-separated text into values; each item may be quoted or bare."""
+    found: list[Data] = []
+    at = 0
+    while at < len(text) and (item := _ITEM.match(text, at)):
+        at = item.end()
+        bare = item["bare"]
+        if bare is None:
+            found.append(item["single"] if item["double"] is None else item["double"])
+        else:
+            found.append(None if bare in {"null", "nil", "<nil>"} else _integer(bare))
+    return found
+
+
+def _integer(value: Data) -> Data:
+    """Convert a string such as "12" to an ``int``; return any other value unchanged."""
+    return int(value) if isinstance(value, str) and _INTEGER.fullmatch(value) else value

@@ -1,0 +1,340 @@
+"""Parse histories that are written in the text notation of ``notation``."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Callable
+from typing import Final
+
+from hearsay.base.spelling import suggest_choices
+from hearsay.base.units import SECOND, Nanos
+from hearsay.histories.calls.call import (
+    UNREPORTED,
+    Acquire,
+    Add,
+    Append,
+    Call,
+    Commit,
+    CompareAndSet,
+    Contains,
+    Dequeue,
+    Enqueue,
+    Failed,
+    GenerateId,
+    Increment,
+    Indeterminate,
+    ListCommitted,
+    MicroOp,
+    Ok,
+    Outcome,
+    Poll,
+    Put,
+    Read,
+    Release,
+    Remove,
+    Scalar,
+    Scan,
+    Send,
+    Transfer,
+    Txn,
+    Value,
+    Write,
+    is_valid_answer_count,
+)
+from hearsay.histories.errors import MalformedHistory
+from hearsay.histories.history import History
+from hearsay.histories.op import FOREVER, Op, ProcessId, replace_fields
+from hearsay.histories.text.notation import describe_call
+
+
+def parse_history(text: str) -> History:
+    """Parse a history written with one operation per line; skip blanks and ``#`` comments.
+
+    Lines may come in any order: operations are numbered by invocation, then by line.
+
+    Raises:
+        MalformedHistory: A line is not an operation (the error names the line), or the operations
+            together break an invariant of ``Op``.
+    """
+    lines: list[tuple[int, Op]] = []
+    for number, line in enumerate(text.splitlines(), start=1):
+        content = line.strip()
+        if content and not content.startswith("#"):
+            lines.append((number, _parse_op(content, number)))
+    lines.sort(key=lambda line: line[1].invoked)
+    try:
+        return History.of(replace_fields(op, index=index) for index, (_, op) in enumerate(lines))
+    except MalformedHistory as error:
+        at = None if error.op is None else lines[error.op][0]
+        raise MalformedHistory(error.problem, line=at, field=error.field) from error
+
+
+_TIME: Final = r"(?:\d+(?:\.\d{1,9})?[ ]s|\d+(?:[ ]ns)?)"
+_LINE: Final = re.compile(
+    rf"""(?:process\s+)?(?P<process>\d{{1,30}})(?:\s+at\s+(?P<node>[^\s:]+))?\s*:\s*(?P<what>.*?)
+         \s*\[\s*(?:events\s+)?(?P<invoked>{_TIME})\s*,\s*(?P<completed>{_TIME}|\?)\s*\]""",
+    re.VERBOSE,
+)
+_TOKEN: Final = re.compile(r"""\s*("(?:[^"\\]|\\.)*"|->|[:;,|{}\[\]]|[^\s":;,|{}\[\]]+)""")
+_ENDS_CALL: Final = frozenset({"", ":", ";", "}", "["})
+_PUNCTUATION: Final = _ENDS_CALL | {",", "|", "{", "]", "->"}
+_ERROR_OUTCOME: Final = re.compile(r"\s*:\s*(?P<word>failed|unknown)(?:\s*\((?P<reason>.*)\))?\s*")
+
+
+def _parse_op(line: str, number: int) -> Op:
+    parts = _LINE.fullmatch(line)
+    if parts is None:
+        raise MalformedHistory(
+            "must have the form 'process: call outcome [invoked, completed]'", line=number
+        )
+    reader = _Parser(parts["what"], number)
+    call = reader.call()
+    return Op(
+        index=0,
+        process=ProcessId(int(parts["process"])),
+        call=call,
+        outcome=reader.outcome(call),
+        node=parts["node"] or "",
+        invoked=_parse_time(parts["invoked"], number),
+        completed=FOREVER if parts["completed"] == "?" else _parse_time(parts["completed"], number),
+    )
+
+
+class _Parser:
+    """A parser that reads a call and then its outcome from one text, lexeme by lexeme."""
+
+    def __init__(self, text: str, line: int) -> None:
+        self._text = text
+        self._line = line
+        self._offset = 0
+
+    def call(self) -> Call:
+        f = self._take()
+        if f == "txn":
+            return self._txn()
+        call = self._simple_call(f)
+        if isinstance(call, Scan | Send | Poll | Commit | ListCommitted):
+            raise MalformedHistory(
+                f"{f!r} is only possible within a txn", line=self._line, field="call"
+            )
+        return call
+
+    def outcome(self, call: Call) -> Outcome:
+        error_match = _ERROR_OUTCOME.fullmatch(self._text, self._offset)
+        if error_match is not None:
+            reason = error_match["reason"] or ""
+            return Failed(reason) if error_match["word"] == "failed" else Indeterminate(reason)
+        lexeme = self._take() if self._peek() else ""
+        if lexeme == ":":
+            lexeme = self._take()
+        values: tuple[Value, ...] = ()
+        match lexeme, call:
+            case "->", _:
+                values = self._answers()
+            case "swapped", CompareAndSet(expected=expected):
+                values = (expected,)
+            case "saw", CompareAndSet():
+                values = (self._value(),)
+            case ("mismatch", CompareAndSet()) | ("ok", Remove()):
+                values = (UNREPORTED,)
+            case "nothing", Dequeue():
+                pass
+            case "" | "ok", _ if is_valid_answer_count(call, 0):
+                pass
+            case _:
+                raise self._outcome_error(lexeme, call)
+        if self._peek() or not is_valid_answer_count(call, len(values)):
+            raise self._outcome_error(self._peek() or lexeme, call)
+        return Ok(*values)
+
+    # --- calls -------------------------------------------------------------------
+
+    def _simple_call(self, f: str) -> Call | MicroOp:
+        if f not in _CALLS:
+            problem = f"no call is named {f!r}; {suggest_choices(f, _CALLS)}"
+            raise MalformedHistory(problem, line=self._line, field="call")
+        key = self._key(f)
+        arguments: list[Scalar] = []
+        if f == "scan" and self._peek() != "nil":
+            arguments.append(self._key(f))
+        while self._peek() not in {"", ":", ";", "}", "["} and not self._begins_answer(
+            f, arguments
+        ):
+            lexeme = self._take()
+            if lexeme != "->":
+                arguments.append(self._scalar(lexeme))
+        match f, arguments:
+            case "read", []:
+                return Read(key)
+            case "write", [value]:
+                return Write(key, value)
+            case "cas", [expected, replacement]:
+                return CompareAndSet(key, expected, replacement)
+            case "dequeue", []:
+                return Dequeue(key)
+            case "generate-id", []:
+                return GenerateId(key)
+            case "put", [value, int(version)]:
+                return Put(key, value, version)
+            case "scan", [str() | None as end, *where]:
+                return Scan(key, end, tuple(where))
+            case "poll", []:
+                return Poll(key)
+            case "poll", [int(start)]:
+                return Poll(key, start)
+            case "commit", [int(offset)]:
+                return Commit(key, offset)
+            case "list-committed", []:
+                return ListCommitted(key)
+            case (("append" | "add" | "remove" | "contains" | "enqueue" | "send"), [element]):
+                return _ELEMENT_CALLS[f](key, element)
+            case "increment", [int(by)]:
+                return Increment(key, by)
+            case (("acquire" | "release"), [owner, *permits]) if len(permits) < 2:
+                lock = Acquire if f == "acquire" else Release
+                match permits:
+                    case [int(count)]:
+                        return lock(key, owner, count)
+                    case []:
+                        return lock(key, owner)
+                    case _:
+                        pass
+            case "transfer", [source, target, int(amount)]:
+                return Transfer(key, str(source), str(target), amount)
+            case _:
+                pass
+        raise MalformedHistory(f"wrong arguments for {f!r}", line=self._line, field="call")
+
+    def _begins_answer(self, f: str, arguments: list[Scalar]) -> bool:
+        """Return whether the next lexeme is the arrow before the answer.
+
+        A cas has another arrow, between its two values.
+        """
+        return self._peek() == "->" and (f != "cas" or len(arguments) != 1)
+
+    def _txn(self) -> Txn:
+        store = "" if self._peek() == "{" else self._key("txn")
+        steps: list[MicroOp] = []
+        separator = self._take()
+        if separator != "{":
+            raise MalformedHistory(
+                "a txn needs its steps in braces: { step; step }", line=self._line, field="call"
+            )
+        while separator != "}" and self._peek() != "}":
+            step = self._simple_call(self._take())
+            if not isinstance(step, MicroOp):
+                problem = f"{describe_call(step)!r} cannot be a step of a transaction"
+                raise MalformedHistory(problem, line=self._line, field="call")
+            steps.append(step)
+            separator = self._take()
+            if separator not in {";", "}"}:
+                raise MalformedHistory(
+                    "each step must end with ; or }", line=self._line, field="call"
+                )
+        if separator != "}":
+            self._take()
+        return Txn(store, tuple(steps))
+
+    # --- tokens ------------------------------------------------------------------
+
+    def _peek(self) -> str:
+        lexeme = _TOKEN.match(self._text, self._offset)
+        return "" if lexeme is None else lexeme[1]
+
+    def _take(self) -> str:
+        lexeme = _TOKEN.match(self._text, self._offset)
+        if lexeme is None:
+            return ""
+        self._offset = lexeme.end()
+        return lexeme[1]
+
+    def _key(self, f: str) -> str:
+        lexeme = self._take()
+        if lexeme in _PUNCTUATION:
+            raise MalformedHistory(f"wrong arguments for {f!r}", line=self._line, field="call")
+        return str(self._scalar(lexeme)) if lexeme.startswith('"') else lexeme
+
+    def _answers(self) -> tuple[Value, ...]:
+        values = [self._value()]
+        while self._peek() == "|":
+            self._take()
+            values.append(self._value())
+        return tuple(values)
+
+    def _value(self) -> Value:
+        lexeme = self._take()
+        if lexeme != "[":
+            return self._scalar(lexeme)
+        elements: list[Scalar] = []
+        while (lexeme := self._take()) not in {"]", ""}:
+            if lexeme != ",":
+                elements.append(self._scalar(lexeme))
+        return tuple(elements)
+
+    def _scalar(self, lexeme: str) -> Scalar:
+        if lexeme == "nil":
+            return None
+        try:
+            value = json.loads(lexeme)
+        except ValueError as error:
+            quotes = f"; texts need quotes: {json.dumps(lexeme)}" if lexeme.isidentifier() else ""
+            problem = f"{lexeme[:60]!r} is not a value{quotes}"
+            raise MalformedHistory(problem, line=self._line, field="value") from error
+        if isinstance(value, bool | int | float | str):
+            return value
+        raise MalformedHistory(
+            f"{lexeme!r} is not a number, a quoted text, true, false or nil",
+            line=self._line,
+            field="value",
+        )
+
+    def _outcome_error(self, lexeme: str, call: Call) -> MalformedHistory:
+        return MalformedHistory(
+            f"{lexeme or 'nothing'!r} is not a possible outcome of {describe_call(call)!r}",
+            line=self._line,
+            field="outcome",
+        )
+
+
+_ELEMENT_CALLS: Final[dict[str, Callable[[str, Scalar], Call | MicroOp]]] = {
+    "append": Append,
+    "add": Add,
+    "remove": Remove,
+    "contains": Contains,
+    "enqueue": Enqueue,
+    "send": Send,
+}
+
+
+_CALLS: Final = (
+    "read",
+    "write",
+    "cas",
+    "put",
+    *_ELEMENT_CALLS,
+    "scan",
+    "poll",
+    "dequeue",
+    "increment",
+    "acquire",
+    "release",
+    "generate-id",
+    "transfer",
+    "txn",
+    "commit",
+    "list-committed",
+)
+
+
+def _parse_time(text: str, line: int) -> Nanos:
+    whole, _, decimals = text.removesuffix(" ns").removesuffix(" s").partition(".")
+    if len(whole) < len(str(FOREVER)) + 1:  # Python refuses to read very long numbers.
+        time = int(whole)
+        if text.endswith(" s"):
+            time = time * SECOND + int(decimals.ljust(9, "0"))
+        if time < FOREVER:
+            return Nanos(time)
+    raise MalformedHistory(
+        f"the time {text[:60]} is too large: the largest is {FOREVER - 1} ns", line=line
+    )

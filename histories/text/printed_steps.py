@@ -1,0 +1,86 @@
+"""Print the steps of an operation one by one, each with what it wrote or read."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Sequence
+from typing import Final, NamedTuple
+
+from hearsay.histories.calls.call import (
+    Add,
+    Append,
+    Call,
+    Ok,
+    Poll,
+    Read,
+    Remove,
+    Scan,
+    Send,
+    Write,
+    rows_of,
+    written_value,
+)
+from hearsay.histories.final_reads import steps_of
+from hearsay.histories.op import Op
+from hearsay.histories.text.abridging import excerpt
+from hearsay.histories.text.notation import describe_call, describe_key, describe_value
+
+_ELEMENTS_SHOWN_MAX: Final = 5
+
+
+class PrintedStep(NamedTuple):
+    """A step of a transaction, with what it wrote or read in printed form."""
+
+    number: int
+    key: str
+    text: str
+    written: str = ""
+    seen: tuple[str, ...] | None = None
+    is_list: bool = False
+    offset: int | None = None
+    scanned: frozenset[str] = frozenset()
+    """The keys that matter and that the step covers, if it is a scan."""
+
+
+def printed_steps(op: Op, keys: Collection[str]) -> Iterator[PrintedStep]:
+    """Yield the steps of ``op``; ``keys`` are those that matter, if a scan covers them."""
+    answers = iter(op.outcome.values if isinstance(op.outcome, Ok) else ())
+    for number, call in enumerate(steps_of(op.call)):
+        step = PrintedStep(number, describe_key(call.key), describe_call(call))
+        match call:
+            case Write() | Append() | Send():
+                written = describe_value(written_value(call))
+                step = step._replace(written=written, is_list=call.only_adds)
+                if type(call) is Send and isinstance(offset := next(answers, None), int):
+                    step = step._replace(offset=offset, text=f"{step.text} -> offset {offset}")
+            case Scan() if isinstance(op.outcome, Ok):
+                rows = (
+                    f"{describe_key(k)}: {describe_value(v)}" for k, v in rows_of(next(answers))
+                )
+                step = step._replace(
+                    text=f"{step.text} -> {{{excerpt(tuple(rows), (), _ELEMENTS_SHOWN_MAX)}}}",
+                    scanned=frozenset(map(describe_key, filter(call.covers, keys))),
+                )
+            case Read() | Poll() if isinstance(op.outcome, Ok):
+                answer = next(answers, None)
+                values = answer if isinstance(answer, tuple) else (answer,)
+                seen = tuple(map(describe_value, values[1::2] if type(call) is Poll else values))
+                step = step._replace(seen=seen, is_list=isinstance(answer, tuple))
+            case _:
+                pass
+        yield step
+
+
+def describe_step(step: PrintedStep, values: Sequence[str]) -> str:
+    """Word a step; a read says whether it has the values ``values``."""
+    if step.seen is None:
+        return step.text
+    value = excerpt(step.seen, values, _ELEMENTS_SHOWN_MAX)
+    text = f"{step.text} -> [{value}]" if step.is_list else f"{step.text} -> {value}"
+    absent = " or ".join(each for each in values if each not in step.seen)
+    return f"{text}{' without' if step.is_list else ', not'} {absent}" if absent else text
+
+
+def changed_elements(call: Call) -> Iterator[str]:
+    """Yield the printed elements that ``call`` puts into a set, a list or a log, or takes out."""
+    steps = (step for step in steps_of(call) if isinstance(step, Add | Append | Remove | Send))
+    return (describe_value(step.element) for step in steps)

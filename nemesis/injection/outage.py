@@ -1,0 +1,168 @@
+"""Limit overlapping faults: track which nodes are out of action, and how many more can be hit."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Sequence
+from dataclasses import dataclass
+
+from hearsay.base.names import NodeId
+from hearsay.nemesis.errors import NoTarget
+from hearsay.nemesis.faults.base import ClusterView, LinkFault, NodeFault
+from hearsay.nemesis.faults.target import All, AnyNode, Named, ResolvedTarget, Role, minority_size
+
+
+@dataclass(frozen=True, slots=True)
+class Outage:
+    """The nodes that are out of action because of the active faults.
+
+    Attributes:
+        stopped: Nodes whose processes have ended, are paused or will end.
+        unavailable: The stopped nodes, and the nodes that a partition has isolated.
+        removed: Nodes that do not belong to the cluster.
+    """
+
+    stopped: frozenset[NodeId] = frozenset()
+    unavailable: frozenset[NodeId] = frozenset()
+    removed: frozenset[NodeId] = frozenset()
+
+    @classmethod
+    def of(
+        cls, active: Iterable[tuple[object, Iterable[NodeId]]], starting: Iterable[NodeId] = ()
+    ) -> Outage:
+        """Return the outage caused by the active faults, given as (fault, nodes hit) pairs.
+
+        The nodes that are still ``starting`` can be hit, but do not count towards a majority.
+        """
+        stopped: set[NodeId] = set()
+        unavailable = set(starting)
+        removed: set[NodeId] = set()
+        for fault, nodes in active:
+            match fault:
+                case NodeFault():
+                    stopped.update(nodes if fault.silences else ())
+                    removed.update(nodes if fault.removes else ())
+                case LinkFault():
+                    unavailable.update(nodes if fault.silences else ())
+                case _:
+                    pass
+        return cls(frozenset(stopped), frozenset(unavailable | stopped), frozenset(removed))
+
+    def choose(
+        self, fault: NodeFault, view: ClusterView, eligible: Collection[NodeId] = ()
+    ) -> ResolvedTarget:
+        """Return the nodes that ``fault`` hits.  Most faults hit only nodes whose processes run.
+
+        1. If the target is a role, such as the leader, overlapping faults must leave a majority of
+           each of the system's roles in action. So the fault may hit fewer nodes than planned, or
+           none. In a role of one or two nodes, one node may be put out of action.
+        2. If the target is ``Named`` or ``All``, that limit does not apply. If overlapping faults
+           leave no majority, the result's ``note`` reports it.
+        3. Whatever the target, damage stays on the same minority throughout a run.
+        4. If a role stands for a node that is not ``eligible``, one that is takes its place.
+
+        Raises:
+            NoTarget: None of the targets runs, or no majority would be left.
+            UnknownNode: The target names a node that does not exist.
+        """
+        is_explicit = isinstance(fault.target, Named | All)
+        candidates = [node for node in view.nodes if fault.hits_stopped or node not in self.stopped]
+        if fault.removes:  # Otherwise the first of two removals to end would end both.
+            candidates = [node for node in candidates if node not in self.removed]
+        if not candidates:
+            raise NoTarget("every node is already unavailable")
+        hit = view.resolve(fault.target, () if is_explicit else candidates)
+        if eligible and not is_explicit and not set(hit.nodes).issubset(eligible):
+            if not (others := [node for node in candidates if node in eligible]):
+                raise NoTarget(
+                    _describe_nodes([*eligible], "next in turn, but already unavailable")
+                )
+            hit = view.resolve(
+                fault.target if isinstance(fault.target, Role) else AnyNode(), others
+            )
+        if fault.damages and view.damaged is not None:
+            hit = _limit_damage(fault, hit, () if is_explicit else candidates, view.damaged, view)
+        nodes = tuple(node for node in hit.nodes if node in candidates)
+        left_out = [node for node in hit.nodes if node not in candidates]
+        note = "; ".join(filter(None, (hit.note, _describe_nodes(left_out, "already unavailable"))))
+        if not nodes:
+            raise NoTarget(_describe_nodes(left_out, "already unavailable"))
+        if fault.silences and is_explicit:
+            note = "; ".join(filter(None, (note, self.describe_lost_majority(nodes, view))))
+        chosen = ResolvedTarget(nodes, note)
+        return (
+            self._limit_to_minority(chosen, view) if fault.silences and not is_explicit else chosen
+        )
+
+    def describe_lost_majority(self, nodes: Iterable[NodeId], view: ClusterView) -> str:
+        """Return a note for the journal if a new fault on ``nodes`` leaves no working majority.
+
+        The note names the members that earlier faults have already put out of action. Return "" if
+        a majority remains, or if the new fault is the only one that puts members out of action.
+        """
+        hit = frozenset(nodes)
+        for members in (group - self.removed for group in view.by_role.groups if group & hit):
+            before = self.unavailable & members
+            if before and len(before | (hit & members)) > _tolerated_failures(members):
+                out = _describe_nodes(sorted(before), "already unavailable")
+                return f"no majority is left, because {out}"
+        return ""
+
+    def _limit_to_minority(self, hit: ResolvedTarget, view: ClusterView) -> ResolvedTarget:
+        # A target that is not explicit stands for nodes of one role.
+        group = view.by_role.group_of(hit.nodes[0]) - self.removed
+        members = [node for node in hit.nodes if node in group]
+        others = sorted((self.unavailable & group).difference(hit.nodes))
+        budget = _tolerated_failures(group) - len(others)
+        if len(members) <= budget or not others:
+            return hit
+        if budget <= 0:
+            out = _describe_nodes(others, "already unavailable")
+            raise NoTarget(f"{out}; hitting another node would leave no majority")
+        chosen = view.rng.sample(members, budget)
+        nodes = tuple(node for node in hit.nodes if node in chosen or node not in members)
+        note = (
+            "some nodes were spared to keep a majority:"
+            f" {_describe_nodes(others, 'already unavailable')}"
+        )
+        return ResolvedTarget(nodes, "; ".join(filter(None, (hit.note, note))))
+
+
+def _tolerated_failures(group: Collection[str]) -> int:
+    return max(1, minority_size(len(group)))
+
+
+def _limit_damage(
+    fault: NodeFault,
+    hit: ResolvedTarget,
+    others: Sequence[NodeId],
+    damaged: Collection[NodeId],
+    view: ClusterView,
+) -> ResolvedTarget:
+    """Return ``hit`` without the nodes that must keep their data, so that most of each role do.
+
+    Those of ``others`` that are ``damaged`` already take their places.  In a cluster of one or two
+    nodes, one may be damaged all the same: it must notice that, even if it cannot repair it.  In
+    a larger system, such a small role is damaged only if the fault names it or its node.
+    """
+    groups = view.by_role.groups
+    budget_min = 1 if len(groups) == 1 or isinstance(fault.target, Named | Role) else 0
+    spared: list[NodeId] = []
+    for group in groups:
+        budget = max(budget_min, minority_size(len(group))) - len(group.intersection(damaged))
+        undamaged = [node for node in hit.nodes if node in group and node not in damaged]
+        spared += undamaged[max(0, budget) :]
+    if not spared:
+        return hit
+    substitutes = [node for node in others if node in damaged and node not in hit.nodes]
+    chosen = {*hit.nodes, *view.rng.sample(substitutes, min(len(spared), len(substitutes)))} - {
+        *spared
+    }
+    note = f"damage stays on {' and '.join(sorted({*damaged, *chosen})) or 'other roles'}"
+    if not chosen:
+        raise NoTarget(f"{note}, because a majority of nodes must keep their data")
+    return ResolvedTarget(tuple(node for node in view.nodes if node in chosen), note)
+
+
+def _describe_nodes(nodes: Sequence[NodeId], state: str) -> str:
+    """Return "n0 is <what>" or "n0 and n2 are <what>"; return "" if there are no nodes."""
+    return f"{' and '.join(nodes)} {'is' if len(nodes) == 1 else 'are'} {state}" if nodes else ""

@@ -1,0 +1,63 @@
+"""The stock faults that the simulator supports."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from hearsay.base.units import MS, SECOND
+from hearsay.nemesis.conditions import CrashMoment
+from hearsay.nemesis.faults.clock import ClockSkew
+from hearsay.nemesis.faults.damage import needs_files
+from hearsay.nemesis.faults.fault import Fault
+from hearsay.nemesis.faults.network import LinkConditionFault
+from hearsay.nemesis.faults.process import CrashAt
+from hearsay.nemesis.faults.target import AnyNode, Follower, Leader, Minority
+from hearsay.nemesis.faults.upgrade import Upgrade
+from hearsay.nemesis.kinds.catalogue import Catalogue
+from hearsay.nemesis.kinds.kinds import (
+    FAULT_KINDS,
+    FaultKind,
+    fixed_templates,
+)
+from hearsay.nemesis.links.conditions import ByteCondition
+
+
+def _why_not_simulated(fault: Fault) -> str | None:
+    if isinstance(fault, Upgrade):
+        return "simulated nodes have only one version"
+    if needs_files(fault):
+        return "the simulator damages files only by flipping a bit of its choice"
+    if isinstance(fault, LinkConditionFault) and isinstance(fault.condition, ByteCondition):
+        return "simulated messages have no bytes"
+    reason = fault.unsupported_reason(at_syscalls=False) if isinstance(fault, CrashAt) else None
+    return reason and f"the simulator {reason}"
+
+
+CRASHES_AT_STEPS: Final = FaultKind(
+    FAULT_KINDS["crash"].summary,
+    fixed_templates(
+        CrashAt(Leader(), CrashMoment.AFTER_SYNC),
+        CrashAt(Leader(), CrashMoment.SEND, 2),
+        CrashAt(AnyNode(), CrashMoment.BEFORE_SYNC, 3),
+        CrashAt(Follower(), CrashMoment.AFTER_SYNC, 2),
+        CrashAt(AnyNode(), CrashMoment.ANY, 25),
+        CrashAt(AnyNode(), CrashMoment.AFTER_RENAME),
+    ),
+)
+"""Simulated nodes can also crash between two messages."""
+
+_SMALL_SKEWS: Final = FaultKind(
+    FAULT_KINDS["clock:skew"].summary,
+    fixed_templates(
+        ClockSkew(Leader(), 3 * SECOND),
+        ClockSkew(AnyNode(), -1 * SECOND),
+        ClockSkew(Minority(), 500 * MS),
+    ),
+)
+"""A simulated node's only clock stands still instead of going back, so an hour would never end."""
+
+SIMULATOR_CATALOGUE: Final = Catalogue(
+    kinds={**FAULT_KINDS, "crash": CRASHES_AT_STEPS, "clock:skew": _SMALL_SKEWS},
+    unsupported_reason=_why_not_simulated,
+)
+"""The stock faults that the simulator injects."""

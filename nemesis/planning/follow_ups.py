@@ -1,0 +1,125 @@
+"""Sample a fault that strikes at an event, while the system recovers from the fault before it.
+
+A system that is left alone elects no leader, restarts no node and hardly logs.  So a fault at a
+time provokes the events, and its *follow-up* waits for one of them from the moment it is undone.
+"""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from msgspec.structs import replace
+
+from hearsay.base.units import MS, SECOND, Nanos
+from hearsay.nemesis.controls import Capability
+from hearsay.nemesis.faults.custom import Custom
+from hearsay.nemesis.faults.fault import Fault, HealAll
+from hearsay.nemesis.faults.membership import RemoveNode, TransferLeadership
+from hearsay.nemesis.faults.network import Shun
+from hearsay.nemesis.faults.process import Pause
+from hearsay.nemesis.faults.target import All, AnyNode, Follower, Leader, TriggerNode
+from hearsay.nemesis.kinds.catalogue import Catalogue
+from hearsay.nemesis.kinds.kinds import FaultTemplate, steps_of
+from hearsay.nemesis.schedules.schedule import TimedFault
+from hearsay.nemesis.schedules.trigger import (
+    BecomesLeader,
+    ChangesFile,
+    LogsLine,
+    Restarts,
+    Trigger,
+)
+
+_DEFAULT_LOG_PATTERN: Final = (
+    "(?i)elect|leader|primary|snapshot|checkpoint|compact|recover|truncat|sync"
+)
+"""The log lines at which faults strike, unless the system names its own."""
+_QUIET_NS: Final = Nanos(SECOND)
+_TRIGGER_COUNTS: Final = (1, 1, 1, 2, 2, 3, 4, 5)
+_AFTER_RESTART_MS: Final = (100, 200, 300, 500, 800)
+_AFTER_ELECTION_MS: Final = (0, 0, 10, 100)
+
+
+def add_follow_up(
+    rng: random.Random,
+    first: Sequence[TimedFault],
+    second: FaultTemplate,
+    window_ns: int,
+    catalogue: Catalogue,
+) -> tuple[Sequence[TimedFault], Sequence[TimedFault]]:
+    """Return the steps of ``first`` and those of its follow-up ``second``; the two never overlap.
+
+    The last step of ``first`` may be shortened.  The follow-up is over ``window_ns`` after
+    ``first``, unless it is a series that needs longer; one event then sets off all its steps.
+    """
+    *earlier, last = first
+    trigger = _choose_trigger(rng, last.fault, catalogue)
+    if isinstance(trigger, BecomesLeader) and _restarts_node(last.fault):
+        # Restart at once, or the election would be over before the trigger begins to wait.
+        last = replace(last, duration_ns=Nanos(0), holds=False)
+    duration_ns = Nanos(window_ns // 4 // MS * MS)
+    after_ns = min(trigger.after_ns, duration_ns)
+    steps = steps_of(second, after_ns, duration_ns)
+    within_ns = max(window_ns - steps[-1].end_ns, duration_ns)
+    at_ns = Nanos(max(step.end_ns for step in (*earlier, last)))
+    return (*earlier, last), [
+        replace(
+            step,
+            at_ns=at_ns,
+            fault=_target_trigger_node(step.fault),
+            when=replace(trigger, after_ns=step.at_ns, within_ns=within_ns),
+        )
+        for step in steps
+    ]
+
+
+def _choose_trigger(rng: random.Random, first: Fault, catalogue: Catalogue) -> Trigger:
+    """Sample a trigger; events that ``first`` provokes are likelier than others."""
+    hits_leader = isinstance(getattr(first, "target", None), Leader | All)
+    deposes = isinstance(first, TransferLeadership) or (
+        hits_leader and (_restarts_node(first) or isinstance(first, RemoveNode))
+    )
+    pattern = rng.choice(catalogue.log_events or (_DEFAULT_LOG_PATTERN,))
+    weighted: list[tuple[Trigger, int]] = [
+        (BecomesLeader(after_ns=Nanos(rng.choice(_AFTER_ELECTION_MS) * MS)), 8 if deposes else 1),
+        (LogsLine(pattern, count=1 if catalogue.log_events else rng.choice(_TRIGGER_COUNTS)), 4),
+        (
+            ChangesFile(
+                "*", _QUIET_NS, count=rng.choice(_TRIGGER_COUNTS) if _restarts_node(first) else 1
+            ),
+            4,
+        ),
+    ]
+    if _restarts_node(first):
+        weighted.append((Restarts(after_ns=Nanos(rng.choice(_AFTER_RESTART_MS) * MS)), 3))
+    supported = [each for each in weighted if type(each[0]) not in catalogue.unsupported_triggers]
+    triggers, weights = zip(*(supported or [(Restarts(), 1)]), strict=True)
+    chosen: Trigger = rng.choices(triggers, weights)[0]
+    return chosen
+
+
+def recovery_triggers(rng: random.Random, catalogue: Catalogue) -> Iterator[Trigger]:
+    """Yield events at a node that is catching up: mostly one of the first files that it changes.
+
+    A run has time for only a few of them, so none is repeated before all others were tried.
+    """
+    counts = range(1, max(_TRIGGER_COUNTS) + 1)
+    while True:
+        triggers = [_choose_trigger(rng, Pause(Follower()), catalogue)]
+        if ChangesFile not in catalogue.unsupported_triggers:
+            triggers += (ChangesFile("*", _QUIET_NS, count=count) for count in counts)
+        yield from rng.sample(triggers, len(triggers))
+
+
+def _restarts_node(fault: Fault) -> bool:
+    return not isinstance(fault, HealAll) and Capability.KILL in fault.needs
+
+
+def _target_trigger_node(fault: Fault) -> Fault:
+    """Aim a stock fault that hits a single node at the node where the event happens."""
+    is_single = isinstance(getattr(fault, "target", None), Leader | Follower | AnyNode)
+    if not is_single or isinstance(fault, Custom | Shun | TransferLeadership):
+        return fault
+    aimed: Fault = replace(fault, target=TriggerNode())
+    return aimed

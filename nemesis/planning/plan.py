@@ -1,0 +1,334 @@
+"""Sample a schedule: which faults happen, and in which order, from seeded random streams."""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Callable, Collection, Iterator, Sequence
+from dataclasses import dataclass
+from functools import partial
+from itertools import chain
+from typing import Final, get_args
+
+from msgspec.structs import replace
+
+from hearsay.base.names import NodeId
+from hearsay.base.units import MS, SECOND, Nanos
+from hearsay.nemesis.errors import ImpossiblePlan
+from hearsay.nemesis.faults.clock import ClockFault
+from hearsay.nemesis.faults.network import Partition
+from hearsay.nemesis.faults.process import StopFault
+from hearsay.nemesis.kinds.catalogue import Catalogue
+from hearsay.nemesis.kinds.kinds import FaultTemplate, stays_active, steps_of
+from hearsay.nemesis.kinds.simulator_catalogue import SIMULATOR_CATALOGUE
+from hearsay.nemesis.planning.follow_ups import add_follow_up
+from hearsay.nemesis.planning.parameters import sample_parameters
+from hearsay.nemesis.planning.sequences import KINDS_MAX, SequenceSampler
+from hearsay.nemesis.schedules.schedule import Schedule, TimedFault, heal_at
+from hearsay.nemesis.schedules.trigger import BecomesLeader, Trigger
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class FaultTiming:
+    """The timing of the faults in a run; all fields are in nanoseconds.
+
+    Attributes:
+        first_ns: The time before the first fault, for the cluster to settle.
+        duration_min_ns, duration_max_ns: The shortest and longest time that one fault is active.
+        recovery_ns: The least time between two faults.
+        interval_ns: The time allowed per fault, recovery included; it sets how many faults a run
+            gets.
+        tail_ns: The quiet time at the end, after ``HealAll``.
+    """
+
+    first_ns: int = 3 * SECOND
+    duration_min_ns: int = 2 * SECOND
+    duration_max_ns: int = 5 * SECOND
+    recovery_ns: int = 1_500 * MS
+    interval_ns: int = 4_200 * MS
+    tail_ns: int = 1_500 * MS
+
+    def __post_init__(self) -> None:
+        if not 0 < self.duration_min_ns <= self.duration_max_ns:
+            raise ImpossiblePlan(
+                f"duration: the minimum ({self.duration_min_ns} ns) must be positive,"
+                f" and at most the maximum ({self.duration_max_ns} ns)"
+            )
+        if min(self.first_ns, self.recovery_ns, self.tail_ns) < 0:
+            raise ImpossiblePlan("first_ns, recovery_ns and tail_ns must not be negative")
+        if self.interval_ns < self.duration_min_ns + self.recovery_ns:
+            raise ImpossiblePlan(
+                f"interval: {self.interval_ns} ns has no room for a fault of"
+                f" {self.duration_min_ns} ns and a recovery of {self.recovery_ns} ns"
+            )
+
+
+def plan(
+    rng: random.Random,
+    kinds: Collection[str],
+    nodes: Sequence[NodeId],
+    until_ns: Nanos,
+    *,
+    timing: FaultTiming | None = None,
+    is_paced: bool = False,
+    scale: float = 1.0,
+    leader_first: bool = True,
+    at_once: int = 1,
+    at_events: bool = False,
+    at_leader: bool = False,
+    catalogue: Catalogue = SIMULATOR_CATALOGUE,
+    parameters_rng: random.Random | None = None,
+) -> Schedule:
+    """Sample a schedule for a run that ends at ``until_ns``; equal arguments give equal results.
+
+    The kinds take turns, and each kind uses all its templates before it repeats one. If the run is
+    too short for ``timing``, a single fault lasts from 25% to 75% of the run.
+
+    Args:
+        rng: Chooses the faults and their times.
+        kinds: Kinds, or variants of kinds.  Without any there is only ``HealAll``.
+        nodes: All nodes of the cluster.
+        until_ns: The time at which the run ends.
+        timing: The timing of the faults; the default gives six faults in 30 s.
+        is_paced: True if the system's progress decides instead; see ``TimedFault``.
+        scale: The factor by which the times of a paced plan are multiplied.
+        leader_first: True if each kind begins with the template aimed at the leader.
+        at_once: The number of faults that may be active at the same time. This many independent
+            plans are sampled and merged; but a paced plan with few kinds gets ``sequences``.
+        at_events: True if each fault is followed by one that strikes at an event.
+        at_leader: True if a paced plan forces one change of the leader after another.
+        catalogue: The faults that the system supports.
+        parameters_rng: Samples the parameters of the faults, such as delays; without it, they are
+            those of the templates.
+
+    Raises:
+        ImpossiblePlan: A kind is unknown or needs more nodes, or ``until_ns`` or ``at_once`` is not
+            positive.
+    """
+    if until_ns <= 0:
+        raise ImpossiblePlan(f"until_ns: {until_ns} is not positive")
+    if at_once < 1:
+        raise ImpossiblePlan(f"at_once: {at_once} is too small; it must be at least 1")
+    if at_events and catalogue.unsupported_triggers.keys() >= {*get_args(Trigger)}:
+        raise ImpossiblePlan(
+            f"--at-events has no event to wait for: {catalogue.unsupported_triggers[BecomesLeader]}"
+        )
+    timing = timing or FaultTiming()
+    # Seeds keep their schedules only as long as this order stays.
+    ordered = sorted(frozenset(kinds), key=lambda kind: (kind == "lossy", kind.split(":")[::-1]))
+    templates = [catalogue.templates(kind, nodes) for kind in ordered]
+    has_sequences = is_paced and (at_leader or (at_once > 1 and len(templates) <= KINDS_MAX))
+    steps: list[TimedFault] = []
+    for _ in range(at_once if templates else 0):
+        cycles = [
+            # A short run has only one sequence, which must not always be about the leader.
+            _shuffled_cycle(rng, kind_templates, leader_first=leader_first and not has_sequences)
+            for kind_templates in templates
+        ]
+        windows = _sample_windows(rng, until_ns, timing)
+        interleaved = _interleave(rng, cycles)
+        if parameters_rng is not None:
+            interleaved = map(partial(sample_parameters, parameters_rng), interleaved)
+        is_long = windows[0][0] == timing.first_ns  # Else the run is too short to wait in.
+        if is_paced and (is_long or at_leader):
+            last_ns = until_ns - round(scale * _TAIL_MS) * MS
+            if has_sequences:
+                steps = SequenceSampler(
+                    rng=rng,
+                    templates=interleaved,
+                    kinds=templates,
+                    nodes=nodes,
+                    catalogue=catalogue,
+                    scale=scale,
+                    at_once=at_once,
+                    at_events=at_events,
+                    at_leader=at_leader,
+                ).steps(round(scale * _FIRST_MS[0]) * MS, last_ns)
+                break
+            follow_up = partial(add_follow_up, rng, catalogue=catalogue) if at_events else None
+            steps += _plan_paced(
+                rng, interleaved, last_ns, follow_up, scale, is_alone=len(nodes) == 1
+            )
+        elif at_events:
+            steps += _fill_with_follow_ups(
+                rng, windows, interleaved, catalogue, until_ns - timing.tail_ns
+            )
+        else:
+            steps += _fill_windows(windows, interleaved, until_ns, timing)
+    steps.sort(key=lambda step: step.at_ns)
+    ended_ns = max((step.end_ns for step in steps), default=0)
+    healed_ns = Nanos(max(ended_ns, until_ns - timing.tail_ns))
+    return Schedule(steps=(*steps, heal_at(healed_ns)))
+
+
+def _fill_windows(
+    windows: Sequence[tuple[int, int]],
+    templates: Iterator[FaultTemplate],
+    until_ns: int,
+    timing: FaultTiming,
+) -> list[TimedFault]:
+    """Schedule one item of ``templates`` in each time window, and return the timed faults.
+
+    A window is a (start, duration) pair. An item is a single fault, or a ``FaultSeries`` of
+    several. If a series outlasts its window, the next item begins later. Faults that would last
+    into the final ``timing.tail_ns`` of the run are left out.
+    """
+    steps: list[TimedFault] = []
+    free_ns = 0
+    for window_ns, duration_ns in windows:
+        at_ns = max(window_ns, free_ns)
+        next_steps = steps_of(next(templates), at_ns, duration_ns)
+        last_ns = max(until_ns - timing.tail_ns, window_ns + duration_ns)
+        fitting = [step for step in next_steps if step.at_ns + step.duration_ns <= last_ns]
+        if not fitting and at_ns == window_ns:
+            fitting = [replace(next_steps[0], duration_ns=Nanos(duration_ns))]
+        steps += fitting
+        free_ns = next_steps[-1].at_ns + next_steps[-1].duration_ns + timing.recovery_ns
+    return steps
+
+
+def _fill_with_follow_ups(
+    rng: random.Random,
+    windows: Sequence[tuple[int, int]],
+    templates: Iterator[FaultTemplate],
+    catalogue: Catalogue,
+    last_ns: int,
+) -> list[TimedFault]:
+    """Schedule an item of ``templates`` and its follow-up in every two windows.
+
+    A series keeps all its steps, and delays what comes after it.  If it would last beyond
+    ``last_ns`` it is left out, unless it is the first: that one is cut short.
+    """
+    steps: list[TimedFault] = []
+    ends_ns = [start_ns + length_ns for start_ns, length_ns in windows]
+    last_ns = max(last_ns, ends_ns[-1])
+    delay_ns = 0
+    for number in range(0, len(windows), 2):
+        at_ns, duration_ns = windows[number]
+        end_ns = ends_ns[min(number + 1, len(windows) - 1)]
+        if end_ns == at_ns + duration_ns:  # The last window is shared.
+            duration_ns = _floor_to_ms(duration_ns // 4)
+        first = steps_of(next(templates), at_ns + delay_ns, duration_ns)
+        window_ns = end_ns - at_ns - duration_ns
+        for part in add_follow_up(rng, first, next(templates), window_ns, catalogue):
+            fitting = [step for step in part if step.end_ns <= last_ns]
+            if len(fitting) < len(part):
+                return steps or fitting or [replace(part[0], duration_ns=Nanos(duration_ns))]
+            steps += part
+        delay_ns = max(0, max(step.end_ns for step in steps) - end_ns)
+    return steps
+
+
+def _sample_windows(
+    rng: random.Random, until_ns: int, timing: FaultTiming
+) -> list[tuple[int, int]]:
+    """Sample the (start, duration) of each fault, in nanoseconds.
+
+    Each fault and each recovery gets its minimum time, and the time left over is shared out at
+    random, so all faults always fit. Times are rounded down to whole milliseconds.
+    """
+    available_ns = until_ns - timing.first_ns - timing.tail_ns
+    min_ns = timing.duration_min_ns + timing.recovery_ns
+    if available_ns < min_ns:
+        return [(until_ns // 4, until_ns // 2)]
+    count = max(1, available_ns // timing.interval_ns)
+    shares = [(rng.expovariate(1.0), rng.expovariate(2.0)) for _ in range(count)]
+    unit_ns = (available_ns - count * min_ns) / sum(map(sum, shares))
+    extra_max_ns = timing.duration_max_ns - timing.duration_min_ns
+    windows = []
+    at_ns = timing.first_ns
+    for duration_share, recovery_share in shares:
+        duration_ns = timing.duration_min_ns + min(extra_max_ns, int(duration_share * unit_ns))
+        windows.append((_floor_to_ms(at_ns), _floor_to_ms(duration_ns)))
+        at_ns += duration_ns + timing.recovery_ns + int(recovery_share * unit_ns)
+    return windows
+
+
+def _floor_to_ms(time_ns: int) -> int:
+    return time_ns // MS * MS
+
+
+def _interleave(
+    rng: random.Random, cycles: Sequence[Iterator[FaultTemplate]]
+) -> Iterator[FaultTemplate]:
+    """Yield faults forever, in rounds: one of each fault kind, in random order.
+
+    ``cycles`` has one endless iterator for each kind.
+    """
+    while True:
+        for cycle in rng.sample(cycles, len(cycles)):
+            yield next(cycle)
+
+
+def _shuffled_cycle(
+    rng: random.Random, templates: Sequence[FaultTemplate], *, leader_first: bool
+) -> Iterator[FaultTemplate]:
+    """Yield the templates of one fault kind forever, shuffled again for each round.
+
+    ``templates[0]`` is aimed at the leader. If ``leader_first`` is true, it opens the first round.
+    """
+    first, *others = templates
+    if leader_first:
+        yield first
+        yield from rng.sample(others, len(others))
+    while True:
+        yield from rng.sample(templates, len(templates))
+
+
+_BRIEF_SHARE: Final = 0.2
+"""This share of faults ends too soon for a reaction, and the next one hits the recovery."""
+
+# The least and the most milliseconds that are planned ...
+_FIRST_MS: Final = (500, 1_000)  # before the first fault;
+_TAIL_MS: Final = 300  # after the last one;
+_BRIEF_MS: Final = (50, 600)  # for a brief fault, and after it;
+_GAP_MS: Final = (100, 400)  # after any other, since the next one also waits for service;
+_SILENCING_MS: Final = (600, 2_500)  # for a fault that stops nodes or cuts them off;
+_CLOCK_MS: Final = (3_000, 7_000)  # for a wrong clock, which shows only when timers expire;
+_OTHER_MS: Final = (1_500, 4_000)  # for any other fault, or a series;
+_EVENT_MS: Final = (2_500, 4_000)  # for a follow-up, with its wait for the event.
+
+
+def _plan_paced(
+    rng: random.Random,
+    templates: Iterator[FaultTemplate],
+    last_ns: int,
+    follow_up: Callable[
+        [Sequence[TimedFault], FaultTemplate, int],
+        tuple[Sequence[TimedFault], Sequence[TimedFault]],
+    ]
+    | None,
+    scale: float,
+    *,
+    is_alone: bool,
+) -> list[TimedFault]:
+    """Schedule ``templates`` one after another until ``last_ns``; ``follow_up`` adds follow-ups."""
+
+    def sample_ns(limits_ms: tuple[int, int]) -> int:
+        return round(scale * rng.randint(*limits_ms)) * MS
+
+    steps: list[TimedFault] = []
+    at_ns = sample_ns(_FIRST_MS)
+    waits = True
+    while at_ns < last_ns:
+        template = next(templates)
+        silences = isinstance(template, Partition) or getattr(template, "silences", False)
+        is_brief = bool(steps) and silences and rng.random() < _BRIEF_SHARE
+        default_ms = _SILENCING_MS if silences else _OTHER_MS
+        limits = (
+            _BRIEF_MS if is_brief else _CLOCK_MS if isinstance(template, ClockFault) else default_ms
+        )
+        gap_ms = _BRIEF_MS if is_brief else _GAP_MS
+        if is_alone and isinstance(template, StopFault):
+            # Nobody takes over from a single node, so it had better gather something to lose.
+            limits, gap_ms = gap_ms, limits
+        first, *rest = (
+            replace(step, holds=not is_brief and stays_active(template, step.fault))
+            for step in steps_of(template, at_ns, min(sample_ns(limits), last_ns - at_ns))
+        )
+        next_steps = [replace(first, waits=waits), *rest]
+        if follow_up is not None:
+            next_steps = [*chain(*follow_up(next_steps, next(templates), sample_ns(_EVENT_MS)))]
+        steps += (step for step in next_steps if step.end_ns <= last_ns)
+        at_ns = max(step.end_ns for step in next_steps) + sample_ns(gap_ms)
+        waits = not is_brief
+    return steps

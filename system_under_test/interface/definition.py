@@ -1,0 +1,299 @@
+"""Read a user's subclass of ``System``: check its members, and find its options and roles."""
+
+from __future__ import annotations
+
+import inspect
+import re
+import sys
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import fields
+from difflib import get_close_matches
+from functools import cache
+from itertools import count
+from pathlib import Path
+from typing import Any, Final
+
+from hearsay.base.errors import BadInput, BadOption
+from hearsay.base.names import NodeId
+from hearsay.base.spelling import not_one_of
+from hearsay.system_under_test.interface.addresses import fixed_addresses
+from hearsay.system_under_test.interface.custom_faults import fault_methods
+from hearsay.system_under_test.interface.maelstrom_network import MaelstromNetwork
+from hearsay.system_under_test.interface.settings import (
+    Campaign,
+    Clients,
+    Defaults,
+    Files,
+    Logs,
+    require_positive,
+    require_tuple,
+)
+from hearsay.system_under_test.interface.system import BASES, Reconfigurable, System, overrides
+from hearsay.workloads import options
+from hearsay.workloads.errors import BadSetting
+
+NETWORKS: Final = ("proxies", "hosts")
+
+MEMBERS: Final = {name: base for base in BASES for name in vars(base) if not name.startswith("_")}
+"""The class to which each member belongs."""
+
+_GROUPED: Final = {
+    field.name: f"write {group.__name__.lower()} = {group.__name__}({field.name}=...)"
+    for group in (Clients, Files, Logs)
+    for field in fields(group)
+    if field.name not in MEMBERS
+}
+"""The hint for each setting that belongs in a group, if it is written on the system itself."""
+
+_METHOD_PAIRS: Final = (("pause", "resume"), ("cut", "heal"), ("remove_node", "add_node"))
+"""Methods of which one undoes the other."""
+
+
+def validate_system(system: System) -> None:
+    """Raise ``BadInput`` if the class of ``system`` lacks a method, or a member is wrong."""
+    try:
+        _check_names(system)
+        _check_methods(system)
+        _check_attributes(system)
+        _check_programs(system)
+    except ValueError as error:
+        raise BadOption("--system", str(error)) from error
+    fixed_addresses(system, nodes_by_role(system))
+
+
+def _check_names(system: System) -> None:
+    """Refuse what was meant as a member, but would be ignored: the server would get the blame."""
+    defined = frozenset(name for _, name in _user_members(system))
+    for name in sorted(getattr(system, "__dict__", {}).keys() & _GROUPED.keys()):
+        if _is_setting_name(name):
+            raise ValueError(f"{type(system).__name__}.{name} would be ignored; {_GROUPED[name]}")
+    for owner, name in _user_members(system):
+        if (advice := _advice(system, owner, name, defined)) is not None:
+            where = f"{owner.__name__}.{name} ({_source_location(owner, name)})"
+            raise ValueError(f"{where} would be ignored; {advice}")
+
+
+def _advice(system: System, owner: type, name: str, defined: frozenset[str]) -> str | None:
+    """Return what to do about ``name`` in ``owner``; ``None`` if it is all right."""
+    if (base := MEMBERS.get(name)) is not None:
+        if not isinstance(system, base):
+            inherit = f"inherit from hearsay.{base.__name__}, or rename it if it is a helper"
+            return None if name in options_of(system) else inherit
+        first = next(kind for kind in type(system).__mro__ if name in vars(kind))
+        order = f"put {owner.__name__} before {base.__name__} among the base classes"
+        return order if first is base else None
+    if (intended := _closest_member(name, defined)) is None:
+        return None
+    is_certain = intended in _GROUPED and _is_setting_name(name)
+    if not is_certain and (name in options_of(system) or _is_used(system, name)):
+        return None
+    return _GROUPED.get(intended, f"did you mean {intended}?")
+
+
+def _is_setting_name(name: str) -> bool:
+    """Return false for plain words, such as ``events``, which a user may mean otherwise."""
+    return "_" in name or name == "refusals"
+
+
+def _user_members(system: System) -> Iterator[tuple[type, str]]:
+    faults = fault_methods(system)
+    for owner in type(system).__mro__:
+        if owner not in BASES:
+            for name in vars(owner):
+                if not name.startswith("_") and name.replace("_", "-") not in faults:
+                    yield owner, name
+
+
+@cache  # A campaign checks its system for every run that it plans.
+def _closest_member(name: str, defined: frozenset[str]) -> str | None:
+    """Return the grouped setting that ``name`` resembles, or the member unless it is written."""
+    known = [*_GROUPED, *(member for member in MEMBERS if member not in defined)]
+    close = get_close_matches(re.sub("^(is|get|on)_", "", name), known, n=1, cutoff=0.85)
+    return next(iter(close), None)
+
+
+def _is_used(system: System, name: str) -> bool:
+    """Return whether the files of ``system`` read the attribute ``name``: it is then a helper."""
+    for owner in set(type(system).__mro__) - {*BASES}:
+        with suppress(OSError, TypeError, KeyError):
+            if re.search(rf"self\.{name}\b", inspect.getsource(sys.modules[owner.__module__])):
+                return True
+    return False
+
+
+def _source_location(owner: type, name: str) -> str:
+    """Return the file and line at which ``owner`` defines ``name``, as far as they are known."""
+    try:
+        lines, first = inspect.getsourcelines(owner)
+    except (OSError, TypeError):
+        return "in a class without a source file"
+    found = (
+        index for index, line in enumerate(lines) if re.match(rf"\s+(async )?(def )?{name}\b", line)
+    )
+    return f"{inspect.getsourcefile(owner)}:{first + next(found, 0)}"
+
+
+def _check_methods(system: System) -> None:
+    name = type(system).__name__
+    is_local = overrides(system, "command")
+    if is_local == overrides(system, "address"):
+        raise ValueError(
+            f"{name} needs exactly one of these methods: command() if Hearsay starts the nodes, or"
+            " address() of hearsay.Controlled if they run elsewhere"
+        )
+    if is_local and overrides(system, "start"):
+        raise ValueError(f"{name} has command() and start(); only one of them can start nodes")
+    for method, other in (*_METHOD_PAIRS, *(pair[::-1] for pair in _METHOD_PAIRS)):
+        if overrides(system, method) and not overrides(system, other):
+            raise ValueError(f"{name} has {method}(), and needs {other}(), too")
+    if isinstance(system.messages, MaelstromNetwork) and not is_local:
+        raise ValueError(f"{name} has a MaelstromNetwork, so it needs command()")
+
+
+def _check_attributes(system: System) -> None:
+    name, messages, ports = type(system).__name__, system.messages, system.ports
+    for kind in (Files, Logs, Clients, Defaults, Campaign):
+        if not isinstance(value := getattr(system, attribute := kind.__name__.lower()), kind):
+            hint = f"; write Files(durable={value!r})" if kind is Files else ""
+            raise ValueError(  # noqa: TRY004  It is the user's input.
+                f"{name}.{attribute} is {value!r}, not a hearsay.{kind.__name__}{hint}"
+            )
+    if not isinstance(messages, MaelstromNetwork) and messages not in (None, "lines", "grpc"):
+        raise ValueError(
+            f'{name}.messages is {messages!r}, not "lines", "grpc" or a MaelstromNetwork'
+        )
+    for limit in ("start_timeout_s", "stop_timeout_s", "recovery_timeout_s"):
+        require_positive(f"{name}.{limit}", getattr(system, limit))
+    for flag in (
+        "automatic_failover",
+        "allows_downgrade",
+        "tolerates_partial_partitions",
+        "locks_end_with_holder",
+    ):
+        if type(value := getattr(system, flag)) is not bool:
+            raise ValueError(f"{name}.{flag} is {value!r}, not a bool")
+    if system.locks_end_with_holder and system.clients.smart:
+        raise ValueError(
+            f"{name} has locks_end_with_holder, so each client must stay at the node that holds its"
+            " lock; leave out Clients(smart=True)"
+        )
+    if system.stall_max_s is not None:
+        require_positive(f"{name}.stall_max_s", system.stall_max_s)
+    serving: object = system.serving_nodes_min
+    if serving is not None and not (type(serving) is int and serving > 0):
+        raise ValueError(f"{name}.serving_nodes_min is {serving!r}, not a number of nodes")
+    if not require_tuple(f"{name}.ports", ports):
+        raise ValueError(f"{name}.ports is {ports!r}, not a tuple of port names")
+    if isinstance(ports, Mapping) and not all(port in range(1, 1 << 16) for port in ports.values()):
+        raise ValueError(f"{name}.ports is {ports!r}; ports go from 1 to 65535")
+    if system.network not in NETWORKS:
+        raise ValueError(f"{name}.network: {not_one_of(str(system.network), NETWORKS)}")
+
+
+def _check_programs(system: System) -> None:
+    name = type(system).__name__
+    images: object = system.images
+    if not isinstance(images, Mapping) or not all(
+        isinstance(key, str) and isinstance(source, str | Path) for key, source in images.items()
+    ):
+        raise ValueError(f'{name}.images is {images!r}, not a dict such as {{"db": "db.tar"}}')
+    versions = require_tuple(f"{name}.versions", system.versions)
+    texts = {version for version in versions if isinstance(version, str)}
+    if not isinstance(versions, Sequence) or len(texts) < len(versions):
+        raise ValueError(f"{name}.versions is {versions!r}, not a tuple of different names")
+
+
+# --- options ---------------------------------------------------------------------------
+
+
+def options_of(system: System) -> dict[str, Any]:
+    """Return the type of each option of ``system`` by its name.
+
+    Raises:
+        BadInput: A type annotation in the system's class cannot be resolved.
+    """
+    try:
+        return {one.attribute: one.kind for one in options.declared_options(system, Reconfigurable)}
+    except BadSetting as error:
+        raise BadOption("--system", error.problem) from error
+
+
+def with_settings(system: System, settings: Mapping[str, str], flag: str = "") -> System:
+    """Return a copy of ``system`` with ``settings`` applied; errors name ``flag`` or ``--set``.
+
+    Raises:
+        BadOption: It has no such option, or the option cannot have that value.
+    """
+    known = options_of(system)
+    for name, text in settings.items():
+        if name.replace("-", "_") not in known:
+            available = options.suggest_options(name, "it", known)
+            raise BadOption(
+                f"--set {name}",
+                f"{type(system).__name__} has no such option; {available}"
+                " (--option sets those of the workload)",
+            )
+        try:
+            system = options.with_settings(system, {name.replace("-", "_"): text}, Reconfigurable)
+        except BadSetting as error:
+            raise BadOption(flag or f"--set {name}", error.problem) from error
+    return system
+
+
+def variants_of(system: System) -> dict[str, tuple[str, ...]]:
+    """Return ``system.campaign.variants``, with the values as ``--set`` takes them.
+
+    Raises:
+        BadInput: It names no option of the system, or a value that the option cannot have.
+    """
+    texts = {name: tuple(map(str, values)) for name, values in system.campaign.variants.items()}
+    try:
+        for name, values in texts.items():
+            for text in values:
+                with_settings(system, {name: text})
+    except BadInput as error:
+        where = f"{type(system).__name__}.campaign.variants"
+        raise BadOption("--system", f"{where} stands for {error}") from error
+    return texts
+
+
+def has_fixed_size(system: System) -> bool:
+    """Return whether campaigns and shrinking must leave the number of nodes as it is."""
+    return bool(system.roles or system.loopback_ports) or overrides(system, "address")
+
+
+def recovery_timeout_s(system: System) -> float:
+    """Return the seconds that ``system`` may take to recover after healing."""
+    return max(system.recovery_timeout_s, system.start_timeout_s, system.stall_max_s or 0)
+
+
+# --- roles -----------------------------------------------------------------------------
+
+
+def nodes_by_role(system: System) -> dict[str, tuple[NodeId, ...]]:
+    """Return the nodes of each role, numbered in the order of the roles; {} if there are no roles.
+
+    Raises:
+        BadInput: ``roles`` or ``clients.roles`` is wrong.
+    """
+    name = type(system).__name__
+    roles: object = system.roles
+    if not isinstance(roles, Mapping) or not all(
+        isinstance(role, str) and role and type(size) is int and size > 0
+        for role, size in roles.items()
+    ):
+        raise BadOption(
+            "--system",
+            f"{name}.roles is {roles!r}; it must give each role at least one node:"
+            ' {"router": 1, "shard": 3}',
+        )
+    for role in system.clients.roles:
+        if role not in roles:
+            problem = not_one_of(role, roles) if roles else f"{name} has no roles"
+            raise BadOption("--system", f"{name}.clients.roles: {problem}")
+    numbers = count()
+    return {
+        role: tuple(NodeId(f"n{next(numbers)}") for _ in range(size))
+        for role, size in roles.items()
+    }

@@ -1,0 +1,272 @@
+"""A workload that consists of a user's own test programs, and the client that runs them."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import random
+import shlex
+import subprocess
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import Final, TypeAlias
+
+from hearsay.base.errors import HearsayError
+from hearsay.base.user_errors import wrap_user_errors
+from hearsay.checker.by_workload.programs import ProgramsChecker
+from hearsay.checker.interface.base import Checker
+from hearsay.histories.calls.call import Call, Indeterminate, Outcome
+from hearsay.histories.calls.program_runs import ProgramResult, RunFinalProgram, RunProgram
+from hearsay.histories.cluster.assertions import without_sdk_banner
+from hearsay.system_under_test.interface.node_handle import Node
+from hearsay.system_under_test.interface.program_client import clients_directory, prepare_command
+from hearsay.system_under_test.interface.settings import require_positive
+from hearsay.system_under_test.programs.assertion_files import count_true_assertions
+from hearsay.system_under_test.programs.command import Command
+from hearsay.system_under_test.programs.processes.piped import GuardedProcess
+from hearsay.system_under_test.programs.program_pool import ProgramError
+from hearsay.workloads.base import Workload
+from hearsay.workloads.generators.base import (
+    PENDING,
+    Calls,
+    Completion,
+    Context,
+    Generator,
+    Invoke,
+    Step,
+)
+from hearsay.workloads.generators.rng import RngState, next_random, rng_state_from
+
+_Fixed: TypeAlias = Sequence[object] | Command
+TestCommand: TypeAlias = _Fixed | Callable[[Node, Sequence[Node]], _Fixed]
+
+EXIT_UNAVAILABLE: Final = 75
+"""The exit code of a program that could not reach the system; it is EX_TEMPFAIL in sysexits.h."""
+_EXITS_NOT_STARTED: Final = (126, 127)
+"""Shells and our guard exit with these codes if they cannot execute or find a program."""
+_SCRIPT_SUFFIXES: Final = (".py", ".sh", ".js", ".mjs", ".ts", ".rb", ".pl", ".php", ".lua")
+_SEED_BITS: Final = 48
+"""Seeds of this size hardly ever repeat in a run, and JSON and JavaScript still hold them."""
+_TAIL_LINES: Final = 10
+_TAIL_BYTES: Final = 2_000
+
+
+class Programs(Workload):
+    """Your own test programs, which run again and again while faults strike.
+
+    For example::
+
+        class Bank(System):
+            workloads = (Programs({"transfer": ["./transfer"]}, final=["./audit"]),)
+
+    The system then needs no ``connect``.  Each of the ``--concurrency`` clients runs one program at
+    a time.  The run is invalid if a program violates an assertion, or ends with an exit code other
+    than 0.  A repeated program may also end with 75, to say that the system was unavailable.
+    ``hearsay docs system-file`` lists the environment variables that the programs get.
+    """
+
+    name = "programs"
+    checker_state = ()
+    has_final_check = True
+
+    def __init__(
+        self,
+        repeated: Mapping[str, TestCommand],
+        *,
+        final: TestCommand | None = None,
+        timeout_s: float = 10,
+    ) -> None:
+        """Name the programs; they run in the directory of the system file.
+
+        Each is a list of arguments, a ``Command``, or a function that returns one of these.  Such a
+        function gets the client's node and all nodes, as ``System.connect`` does.
+
+        Args:
+            repeated: The programs that take turns during the run, by names of your choice.
+            final: A program that runs once and alone, when the system has recovered.  It may take
+                ``System.recovery_timeout_s``.
+            timeout_s: The seconds after which a repeated program is killed, unless ``--timeout`` is
+                longer.  Its outcome is then unknown, which is no failure.
+        """
+        given: object = repeated
+        if not (isinstance(given, Mapping) and given and all(type(it) is str for it in given)):
+            raise ValueError(
+                f"Programs got {given!r}, but needs a dict that gives each command a name, such as"
+                ' {"transfer": ["./transfer", "--fast"]}'
+            )
+        for command in (*repeated.values(), *(() if final is None else (final,))):
+            if not callable(command):
+                _as_command(command)
+        require_positive("Programs.timeout_s", timeout_s)
+        self.repeated = dict(repeated)
+        self.final = final
+        self.call_timeout_s = timeout_s
+
+    @property
+    def checkers(self) -> Sequence[Checker]:
+        return (ProgramsChecker(has_final=self.final is not None),)
+
+    def generator(self, rng: random.Random) -> Generator:
+        return _Rounds(tuple(self.repeated), {}, rng_state_from(rng))
+
+    def final_generator(self, calls: Sequence[Call]) -> Generator:
+        # The driver asks again if it has fewer clients than nodes, to make final calls at each.
+        if self.final is None or any(isinstance(call, RunFinalProgram) for call in calls):
+            return Calls(())
+        first_seed = next((call.seed for call in calls if isinstance(call, RunProgram)), 0)
+        return Calls([RunFinalProgram(random.Random(first_seed).getrandbits(_SEED_BITS))])
+
+    def connect_client(self, node: Node, nodes: Sequence[Node]) -> ProgramRunner:
+        """Return the client of this workload; Hearsay uses it in place of the system's own."""
+        return ProgramRunner(self, node, nodes)
+
+
+@dataclass(frozen=True, slots=True)
+class _Rounds:
+    """Each node gets all programs in a random order, again and again; ``left`` has those to come.
+
+    So even a short time before the first fault shows which programs a node can serve.
+    """
+
+    names: tuple[str, ...]
+    left: Mapping[int, tuple[str, ...]]
+    rng_state: RngState
+
+    def next(self, context: Context) -> tuple[Step, Generator]:
+        if not context.free:
+            return PENDING, self
+        node = context.free[0] % context.concurrency % context.nodes
+        number, rng_state = next_random(self.rng_state)
+        choice, seed = divmod(number, 2**_SEED_BITS)
+        names = list(self.left.get(node) or self.names)
+        step = Invoke(context.free[0], RunProgram(names.pop(choice % len(names)), seed))
+        return step, _Rounds(self.names, {**self.left, node: tuple(names)}, rng_state)
+
+    def update(self, completion: Completion) -> Generator:
+        del completion
+        return self
+
+
+class ProgramRunner:
+    """A ``Client`` that runs one test program for each call."""
+
+    def __init__(self, programs: Programs, node: Node, nodes: Sequence[Node]) -> None:
+        self._programs = programs
+        self._node = node
+        self._nodes = nodes
+        self._run: asyncio.Task[Outcome] | None = None
+        self._process: GuardedProcess | None = None
+
+    async def call(self, call: Call) -> Outcome:
+        """Run the program of ``call``; if this is cancelled, ``close`` must follow.
+
+        Raises:
+            ProgramError: The program cannot be started.
+        """
+        assert isinstance(call, RunProgram | RunFinalProgram), call
+        node = self._node
+        assertions = node.assertions.add(node.directory, "test", None)
+        log = assertions.with_suffix(".log")
+        try:
+            command = self._command_for(call)
+            self._process = _start(node, command, assertions, log)
+        except (OSError, HearsayError) as error:
+            raise ProgramError(
+                f"cannot start a test program in {node.system_directory}: {error}"
+            ) from error
+        # A program that has timed out may have violated an assertion before, so this must go on.
+        self._run = asyncio.create_task(self._finish(self._process, call, command, assertions, log))
+        return await asyncio.shield(self._run)
+
+    async def close(self) -> None:
+        """Kill the program, if it still runs, with all that it has started."""
+        if self._process is not None and self._run is not None:
+            self._process.begin_kill()
+            await asyncio.wait([self._run])
+
+    def _command_for(self, call: RunProgram | RunFinalProgram) -> Command:
+        node, programs = self._node, self._programs
+        given: object = programs.final
+        if isinstance(call, RunProgram):
+            given = programs.repeated[call.key.removeprefix(node.prefix)]
+        if callable(function := given):
+            with wrap_user_errors("the function that returns its command", function):
+                given = _as_command(function(node, self._nodes))
+        command = _as_command(given)
+        variables = {
+            "HEARSAY_SEED": call.seed,
+            "HEARSAY_ADDRESS": f"{node.host}:{node.port()}",
+            "HEARSAY_ADDRESSES": ",".join(f"{it.host}:{it.port()}" for it in self._nodes),
+            "HEARSAY_DIRECTORY": clients_directory(node),
+        }
+        return replace(command, env={**variables, **command.env})
+
+    async def _finish(
+        self, process: GuardedProcess, call: Call, command: Command, assertions: Path, log: Path
+    ) -> Outcome:
+        status = await process.wait()
+        argv = shlex.join(map(str, command.argv)) or str(command.image)
+        output = _last_lines(log)
+        context = (
+            f"command: HEARSAY_SEED={command.env['HEARSAY_SEED']} {argv}",
+            *(f"output: {line}" for line in output),
+        )
+        try:
+            # After any other end, the last record may be torn.
+            held = count_true_assertions(assertions) if status in (0, EXIT_UNAVAILABLE) else 0
+        except ValueError as error:  # It may have been meant as a violation.
+            raise ProgramError(
+                f"the test program {argv} wrote a malformed assertion to {assertions}: {error}"
+            ) from error
+        finally:
+            self._node.assertions.release(assertions, context)
+        last_line = f": {output[-1]}" if output else ""
+        if status in _EXITS_NOT_STARTED:
+            raise ProgramError(
+                f"the test program {argv} ended with exit code {status}, which means that a command"
+                f" was not found or could not be executed{last_line}"
+            )
+        if status == EXIT_UNAVAILABLE and isinstance(call, RunProgram):
+            return Indeterminate(f"the program ended with exit code {status}{last_line}")
+        return ProgramResult(
+            exit_status=status,
+            assertions_held=held,
+            context=context if status else (),
+        ).as_outcome()
+
+
+def _as_command(given: object) -> Command:
+    command = given if isinstance(given, Command) else None
+    argv = given if command is None else command.argv
+    if isinstance(argv, list | tuple) and (argv or (command and command.image)):
+        return command or Command(argv)
+    raise TypeError(f'a test program is {given!r}, not a list of strings such as ["./test", "-v"]')
+
+
+def _start(node: Node, command: Command, assertions: Path, log: Path) -> GuardedProcess:
+    """Start a test program; raise ``OSError`` or ``HearsayError`` if that is impossible."""
+    cwd = node.system_directory
+    # An interpreter that lacks its script would exit just as a program does that has found a bug.
+    for script in map(str, command.argv[1:2] if command.image is None else ()):
+        if script.endswith(_SCRIPT_SUFFIXES) and not script.startswith("-"):
+            (cwd / script).stat()
+    clients_directory(node).mkdir(exist_ok=True)
+    command = prepare_command(node, command, assertions)
+    with log.open("ab") as output:
+        return GuardedProcess(
+            [str(argument) for argument in command.argv],
+            env=os.environ | {name: str(value) for name, value in command.env.items()},
+            cwd=cwd,
+            streams=(subprocess.DEVNULL, output, output),
+        )
+
+
+def _last_lines(log: Path) -> list[str]:
+    """Return the end of a program's output; delete the file if there is none."""
+    with log.open("rb") as file:
+        file.seek(max(0, log.stat().st_size - _TAIL_BYTES))
+        text = without_sdk_banner(file.read().decode(errors="replace"))
+    if not text:  # A run may start thousands of programs, and most of them print nothing.
+        log.unlink()
+    return [line for line in text.splitlines() if line.strip()][-_TAIL_LINES:]

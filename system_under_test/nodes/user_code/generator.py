@@ -1,0 +1,123 @@
+"""Call the generator of a user's workload in such a way that its errors are blamed on it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from itertools import islice
+from typing import Any, Final, TypeVar
+
+from msgspec import Struct
+
+from hearsay.base.user_errors import WatchdogThread, user_error_in, wrap_user_errors
+from hearsay.histories.calls.call import Call, fields_of
+from hearsay.histories.calls.values import freeze_call
+from hearsay.histories.errors import UnsupportedValue
+from hearsay.workloads.base import FINAL_CALLS_MAX, Workload
+from hearsay.workloads.catalogue import is_stock
+from hearsay.workloads.generators.base import (
+    Calls,
+    Completion,
+    Context,
+    Exhausted,
+    Generator,
+    Invoke,
+    Pending,
+    Step,
+)
+from hearsay.workloads.generators.combinators import Cautious
+
+T = TypeVar("T")
+
+STEP_MAX_S: Final = 10.0
+"""The time that a workload may take for one call; the whole run waits for it."""
+
+
+def generator_of(workload: Workload, argument: object, *, is_final: bool = False) -> Generator:
+    """Return ``workload.generator(argument)``, or its final generator.
+
+    For a user's workload, this function and the generator's methods raise ``UserCodeFailed`` if the
+    workload raises, hangs or returns nonsense.
+    """
+    make: Any = workload.final_generator if is_final else workload.generator
+    generator: Generator
+    if is_stock(workload):
+        generator = make(argument)
+        return generator
+    is_inherited = getattr(make, "__func__", None) in (Workload.generator, Workload.final_generator)
+    method = (workload.final_calls if is_final else workload.calls) if is_inherited else make
+    guard = _GuardedGenerator(f"the workload {workload.name}", method, WatchdogThread(), Calls(()))
+    return guard.wrap(guard.call_user_code(make, argument))
+
+
+def final_calls_of(workload: Workload) -> Sequence[Call]:
+    """Return ``workload.final_calls()``; raise ``UserCodeFailed`` as ``generator_of`` does."""
+    method = workload.final_calls
+    if getattr(method, "__func__", None) is Workload.final_calls:
+        return ()
+    guard = _GuardedGenerator(f"the workload {workload.name}", method, WatchdogThread(), Calls(()))
+    return guard.call_user_code(
+        lambda count: [_checked(call) for call in islice(method(), count)], FINAL_CALLS_MAX
+    )
+
+
+def _checked(call: Call) -> Call:
+    """Return ``call`` frozen.  Raises UnsupportedValue, also if it lacks ``read_only``."""
+    kind = type(call := freeze_call(call))
+    is_declared = hasattr(kind, "read_only") or "read_only" in fields_of(call)
+    if not (isinstance(call, Struct) or (is_declared and type(call.read_only) is bool)):
+        raise UnsupportedValue(
+            f"the class {kind.__name__} must say whether such a call only reads: add the line"
+            " 'read_only = True' to it if the call never changes anything, and else"
+            " 'read_only = False'"
+        )
+    return call
+
+
+@dataclass(frozen=True, slots=True)
+class _GuardedGenerator:
+    """Guards ``inner``, which the user's ``method`` has made; ``label`` names it in messages."""
+
+    label: str
+    method: Callable[..., object]
+    thread: WatchdogThread
+    inner: Generator
+
+    def next(self, context: Context) -> tuple[Step, Generator]:
+        answer: object = self.call_user_code(self.inner.next, context)
+        match answer:
+            case Invoke(process, call), next_generator if process in context.free:
+                try:
+                    return Invoke(process, _checked(call)), self.wrap(next_generator)
+                except UnsupportedValue as error:
+                    raise user_error_in(self.method, f"{self.label}: {error}") from error
+            case Pending() | Exhausted() as step, next_generator:
+                return step, self.wrap(next_generator)
+            case _:
+                raise user_error_in(
+                    self.method,
+                    f"{self.label}: next() returned {answer!r:.80}, not a pair of a step"
+                    " (Invoke for a free process, Pending or Exhausted) and a generator",
+                )
+
+    def update(self, completion: Completion) -> Generator:
+        # That generator runs no code of the user, which spares two switches of threads.
+        if isinstance(self.inner, Cautious) and isinstance(self.inner.inner, Calls):
+            return self.wrap(self.inner.update(completion))
+        return self.wrap(self.call_user_code(self.inner.update, completion))
+
+    def wrap(self, inner: Any) -> _GuardedGenerator:
+        if not (hasattr(inner, "next") and hasattr(inner, "update")):
+            raise user_error_in(
+                self.method,
+                f"{self.label}: {inner!r:.80} is not a generator; make one with hearsay.generators,"
+                " or yield the calls from calls(rng)",
+            )
+        return _GuardedGenerator(self.label, self.method, self.thread, inner)
+
+    def call_user_code(self, function: Callable[[Any], T], argument: object) -> T:
+        def work() -> T:
+            with wrap_user_errors(self.label, self.method):
+                return function(argument)
+
+        return self.thread.run(work, self.label, STEP_MAX_S)

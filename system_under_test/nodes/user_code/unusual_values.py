@@ -1,0 +1,79 @@
+"""Values that stock workloads never send, and that betray a client which forgot to convert."""
+
+from __future__ import annotations
+
+import mmap
+from collections.abc import Iterable, Iterator
+from enum import Enum
+from typing import Final
+
+from msgspec import Struct
+from msgspec.structs import astuple
+
+from hearsay.histories.calls.call import Call, fields_of
+from hearsay.workloads.shapes import SentValue, sent_value_kinds
+
+PLAIN_TYPES: Final = frozenset({int, type(None)})
+"""The types of values that are never unusual."""
+
+
+class UnusualKind(Enum):
+    BOOL = "a bool"
+    SET = "a set"
+    DICT = "a dict"
+    BYTES = "bytes"
+    NUMERAL = "a number as text"
+    WHOLE_FLOAT = "a whole float"
+
+
+_FLAG_INDEXES: Final[dict[object, int]] = {
+    kind: index for index, kind in enumerate((*UnusualKind, *SentValue))
+}
+
+
+class SentKinds:
+    """The unusual kinds of values that calls have sent or stored so far; shared across forks."""
+
+    def __init__(self) -> None:
+        self._flags = mmap.mmap(-1, len(_FLAG_INDEXES))
+
+    def __contains__(self, kind: object) -> bool:
+        return bool(self._flags[_FLAG_INDEXES[kind]])
+
+    def record(self, call: Call) -> None:
+        for sent in sent_value_kinds(call):
+            self._flags[_FLAG_INDEXES[sent]] = 1
+        if isinstance(call, Struct):  # Most calls have only a key like "k1", and integers.
+            for part in astuple(call):
+                if type(part) not in PLAIN_TYPES and (type(part) is not str or part.isdecimal()):
+                    break
+            else:
+                return
+        for kind, _ in find_unusual((call,)):
+            self._flags[_FLAG_INDEXES[kind]] = 1
+
+
+def find_unusual(values: Iterable[object]) -> Iterator[tuple[UnusualKind, object]]:
+    """Yield (kind, part) for each unusual part of ``values``."""
+    for value in values:
+        match value:
+            case bool():
+                yield UnusualKind.BOOL, value
+            case int() | None:
+                pass
+            case tuple():
+                yield from find_unusual(value)
+            case Call():
+                yield from find_unusual(fields_of(value).values())
+            case frozenset():
+                yield UnusualKind.SET, value
+            case dict():
+                yield UnusualKind.DICT, value
+            case bytes():
+                yield UnusualKind.BYTES, value
+            case str() if value.isdecimal():
+                yield UnusualKind.NUMERAL, value
+            case float() if value.is_integer():
+                yield UnusualKind.WHOLE_FLOAT, value
+            case _:
+                pass

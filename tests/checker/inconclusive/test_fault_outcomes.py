@@ -1,0 +1,64 @@
+from __future__ import annotations
+
+from hearsay.base.units import Nanos
+from hearsay.checker.inconclusive.fault_outcomes import check_faults
+from hearsay.checker.verdicts.causes import Cause
+from hearsay.checker.verdicts.verdict import Inconclusive, Valid
+from hearsay.histories.cluster.event import Event, FaultBegan, FaultEnded, JournalHeader, Note
+
+KILL, CUT, PAUSE = "kill the leader", "isolate n1", "pause a follower"
+BEGAN = "main phase"
+
+
+def began(fault: int) -> FaultBegan:
+    return FaultBegan(time=Nanos(1), fault=fault, kind="kill", nodes=("n1",), detail="")
+
+
+def ended(fault: int, effect: bool | None, evidence: str = "dropped nothing") -> FaultEnded:
+    return FaultEnded(time=Nanos(2), fault=fault, evidence=evidence, effect=effect)
+
+
+def missed(fault: int, reason: str) -> Note:
+    return Note(time=Nanos(1), text=reason, fault=fault)
+
+
+def test_a_run_in_which_no_fault_took_effect_has_proven_nothing_and_says_why() -> None:
+    events: list[Event] = [
+        Note(time=Nanos(0), text=BEGAN),
+        missed(0, "failed: no such thing"),
+        began(1),
+        ended(1, effect=False),
+        missed(2, "left out: no node is running"),
+    ]
+    assert check_faults([JournalHeader(faults=(KILL, CUT, PAUSE)), *events]) == Inconclusive(
+        Cause.NO_EFFECT,
+        "no fault is known to have taken effect: fault 0 (kill the leader) failed: no such thing;"
+        " fault 1 (isolate n1) had no effect: dropped nothing; fault 2 (pause a follower) left out:"
+        " no node is running",
+    )
+
+
+def test_one_fault_that_took_effect_is_enough_and_the_note_counts() -> None:
+    events: list[Event] = [
+        began(0),
+        ended(0, effect=True),
+        missed(1, "left out: no node is running"),
+    ]
+    verdict = check_faults([JournalHeader(faults=(KILL, CUT)), *events])
+    assert isinstance(verdict, Valid)
+    assert verdict.note == "1 fault took effect; left out: 1 fault without effect"
+
+
+def test_a_run_of_which_nobody_can_tell_has_proven_nothing() -> None:
+    # A fault's effect is unknown in old journals, which lack evidence, and in interrupted runs.
+    runs: tuple[list[Event], ...] = ([began(0), ended(0, effect=None)], [began(0)])
+    for events in runs:
+        verdict = check_faults([JournalHeader(faults=(KILL,)), *events])
+        assert isinstance(verdict, Inconclusive)
+        assert verdict.detail.endswith("fault 0 (kill the leader): effect unknown")
+
+
+def test_a_run_that_reaches_none_of_its_faults_proves_nothing() -> None:
+    verdict = check_faults([JournalHeader(faults=(KILL,) * 5), *[Note(time=Nanos(0), text=BEGAN)]])
+    assert isinstance(verdict, Inconclusive)
+    assert verdict.detail.endswith("none came due")

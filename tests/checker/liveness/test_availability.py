@@ -1,0 +1,315 @@
+"""The rules of availability during faults: one scenario breaks each rule, and another obeys it."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+import pytest
+from msgspec.structs import replace
+
+from hearsay.base.units import Nanos
+from hearsay.checker.liveness.availability import AvailabilityLimits, check_availability
+from hearsay.checker.verdicts.anomalies import rule_broken_by
+from hearsay.checker.verdicts.verdict import Anomaly, Inconclusive, Invalid, Valid
+from hearsay.histories.cluster.event import Event, FaultBegan, FaultEnded, NodeDied, Note
+from hearsay.histories.cluster.trace import (
+    Appended,
+    Committed,
+    NodeEvent,
+    RoleChanged,
+    SnapshotInstalled,
+    Stopped,
+    TermAdopted,
+    Voted,
+)
+from tests.checker.raft.scripts import booted
+from tests.interferences import paused
+
+TIMEOUT: Final = AvailabilityLimits(election_ns=100, step_down_ns=20, commit_ns=30)
+Scenario = dict[str, list[NodeEvent]]
+
+
+def quiet() -> Scenario:
+    """Return the traces of three nodes, of which n0 leads term 1 from time 10 to the end (1000)."""
+    return {
+        "n0": [booted(), RoleChanged(at=10, role="leader", term=1)],
+        "n1": [booted()],
+        "n2": [booted()],
+    }
+
+
+def fault(
+    kind: str, nodes: tuple[str, ...], since: int, until: int, detail: str = ""
+) -> list[Event]:
+    return [
+        FaultBegan(time=Nanos(since), fault=0, kind=kind, nodes=nodes, detail=detail),
+        FaultEnded(time=Nanos(until), fault=0, evidence=""),
+    ]
+
+
+def kinds(narrative: Scenario, events: Sequence[Event]) -> set[str]:
+    """Return the kinds of the anomalies that ``found`` returns."""
+    return {anomaly.kind for anomaly in found(narrative, events)}
+
+
+def found(narrative: Scenario, events: Sequence[Event]) -> tuple[Anomaly, ...]:
+    """Check the availability of a run that ends at 1000 ns, and return the anomalies.
+
+    Assert that each anomaly names the broken rule, at least one node, and a time.
+    """
+    end = Note(time=Nanos(1000), text="the end")
+    verdict = check_availability([*events, end], narrative, TIMEOUT)
+    if isinstance(verdict, Valid):
+        return ()
+    assert isinstance(verdict, Invalid), verdict
+    for anomaly in verdict.anomalies:
+        assert rule_broken_by(anomaly.kind), anomaly
+        assert anomaly.nodes, anomaly
+        assert anomaly.at is not None, anomaly
+    return verdict.anomalies
+
+
+def test_a_cluster_that_goes_on_is_valid() -> None:
+    assert kinds(quiet(), fault("kill", ("n1",), 200, 400)) == set()
+
+
+def test_a_majority_without_faults_needs_a_leader() -> None:
+    narrative = quiet()
+    narrative["n0"].append(Stopped(at=200, reason="killed"))
+    events = fault("kill", ("n0",), 200, 400)
+    assert kinds(narrative, events) == {"no leader"}
+    narrative["n1"].append(RoleChanged(at=250, role="leader", term=2))
+    assert kinds(narrative, events) == set()
+
+
+def test_nobody_needs_to_lead_while_hearsay_and_its_proxies_do_not_run() -> None:
+    narrative = quiet()
+    narrative["n0"].append(RoleChanged(at=300, role="follower", term=1))
+    narrative["n1"].append(RoleChanged(at=750, role="leader", term=2))
+    assert kinds(narrative, []) == {"needless election"}
+    assert kinds(narrative, [paused(250, 700)]) == set()
+
+
+def test_a_leader_that_crashed_leads_no_more_when_it_is_back() -> None:
+    narrative = quiet()
+    narrative["n0"].append(booted(400))
+    events = fault("kill", ("n0",), 380, 401)
+    assert kinds(narrative, events) == {"no leader"}
+    narrative["n2"].append(RoleChanged(at=460, role="leader", term=2))
+    assert kinds(narrative, events) == set()
+
+
+def test_a_leader_leads_on_until_it_crashes_although_nothing_reports_it() -> None:
+    narrative = quiet()
+    narrative["n0"].append(booted(900))
+    assert kinds(narrative, fault("kill", ("n0",), 880, 901)) == set()
+
+
+def test_a_leader_is_there_until_the_very_moment_of_its_fault() -> None:
+    narrative = quiet()
+    narrative["n0"] += [booted(TIMEOUT.election_ns), RoleChanged(at=150, role="leader", term=2)]
+    events = fault("kill", ("n0",), TIMEOUT.election_ns, TIMEOUT.election_ns)
+    assert kinds(narrative, events) == set()
+
+
+def test_a_fault_shorter_than_the_timeout_needs_none() -> None:
+    narrative = quiet()
+    narrative["n0"] += [
+        Stopped(at=200, reason="killed"),
+        booted(290),
+        RoleChanged(at=300, role="leader", term=2),
+    ]
+    assert kinds(narrative, fault("kill", ("n0",), 200, 290)) == set()
+
+
+def test_nothing_is_expected_without_a_majority_without_faults_or_in_loss() -> None:
+    narrative = quiet()
+    narrative["n0"].append(RoleChanged(at=200, role="follower", term=1))
+    narrative["n1"].append(RoleChanged(at=450, role="leader", term=2))
+    for events in (
+        fault("lossy", ("n0",), 150, 400),
+        fault("partition:isolate", ("n1", "n2"), 150, 400),
+        fault("damage:wipe", ("n1",), 50, 60),
+    ):
+        assert kinds(narrative, events) == set(), events
+
+
+def test_nodes_may_wait_for_what_their_clocks_had_shown_before_they_went_back() -> None:
+    narrative = quiet()
+    narrative["n0"].append(Stopped(at=200, reason="killed"))
+    killed = fault("kill", ("n0",), 200, 400)
+    assert kinds(narrative, [*fault("clock:strobe", ("n1",), 50, 100), *killed]) == set()
+    assert kinds(narrative, [*fault("clock:rate", ("n1",), 50, 100), *killed]) == {"no leader"}
+
+
+def test_a_leader_without_faults_is_not_replaced() -> None:
+    narrative = quiet()
+    narrative["n0"].append(TermAdopted(at=410, term=2))
+    narrative["n1"].append(RoleChanged(at=420, role="leader", term=2))
+    narrative["n2"].append(TermAdopted(at=405, term=2))
+    (anomaly,) = found(narrative, fault("partition:isolate", ("n2",), 200, 400))
+    assert anomaly.kind == "needless election"
+    assert anomaly.explanation.endswith(": n2 had begun term 2 at 0.000 s")
+    assert anomaly.nodes == ("n2",), "not the leader, which had to obey"
+    assert kinds(narrative, fault("partition:isolate", ("n0",), 395, 408)) == set()
+
+
+def test_a_leader_that_was_handed_over_is_meant_to_go() -> None:
+    narrative = quiet()
+    narrative["n0"].append(TermAdopted(at=410, term=2))
+    narrative["n1"] += [
+        RoleChanged(at=405, role="candidate", term=2),
+        RoleChanged(at=420, role="leader", term=2),
+    ]
+    assert kinds(narrative, fault("membership:transfer", ("n1",), 421, 421)) == set()
+
+
+def test_how_a_node_was_chosen_does_not_matter() -> None:
+    note = "random node, because no leader is known"
+    narrative = quiet()
+    narrative["n0"].append(TermAdopted(at=500, term=2))
+    narrative["n1"].append(RoleChanged(at=510, role="leader", term=2))
+    assert kinds(narrative, fault("membership:transfer", ("n1",), 520, 560, note)) == set()
+    led_on = quiet()
+    cut = fault("partition:isolate", ("n0",), 200, 250, f"{note}; n0 <-x-> n1")
+    assert kinds(led_on, cut) == {"leads without a majority"}
+
+
+def test_node_asked_to_lead_has_to_win() -> None:
+    narrative = quiet()
+    narrative["n0"].append(TermAdopted(at=410, term=2))
+    narrative["n1"].append(RoleChanged(at=405, role="candidate", term=2))
+    narrative["n2"].append(RoleChanged(at=450, role="leader", term=3))
+    events = fault("membership:transfer", ("n1",), 451, 451)
+    (anomaly,) = found(narrative, events)
+    assert anomaly.kind == "leadership transfer failed"
+    assert anomaly.nodes == ("n0",), "the leader chose whom to ask"
+    assert anomaly.explanation == (
+        "n0, the leader of term 1, handed over to n1, but nobody won the election of term 2"
+    )
+
+
+def test_a_leader_that_is_cut_off_gives_up() -> None:
+    narrative = quiet()
+    events = fault("partition:isolate", ("n0",), 200, 250)
+    assert kinds(narrative, events) == {"leads without a majority"}
+    narrative["n0"] += [
+        RoleChanged(at=215, role="follower", term=1),
+        RoleChanged(at=260, role="leader", term=2),
+    ]
+    assert kinds(narrative, events) == set()
+
+
+@pytest.mark.parametrize(
+    ("node", "since", "until", "is_late"),
+    [
+        ("n0", 200, 250, False),
+        ("n0", 190, 240, False),
+        ("n0", 215, 240, False),
+        ("n0", 200, 225, True),
+        ("n0", 225, 250, True),
+        ("n0", 100, 150, True),
+        ("n1", 200, 250, True),
+    ],
+)
+def test_a_leader_must_step_down_only_after_running_for_long_enough(
+    node: str, since: int, until: int, is_late: bool
+) -> None:
+    events: list[FaultBegan | FaultEnded] = [
+        FaultBegan(time=Nanos(200), fault=0, kind="partition:isolate", nodes=("n0",), detail=""),
+        FaultBegan(time=Nanos(since), fault=1, kind="pause", nodes=(node,), detail=""),
+        FaultEnded(time=Nanos(250), fault=0, evidence=""),
+        FaultEnded(time=Nanos(until), fault=1, evidence=""),
+    ]
+    events.sort(key=lambda event: event.time)
+    assert kinds(quiet(), events) == ({"leads without a majority"} if is_late else set())
+
+
+def test_one_whose_links_are_only_slow_may_lead_on() -> None:
+    slow = fault("partition:slow", ("n0",), 200, 250, "leader; 5 ± 1 ms: n0 <-x-> n1")
+    assert kinds(quiet(), slow) == set()
+
+
+def test_entry_that_a_leader_appends_is_committed_everywhere() -> None:
+    narrative = quiet()
+    narrative["n0"].append(Appended(at=300, index=1, term=1, digest=0))
+    assert kinds(narrative, ()) == {"nothing is committed"}
+    for node in ("n0", "n1"):
+        narrative[node].append(Committed(at=310, index=1, term=1, leader_term=None))
+    assert kinds(narrative, ()) == {"a node falls behind"}
+    assert kinds(narrative, fault("kill", ("n2",), 100, 150)) == set()
+    narrative["n2"].append(Committed(at=329, index=1, term=1, leader_term=None))
+    assert kinds(narrative, ()) == set()
+
+
+def test_a_snapshot_brings_what_it_replaces() -> None:
+    narrative = quiet()
+    narrative["n0"].append(Appended(at=300, index=1, term=1, digest=0))
+    for node in ("n0", "n1"):
+        narrative[node].append(Committed(at=310, index=1, term=1, leader_term=None))
+    narrative["n2"].append(SnapshotInstalled(at=320, index=1, term=1, log_digest=0, image_digest=0))
+    assert kinds(narrative, ()) == set()
+
+
+def test_whoever_the_leader_does_not_hear_gets_entries_all_the_same() -> None:
+    narrative = quiet()
+    narrative["n0"].append(Appended(at=300, index=1, term=1, digest=0))
+    for node in ("n0", "n1"):
+        narrative[node].append(Committed(at=310, index=1, term=1, leader_term=None))
+    assert kinds(narrative, fault("partition:shun", ("n2",), 200, 400)) == {"a node falls behind"}
+
+
+def test_a_leader_may_go_if_those_whom_it_still_heard_are_taken_away() -> None:
+    narrative = quiet()
+    narrative["n0"] += [
+        RoleChanged(at=405, role="follower", term=1),
+        RoleChanged(at=705, role="leader", term=2),
+    ]
+    shunned = fault("partition:shun", ("n2",), 380, 700)
+    assert kinds(narrative, shunned) == {"needless election", "no leader"}
+    for kind in ("partition:isolate", "kill", "partition:shun"):
+        began, ended = fault(kind, ("n1",), 390, 690)
+        began, ended = replace(began, fault=1), replace(ended, fault=1)
+        assert kinds(narrative, [shunned[0], began, ended, shunned[1]]) == set(), kind
+
+
+def test_time_outs_are_drawn() -> None:
+    def campaigns(waits: Sequence[int]) -> list[NodeEvent]:
+        """Return the trace of a node that campaigns in vain after each pause in ``waits``."""
+        events: list[NodeEvent] = [booted()]
+        at = 0
+        for term, wait in enumerate(waits, 1):
+            at += wait
+            events += [
+                RoleChanged(at=at, role="pre_candidate", term=term - 1),
+                RoleChanged(at=at, role="candidate", term=term),
+                Voted(at=at, term=term, candidate="n1"),
+            ]
+        return events
+
+    narrative = quiet()
+    narrative["n1"] = campaigns([100] * 5)
+    assert kinds(narrative, ()) == {"election time-outs are not random"}
+    assert kinds(narrative, fault("pause", ("n1",), 350, 400)) == set(), (
+        "the fault chose the moment"
+    )
+    narrative["n1"] = campaigns([100, 100, 100, 100, 150])
+    assert kinds(narrative, ()) == set()
+    narrative["n1"] = campaigns([100] * 4)
+    assert kinds(narrative, ()) == set()
+
+
+def test_a_node_that_died_is_not_waited_for() -> None:
+    narrative = quiet()
+    narrative["n2"].append(Stopped(at=100, reason="broken"))
+    narrative["n0"].append(Appended(at=300, index=1, term=1, digest=0))
+    for node in ("n0", "n1"):
+        narrative[node].append(Committed(at=310, index=1, term=1, leader_term=None))
+    death = NodeDied(time=Nanos(100), node="n2", status="broken", last_lines=())
+    assert kinds(narrative, [death]) == set()
+
+
+def test_a_run_too_short_for_any_leader_says_nothing() -> None:
+    silent = {node: [booted()] for node in ("n0", "n1", "n2")}
+    assert isinstance(check_availability([], silent, TIMEOUT), Inconclusive)

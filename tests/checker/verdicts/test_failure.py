@@ -1,0 +1,147 @@
+"""A failure is told as its worst harm, the broken rule and the wrong step, whatever came first."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from itertools import permutations
+
+import pytest
+
+from hearsay.analysis.checks import run_checker
+from hearsay.base.units import Nanos
+from hearsay.checker.by_workload.sets import SetFullChecker
+from hearsay.checker.interface.base import Budget, Checker
+from hearsay.checker.linearizability.check import LinearizabilityChecker
+from hearsay.checker.liveness.liveness import check_liveness
+from hearsay.checker.models.register import CasRegister
+from hearsay.checker.verdicts.anomalies import headline_of
+from hearsay.checker.verdicts.failure import Failure, failure_of
+from hearsay.checker.verdicts.severity import Severity
+from hearsay.checker.verdicts.signature import signatures
+from hearsay.checker.verdicts.verdict import Anomaly, Invalid, Verdict, combine
+from hearsay.histories.cluster.event import NodeDied, Note
+from hearsay.histories.history import History
+from hearsay.histories.text.notation_parser import parse_history
+from hearsay.report.text import failure_lines
+
+
+def found(kind: str, severity: Severity, at: int) -> Anomaly:
+    return Anomaly(kind, f"{kind} happened", severity=severity, at=at)
+
+
+def told(*verdicts: Verdict) -> Failure:
+    verdict = combine(verdicts)
+    assert isinstance(verdict, Invalid)
+    return failure_of(verdict)
+
+
+AUDIT = found("audit", Severity.WRONG_STEP, 1)
+COMMIT_RULE = found("commit rule", Severity.INVARIANT, 2)
+LOG_MATCHING = found("log matching", Severity.RAFT_PROPERTY, 3)
+STALE = found("stale", Severity.STALE_READ, 4)
+LOSS = found("loss", Severity.LOSS, 5)
+
+
+def test_the_order_does_not_depend_on_the_order_of_the_checks() -> None:
+    for anomalies in permutations((AUDIT, COMMIT_RULE, LOG_MATCHING, STALE, LOSS)):
+        verdicts = {it.kind: Invalid((it,)) for it in anomalies}
+        failure = told(*verdicts.values())
+        assert failure.leading == (LOSS, LOG_MATCHING, AUDIT)
+        assert failure.others == (STALE, COMMIT_RULE)
+        assert signatures(verdicts)[0] == "loss: loss"
+
+
+@pytest.mark.parametrize(
+    ("anomalies", "leading"),
+    [
+        ((AUDIT,), (AUDIT,)),
+        ((AUDIT, COMMIT_RULE), (COMMIT_RULE, AUDIT)),
+        ((COMMIT_RULE, LOG_MATCHING), (LOG_MATCHING, COMMIT_RULE)),
+        ((COMMIT_RULE, LOG_MATCHING, STALE), (STALE, LOG_MATCHING, COMMIT_RULE)),
+        ((COMMIT_RULE, STALE), (STALE, COMMIT_RULE)),
+    ],
+)
+def test_the_most_severe_leads_and_the_earliest_is_the_cause(
+    anomalies: tuple[Anomaly, ...], leading: tuple[Anomaly, ...]
+) -> None:
+    assert told(Invalid(anomalies)).leading == leading
+
+
+def test_a_step_that_came_after_the_harm_is_not_its_cause() -> None:
+    late = found("audit", Severity.WRONG_STEP, 9)
+    failure = told(Invalid((STALE, late)))
+    assert (failure.step, failure.others, failure.diagnosis) == (None, (late,), "")
+
+
+def test_the_console_has_that_order_and_one_line_for_each_further_kind() -> None:
+    again = found("stale", Severity.STALE_READ, 6)
+    audit = Anomaly("a", "n0 voted", severity=Severity.WRONG_STEP, at=1, rule="it must not")
+    verdict = Invalid((audit, COMMIT_RULE, LOG_MATCHING, STALE, again, LOSS))
+    lines = failure_lines({"all": verdict}, History(()))
+    assert lines[0] == "  Broken invariant: Log matching is violated: log matching happened."
+    assert lines[1].endswith("must agree on all earlier entries (log matching).")
+    assert lines[2:] == [
+        "  Diagnosis: the first wrong step: n0 voted. But it must not.",
+        "  Also: Stale happened.",
+        "  Also: Commit rule happened.",
+    ]
+
+
+@pytest.mark.parametrize(("healing", "first"), [(7, "unexpected death"), (9, "stale")])
+def test_a_death_comes_before_a_stale_read_if_it_was_for_good(healing: int, first: str) -> None:
+    events = (
+        Note(time=Nanos(healing), topic="healing", text=""),
+        NodeDied(time=Nanos(8), node="n0", status="exit code 1", last_lines=()),
+    )
+    assert told(Invalid((STALE,)), check_liveness(events, {})).headline.kind == first
+
+
+REGISTER = "0: write x 1 [0, 1]\n0: write x 2 [2, 3]\n1: read x -> 1 [4, 5]\n"
+SET = "0: add s 1 [0, 1]\n1: read s -> [] [4, 5]\n"
+
+
+@pytest.mark.parametrize(
+    ("text", "is_stale"),
+    [
+        (REGISTER, False),
+        (REGISTER + "1: read x -> 2 [6, 7]", True),
+        (REGISTER + "1: cas x 2 -> 3: swapped [6, 7]", True),
+        (REGISTER + "0: write x 2 [6, 7]\n1: read x -> 2 [8, 9]", False),
+        (REGISTER.replace("1: read", "2: read x -> 2 [3, 3]\n1: read"), False),
+        (SET, False),
+        (SET + "1: read s -> [1] [6, 7]", True),
+    ],
+)
+def test_a_value_is_called_stale_only_if_it_came_back(text: str, is_stale: bool) -> None:
+    checker: Checker = LinearizabilityChecker(CasRegister())
+    if text.startswith(SET):
+        checker = SetFullChecker(linearizable=True)
+    first = told(run_checker(checker, parse_history(text), Budget())).headline
+    assert ("stale" in f"{headline_of(first)} {first.explanation}".lower()) == is_stale
+    assert (first.severity is Severity.STALE_READ) == is_stale
+
+
+def test_a_write_that_stays_missing_comes_before_an_earlier_stale_read() -> None:
+    missing = "2: write y 1 [10, 11]\n2: read y -> nil [12, 13]\n2: read y -> nil [14, 15]"
+    history = parse_history(f"{REGISTER}1: read x -> 2 [6, 7]\n{missing}")
+    failure = told(run_checker(LinearizabilityChecker(CasRegister()), history, Budget()))
+    assert headline_of(failure.headline).startswith("Missed write on y")
+    assert [headline_of(it)[:15] for it in failure.others] == ["Stale read on x"]
+
+
+def test_a_loss_after_a_stale_read_has_its_own_proof_and_signature() -> None:
+    history = parse_history(f"{REGISTER}1: read x -> 2 [6, 7]\n1: read x -> nil [20, 21]")
+    checker = LinearizabilityChecker(CasRegister())
+    verdict = run_checker(
+        checker, replace(history, last_reads_from=history.ops[-1].invoked), Budget()
+    )
+    assert told(verdict).headline.culprit == 4
+    symptoms = [it.rpartition(": ")[2] for it in signatures({"": verdict})]
+    assert symptoms == ["lost-write", "stale-read"]
+
+
+def test_the_operations_of_the_headline_are_not_told_twice() -> None:
+    proof = Anomaly("nonlinearizable", "short", evidence=(1, 2), severity=Severity.STALE_READ)
+    again = replace(proof, explanation="long", severity=Severity.MISSED_WRITE)
+    assert told(Invalid((proof, again))).others == ()
+    assert len(told(Invalid((proof, replace(again, evidence=(3, 4))))).others) == 1

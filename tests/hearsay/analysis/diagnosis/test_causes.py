@@ -1,0 +1,184 @@
+"""A diagnosis from the history and the messages claims only what they show."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from functools import partial
+
+import pytest
+
+from hearsay.analysis.diagnosis.diagnosis import (
+    add_diagnoses,
+    diagnose_by_faults,
+    diagnose_by_messages,
+)
+from hearsay.base.units import MS, SECOND, Nanos
+from hearsay.checker.by_workload.missed_writes import lost_addition
+from hearsay.checker.by_workload.sets import SetChecker
+from hearsay.checker.interface.base import Budget
+from hearsay.checker.linearizability.check import check
+from hearsay.checker.models.register import CasRegister
+from hearsay.checker.transactions.checker import TransactionChecker
+from hearsay.checker.verdicts.verdict import Anomaly, Invalid, Verdict, with_loss
+from hearsay.histories.history import FaultWindow, History
+from hearsay.histories.journal.messages import RecordedMessage
+from hearsay.histories.text.notation_parser import parse_history
+
+STALE = parse_history(
+    "0 at n0: write x 1 [1.0 s, 1.1 s]\n0 at n0: write x 2 [2.0 s, 2.1 s]\n"
+    "1 at n0: read x -> 1 [5.0 s, 5.1 s]"
+)
+
+
+def kill(began_ms: int) -> FaultWindow:
+    began = Nanos(began_ms * MS)
+    return FaultWindow(
+        kind="kill", nodes=("n0",), detail="", began=began, ended=Nanos(began + SECOND), evidence=""
+    )
+
+
+def diagnosed(verdict: Verdict, history: History) -> Anomaly:
+    verdict = add_diagnoses(verdict, partial(diagnose_by_faults, history))
+    assert isinstance(verdict, Invalid)
+    return verdict.anomalies[0]
+
+
+@pytest.mark.parametrize(
+    ("began_ms", "message"),
+    [
+        (
+            2_130,
+            "n0 acknowledged x = 2 and was killed 30.0 ms later (kill, 2.130 s to 3.130 s)."
+            " After the restart, x was 1 again",
+        ),
+        (5_200, ""),  # It may have struck before it was confirmed.
+        (
+            9_000,
+            "n0 acknowledged x = 2. Afterwards, n0 returned the older value x = 1."
+            " No fault had begun, so the bug needs none",
+        ),
+    ],
+)
+def test_a_fault_is_blamed_or_cleared_only_if_the_times_allow_it(
+    began_ms: int, message: str
+) -> None:
+    history = replace(STALE, faults=(kill(began_ms),))
+    assert diagnosed(check(history, CasRegister()), history).diagnosis == message
+
+
+@pytest.mark.parametrize(("final", "is_hole"), [("[2]", True), ("[]", False)])
+def test_a_newer_write_that_survived_tells_a_hole_from_a_lost_tail(
+    final: str, is_hole: bool
+) -> None:
+    adds = "0 at n0: add s 1 [1 s, 1.1 s]\n0 at n0: add s 2 [1.5 s, 1.6 s]"
+    history = parse_history(f"{adds}\n0 at n0: read s -> {final} [5 s, 6 s]")
+    lost = Invalid((Anomaly("lost-element", "", evidence=(0, 2)),))
+    diagnosis = diagnosed(lost, replace(history, faults=(kill(2_000),))).diagnosis
+    assert ("Op 1 (add s 2) came later, but survived" in diagnosis) == is_hole
+
+
+@pytest.mark.parametrize(("began_ms", "is_race"), [(1_000, True), (4_500, False)])
+def test_overlapping_calls_suggest_a_race_unless_a_fault_was_active(
+    began_ms: int, is_race: bool
+) -> None:
+    history = parse_history(
+        "0 at n0: increment x 1 -> 1 [5 s, 7 s]\n1 at n0: increment x 1 -> 1 [6 s, 8 s]"
+    )
+    found = Invalid((Anomaly("lost-update", "", evidence=(0, 1)),))
+    diagnosis = diagnosed(found, replace(history, faults=(kill(began_ms),))).diagnosis
+    assert ("suggests a race" in diagnosis) == is_race
+
+
+EMPTY_READS = "".join(f"\n{process}: read x -> nil [3 s, 4 s]" for process in range(20))
+
+
+@pytest.mark.parametrize(
+    ("text", "hint"),
+    [
+        ("0: read x -> 0 [1 s, 2 s]\n0: read y -> 0 [3 s, 4 s]", "as null (None), not as 0"),
+        ("0: cas x nil -> 1: saw 0 [1 s, 2 s]", "as null (None), not as 0"),
+        ("0: read x -> 41 [1 s, 2 s]\n0: read y -> 0 [3 s, 4 s]", "left from an earlier run"),
+        ("0: read x -> 1 [1 s, 2 s]\n0: write x 1 [3 s, 4 s]", "left from an earlier run"),
+        ("0: write x 1 [1 s, 2 s]\n0: read x -> nil [3 s, 4 s]", ""),
+        ("0: write x 1 [1 s, 2 s]" + EMPTY_READS, "reads the keys that it writes"),
+        ("0: write x 1: failed [1 s, 2 s]\n0: read x -> 1 [3 s, 4 s]", "certainly had no effect"),
+        ("0: write x 1 [1 s, 2 s]\n0: read x -> 41 [3 s, 4 s]", ""),
+    ],
+)
+def test_common_mistakes_get_a_hint(text: str, hint: str) -> None:
+    history = parse_history(text)
+    found = diagnosed(check(history, CasRegister()), history).hint
+    assert hint in found
+    assert bool(found) == bool(hint)
+
+
+def test_transactions_and_sets_get_the_same_hints() -> None:
+    zero = parse_history("0: txn { read x; write x 1 } -> 0 [1 s, 2 s]")
+    assert "not as 0" in diagnosed(TransactionChecker("wr").check(zero, Budget()), zero).hint
+    old = parse_history("0: add s 1 [1 s, 2 s]\n0: read s -> [1, 99] [3 s, 4 s]")
+    assert "earlier run" in diagnosed(SetChecker().check(old, Budget()), old).hint
+
+
+def test_after_a_fault_a_value_from_nowhere_gets_no_hint() -> None:
+    history = replace(parse_history("0: read x -> 0 [1 s, 2 s]"), faults=(kill(100),))
+    assert not diagnosed(check(history, CasRegister()), history).hint
+
+
+def message(at_s: int, body: str, *, arrives: bool = False, to: str = "n3") -> RecordedMessage:
+    return RecordedMessage(
+        at_s * SECOND, at_s * SECOND + MS if arrives else None, "n0", to, "", body
+    )
+
+
+@pytest.mark.parametrize(
+    ("messages", "message"),
+    [
+        (
+            [message(2, "[37]"), message(3, '["37"]'), message(4, "[37]", arrives=True, to="n2")],
+            "37 was sent to n3 twice (by n0 at 2.000 s and by n0 at 3.000 s), dropped both times,"
+            " and never sent again before that read",
+        ),
+        (
+            [message(2, "[37]"), message(3, "[36, 37]", arrives=True)],
+            "before that read, n3 had received a message with 37 (from n0 at 3.001 s)",
+        ),
+        (
+            [message(0, "[37]"), message(2, '{"msg_id": 37, "a": [137, 37.5, -37]}', arrives=True)],
+            "no message with 37 was sent to n3 before that read",
+        ),
+        ([message(2, "[37]"), message(3, "[1, 2, 37…", arrives=True)], ""),
+    ],
+)
+def test_a_lost_element_is_followed_through_the_messages(
+    messages: list[RecordedMessage], message: str
+) -> None:
+    history = parse_history("0 at n1: add s 37 [1.0 s, 1.1 s]\n1 at n3: read s -> [] [9 s, 10 s]")
+    lost = lost_addition(history, Anomaly("lost-element", "", evidence=(0, 1)))
+    assert lost is not None
+    assert diagnose_by_messages(history, lost, messages).description == message
+
+
+def test_the_earliest_of_many_violations_is_shown() -> None:
+    writes = [f"0: write k{n} 1 [{n} s, {n}.5 s]" for n in range(1, 31)]
+    reads = [f"0: read k{30 - n} -> nil [{40 + n} s, {40 + n}.5 s]" for n in range(30)]
+    history = parse_history("\n".join(writes + reads))
+    assert diagnosed(check(history, CasRegister()), history).evidence == (29, 30)
+
+
+def test_a_dependency_is_not_called_an_order_in_time() -> None:
+    history = parse_history(
+        "0: txn { append x 1; append y 1 } [1 s, 2 s]\n"
+        "1: txn { read x; append y 2 } -> [] [1.5 s, 4 s]\n"
+        "2: txn { read x; read y } -> [1] | [1, 2] [5 s, 6 s]"
+    )
+    verdict = TransactionChecker(models=("serializable",)).check(history, Budget())
+    message = diagnosed(verdict, history).explanation
+    assert message.endswith("although the reader's own write to y follows the writer's")
+
+
+def test_data_from_before_the_run_is_not_counted_as_lost_writes() -> None:
+    history = parse_history("0: read x -> 1 [1 s, 2 s]\n0: write x 1 [3 s, 4 s]")
+    counted = with_loss(check(history, CasRegister()), 1, 1, "writes")
+    verdict = add_diagnoses(counted, partial(diagnose_by_faults, history))
+    assert isinstance(verdict, Invalid)
+    assert (verdict.loss, verdict.anomalies[0].diagnosis) == ("", "")

@@ -1,0 +1,231 @@
+"""The file of known failures, and which runs it excuses."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+
+import pytest
+from msgspec.structs import replace
+
+from hearsay.base.errors import BadInput
+from hearsay.campaign.failures.known_failures import KnownFailure, near_misses, read_known_failures
+from hearsay.campaign.records import Record, TaskResult
+from hearsay.campaign.spec import known_failures_of, read_spec
+from hearsay.campaign.task import Task
+from hearsay.campaign.workers.job_runner import apply_known_failures
+from hearsay.checker.interface.base import Budget
+from hearsay.checker.verdicts.causes import Cause
+from hearsay.checker.verdicts.verdict import Anomaly, Inconclusive, Invalid, Verdict
+from hearsay.histories.history import History
+from hearsay.options.options import RunOptions
+from hearsay.worlds.run_result import RunResult
+from tests.hearsay.campaign.findings import failing, shrunk, task, task_result
+from tests.hearsay.campaign.summary.test_summary import summary
+from tests.processes import ROOT
+
+ENTRY = 'signature = "a: b"\nreason = "x"\n'
+OPTIONS = RunOptions(
+    seed=1, system="db/store.py:fast", settings={"sync": "no"}, workload_options={"max-keys": 2}
+)
+
+
+def checked(*entries: str, other: Verdict | None = None) -> TaskResult:
+    """Return the record of a run that shows "set: lost", "set: stale" and "log: lost"."""
+    kinds = {"set": ("lost", "stale"), "log": ("lost",)}
+    verdicts: dict[str, Verdict] = {
+        name: Invalid(anomalies=tuple(anomaly(kind, f"{name} has {kind} items") for kind in some))
+        for name, some in kinds.items()
+    }
+    verdicts |= {} if other is None else {"other": other}
+    done = RunResult(verdicts=verdicts, history=History(()), options=OPTIONS)
+    known = [KnownFailure(signature=name, reason="x") for name in entries]
+    return apply_known_failures(task_result(0, "invalid"), task(0), done, known, Budget())
+
+
+def anomaly(kind: str, explanation: str) -> Anomaly:
+    return Anomaly(kind=kind, explanation=explanation, evidence=())
+
+
+def test_a_run_is_known_only_if_every_kind_of_anomaly_is_listed() -> None:
+    assert checked().found == ("set: lost", "set: stale", "log: lost")
+    assert checked("set: stale", "set: lost").found == ("log: lost",)
+    whole = checked("set: other", "log: lost", "set: stale", "set: lost")
+    assert (whole.verdict, whole.known, whole.has_failed) == ("known", (1, 2, 3), False)
+
+
+@pytest.mark.parametrize(
+    ("cause", "verdict"),
+    [
+        (Cause.TIME_LIMIT, "inconclusive"),
+        (Cause.CHECKER_CRASHED, "environment"),
+        (Cause.NOTHING_TO_CHECK, "inconclusive"),
+        (Cause.INCOMPLETE_EVIDENCE, "inconclusive"),
+    ],
+)
+def test_a_known_failure_hides_no_unfinished_check(cause: Cause, verdict: str) -> None:
+    other = Inconclusive(cause=cause, detail="x")
+    assert checked("log: lost", "set: stale", "set: lost", other=other).verdict == verdict
+    partly = Invalid((anomaly("odd", "one key is wrong"),), undecided=other)
+    known = ("log: lost", "set: stale", "set: lost", "other: odd")
+    assert checked(*known, other=partly).verdict == verdict
+    assert checked(*known, other=Invalid(partly.anomalies)).verdict == "known"
+
+
+@pytest.mark.parametrize(
+    ("entry", "new"),
+    [
+        ({"signature": "a: b: stale"}, ("a: b: garbage",)),
+        ({"signature": "a: b"}, ("a: b: stale", "a: b: garbage")),
+    ],
+)
+def test_an_entry_with_a_signature_hides_no_other_symptom(
+    entry: dict[str, Any], new: tuple[str, ...]
+) -> None:
+    both = Invalid(tuple(Anomaly("b", "wrong", symptom=name) for name in ("stale", "garbage")))
+    done = RunResult(verdicts={"a": both}, history=History(()), options=OPTIONS)
+    assert (
+        apply_known_failures(
+            task_result(0, "invalid"), task(0), done, [KnownFailure(reason="x", **entry)], Budget()
+        ).found
+        == new
+    )
+
+
+def test_a_new_anomaly_is_reported_even_if_a_known_one_came_first() -> None:
+    mixed = checked("set: lost", "log: lost")
+    assert (mixed.verdict, mixed.found, mixed.known) == ("invalid", ("set: stale",), (0, 1))
+    message = "\n".join((mixed.sentence, *mixed.evidence))
+    assert "stale" in message
+    assert "lost" not in message
+
+
+@pytest.mark.parametrize(
+    ("field", "fits", "misses"),
+    [
+        ("workload", "register", "set"),
+        ("faults", ("kill",), ("kill", "clock")),
+        ("system", "store.py", "store.py:slow"),
+        ("nodes", 3, 5),
+        ("set", {"sync": False}, {"sync": True}),
+        ("option", {"max_keys": 2}, {"other": 2}),
+    ],
+)
+def test_a_field_narrows_an_entry(field: str, fits: object, misses: object) -> None:
+    for value in (fits, misses):
+        narrowing: dict[str, Any] = {field: value}
+        entry = KnownFailure(signature="a: b", reason="x", **narrowing)
+        assert len(entry.differences(OPTIONS, ("kill", "pause"))) == (value is misses)
+
+
+@pytest.mark.parametrize(
+    ("text", "problem"),
+    [
+        ('signature = "a: b"', r":1: known\[1\].*reason"),
+        ('signature = "a: b"\nreason = ""', r":3: known\[1\].reason: is empty"),
+        (ENTRY + 'finding = "a"', r":4: known\[1\].finding"),
+        ('signature = "a: b"\nreason = "x"\nfault = []', r":4: known\[1\].fault"),
+        ('signature = "stale"\nreason = "x"', r":2: known\[1\].signature: .*CHECKER: KIND"),
+        ('signature = "any: lost"\nreason = "x"', r":2: known\[1\].signature: .*any: lost-write"),
+        ('reason = "x"', r":1: known\[1\].*signature"),
+        (ENTRY + 'faults = ["pause", "kil"]', r":4: known\[1\].faults: .*did you mean kill"),
+        (ENTRY + 'faults = ["powre"]', r":4: known\[1\].faults: .*did you mean power"),
+        (ENTRY + 'workload = "registr"', r":4: known\[1\].workload: .*did you mean register"),
+    ],
+)
+def test_a_wrong_entry_is_refused_by_line(tmp_path: Path, text: str, problem: str) -> None:
+    (file := tmp_path / "known.toml").write_text(f"[[known]]\n{text}\n")
+    with pytest.raises(BadInput, match=problem):
+        read_known_failures(file, ["store.py"])
+
+
+@pytest.mark.parametrize(
+    ("named", "requested", "injected", "applies"),
+    [
+        ("kill", ("kill", "pause"), "pause", False),
+        ("power", ("power", "kill"), "kill", False),
+        ("power", ("kill:all",), "power", True),
+        ("kill:once", (), "kill", True),
+        ("kill", ("kill:terminate",), "kill:terminate", False),
+        ("partition:ring", ("partition",), "partition:bridge", False),
+        ("partition", (), "partition:bridge", True),
+        ("kill:all", ("kill:all", "partition"), "kill", True),
+        ("kill:all", ("kill",), "kill", False),
+        ("kill:all", ("kill:all", "kill"), "kill", False),
+    ],
+)
+def test_a_fault_counts_only_if_it_was_injected(
+    named: str, requested: tuple[str, ...], injected: str, applies: bool
+) -> None:
+    entry = KnownFailure(signature="a: b", reason="x", faults=(named,))
+    assert bool(entry.differences(RunOptions(seed=1, faults=requested), [injected])) != applies
+
+
+def test_an_entry_may_name_a_systems_own_fault(tmp_path: Path) -> None:
+    own = "class Own(Store):\n    @fault\n    def evict_all(self, node): ...\nsystem = Own()\n"
+    store = (ROOT / "docs" / "store" / "system.py").read_text()
+    (tmp_path / "own.py").write_text(f"{store}\nfrom hearsay import fault\n{own}")
+    matrix = 'world = "live"\nsystem = "own.py"\nrandomize = true\nseeds = "1"\nfaults = "kill"'
+    (tmp_path / "night.toml").write_text(f'known = "known.toml"\n[[matrix]]\n{matrix}')
+    entries = ('faults = ["evict-all", "power"]', 'system = "other.py"\nworkload = "its-own"')
+    (tmp_path / "known.toml").write_text("".join(f"[[known]]\n{ENTRY}{it}\n" for it in entries))
+    assert len(known_failures_of(read_spec(tmp_path / "night.toml")[0])) == 2
+
+
+def pasted(folder: Path, tasks: list[Task], *records: Record) -> tuple[KnownFailure, ...]:
+    """Return the entries that a summary suggests for its first failure."""
+    lines = summary(*records, tasks=0, more_tasks=tasks).groups[0].entry
+    (file := folder / "known.toml").write_text("\n".join(lines).replace('n = ""', 'n = "x"'))
+    return read_known_failures(file, ["store.py"])
+
+
+def test_a_suggested_entry_has_what_the_user_set_and_nothing_that_varies(tmp_path: Path) -> None:
+    given = {
+        "system": "db/store.py",
+        "workload": "set",
+        "nodes": 5,
+        "settings": {"sync": "no", "snapshots": "4"},
+        "workload_options": {"max-keys": 2, "clients": "leader"},
+    }
+    fixed = {"system": "db/store.py", "set": ["sync=no"], "option": {"max_keys": 2}}
+    failed = replace(task(0).with_options(given), fixed=fixed)
+    result = replace(failing(0, "kill", found="a: b"), signatures={"a: b": "any: lost-write"})
+    (entry,) = pasted(tmp_path, [failed], result)
+    assert entry.signature == "any: lost-write"
+    assert not entry.differences(OPTIONS, ["pause"])
+    assert entry.differences(replace(OPTIONS, settings={}, workload_options={}), ["kill"]) == [
+        'set.sync = "no", and this run had the default',
+        "option.max-keys = 2, and this run had the default",
+    ]
+
+
+@pytest.mark.parametrize(
+    ("shrinking", "other", "faults"),
+    [
+        (shrunk(0, "power"), "power", ("power",)),
+        (replace(shrunk(0, "power"), is_unfinished=True), "power", ()),
+        (shrunk(0, "power"), "pause", ()),
+        (shrunk(0, "kill"), "power", ()),
+    ],
+)
+def test_a_suggested_entry_names_a_fault_only_if_no_other_will_do(
+    tmp_path: Path, shrinking: Record, other: str, faults: tuple[str, ...]
+) -> None:
+    runs = failing(0, "kill", "power"), failing(1, "kill", other)
+    (entry,) = pasted(tmp_path, [task(0), task(1)], *runs, shrinking)
+    assert entry.faults == faults
+
+
+@pytest.mark.parametrize(
+    ("entry", "difference"),
+    [
+        ({"signature": "any: lost-write", "nodes": 1}, "nodes = 1, and this run had 3"),
+        ({"signature": "a: lost-entry", "faults": ("power",)}, 'this run had ["kill"]'),
+        ({"signature": "a: lost-entry: x"}, 'x", and this run had "a: lost-entry"'),
+        ({"signature": "b: garbage"}, None),
+    ],
+)
+def test_a_near_miss_says_what_differs(entry: dict[str, Any], difference: str | None) -> None:
+    known = KnownFailure(reason="x", **entry)
+    lines = near_misses([known], {"a: lost-entry": "any: lost-write"}, OPTIONS, ["kill"])
+    assert [it.endswith(f"{difference}.") for it in lines] == ([True] if difference else [])

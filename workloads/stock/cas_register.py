@@ -1,0 +1,57 @@
+"""Compare-and-sets on registers that hold only a few different values (Jepsen's cas-register).
+
+The same few values recur all the time.  So a read does not reveal which write it saw, and a
+compare-and-set may succeed by chance.
+
+Finds: the same bugs as --workload register, and bugs that show only when a value recurs: a
+compare-and-set that is executed again after somebody restored the value that it expects.
+Misses: some stale reads that --workload register finds, as a stale value may equal the current one.
+Checking is also slower, so each key gets fewer calls.
+"""
+
+from __future__ import annotations
+
+from typing import Final, Literal
+
+from hearsay.histories.calls.call import Call, CompareAndSet, Write
+from hearsay.histories.op import ProcessId
+from hearsay.workloads.generators.key_pool import KeyState
+from hearsay.workloads.keyed import KeyDistribution, choose_index
+from hearsay.workloads.options import option
+from hearsay.workloads.stock.register import Register
+
+
+class CasRegisterWorkload(Register):
+    """Mostly compare-and-sets, on a few values."""
+
+    name = "cas-register"
+    changes_recur = True
+
+    reads_percent, writes_percent, ops_per_key = 25, 30, 60
+    values: int = option(5, "number of different values that are written", least=1, most=1000)
+    value_min: int = option(1, "smallest value that is written")
+    expected: Literal["any", "present"] = option(
+        "any", "values that a compare-and-set expects; any includes that the key is absent"
+    )
+    value_distribution: KeyDistribution = option(
+        KeyDistribution.UNIFORM, "distribution of the written values"
+    )
+
+    def call(self, key: KeyState, process: ProcessId, number: int) -> Call:
+        rest = number // 100
+        value = self.value_min + choose_index(self.value_distribution, self.values, rest)
+        match super().call(key, process, number):
+            case Write(key=name, value=int()):
+                return Write(name, value)
+            case CompareAndSet(key=name, expected=seen):
+                # Half of these expect the value seen last; otherwise hardly any would succeed.
+                guess = self.value_min + rest // self.values % self.values
+                use_guess = rest // self.values**2 % 2 or (
+                    seen is None and self.expected == "present"
+                )
+                return CompareAndSet(name, guess if use_guess else seen, value)
+            case call:
+                return call
+
+
+WORKLOAD: Final = CasRegisterWorkload()

@@ -1,0 +1,177 @@
+"""Independent queues: elements are put in and taken out, and the queues are drained at the end.
+
+Every element is put in only once.  Both kinds of calls change the queue, so both go through the
+log.  Queues are replaced by new ones as the run goes on.  At the end all are emptied, which
+shows what was still in them.
+
+Finds: elements that are lost, duplicated, out of order, or were never put in.
+Misses: stale reads, since nothing is read without being taken.  A dequeue of unknown outcome may
+have taken an element, so it can hide the loss of one element.
+"""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from typing import Any, Final
+
+from hearsay.base.units import MS, Nanos
+from hearsay.checker.interface.model import Model
+from hearsay.checker.models.queues import Queue
+from hearsay.histories.calls.call import (
+    Call,
+    Dequeue,
+    Enqueue,
+    Indeterminate,
+    Ok,
+)
+from hearsay.histories.formats.codecs.containers import QueueCodec
+from hearsay.histories.op import FOREVER, ProcessId
+from hearsay.workloads.generators.base import (
+    EXHAUSTED,
+    Completion,
+    Context,
+    Generator,
+    Invoke,
+    Pending,
+    Step,
+)
+from hearsay.workloads.generators.final_reads import may_be_chance, sample_order
+from hearsay.workloads.generators.key_pool import KeyState
+from hearsay.workloads.keyed import KeyedWorkload, keys_of
+from hearsay.workloads.options import option
+from hearsay.workloads.shapes import Shape, is_scalar
+
+DEQUEUED: Final = Shape(
+    "element",
+    "the element that was taken; no value if the queue was empty",
+    lambda element: element is not None and is_scalar(element),
+    may_lack=True,
+)
+
+PAUSE_NS: Final = 10 * MS
+"""Short enough to drain through the one node of five that serves, and yet no flood of calls."""
+REST_NS: Final = 500 * MS
+
+
+@dataclass(frozen=True, slots=True)
+class Drain:
+    """Dequeues from the first of ``keys`` until that queue is empty, then from the next.
+
+    After a dequeue without an answer, it pauses until ``due``, and goes on with another queue.
+    If the outcome is ``unknown``, its worker rests, and longer each time: the system may be
+    overloaded, and each such dequeue excuses a loss.
+
+    ``empty`` has the times of the empty answers since the last element.  The first one ends a
+    queue, unless the drain is repeated by that many ``workers``, because elements are missing.
+    """
+
+    keys: tuple[str, ...]
+    due: Nanos = Nanos(0)  # noqa: RUF009  The default is an immutable int.
+    unknown: tuple[Completion, ...] = ()
+    empty: tuple[Nanos, ...] = ()
+    workers: int = 0
+
+    def next(self, context: Context) -> tuple[Step, Generator]:
+        if not self.keys:
+            return EXHAUSTED, self
+        until = FOREVER
+        for process in context.free:
+            times = [
+                it.time for it in self.unknown if (process - it.process) % context.concurrency == 0
+            ]
+            due = max(self.due, Nanos(max(times, default=0) + len(times) * REST_NS))
+            if due <= context.now:
+                workers = context.concurrency if context.repeats_reads else 0
+                return Invoke(process, Dequeue(self.keys[0])), replace(self, workers=workers)
+            until = min(until, due)
+        return Pending(until), self
+
+    def update(self, completion: Completion) -> Generator:
+        key, outcome = completion.call.key, completion.outcome
+        others = tuple(other for other in self.keys if other != key)
+        if isinstance(outcome, Ok):
+            empty = () if outcome.values else (*self.empty, completion.time)
+            goes_on = not empty or may_be_chance(empty, self.workers)
+            return replace(self, empty=empty) if goes_on else replace(self, keys=others, empty=())
+        unknown = (*self.unknown, completion) if type(outcome) is Indeterminate else self.unknown
+        keys = (*others, key) if key in self.keys else others
+        return replace(self, keys=keys, due=Nanos(completion.time + PAUSE_NS), unknown=unknown)
+
+
+@dataclass(frozen=True, slots=True)
+class QueueCalls:
+    """Turns some dequeues of ``inner`` into enqueues, so that a loss can show.
+
+    A dequeue of unknown outcome excuses the loss of one element.  So a worker dequeues only if it
+    is ``connected``: it has had an answer since the latest fault began, and to its last call.
+    While fewer than ``backlog`` elements are ``waiting``, every second call is an enqueue anyway.
+    """
+
+    inner: Generator
+    backlog: int
+    waiting: int = 0
+    calls: int = 0
+    connected: frozenset[int] = frozenset()
+    fault_steps: int = 0
+    workers: int = 1
+
+    def next(self, context: Context) -> tuple[Step, Generator]:
+        step, inner = self.inner.next(context)
+        if not isinstance(step, Invoke):
+            return step, self
+        calls, workers, fault_steps = self.calls + 1, context.concurrency, context.fault_steps
+        connected = self.connected if fault_steps == self.fault_steps else frozenset()
+        is_filling = self.waiting < self.backlog and calls % 2
+        if type(step.call) is Enqueue or is_filling or step.process % workers not in connected:
+            step = Invoke(step.process, Enqueue(step.call.key, calls))
+        return step, QueueCalls(
+            inner, self.backlog, self.waiting, calls, connected, fault_steps, workers
+        )
+
+    def update(self, completion: Completion) -> Generator:
+        worker = {completion.process % self.workers}
+        connected, waiting = self.connected | worker, self.waiting
+        match completion.call, completion.outcome:
+            case _, Indeterminate():
+                connected -= worker
+            case Enqueue(), Ok():
+                waiting += 1
+            case _, Ok(values=taken):
+                waiting = waiting - 1 if taken else 0
+            case _:
+                pass
+        inner = self.inner.update(completion)
+        return replace(self, inner=inner, connected=connected, waiting=waiting)
+
+
+class QueueWorkload(KeyedWorkload):
+    """Enqueues and dequeues; at the end all queues are emptied."""
+
+    name = "queue"
+    model: Model[Any] | None = Queue()
+    answers = {Enqueue: None, Dequeue: DEQUEUED}
+    codec = QueueCodec()
+
+    ops_per_key = 100
+    dequeues_percent: int = option(40, "percentage of dequeues", most=100)
+    backlog: int = option(
+        50, "number of waiting elements below which half of the dequeues become enqueues"
+    )
+
+    def call(self, key: KeyState, process: ProcessId, number: int) -> Call:
+        """Return a dequeue, or an enqueue of a new element."""
+        del process
+        if number % 100 < self.dequeues_percent:
+            return Dequeue(key.name)
+        return Enqueue(key.name, key.unique_value)
+
+    def generator(self, rng: random.Random) -> Generator:
+        return QueueCalls(super().generator(rng), self.backlog)
+
+    def final_generator(self, calls: Sequence[Call]) -> Generator:
+        return Drain(sample_order(keys_of(calls)))
+
+
+WORKLOAD: Final = QueueWorkload()
