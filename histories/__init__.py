@@ -1,5 +1,4 @@
 """The record of a run: calls, operations and faults, and the files that hold them.
 
-Read ``op.py`` first. ``cluster/`` has what the nodes and the nemesis record, and ``formats/`` reads
-the files of other tools.
+Read ``op.py`` first, and then ``history.py``.
 """

@@ -1,5 +1,5 @@
 """The nemesis, which plans faults, injects them and undoes them.
 
-Read ``kinds.py`` first: it lists every fault. ``faults/`` has a class for each. ``links/``,
-``disks/`` and ``clocks/`` carry them out; partitions pass through ``links/proxy/proxy_layer.py``.
+Read ``kinds/kinds.py`` first: it lists every fault. Partitions pass through
+``links/proxy/proxy_layer.py``.
 """

@@ -1,4 +1,4 @@
-"""The stock workloads, one in each file. A workload chooses the calls and names their checkers.
+"""The workloads, which choose the calls of clients and name their checkers.
 
-Read ``base.py`` first, and then ``register.py`` as an example. ``catalogue.py`` lists them all.
+Read ``base.py`` first, and then ``stock/register.py`` as an example.
 """

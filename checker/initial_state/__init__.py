@@ -1,0 +1,1 @@
+"""The checks of histories that do not begin with an empty store."""

@@ -1,0 +1,1 @@
+"""The checker of linearizability, which tries the cheapest algorithm first for each key."""

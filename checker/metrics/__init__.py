@@ -1,0 +1,1 @@
+"""The measurements of a run, such as rates and latencies, and the limits that users set on them."""

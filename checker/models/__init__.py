@@ -1,0 +1,1 @@
+"""The stock models: sequential specifications of registers, queues, locks and other objects."""

@@ -1,0 +1,1 @@
+"""The checker of transactions, which decides isolation levels such as serializability."""

@@ -1,4 +1,4 @@
-"""Headlines of anomalies, and the rules that they break, in plain words."""
+"""The wording of anomalies: the headline of each kind, and the rule that it breaks."""
 
 from __future__ import annotations
 

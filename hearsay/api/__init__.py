@@ -1,0 +1,1 @@
+"""The functions that Python programs call: ``hearsay.check`` and ``hearsay.run``."""

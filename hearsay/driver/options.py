@@ -1,4 +1,4 @@
-"""The limits within which the driver conducts a run."""
+"""The driver's own settings, such as its time limits; users' options are in ``hearsay.options``."""
 
 from __future__ import annotations
 

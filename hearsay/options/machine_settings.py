@@ -1,4 +1,4 @@
-"""The settings of a machine, as ``--machine NAME=VALUE`` gives them."""
+"""The settings of a deterministic run's virtual machine: ``--machine NAME=VALUE``."""
 
 from __future__ import annotations
 

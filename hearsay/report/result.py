@@ -1,4 +1,4 @@
-"""The verdict on a history, as a value that Python programs and the command line both use."""
+"""``Result``: the verdict on a history, as ``hearsay.check`` returns it and commands print it."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Find the target of a command: a run, a history file, or a pipe.
+"""Find what a command's argument names: a stored run, a history file, or a pipe.
 
 The readers go through a file more than once, so a pipe is first copied to a temporary file.
 """

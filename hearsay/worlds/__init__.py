@@ -1,0 +1,1 @@
+"""The two worlds in which a run can happen, live and simulated, and what they have in common."""

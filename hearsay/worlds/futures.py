@@ -1,4 +1,4 @@
-"""Make *futures* of a deterministic or simulated run: the same past, and then other chance."""
+"""Make *futures* of a deterministic or simulated run: the same past, then other randomness."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A run that is over, with its verdict."""
+"""``RunResult``: a finished run with its verdict, as ``hearsay.run`` returns it."""
 
 from __future__ import annotations
 

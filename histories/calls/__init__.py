@@ -1,0 +1,1 @@
+"""The calls that clients make, their outcomes, and the values in both."""

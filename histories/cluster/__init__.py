@@ -1,1 +1,1 @@
-"""Events in the cluster other than client calls: faults, and the traces of nodes."""
+"""Events in the cluster other than client calls: faults, and nodes' traces, polls and logs."""

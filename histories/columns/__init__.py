@@ -1,0 +1,1 @@
+"""Operations as arrays and tables, for fast checkers, statistics and exports."""

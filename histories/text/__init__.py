@@ -1,0 +1,1 @@
+"""The text form of operations, numbers and durations, which people read and write."""

@@ -1,4 +1,4 @@
-"""All faults, as data that can be printed, stored, replayed and shrunk.
+"""The union of all classes of faults, as data that can be printed, stored and replayed.
 
 A fault does not say how long it lasts; a schedule does.  The class of each fault, in
 ``nemesis.faults``, says what it does, how it is undone and which capabilities a system needs.  This

@@ -1,0 +1,1 @@
+"""The injection of faults into a running system, and the limits on faults that overlap."""

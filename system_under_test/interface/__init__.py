@@ -1,0 +1,1 @@
+"""The interface with which a user describes a system, and the checks of that description."""

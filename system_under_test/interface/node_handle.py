@@ -1,4 +1,4 @@
-"""A node as the methods of ``System`` get it."""
+"""``Node``: the handle from which a ``System`` gets one node's name, ports and directory."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Describe your own system under test: how to start a node, and how to connect a client to it.
+"""``System`` and ``Client``: how to start a node of your system, and how to make a call to it.
 
 ``System`` has an example; ``hearsay docs tutorial`` shows a complete one.
 """

@@ -1,4 +1,4 @@
-"""Find the members that give no status, or have not applied what was committed at healing."""
+"""Find the nodes that lag after healing: they give no status, or have not applied all commits."""
 
 from __future__ import annotations
 

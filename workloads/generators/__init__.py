@@ -1,0 +1,1 @@
+"""The generators, which decide what each client calls next."""

@@ -1,0 +1,1 @@
+"""The workloads that come with Hearsay, one in each file."""

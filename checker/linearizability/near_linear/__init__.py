@@ -1,0 +1,1 @@
+"""The fast algorithms that decide linearizability for particular models, without a search."""

@@ -1,0 +1,1 @@
+"""The searches for a linearization, which work for any model."""

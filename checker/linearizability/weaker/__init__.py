@@ -1,0 +1,1 @@
+"""The checkers of conditions weaker than linearizability, such as sequential consistency."""

@@ -1,0 +1,1 @@
+"""The checks of Raft's invariants for nodes that trace only some of their steps."""

@@ -1,0 +1,1 @@
+"""The search for cycles in the graph of dependencies between transactions."""

@@ -1,0 +1,1 @@
+"""The inference of dependencies between transactions from what they read and wrote."""

@@ -1,0 +1,1 @@
+"""The choice of checkers, from the model, workload or guarantee that a user names."""

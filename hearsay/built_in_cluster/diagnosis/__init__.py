@@ -1,0 +1,1 @@
+"""The diagnosis of the built-in cluster's failures, from the complete traces of its nodes."""

@@ -1,4 +1,4 @@
-"""Check a run again under the weaker guarantee that its known failures leave.  No I/O.
+"""Decide what known failures excuse: check a run under the weaker guarantee that they leave.
 
 Each workload has its own signatures for one bug, and one signature may stand for several bugs. So
 a known failure is not recognised, but allowed: the run's own checkers get a history in which it

@@ -1,0 +1,1 @@
+"""The summary of a campaign: its verdict and its coverage, as JSON, Markdown and JUnit XML."""

@@ -1,4 +1,4 @@
-"""Say what the runs of a campaign have covered, and what they have not. No I/O."""
+"""Say which faults, workloads and options a campaign has covered, and which not.  No I/O."""
 
 from __future__ import annotations
 

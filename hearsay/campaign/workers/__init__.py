@@ -1,0 +1,1 @@
+"""The jobs of a campaign, and the local processes or Dask workers that perform them."""

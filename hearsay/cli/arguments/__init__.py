@@ -1,0 +1,1 @@
+"""The arguments that commands share, with their help pages and shell completion."""

@@ -1,0 +1,1 @@
+"""The command ``hearsay cluster``, which keeps the built-in cluster running for use by hand."""

@@ -1,0 +1,1 @@
+"""The commands that make runs, such as ``run``, ``campaign``, ``replay`` and ``shrink``."""

@@ -1,0 +1,1 @@
+"""The web pages of ``hearsay serve``, and the page that summarizes a campaign."""

@@ -1,0 +1,1 @@
+"""The HTML report of a run, with its drawings, templates and scripts."""

@@ -1,0 +1,1 @@
+"""The live world, which runs real processes in real time."""

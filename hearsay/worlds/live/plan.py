@@ -1,4 +1,4 @@
-"""Resolve the options of a live run: turn their names into objects, and validate them."""
+"""Plan a live run: turn the names in its options into objects, and validate them."""
 
 from __future__ import annotations
 

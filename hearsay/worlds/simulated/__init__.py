@@ -1,0 +1,1 @@
+"""The simulated world, which runs the built-in cluster in virtual time."""

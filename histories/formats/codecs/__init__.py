@@ -1,0 +1,1 @@
+"""The codecs, which translate other tools' entries into calls; each covers one kind of test."""

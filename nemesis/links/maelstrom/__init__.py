@@ -1,0 +1,1 @@
+"""The router and the services for nodes that speak Maelstrom's protocol on stdin and stdout."""

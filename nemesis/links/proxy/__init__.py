@@ -1,0 +1,1 @@
+"""The proxies on loopback that carry each link by default, and cut, delay or drop its traffic."""

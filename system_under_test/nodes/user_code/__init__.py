@@ -1,0 +1,1 @@
+"""The threads and time limits with which the harness calls a user's methods and clients."""

@@ -1,0 +1,1 @@
+"""OCI container images, which are unpacked once and then run with bubblewrap."""

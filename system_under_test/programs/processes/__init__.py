@@ -1,0 +1,1 @@
+"""Child processes and their ports; none of them outlives Hearsay."""

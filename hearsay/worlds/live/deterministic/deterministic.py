@@ -1,4 +1,4 @@
-"""Make an ordinary live run inside a machine, so that it can be replayed exactly.
+"""Make an ordinary live run inside a User-Mode Linux, so that it can be replayed exactly.
 
 The run is checked outside: the budgets of checkers are deadlines, and inside they would never end.
 """
