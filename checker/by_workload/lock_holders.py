@@ -7,7 +7,7 @@ from dataclasses import replace
 from itertools import count
 from typing import Final
 
-from hearsay.checker.initial_state.known import renumbered
+from hearsay.checker.interface.initial_state import renumbered
 from hearsay.checker.verdicts.verdict import Invalid, Verdict
 from hearsay.histories.calls.call import Acquire, Failed, Indeterminate, Ok, Release
 from hearsay.histories.cluster.fault_effects import Effect, effects_of

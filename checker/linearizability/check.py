@@ -16,9 +16,9 @@ from typing import Final, Generic, TypeAlias, assert_never
 from hearsay.base.user_errors import UserCodeFailed
 from hearsay.checker.by_workload.losses import with_losses
 from hearsay.checker.by_workload.total_queue import with_lost_enqueues
-from hearsay.checker.initial_state.known import check_with_initial_calls, with_initial_calls
 from hearsay.checker.interface.base import Budget, Checker, count_observations
 from hearsay.checker.interface.errors import CheckerError
+from hearsay.checker.interface.initial_state import check_with_initial_calls, with_initial_calls
 from hearsay.checker.interface.model import Model, State, by_object
 from hearsay.checker.linearizability.answer import (
     Linearizable,

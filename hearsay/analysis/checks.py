@@ -26,10 +26,10 @@ from hearsay.checker.inconclusive.failover import (
     failover_attempts,
 )
 from hearsay.checker.inconclusive.fault_outcomes import check_faults, check_upgraded
-from hearsay.checker.initial_state.known import check_from_initial_state
 from hearsay.checker.interface.base import Budget, Checker
 from hearsay.checker.interface.errors import UnknownCall
 from hearsay.checker.interface.function_checker import FunctionChecker
+from hearsay.checker.interface.initial_state import check_from_initial_state
 from hearsay.checker.linearizability.check import BRIEF_STATES_MAX
 from hearsay.checker.linearizability.engines import is_hard
 from hearsay.checker.liveness.hangs import with_onsets

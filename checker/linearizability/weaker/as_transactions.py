@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Hashable, Iterator, Mapping, Sequence
 from typing import Any, Final
 
-from hearsay.checker.initial_state.known import initial_states
 from hearsay.checker.interface.base import Budget
+from hearsay.checker.interface.initial_state import initial_states
 from hearsay.checker.interface.model import Model, ValueModel, is_value_model, object_key
 from hearsay.checker.models.sequences import AppendList
 from hearsay.checker.models.store import MultiRegister

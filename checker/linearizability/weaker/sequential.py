@@ -16,8 +16,8 @@ from graphlib import CycleError, TopologicalSorter
 from itertools import pairwise
 from typing import Any, Final, Generic
 
-from hearsay.checker.initial_state.known import initial_states
 from hearsay.checker.interface.base import Budget, count_observations
+from hearsay.checker.interface.initial_state import initial_states
 from hearsay.checker.interface.model import Inconsistent, Model, State, is_value_model, object_key
 from hearsay.checker.linearizability.check import find_linearizations
 from hearsay.checker.linearizability.explanation.shrink import NOT_MINIMAL, Reduced, Reduction

@@ -148,7 +148,7 @@ class CheckSpec:
         """Return ``checker``, made to try all initial states if the true one is unknown."""
         if not self.is_initial_unknown:
             return checker
-        from hearsay.checker.initial_state.unknown import AnyInitialStateChecker  # noqa: PLC0415  Slow.
+        from hearsay.checker.unknown_initial_state.any_state import AnyInitialStateChecker  # noqa: PLC0415  Slow.
 
         vocabulary = self.codec.vocabulary
         return AnyInitialStateChecker(checker, vocabulary.functions | vocabulary.steps, run_checker)

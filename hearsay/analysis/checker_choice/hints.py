@@ -16,7 +16,7 @@ from typing import Final, Self
 from msgspec import Struct
 
 from hearsay.analysis.checker_choice.check_spec import CheckOptions, check_spec_of
-from hearsay.checker.initial_state.unwritten_values import unwritten_values
+from hearsay.checker.unknown_initial_state.unwritten_values import unwritten_values
 from hearsay.histories.calls.call import (
     Failed,
     Ok,

@@ -12,10 +12,10 @@ from hearsay.checker.verdicts.verdict import Anomaly, Verdict
 from hearsay.options.options import GivenOptions, RunOptions, as_arguments
 from hearsay.options.user_objects import NO_OBJECTS, UserObjects
 from hearsay.store.store import RunDirectory, RunStore
-from hearsay.worlds.simulated.execution import InMemory
 from hearsay.worlds.simulated.exploration.explorers import EXPLORERS, explorer_of
 from hearsay.worlds.simulated.exploration.swarm import sample_plan
 from hearsay.worlds.simulated.faults import SIMULATED_FAULTS
+from hearsay.worlds.simulated.in_memory import InMemory
 from hearsay.worlds.simulated.plan import SimulatedPlan, read_plan
 from hearsay.worlds.simulated.run import simulate
 from hearsay.worlds.simulated.shrinking.from_live_run import plan_from_live_run

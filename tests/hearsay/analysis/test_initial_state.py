@@ -13,13 +13,13 @@ import pytest
 
 from hearsay.analysis.checker_choice.check_spec import CheckOptions, check_spec_of
 from hearsay.analysis.checks import run_checker
-from hearsay.checker.initial_state.known import initial_states
-from hearsay.checker.initial_state.unknown import AnyInitialStateChecker
 from hearsay.checker.interface.base import Budget
+from hearsay.checker.interface.initial_state import initial_states
 from hearsay.checker.interface.model import Model
 from hearsay.checker.linearizability.check import LinearizabilityChecker, find_linearizations
 from hearsay.checker.linearizability.weaker.conditions import Condition, WeakerChecker
 from hearsay.checker.models.catalogue import CODECS, MODELS
+from hearsay.checker.unknown_initial_state.any_state import AnyInitialStateChecker
 from hearsay.checker.verdicts.verdict import Inconclusive, Invalid, Valid, Verdict, combine
 from hearsay.histories.calls.call import Value
 from hearsay.histories.calls.keys import keys_of

@@ -37,7 +37,7 @@ from hearsay.system_under_test.gossip_raft.simulation.cluster import ClusterOpti
 from hearsay.workloads.generators.scripted import ScriptedCall
 from hearsay.worlds.make_run import make_run
 from hearsay.worlds.simulated.audits import AUDITS
-from hearsay.worlds.simulated.execution import InMemory
+from hearsay.worlds.simulated.in_memory import InMemory
 from hearsay.worlds.simulated.plan import SimulatedPlan
 from hearsay.worlds.simulated.run import SimulationResult, simulate
 from hearsay.worlds.simulated.shrinking.shrink import (

@@ -21,8 +21,8 @@ from hearsay.system_under_test.gossip_raft.core.types import InvariantViolation
 from hearsay.system_under_test.gossip_raft.simulation.audits.auditor import Auditor
 from hearsay.worlds.make_run import make_run
 from hearsay.worlds.run_result import RunResult
-from hearsay.worlds.simulated.execution import InMemory
 from hearsay.worlds.simulated.exploration.swarm import sample_plan
+from hearsay.worlds.simulated.in_memory import InMemory
 from hearsay.worlds.simulated.plan import SimulatedPlan
 from hearsay.worlds.simulated.shrinking.simpler_plans import (
     calls_of,

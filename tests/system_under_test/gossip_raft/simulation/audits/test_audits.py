@@ -42,8 +42,8 @@ from hearsay.system_under_test.gossip_raft.simulation.audits.gossip import Gossi
 from hearsay.worlds.make_run import make_run
 from hearsay.worlds.run_result import analyze_run
 from hearsay.worlds.simulated.audits import AUDITS
-from hearsay.worlds.simulated.execution import InMemory
 from hearsay.worlds.simulated.exploration.ordered import PAIRED, alone, long_faults, pairs
+from hearsay.worlds.simulated.in_memory import InMemory
 from hearsay.worlds.simulated.run import simulate
 from tests.golden_files import GoldenFiles
 from tests.tiers import full_after, soak_after

@@ -1,1 +1,0 @@
-"""The checks of histories that do not begin with an empty store."""
