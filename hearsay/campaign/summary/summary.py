@@ -446,7 +446,7 @@ def _too_few_answers(
 ) -> Iterator[InconclusiveReason]:
     answered, requested = Counter[str](), Counter[str]()
     for result in results.by_task.values():
-        if result.impact is not None and result.calls_requested:
+        if result.impact is not None and tasks[result.task].live:
             system = tasks[result.task].options.system
             answered[system] += result.impact.served_during + result.impact.served_between
             requested[system] += result.calls_requested
