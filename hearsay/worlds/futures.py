@@ -22,10 +22,10 @@ from hearsay.shrinking.bisection import Bisection, BranchPoint, FutureOutcome, o
 from hearsay.shrinking.target_failure import main_phase_start_ns
 from hearsay.store.store import RunDirectory, RunStore
 from hearsay.worlds.live.deterministic.machine_record import read_machine
-from hearsay.worlds.live.deterministic.replay_diff import journal_lag_ns
 from hearsay.worlds.live.shrink import scratch_dir
 from hearsay.worlds.make_run import make_run
 from hearsay.worlds.pool import Pool
+from hearsay.worlds.replay_diff import journal_lag_ns
 from hearsay.worlds.run_result import RunResult
 from hearsay.worlds.world_choice import can_simulate, world_of
 

@@ -30,8 +30,8 @@ from hearsay.system_under_test.programs.processes.child import describe_exit
 from hearsay.worlds.live.deterministic.deterministic import replay_until
 from hearsay.worlds.live.deterministic.guest import EXEC_TIMEOUT_S
 from hearsay.worlds.live.deterministic.machine_record import read_machine
-from hearsay.worlds.live.deterministic.replay_diff import changes_since, first_difference
 from hearsay.worlds.make_run import make_run
+from hearsay.worlds.replay_diff import changes_since, first_difference
 from hearsay.worlds.run_result import analyze_run
 from hearsay.worlds.world_choice import can_simulate, simulated_system, world_of
 

@@ -21,7 +21,8 @@ from hearsay.histories.journal.journal import JournalWriter
 from hearsay.histories.op import FOREVER
 from hearsay.store.provenance import new_record
 from hearsay.store.store import RunDirectory
-from hearsay.worlds.live.deterministic import deterministic, replay_diff
+from hearsay.worlds import replay_diff
+from hearsay.worlds.live.deterministic import deterministic
 from hearsay.worlds.live.deterministic.deterministic import VirtualClock, run_deterministic
 from hearsay.worlds.live.deterministic.guest import (
     GuestRequest,
@@ -30,8 +31,8 @@ from hearsay.worlds.live.deterministic.guest import (
 )
 from hearsay.worlds.live.deterministic.machine import Branch, JobResult, MachineJob
 from hearsay.worlds.live.deterministic.machine_record import MachineRecord, read_machine
-from hearsay.worlds.live.deterministic.replay_diff import changes_since, first_difference
 from hearsay.worlds.live.plan import LivePlan
+from hearsay.worlds.replay_diff import changes_since, first_difference
 from tests.hearsay.worlds.live.virtual_cluster import Store, VirtualCluster, kill
 
 
