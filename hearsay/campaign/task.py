@@ -114,7 +114,7 @@ class Task(Struct, frozen=True, kw_only=True):
     @property
     def settings(self) -> dict[str, str]:
         """Return the settings of the system that the user has chosen."""
-        shortcuts = {it: getattr(self.options, it) for it in SETTING_SHORTCUTS if it in self.fixed}
+        shortcuts = {it: self.given.get(it) for it in SETTING_SHORTCUTS if it in self.fixed}
         return {name: it for name, it in shortcuts.items() if it} | parse_system_settings(
             self.fixed
         )

@@ -175,6 +175,7 @@ def test_bursts_get_as_many_clients_as_the_system_accepts(
 ) -> None:
     tasks = random_tasks(system_in(tmp_path, PLAIN.replace("()", f"({limit})")), 20)
     assert values(tasks, "concurrency") == counts
+    assert all(("--overload" in it.command()) == (it.options.concurrency == 90) for it in tasks)
 
 
 @pytest.mark.deep
