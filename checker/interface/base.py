@@ -238,9 +238,14 @@ def _user_verdict(checker: Checker, history: History, label: str) -> Verdict:
             wanted = 'an Anomaly("kind", "text", ops=[...]) with operations of this history'
             raise user_error_in(function, f"{label} gave {each!r:.80}, not {wanted}")
     with wrap_user_errors(label, checker.count_losses):
-        return with_loss(
-            conclude(found, count_observations(history)), *checker.count_losses(history)
-        )
+        counted: object = checker.count_losses(history)
+    match counted:
+        case int(lost), int(total), str(what) if 0 <= lost <= total and (found or not lost):
+            return with_loss(conclude(found, count_observations(history)), lost, total, what)
+        case _:
+            wanted = '(lost, acknowledged, "noun"), with an anomaly if anything is lost'
+            problem = f"counted {counted!r:.80}; count_losses must return {wanted}"
+            raise user_error_in(checker.count_losses, f"{label} {problem}")
 
 
 def _is_anomaly_of(history: History, value: object) -> bool:

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import chain, count
+from types import UnionType
 from typing import Final, TypeAlias
 
 from hearsay.base.errors import BadInput
+from hearsay.base.user_errors import wrap_user_errors
 from hearsay.checker.interface.base import Checker
+from hearsay.checker.interface.model import Model
 from hearsay.checker.verdicts.verdict import Anomaly
 from hearsay.histories.history import History
 
@@ -19,6 +22,7 @@ _RESERVED_NAMES: Final = (
     "final-reads",
     "vacuity",
     "answers",
+    "versions",
     "clients",
     "election",
     "liveness",
@@ -32,6 +36,14 @@ _RESERVED_NAMES: Final = (
 )
 _MODEL_NAMES: Final = ("linearizable", "sequential", "regular", "safe")
 """The checker of a model may get any of these names, if the user asks for another condition."""
+_DECLARATIONS: Final[Mapping[str, tuple[type | UnionType, str]]] = {
+    **dict.fromkeys(("name", "guarantee"), (str, "a text")),
+    **dict.fromkeys(
+        ("forbids_stale_reads", "counts_losses", "knows_initial_state"), (bool, "True or False")
+    ),
+    "linearized_model": (Model | None, "an instance of a Model, or None"),
+    "isolation_levels": (tuple, "a tuple of names"),
+}
 
 
 def is_checker(given: object) -> bool:
@@ -45,10 +57,14 @@ def as_checkers(
     """Return ``given`` with each function made a checker, under a name not in ``existing``.
 
     Raises:
-        BadInput: The name of a ``Checker`` is taken.
+        BadInput: A ``Checker`` declares something wrong, or its name is taken.
     """
     checkers: list[Checker] = []
     for each in given:
+        if isinstance(each, type):
+            raise BadInput(f"the checker {each.__name__} is a class; write {each.__name__}()")
+        if isinstance(each, Checker) and (problem := _declaration_problem(each)):
+            raise BadInput(f"the checker {type(each).__name__} {problem}")
         # Verdicts are filed by name, so one would hide another of the same name.
         taken = {*_RESERVED_NAMES, *(checker.name for checker in (*existing, *checkers))}
         if not isinstance(each, Checker):
@@ -64,6 +80,21 @@ def as_checkers(
         else:
             checkers.append(each)
     return checkers
+
+
+def _declaration_problem(checker: Checker) -> str:
+    """Return what is wrong with the class of ``checker``, or "" if nothing is."""
+    kind = type(checker)
+    if kind.anomalies is Checker.anomalies and kind.check is Checker.check:
+        return "needs a method anomalies(self, history)"
+    for name, (types, wanted) in _DECLARATIONS.items():
+        with wrap_user_errors(f"{kind.__name__}.{name}", kind):
+            value = getattr(checker, name)
+        if not isinstance(value, types) or (name == "name" and not value):
+            return f"has {name} = {value!r:.60}, which must be {wanted}"
+    if checker.isolation_levels and kind.with_isolation is Checker.with_isolation:
+        return "has isolation_levels, and so needs a method with_isolation"
+    return ""
 
 
 @dataclass(frozen=True, slots=True)

@@ -9,12 +9,13 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
-from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias, TypeVar
+from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias, TypeVar, cast
 
 from hearsay.analysis.diagnosis.refusals import with_refusals
 from hearsay.analysis.metrics import metrics_of
 from hearsay.base.errors import BadInput
 from hearsay.base.installation import installation_problem
+from hearsay.base.user_errors import user_error_in
 from hearsay.checker.by_workload.lock_holders import check_with_killed_holders
 from hearsay.checker.by_workload.store_versions import check_store_versions
 from hearsay.checker.inconclusive.answers import check_answers, check_user_code
@@ -208,7 +209,8 @@ def run_checks(evidence: Evidence, budget: Budget, only: str | None = None) -> d
                 found[name] = verdict
     results = [it() for name, it in evidence.file_checks.items() if only in (None, name)]
     checkers = [it for it in evidence.checkers if only in (None, it.name)]
-    found |= _run_checkers(checkers, history, blame, budget)
+    results.insert(0, _run_checkers(checkers, history, blame, budget))
+    # Users choose some of the names, and no verdict may hide another.
     for name, verdict in (item for result in results for item in result.items()):
         found[name] = combine((found[name], verdict)) if name in found else verdict
     # A user's checker may mean something else by a kind such as "stall".
@@ -256,6 +258,9 @@ def run_checker(checker: Checker, history: History, budget: Budget) -> Verdict:
         checked = history if checker.is_search else until_end
         check_one = partial(check_from_initial_state, checker, budget=budget)
         verdict = check_with_killed_holders(checked, check_one)
+        if not isinstance(cast("object", verdict), Verdict):
+            problem = "returned no verdict; write the method anomalies, and not check"
+            raise user_error_in(checker.check, f"the checker {checker.name} {problem}")
         if checked is not history and not isinstance(verdict, Invalid):
             # The later answers are checked as those of a run that has no final reads.
             endless = replace(history, last_reads_from=FOREVER, last_reads_until=FOREVER)

@@ -129,7 +129,7 @@ def _import_paths(record: RunRecord) -> dict[str, str]:
     code = {
         "system": "" if system in SYSTEMS else system,
         "workload_place": options.workload_place,
-        "inspector": options.inspector,
+        "inspector": "" if options.system in SYSTEMS else options.inspector,  # See inspector_class.
     }
     return {field: text for field, text in code.items() if text}
 

@@ -11,6 +11,7 @@ import pytest
 
 import hearsay
 from hearsay import Anomaly, BadInput, Call, Checker, History, Ok, Op, UserCodeFailed, Workload
+from hearsay.analysis.checks import CHECKS
 from hearsay.base.units import SECOND, Nanos
 from hearsay.histories.calls.call import StoredCall
 from hearsay.histories.op import ProcessId
@@ -167,3 +168,30 @@ def test_no_checker_hides_the_verdict_of_another_check() -> None:
         with pytest.raises(BadInput, match="which another check has, too"):
             check([1, 2], *checkers)
     assert list(check([1, 2], SalesLast(), Counting()).verdicts) == ["sales-last", "counting"]
+
+
+def test_the_names_of_all_other_checks_are_reserved() -> None:
+    for name in CHECKS:
+        with pytest.raises(BadInput, match="which another check has, too"):
+            check([1, 2], type("Mine", (SalesLast,), {"name": name})())
+
+
+@pytest.mark.parametrize(
+    ("members", "message"),
+    [
+        ({"anomalies": Checker.anomalies}, "needs a method anomalies"),
+        ({"name": None}, "has name = None, which must be a text"),
+        ({"guarantee": lambda _: "all is well"}, "which must be a text"),
+        ({"guarantee": property(lambda _: {"": ""}["k"])}, "Mine.guarantee raised KeyError"),
+        ({"forbids_stale_reads": "no"}, "must be True or False"),
+        ({"linearized_model": "register"}, "must be an instance of a Model"),
+        ({"isolation_levels": ("serializable",)}, "needs a method with_isolation"),
+        ({"check": lambda *_: []}, "returned no verdict"),
+        ({"count_losses": lambda *_: (1, 2, "sales")}, "with an anomaly if anything is lost"),
+        ({"count_losses": lambda *_: (0, 2)}, "count_losses must return"),
+        ({"count_losses": lambda *_: (-1, 2, "sales")}, "count_losses must return"),
+    ],
+)
+def test_a_wrong_declaration_is_never_a_verdict(members: dict[str, object], message: str) -> None:
+    with pytest.raises(BadInput, match=message):
+        check([1, 2], type("Mine", (SalesLast,), members)())
