@@ -11,8 +11,8 @@ from dataclasses import dataclass, replace
 from fractions import Fraction
 from math import isfinite
 
-from hearsay.checker.by_workload.common import ReadPairs, Tally, anomaly, snapshots
 from hearsay.checker.interface.base import Budget, Checker
+from hearsay.checker.interface.observations import ReadPairs, Tally, anomaly, snapshots
 from hearsay.checker.verdicts.verdict import Anomaly, Verdict, conclude
 from hearsay.histories.calls.call import Failed, Ok, Transfer, Txn, Value, observes
 from hearsay.histories.final_reads import final_indices

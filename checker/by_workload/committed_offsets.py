@@ -31,7 +31,7 @@ from collections.abc import Hashable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
-from hearsay.checker.by_workload.common import anomaly
+from hearsay.checker.interface.observations import anomaly
 from hearsay.checker.verdicts.verdict import Anomaly
 from hearsay.histories.calls.call import Commit, ListCommitted, Ok, Value, answered_steps
 from hearsay.histories.final_reads import final_reads

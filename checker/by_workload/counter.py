@@ -8,9 +8,9 @@ from dataclasses import dataclass, field, replace
 from operator import attrgetter
 from typing import Final
 
-from hearsay.checker.by_workload.common import Tally, anomaly
-from hearsay.checker.by_workload.losses import with_losses
 from hearsay.checker.interface.base import Budget, Checker
+from hearsay.checker.interface.observations import Tally, anomaly
+from hearsay.checker.losses.lost_changes import with_losses
 from hearsay.checker.verdicts.causes import Cause
 from hearsay.checker.verdicts.verdict import Anomaly, Inconclusive, Verdict, conclude
 from hearsay.histories.calls.call import Failed, Increment, Ok, Read, Txn, Value, observes

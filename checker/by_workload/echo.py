@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from hearsay.checker.by_workload.common import anomaly
 from hearsay.checker.interface.base import Budget, Checker
+from hearsay.checker.interface.observations import anomaly
 from hearsay.checker.verdicts.verdict import Observations, Verdict, conclude
 from hearsay.histories.calls.call import Failed, Indeterminate, Ok, Read, Txn, Write
 from hearsay.histories.calls.values import strict_equal

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Hashable, Iterator
 from dataclasses import replace
 
-from hearsay.checker.by_workload.common import elements_of, identities_of
+from hearsay.checker.interface.observations import elements_of, identities_of
 from hearsay.checker.verdicts.verdict import Anomaly, Invalid, Verdict
 from hearsay.histories.calls.call import (
     Add,

@@ -10,7 +10,7 @@ from collections import defaultdict
 from collections.abc import Hashable, Iterator
 from typing import NamedTuple
 
-from hearsay.checker.by_workload.common import anomaly
+from hearsay.checker.interface.observations import anomaly
 from hearsay.checker.verdicts.verdict import Anomaly
 from hearsay.histories.calls.call import Ok, Poll, answered_steps
 from hearsay.histories.history import History

@@ -13,9 +13,9 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import Final
 
-from hearsay.checker.by_workload.common import anomaly
-from hearsay.checker.by_workload.losses import with_losses
 from hearsay.checker.interface.base import Budget, Checker
+from hearsay.checker.interface.observations import anomaly
+from hearsay.checker.losses.lost_changes import with_losses
 from hearsay.checker.transactions.checker import TransactionChecker
 from hearsay.checker.verdicts.verdict import Inconclusive, Invalid, Observations, Verdict, conclude
 from hearsay.histories.calls.call import EMPTY_VALUES, Failed, Ok, Read, Txn

@@ -18,11 +18,11 @@ from itertools import pairwise
 from typing import Final, Literal, NamedTuple
 
 from hearsay.checker.by_workload.committed_offsets import CommittedOffsets
-from hearsay.checker.by_workload.common import anomaly
 from hearsay.checker.by_workload.final_polls import FinalPolls
 from hearsay.checker.by_workload.kafka_cycles import LogDependency, cycle_anomalies
 from hearsay.checker.by_workload.origins import OriginLabels, check_origin
 from hearsay.checker.interface.base import Budget, Checker
+from hearsay.checker.interface.observations import anomaly
 from hearsay.checker.verdicts.verdict import Anomaly, Observations, Verdict, conclude, with_loss
 from hearsay.histories.calls.call import Failed, Ok, Poll, Scalar, Send, Txn, answered_steps
 from hearsay.histories.calls.values import value_key

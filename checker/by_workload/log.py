@@ -13,10 +13,10 @@ from collections.abc import Hashable, Iterator
 from dataclasses import dataclass, field
 from typing import Final
 
-from hearsay.checker.by_workload.common import Tally, anomaly
 from hearsay.checker.by_workload.kafka import KafkaChecker
 from hearsay.checker.by_workload.origins import OriginLabels, check_origin
 from hearsay.checker.interface.base import Budget, Checker
+from hearsay.checker.interface.observations import Tally, anomaly
 from hearsay.checker.verdicts.causes import Cause
 from hearsay.checker.verdicts.verdict import Anomaly, Inconclusive, Verdict, conclude, with_loss
 from hearsay.histories.calls.call import Append, Failed, Ok, Poll, Read, Send, Txn, Value

@@ -6,7 +6,7 @@ from collections import defaultdict
 from collections.abc import Hashable, Iterator, Sequence
 from typing import Final, NamedTuple
 
-from hearsay.checker.by_workload.common import anomaly, elements_of, identities_of
+from hearsay.checker.interface.observations import anomaly, elements_of, identities_of
 from hearsay.checker.verdicts.verdict import Anomaly
 from hearsay.histories.calls.call import Add, Append, Failed, Ok, Read, Value, Write
 from hearsay.histories.calls.values import fast_value_key

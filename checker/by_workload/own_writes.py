@@ -6,8 +6,8 @@ from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from hearsay.checker.by_workload.common import anomaly, elements_of
 from hearsay.checker.interface.base import Budget, Checker, count_observations
+from hearsay.checker.interface.observations import anomaly, elements_of
 from hearsay.checker.verdicts.verdict import Anomaly, Verdict, conclude
 from hearsay.histories.calls.call import Append, Ok, Read, Txn, Value, Write, item_steps
 from hearsay.histories.history import History

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from hearsay.checker.by_workload.common import elements_of
 from hearsay.checker.interface.base import Budget, Checker, count_observations
+from hearsay.checker.interface.observations import elements_of
 from hearsay.checker.verdicts.verdict import Anomaly, Verdict, conclude
 from hearsay.histories.calls.call import Append, Ok, Value, Write, item_steps, written_value
 from hearsay.histories.final_reads import steps_of, values_read

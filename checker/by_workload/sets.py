@@ -8,10 +8,10 @@ from dataclasses import dataclass, field, replace
 from operator import attrgetter
 from typing import Final
 
-from hearsay.checker.by_workload.common import Tally, anomaly, elements_of, identities_of
-from hearsay.checker.by_workload.losses import with_losses
 from hearsay.checker.by_workload.origins import OriginLabels, reads_without_origin
 from hearsay.checker.interface.base import Budget, Checker
+from hearsay.checker.interface.observations import Tally, anomaly, elements_of, identities_of
+from hearsay.checker.losses.lost_changes import with_losses
 from hearsay.checker.verdicts.severity import Severity
 from hearsay.checker.verdicts.verdict import Anomaly, Invalid, Verdict, conclude, with_loss
 from hearsay.histories.calls.call import Add, Contains, Failed, Ok, Read, Remove, Value

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Hashable, Iterator, Mapping
 from typing import Final
 
-from hearsay.checker.by_workload.common import elements_of, identities_of
+from hearsay.checker.interface.observations import elements_of, identities_of
 from hearsay.checker.metrics.metrics import STABLE_LATENCY_MAX, STABLE_LATENCY_MEDIAN, Metric
 from hearsay.histories.calls.call import Add, Ok, Read
 from hearsay.histories.calls.values import fast_value_key

@@ -13,10 +13,10 @@ from typing import Final
 
 from msgspec import Struct, field
 
-from hearsay.checker.by_workload.common import Tally, anomaly
-from hearsay.checker.by_workload.missed_writes import with_proof
 from hearsay.checker.by_workload.origins import OriginLabels, check_origin
 from hearsay.checker.interface.base import Budget, Checker
+from hearsay.checker.interface.observations import Tally, anomaly
+from hearsay.checker.losses.missed_writes import with_proof
 from hearsay.checker.verdicts.causes import Cause
 from hearsay.checker.verdicts.verdict import (
     Anomaly,

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Hashable
 from dataclasses import dataclass
 
-from hearsay.checker.by_workload.common import Tally, anomaly
 from hearsay.checker.interface.base import Budget, Checker
+from hearsay.checker.interface.observations import Tally, anomaly
 from hearsay.checker.verdicts.verdict import Verdict, conclude
 from hearsay.histories.calls.call import GenerateId, Ok, observes
 from hearsay.histories.calls.values import value_key

@@ -20,9 +20,9 @@ from operator import itemgetter
 from typing import Final, TypeAlias
 
 from hearsay.base.units import Nanos
-from hearsay.checker.by_workload.common import anomaly
 from hearsay.checker.by_workload.final_polls import FinalPolls
 from hearsay.checker.interface.base import Budget, Checker
+from hearsay.checker.interface.observations import anomaly
 from hearsay.checker.verdicts.verdict import Anomaly, Observations, Verdict, conclude, with_loss
 from hearsay.histories.calls.call import Failed, Ok, Poll, Scalar, Send, answered_steps
 from hearsay.histories.calls.values import value_key

@@ -20,8 +20,8 @@ from hearsay.histories.calls.user_calls import restore_calls
 from hearsay.histories.history import History
 
 if TYPE_CHECKING:
+    from hearsay.checker.interface.key_assumptions import KeyAssumptions
     from hearsay.checker.interface.model import Model
-    from hearsay.checker.transactions.options import KeyAssumptions
 
 TIMEOUT_S: Final = 30.0
 TIMEOUT_PER_OP_S: Final = 0.001

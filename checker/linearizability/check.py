@@ -14,7 +14,6 @@ from functools import partial
 from typing import Final, Generic, TypeAlias, assert_never
 
 from hearsay.base.user_errors import UserCodeFailed
-from hearsay.checker.by_workload.losses import with_losses
 from hearsay.checker.by_workload.total_queue import with_lost_enqueues
 from hearsay.checker.interface.base import Budget, Checker, count_observations
 from hearsay.checker.interface.errors import CheckerError
@@ -35,6 +34,7 @@ from hearsay.checker.linearizability.engines import (
     search_with_numba,
 )
 from hearsay.checker.linearizability.near_linear.base import PatternCounterexample
+from hearsay.checker.losses.lost_changes import with_losses
 from hearsay.checker.models.guarded import GuardedModel
 from hearsay.checker.models.preparation import check_with_model, is_stock, model_for, prepare_model
 from hearsay.checker.verdicts.causes import Cause

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Hashable
 from typing import TypeAlias
 
-from hearsay.checker.by_workload.common import elements_of
 from hearsay.checker.interface.errors import UnknownCall
 from hearsay.checker.interface.model import Inconsistent, Model
+from hearsay.checker.interface.observations import elements_of
 from hearsay.histories.calls.call import (
     Call,
     Ok,

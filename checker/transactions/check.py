@@ -13,6 +13,7 @@ from typing import Final
 import numpy as np
 
 from hearsay.checker.interface.base import Budget
+from hearsay.checker.interface.key_assumptions import KeyAssumptions
 from hearsay.checker.transactions.ambiguous_reads import (
     EFFECTIVE,
     INITIAL_WRITER,
@@ -55,7 +56,6 @@ from hearsay.checker.transactions.options import (
     DEFAULT_MODELS,
     WORKLOADS,
     HistoryKind,
-    KeyAssumptions,
 )
 from hearsay.checker.transactions.polygraph.counterexample import (
     describe_no_order,

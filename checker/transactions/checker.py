@@ -11,14 +11,15 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from hearsay.base.errors import BadInput
-from hearsay.checker.by_workload.losses import WriteOrder, with_losses
 from hearsay.checker.interface.base import Budget, Checker
+from hearsay.checker.interface.key_assumptions import KeyAssumptions
+from hearsay.checker.losses.lost_changes import WriteOrder, with_losses
 from hearsay.checker.transactions.consistency_models import (
     canonical_model_name,
     implied_by,
     implied_by_all,
 )
-from hearsay.checker.transactions.options import DEFAULT_MODELS, WORKLOADS, KeyAssumptions
+from hearsay.checker.transactions.options import DEFAULT_MODELS, WORKLOADS
 from hearsay.checker.transactions.scans import with_final_scans_as_reads
 from hearsay.checker.verdicts.unread_keys import with_unread_keys
 from hearsay.checker.verdicts.verdict import Valid, Verdict

@@ -6,8 +6,8 @@ from collections import defaultdict
 from collections.abc import Container, Iterable, Iterator, Sequence
 from functools import reduce
 
-from hearsay.checker.by_workload.common import elements_of
 from hearsay.checker.by_workload.counter import can_add_up_to
+from hearsay.checker.interface.observations import elements_of
 from hearsay.histories.calls.call import (
     UNREPORTED,
     WRITTEN_FIELDS,

@@ -21,8 +21,8 @@ from hearsay.analysis.traces import read_run_traces
 from hearsay.base.errors import BadInput
 from hearsay.base.loading import load
 from hearsay.base.user_errors import call_with_watchdog, user_error_in, wrap_user_errors
-from hearsay.checker.by_workload.missed_writes import lost_addition
 from hearsay.checker.interface.base import Budget
+from hearsay.checker.losses.missed_writes import lost_addition
 from hearsay.checker.raft.timeline import cluster_timeline
 from hearsay.checker.verdicts.verdict import Anomaly, Verdict
 from hearsay.histories.cluster.event import Event

@@ -8,7 +8,7 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from hearsay.base.units import MS, SECOND
-from hearsay.checker.by_workload.common import elements_of
+from hearsay.checker.interface.observations import elements_of
 from hearsay.histories.calls.call import (
     Acquire,
     Dequeue,

@@ -11,9 +11,9 @@ from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from hearsay.checker import symptoms
-from hearsay.checker.by_workload.common import elements_of
 from hearsay.checker.interface.base import Budget
 from hearsay.checker.interface.model import ElementModel, Model, State
+from hearsay.checker.interface.observations import elements_of
 from hearsay.checker.linearizability.answer import DeadEnd, SearchCounterexample
 from hearsay.checker.linearizability.engines import SMALL_OPS_MAX, search_exactly, split_by_element
 from hearsay.checker.linearizability.explanation.elements import (

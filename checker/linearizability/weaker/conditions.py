@@ -9,7 +9,6 @@ from typing import Any, Final, assert_never
 
 from hearsay.base.units import Nanos
 from hearsay.checker.by_workload.failed_sources import with_failed_sources
-from hearsay.checker.by_workload.losses import WriteOrder, with_losses
 from hearsay.checker.interface.base import Budget, Checker
 from hearsay.checker.interface.errors import CheckerError
 from hearsay.checker.interface.model import Model, is_value_model
@@ -20,6 +19,7 @@ from hearsay.checker.linearizability.weaker.reads import (
     regular,
     safe,
 )
+from hearsay.checker.losses.lost_changes import WriteOrder, with_losses
 from hearsay.checker.models.preparation import check_with_model, model_for
 from hearsay.checker.verdicts.causes import Cause
 from hearsay.checker.verdicts.unread_keys import with_unread_keys

@@ -15,6 +15,7 @@ from typing import Final
 
 import numpy as np
 
+from hearsay.checker.interface.key_assumptions import KeyAssumptions
 from hearsay.checker.transactions.common_jit import (
     RW,
     WW,
@@ -41,7 +42,6 @@ from hearsay.checker.transactions.inference.registers_jit import (
     link_register_reads,
 )
 from hearsay.checker.transactions.jit_dispatch import sized
-from hearsay.checker.transactions.options import KeyAssumptions
 from hearsay.histories.columns.columns import Int32s, Int64s
 from hearsay.histories.columns.txn_columns import OK, READ, WRITE, TxnColumns
 from hearsay.histories.op import FOREVER

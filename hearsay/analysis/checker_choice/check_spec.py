@@ -15,6 +15,7 @@ from hearsay.base.loading import is_import_path, load
 from hearsay.base.spelling import not_one_of
 from hearsay.checker.interface.base import Checker
 from hearsay.checker.interface.function_checker import CheckerFunction, as_checkers
+from hearsay.checker.interface.key_assumptions import KeyAssumptions
 from hearsay.checker.interface.model import Model, is_value_model
 from hearsay.checker.linearizability.check import KeyVerdict, LinearizabilityChecker, MapFn
 from hearsay.checker.linearizability.weaker.conditions import (
@@ -27,7 +28,6 @@ from hearsay.checker.models.catalogue import CODECS, MODELS, stock_base
 from hearsay.checker.models.guarded import with_initial_states
 from hearsay.checker.models.preparation import prepare_model
 from hearsay.checker.transactions.consistency_models import ALIASES, IMPLIES, canonical_model_name
-from hearsay.checker.transactions.options import KeyAssumptions
 from hearsay.histories.calls.call import Value
 from hearsay.histories.calls.values import freeze
 from hearsay.histories.cluster.event import JournalHeader

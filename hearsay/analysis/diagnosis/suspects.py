@@ -15,14 +15,14 @@ from itertools import combinations, islice
 from typing import Final
 
 from hearsay.analysis.diagnosis.fault_context import describe_damage, destroys_data
-from hearsay.checker.by_workload.common import elements_of, identities_of
 from hearsay.checker.by_workload.failed_sources import attempted_writes
-from hearsay.checker.by_workload.missed_writes import (
+from hearsay.checker.interface.observations import elements_of, identities_of
+from hearsay.checker.liveness.fault_timeline import FAULT_ONSET_SLACK_NS
+from hearsay.checker.losses.missed_writes import (
     LASTING_LOSS,
     MISSED_WRITE,
     accesses_of,
 )
-from hearsay.checker.liveness.fault_timeline import FAULT_ONSET_SLACK_NS
 from hearsay.checker.symptoms import LOST_WRITE, STALE_READ
 from hearsay.checker.verdicts.verdict import Anomaly
 from hearsay.histories.calls.call import Add, Append, Ok, Txn, Write, item_steps, key_of

@@ -20,10 +20,10 @@ from typing import Final
 
 from hearsay.analysis.checks import Evidence, run_checks
 from hearsay.base.units import Nanos
-from hearsay.checker.by_workload.common import elements_of
-from hearsay.checker.by_workload.missed_writes import accesses_of
 from hearsay.checker.interface.base import Budget, Checker
+from hearsay.checker.interface.observations import elements_of
 from hearsay.checker.linearizability.engines import is_hard
+from hearsay.checker.losses.missed_writes import accesses_of
 from hearsay.checker.transactions.consistency_models import (
     IMPLIES,
     RULES_OUT,

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from hearsay.base.units import Nanos
-from hearsay.checker.by_workload.common import elements_of, identities_of
+from hearsay.checker.interface.observations import elements_of, identities_of
 from hearsay.histories.calls.call import Call, Ok, item_steps
 from hearsay.histories.final_reads import reading_positions
 

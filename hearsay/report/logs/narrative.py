@@ -11,7 +11,7 @@ from typing import Final
 
 from hearsay.analysis.diagnosis.messages import Arrow
 from hearsay.base.units import MS, SECOND, Nanos
-from hearsay.checker.by_workload.missed_writes import lost_addition
+from hearsay.checker.losses.missed_writes import lost_addition
 from hearsay.checker.verdicts.anomalies import headline_of
 from hearsay.checker.verdicts.failure import Failure
 from hearsay.checker.verdicts.verdict import Anomaly, AnomalySpan

@@ -32,7 +32,6 @@ from hearsay.histories.calls.call import (
 )
 from hearsay.histories.history import History
 from hearsay.histories.op import Op, replace_fields
-from tests.checker.linearizability.random_histories import Shape, _attempts, _history, _outcome
 from tests.checker.linearizability.sequential import (
     COUNTER,
     FENCED_MUTEX,
@@ -55,6 +54,7 @@ from tests.checker.linearizability.sequential import (
     semaphore,
     taking_from,
 )
+from tests.checker.oracles.random_histories import Shape, _attempts, _history, _outcome
 
 KEY: Final = "k0"
 Choose: TypeAlias = Callable[[random.Random, State, Iterator[int], int], Call]

@@ -18,7 +18,7 @@ from hearsay.histories.calls.values import value_key
 from hearsay.histories.history import History
 from hearsay.histories.op import Op
 from tests.checker.linearizability.oracle import is_linearizable, is_linearization
-from tests.checker.linearizability.random_histories import (
+from tests.checker.oracles.random_histories import (
     Shape,
     correct_history,
     corrupted_history,

@@ -31,7 +31,7 @@ from hearsay.histories.calls.call import Call, Ok, Read, Write
 from hearsay.histories.history import History
 from hearsay.histories.text.notation_parser import parse_history
 from tests.checker.linearizability.oracle import is_linearization
-from tests.checker.linearizability.random_histories import Shape, correct_history
+from tests.checker.oracles.random_histories import Shape, correct_history
 from tests.checker.verdicts.verdicts import holds
 
 VALID = {

@@ -28,8 +28,8 @@ from hearsay.histories.calls.call import Call, Increment, Ok, Read, Write
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER
 from tests.checker.linearizability.oracle import is_linearization
-from tests.checker.linearizability.random_histories import Shape, correct_history
 from tests.checker.oracles.histories import random_history
+from tests.checker.oracles.random_histories import Shape, correct_history
 from tests.checker.oracles.vocabulary import VOCABULARIES
 from tests.ops import crashed, late_reads, op_of
 from tests.tiers import deep_after

@@ -23,8 +23,8 @@ from hearsay.checker.linearizability.witness import verify
 from hearsay.histories.calls.call import Call, Ok
 from hearsay.histories.text.notation import describe_call
 from tests.checker.linearizability.oracle import is_linearizable
-from tests.checker.linearizability.random_histories import Shape
 from tests.checker.oracles.histories import random_history
+from tests.checker.oracles.random_histories import Shape
 from tests.checker.oracles.vocabulary import VOCABULARIES
 from tests.ops import print_history
 

@@ -16,8 +16,8 @@ from hearsay.checker.linearizability.search.compiled.search import search_compil
 from hearsay.histories.calls.call import Indeterminate, Ok
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER, Op, ProcessId, replace_fields
-from tests.checker.linearizability.random_histories import Shape
 from tests.checker.oracles.histories import random_history
+from tests.checker.oracles.random_histories import Shape
 from tests.checker.oracles.vocabulary import VOCABULARIES
 from tests.ops import print_history
 

@@ -24,8 +24,8 @@ from hearsay.histories.calls.call import Add, Append, Call, Enqueue, Put, Value,
 from hearsay.histories.history import History, InitialState
 from hearsay.histories.op import Op
 from tests.checker.linearizability.oracle import is_linearizable, is_linearization
-from tests.checker.linearizability.random_histories import Shape
 from tests.checker.oracles.histories import random_history
+from tests.checker.oracles.random_histories import Shape
 from tests.checker.oracles.vocabulary import KEY, VOCABULARIES
 from tests.checker.public import check_exported
 from tests.ops import print_history

@@ -18,8 +18,8 @@ from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER, Op, ProcessId
 from hearsay.histories.text.notation_parser import parse_history
 from tests.checker.linearizability.oracle import is_linearizable
-from tests.checker.linearizability.random_histories import Shape, correct_history
 from tests.checker.oracles.histories import random_history
+from tests.checker.oracles.random_histories import Shape, correct_history
 from tests.checker.oracles.vocabulary import VOCABULARIES
 from tests.ops import print_history
 

@@ -24,7 +24,6 @@ from hearsay.histories.history import History
 from hearsay.histories.op import replace_fields
 from hearsay.histories.text.notation_parser import parse_history
 from tests.checker.linearizability.oracle import is_linearizable
-from tests.checker.linearizability.random_histories import Shape
 from tests.checker.linearizability.random_objects import (
     SUBJECTS,
     correct_history,
@@ -32,6 +31,7 @@ from tests.checker.linearizability.random_objects import (
     shuffled_history,
 )
 from tests.checker.oracles.histories import random_history
+from tests.checker.oracles.random_histories import Shape
 from tests.checker.oracles.vocabulary import VOCABULARIES
 from tests.ops import op_of, print_history
 

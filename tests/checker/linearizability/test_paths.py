@@ -25,8 +25,8 @@ from hearsay.checker.verdicts.verdict import Invalid, Valid
 from hearsay.histories.calls.call import Call, Ok, Read, Write
 from hearsay.histories.text.notation_parser import parse_history
 from tests.checker.linearizability.oracle import is_linearizable
-from tests.checker.linearizability.random_histories import Shape
 from tests.checker.oracles.histories import random_history
+from tests.checker.oracles.random_histories import Shape
 from tests.checker.oracles.vocabulary import VOCABULARIES
 from tests.ops import print_history
 from tests.tiers import deep_after

@@ -29,7 +29,7 @@ from hearsay.histories.history import History
 from hearsay.histories.op import Op, answer_of
 from hearsay.histories.text.notation_parser import parse_history
 from tests.checker.linearizability.oracle import is_linearizable, precedes
-from tests.checker.linearizability.random_histories import (
+from tests.checker.oracles.random_histories import (
     Shape,
     correct_history,
     corrupted_history,

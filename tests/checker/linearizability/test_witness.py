@@ -19,8 +19,8 @@ from hearsay.checker.verdicts.causes import RULES, Cause
 from hearsay.checker.verdicts.verdict import Inconclusive, Invalid
 from hearsay.histories.text.notation_parser import parse_history
 from tests.checker.linearizability.oracle import is_linearization
-from tests.checker.linearizability.random_histories import Shape
 from tests.checker.oracles.histories import random_history
+from tests.checker.oracles.random_histories import Shape
 from tests.checker.oracles.vocabulary import VOCABULARIES
 from tests.ops import print_history
 

@@ -8,7 +8,7 @@ from typing import Any
 from hearsay.checker.interface.model import Inconsistent, Model
 from hearsay.histories.calls.call import Call, Failed, Indeterminate, Ok, Outcome
 from hearsay.histories.history import History
-from tests.checker.linearizability.random_histories import Shape, _attempts, _history
+from tests.checker.oracles.random_histories import Shape, _attempts, _history
 from tests.checker.oracles.vocabulary import Vocabulary
 
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from hearsay.checker.interface.base import Budget
+from hearsay.checker.interface.key_assumptions import KeyAssumptions
 from hearsay.checker.transactions.check import check
 from hearsay.checker.transactions.checker import TransactionChecker
-from hearsay.checker.transactions.options import KeyAssumptions
 from hearsay.checker.verdicts.causes import Cause
 from hearsay.checker.verdicts.verdict import Inconclusive, Invalid, Valid
 from hearsay.histories.text.notation_parser import parse_history

@@ -9,8 +9,8 @@ from dataclasses import replace
 import pytest
 
 from hearsay.checker.interface.base import Budget
+from hearsay.checker.interface.key_assumptions import KeyAssumptions
 from hearsay.checker.transactions.check import analyze
-from hearsay.checker.transactions.options import KeyAssumptions
 from hearsay.histories.columns.txn_columns import to_txn_columns
 from hearsay.histories.text.notation_parser import parse_history
 from tests.checker.transactions.differential import checked

@@ -6,8 +6,8 @@ from collections.abc import Sequence
 
 import pytest
 
+from hearsay.checker.interface.key_assumptions import KeyAssumptions
 from hearsay.checker.transactions.check import check
-from hearsay.checker.transactions.options import KeyAssumptions
 from hearsay.checker.transactions.polygraph.shrink import shrink_txns
 from hearsay.checker.verdicts.verdict import Anomaly, Invalid
 from hearsay.histories.text.notation_parser import parse_history

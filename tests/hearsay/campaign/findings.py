@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from pathlib import Path
+
 from hearsay.campaign.records import (
     CampaignResults,
     Record,
@@ -70,3 +72,9 @@ def findings(*records: Record) -> CampaignResults:
     for record in records:
         made.add(record)
     return made
+
+
+def written(tmp_path: Path, text: str) -> Path:
+    path = tmp_path / "small.toml"
+    path.write_text(text)
+    return path

@@ -14,7 +14,7 @@ from hearsay.campaign.task import Task
 from hearsay.campaign.workers.jobs import CampaignBudget
 from hearsay.nemesis.faults.fault import kind_of
 from hearsay.worlds.live.plan import resolve
-from tests.hearsay.cli.running.test_campaign import written
+from tests.hearsay.campaign.findings import written
 
 ROOT = Path(__file__).parents[3]
 STORE = ROOT / "docs" / "store" / "system.py"

@@ -22,7 +22,7 @@ from hearsay.histories.op import Op
 from hearsay.histories.text.notation_parser import parse_history
 from tests.checker.linearizability import random_objects
 from tests.checker.linearizability.oracle import is_linearizable
-from tests.checker.linearizability.random_histories import Shape
+from tests.checker.oracles.random_histories import Shape
 from tests.tiers import deep_after, full_after
 
 COUNT_TO_60 = [f"increment x 2 -> {2 * n}" for n in range(1, 31)]

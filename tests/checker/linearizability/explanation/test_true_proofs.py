@@ -11,20 +11,21 @@ import pytest
 
 from hearsay.analysis.checks import run_checker
 from hearsay.checker.interface.base import Budget
+from hearsay.checker.interface.key_assumptions import KeyAssumptions
 from hearsay.checker.interface.model import Model
 from hearsay.checker.linearizability.check import LinearizabilityChecker
 from hearsay.checker.models.register import CasRegister
 from hearsay.checker.models.sequences import AppendList
 from hearsay.checker.models.sets import SetModel
 from hearsay.checker.transactions.checker import TransactionChecker
-from hearsay.checker.transactions.options import KeyAssumptions
 from hearsay.checker.verdicts.verdict import Anomaly, Invalid, Verdict
 from hearsay.histories.history import History
 from hearsay.histories.text.notation import describe_op
 from hearsay.histories.text.notation_parser import parse_history
-from tests.checker.linearizability import random_histories, random_objects
+from tests.checker.linearizability import random_objects
 from tests.checker.linearizability.explanation import claims as object_claims
 from tests.checker.linearizability.oracle import is_linearizable
+from tests.checker.oracles import random_histories
 from tests.checker.statements import Facts
 from tests.checker.transactions import claims as transaction_claims
 from tests.checker.transactions.random_histories import any_history, small_history

@@ -13,10 +13,10 @@ from hearsay.analysis.diagnosis.diagnosis import (
     diagnose_by_messages,
 )
 from hearsay.base.units import MS, SECOND, Nanos
-from hearsay.checker.by_workload.missed_writes import lost_addition
 from hearsay.checker.by_workload.sets import SetChecker
 from hearsay.checker.interface.base import Budget
 from hearsay.checker.linearizability.check import check
+from hearsay.checker.losses.missed_writes import lost_addition
 from hearsay.checker.models.register import CasRegister
 from hearsay.checker.transactions.checker import TransactionChecker
 from hearsay.checker.verdicts.verdict import Anomaly, Invalid, Verdict, with_loss

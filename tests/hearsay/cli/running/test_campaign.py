@@ -21,6 +21,7 @@ from hearsay.cli.running.campaign import CampaignOptions
 from hearsay.cli.running.campaign_output import CampaignProgress
 from hearsay.store.index import RunFilter
 from tests.commands import command, hearsay, hearsay_here
+from tests.hearsay.campaign.findings import written
 from tests.hearsay.store.searching import search_runs
 from tests.processes import ROOT, eventually
 
@@ -50,12 +51,6 @@ faults = ["partition"]
 seeds = "1"
 """
 )
-
-
-def written(tmp_path: Path, text: str) -> Path:
-    path = tmp_path / "small.toml"
-    path.write_text(text)
-    return path
 
 
 def result(tmp_path: Path) -> dict[str, object]:

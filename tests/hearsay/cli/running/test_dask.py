@@ -14,12 +14,12 @@ from pathlib import Path
 import pytest
 
 from tests.commands import hearsay
+from tests.hearsay.campaign.findings import written
 from tests.hearsay.cli.running.test_campaign import (
     SIMULATED,
     after_runs,
     check_complete,
     started,
-    written,
 )
 from tests.hearsay.store.searching import search_runs
 from tests.processes import ROOT

@@ -13,8 +13,8 @@ from typing import Literal, TypeAlias
 
 from msgspec import Struct, field
 
-from hearsay.checker.by_workload.common import anomaly, elements_of, identities_of
-from hearsay.checker.by_workload.missed_writes import Access, Miss, with_short_proof
+from hearsay.checker.interface.observations import anomaly, elements_of, identities_of
+from hearsay.checker.losses.missed_writes import Access, Miss, with_short_proof
 from hearsay.checker.verdicts.verdict import SHOWN_MAX, Anomaly, Invalid, Verdict, with_loss
 from hearsay.histories.calls.call import (
     Add,

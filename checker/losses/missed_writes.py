@@ -16,7 +16,7 @@ from typing import Final, NamedTuple
 
 from msgspec import Struct
 
-from hearsay.checker.by_workload.common import elements_of, identities_of
+from hearsay.checker.interface.observations import elements_of, identities_of
 from hearsay.checker.symptoms import IMPOSSIBLE, LOST_WRITE
 from hearsay.checker.verdicts.anomaly_times import visible_at
 from hearsay.checker.verdicts.severity import Severity

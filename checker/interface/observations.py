@@ -1,4 +1,4 @@
-"""Helpers that the checkers of workloads share."""
+"""Helpers with which checkers read answers, count what they have observed, and report anomalies."""
 
 from __future__ import annotations
 
