@@ -245,8 +245,15 @@ def test_options_add_to_a_file_and_a_failure_is_reported_once(tmp_path: Path) ->
     signature = "audits: a strong read is confirmed"
     _, notice, _, headline, *_ = failed.stdout.splitlines()
     assert notice.startswith("A run failed. See: hearsay check ")
-    assert headline.startswith("Invalid: At ")
-    for fact in ("Invalid: At ", "report.html", "The rule", "Diagnosis", "repeat  ", "debug  "):
+    assert headline.startswith("Invalid: Stale read ")
+    for fact in (
+        "Invalid: Stale read ",
+        "report.html",
+        "The rule",
+        "Diagnosis",
+        "repeat  ",
+        "debug  ",
+    ):
         assert failed.stdout.count(fact) == 1, fact
     assert "…" not in failed.stdout
 
