@@ -41,6 +41,7 @@ _DECLARATIONS: Final[Mapping[str, tuple[type | UnionType, str]]] = {
     **dict.fromkeys(
         ("forbids_stale_reads", "counts_losses", "knows_initial_state"), (bool, "True or False")
     ),
+    **dict.fromkeys(("is_search", "is_progress", "needs_run"), (bool, "True or False")),
     "linearized_model": (Model | None, "an instance of a Model, or None"),
     "isolation_levels": (tuple, "a tuple of names"),
 }
@@ -92,6 +93,8 @@ def _declaration_problem(checker: Checker) -> str:
             value = getattr(checker, name)
         if not isinstance(value, types) or (name == "name" and not value):
             return f"has {name} = {value!r:.60}, which must be {wanted}"
+    if checker.linearized_model is not None and kind.anomalies is not Checker.anomalies:
+        return "has a linearized_model, which would replace its anomalies; use Workload.model"
     if checker.isolation_levels and kind.with_isolation is Checker.with_isolation:
         return "has isolation_levels, and so needs a method with_isolation"
     return ""

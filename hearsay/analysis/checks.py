@@ -209,7 +209,7 @@ def run_checks(evidence: Evidence, budget: Budget, only: str | None = None) -> d
                 found[name] = verdict
     results = [it() for name, it in evidence.file_checks.items() if only in (None, name)]
     checkers = [it for it in evidence.checkers if only in (None, it.name)]
-    results.insert(0, _run_checkers(checkers, history, blame, budget))
+    results[:0] = _run_checkers(checkers, history, blame, budget)
     # Users choose some of the names, and no verdict may hide another.
     for name, verdict in (item for result in results for item in result.items()):
         found[name] = combine((found[name], verdict)) if name in found else verdict
@@ -223,27 +223,29 @@ def run_checks(evidence: Evidence, budget: Budget, only: str | None = None) -> d
 
 def _run_checkers(
     checkers: Sequence[Checker], history: History, blame: Blame, budget: Budget
-) -> dict[str, Verdict]:
+) -> list[dict[str, Verdict]]:
+    """Return the verdict of each checker under its name; two of them may have the same one."""
     searches = [it for it in checkers if it.is_search]
     functions_first = sorted(checkers, key=lambda it: not isinstance(it, FunctionChecker))
     turns = [(it, budget.states_max) for it in functions_first if not it.is_search]
     turns += [(it, BRIEF_STATES_MAX) for it in searches if len(searches) > 1]
     turns += [(it, budget.states_max) for it in searches]
-    found: dict[str, Verdict] = {}
+    found: dict[int, dict[str, Verdict]] = {}
     is_settled = False
     for checker, states_max in turns:
-        if checker.name in found and (is_settled or not is_hard(found[checker.name])):
+        if id(checker) in found and (is_settled or not is_hard(found[id(checker)][checker.name])):
             continue
         if is_settled:  # A user's checker may be a search, too.
             deadline = budget.for_evidence().deadline
             budget = replace(budget.with_states_max(BRIEF_STATES_MAX), deadline=deadline)
-        found[checker.name] = verdict = blame.check(
+        verdict = blame.check(
             partial(run_checker, checker, budget=budget.with_states_max(states_max)),
             history,
             is_progress=checker.is_progress,
         )
+        found[id(checker)] = {checker.name: verdict}
         is_settled |= isinstance(verdict, Invalid) and not budget.is_thorough
-    return found
+    return list(found.values())
 
 
 def run_checker(checker: Checker, history: History, budget: Budget) -> Verdict:

@@ -13,6 +13,7 @@ import hearsay
 from hearsay import Anomaly, BadInput, Call, Checker, History, Ok, Op, UserCodeFailed, Workload
 from hearsay.analysis.checks import CHECKS
 from hearsay.base.units import SECOND, Nanos
+from hearsay.checker.models.counter import Counter
 from hearsay.histories.calls.call import StoredCall
 from hearsay.histories.op import ProcessId
 from tests.hearsay.driver.fake_store import HEALED_AT, SERVES, FakeStore, Reply, Request
@@ -185,6 +186,8 @@ def test_the_names_of_all_other_checks_are_reserved() -> None:
         ({"guarantee": property(lambda _: {"": ""}["k"])}, "Mine.guarantee raised KeyError"),
         ({"forbids_stale_reads": "no"}, "must be True or False"),
         ({"linearized_model": "register"}, "must be an instance of a Model"),
+        ({"linearized_model": Counter()}, "would replace its anomalies"),
+        ({"needs_run": lambda _: False}, "must be True or False"),
         ({"isolation_levels": ("serializable",)}, "needs a method with_isolation"),
         ({"check": lambda *_: []}, "returned no verdict"),
         ({"count_losses": lambda *_: (1, 2, "sales")}, "with an anomaly if anything is lost"),
@@ -195,3 +198,27 @@ def test_the_names_of_all_other_checks_are_reserved() -> None:
 def test_a_wrong_declaration_is_never_a_verdict(members: dict[str, object], message: str) -> None:
     with pytest.raises(BadInput, match=message):
         check([1, 2], type("Mine", (SalesLast,), members)())
+
+
+def test_a_checker_that_is_named_like_the_chosen_condition_does_not_hide_it() -> None:
+    class MonotonicReads(Checker):
+        def anomalies(self, history: History) -> list[Anomaly]:
+            del history
+            return []
+
+    class Registers(hearsay.Workload):
+        model = "register"
+        checkers = (MonotonicReads(),)
+
+        def calls(self, rng: object) -> Iterator[Call]:
+            del rng
+            return iter(())
+
+    calls = [(0, "write", 1), (0, "write", 2), (1, "read", 2), (1, "read", 1)]
+    ops = [
+        {"process": process, "f": f, "value": value, "start": 2.0 * at, "end": 2.0 * at + 1}
+        for at, (process, f, value) in enumerate(calls)
+    ]
+    assert hearsay.check(ops, workload=Registers(), consistency_model="monotonic-reads").anomalies
+    ops[-1]["value"] = 2
+    assert hearsay.check(ops, workload=Registers(), consistency_model="monotonic-reads")
