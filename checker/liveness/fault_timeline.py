@@ -30,6 +30,7 @@ from hearsay.histories.op import FOREVER
 
 ISOLATE: Final = "partition:isolate"
 PAUSE: Final = "pause"
+TRANSFER: Final = "membership:transfer"
 SHUN: Final = "partition:shun"
 """The fault that cuts some links to the leader, but leaves all nodes available.
 
@@ -123,14 +124,14 @@ def fault_periods(events: Iterable[Event], roles: Roles) -> Iterator[FaultPeriod
     def span(until: float) -> FaultPeriod:
         kinds = {fault.kind for fault in active.values()}
         transfer_kinds = {kind for kind in kinds if effects_of(kind) & Effect.TRANSFERS_LEADERSHIP}
-        targets = (fault.nodes for fault in active.values() if _affects_only_targets(fault.kind))
+        targets = (fault.nodes for fault in active.values() if affects_only_targets(fault.kind))
         unavailable = frozenset(dead).union(starting, *targets)
         shunned = [fault.nodes for fault in active.values() if fault.kind == SHUN]
         reachable = roles.nodes.difference(unavailable, *shunned)
         # Several "shun" faults may have cut the links of several leaders, so expect no leader then.
         expects_leader = not shunned or (len(shunned) == 1 and roles.has_majority(reachable))
         must_serve = expects_leader and all(
-            map(_affects_only_targets, kinds - transfer_kinds - {SHUN})
+            map(affects_only_targets, kinds - transfer_kinds - {SHUN})
         )
         must_serve &= not (is_damaged or clock_went_back)
         healthy = connected_nodes(active.values(), roles.nodes - unavailable)
@@ -232,14 +233,14 @@ def _answers_by_node(events: Sequence[Event]) -> dict[str, list[tuple[int, int]]
 
 def others_must_serve(fault: FaultBegan) -> bool:
     """Return whether the nodes that ``fault`` does not put out of action must still serve."""
-    return is_hard_failure(fault) or _affects_only_targets(fault.kind) or is_clock_jump(fault.kind)
+    return is_hard_failure(fault) or affects_only_targets(fault.kind) or is_clock_jump(fault.kind)
 
 
 def is_clock_jump(kind: str) -> bool:
     return Effect.TURNS_CLOCK_BACK in effects_of(kind)
 
 
-def _affects_only_targets(kind: str) -> bool:
+def affects_only_targets(kind: str) -> bool:
     """Return whether a fault makes the nodes that it hits unavailable, and disturbs no others."""
     effects = effects_of(kind)
     return kind == ISOLATE or (bool(effects & STOP_EFFECTS) and Effect.LOSES_DATA not in effects)

@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from typing import Final
 
 from hearsay.base.units import SECOND
-from hearsay.checker.liveness.fault_timeline import UndisturbedPeriods
+from hearsay.checker.liveness.fault_timeline import TRANSFER, UndisturbedPeriods
 from hearsay.checker.raft.timeline import cluster_timeline, value_at
 from hearsay.checker.verdicts.severity import Severity
 from hearsay.checker.verdicts.verdict import Anomaly, Observations, Verdict, conclude
@@ -19,7 +19,6 @@ from hearsay.histories.cluster.event import (
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.text.formatting import format_seconds
 
-TRANSFER: Final = "membership:transfer"
 FAILURES_MIN: Final = 3
 """A transfer may fail by chance, as when its target was not scheduled in time; so many do not."""
 KEPT_UP_NS: Final = 2 * SECOND

@@ -19,7 +19,9 @@ from hearsay.checker.liveness.fault_timeline import (
     AVAILABILITY_SOURCE,
     FAULT_ONSET_SLACK_NS,
     INJECTION_MAX_NS,
+    TRANSFER,
     FaultPeriod,
+    affects_only_targets,
     fault_periods,
 )
 from hearsay.checker.verdicts.causes import Cause
@@ -47,12 +49,14 @@ from hearsay.histories.cluster.event import (
 )
 from hearsay.histories.cluster.fault_effects import Effect, effects_of
 from hearsay.histories.cluster.roles import Roles
-from hearsay.histories.history import History
+from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.op import FOREVER, Op
 from hearsay.histories.text.formatting import format_count, format_seconds, join_names, natural_key
 
 STALLS: Final = "stalls"
 """The name of the verdict on stalls."""
+HANG_TIME: Final = "--hang-time; if longer stalls are by design, declare stall_max_s"
+"""The origin of a limit that the system has not declared."""
 STALL_MIN_NS: Final = 500_000_000
 """Shorter stalls are not looked for."""
 
@@ -72,7 +76,9 @@ class Stall:
 
     If there is a ``service``, this is true only of its calls. ``duration_ns`` leaves out the time
     of which nothing is known, because nobody had called for over a second. ``certain_ns`` also
-    leaves out what only the failures of ``_CONDITIONAL`` calls prove.
+    leaves out what only the failures of ``_CONDITIONAL`` calls prove.  It ``spares_majority`` if
+    there were faults since the last success, and all of them together only stopped or isolated a
+    minority, or transferred the leadership.
     """
 
     began_ns: int
@@ -82,6 +88,7 @@ class Stall:
     nodes: tuple[str, ...]
     calls: int
     is_partial: bool
+    spares_majority: bool
     service: OpClass | None = None
 
 
@@ -107,9 +114,8 @@ def _stalls(
     calls = _unserved_calls(events, history, ops)
     for period in _healthy_periods(without_calls(events), roles):
         healthy = period.majority
-        for first, last in (
-            (max(a, period.since_ns), int(min(b, period.until_ns))) for a, b in gaps
-        ):
+        for served_ns, next_ns in gaps:
+            first, last = max(served_ns, period.since_ns), int(min(next_ns, period.until_ns))
             if last - first <= STALL_MIN_NS:
                 continue
             # A smart client that cannot connect names no node: it had all of them to choose from.
@@ -126,12 +132,29 @@ def _stalls(
             hits_most = 2 * len(stuck) > len(in_use) or any(not it.node for it in chain)
             if (duration_ns := _proven_ns(chain, first, last)) > STALL_MIN_NS and hits_most:
                 certain_ns = _proven_ns([it for it in chain if it.is_certain], first, last)
+                faults = [it for it in history.faults if it.began < ended and it.ended > served_ns]
                 yield Stall(
-                    began, ended, duration_ns, certain_ns, stuck, len(chain), period.is_partial
+                    began,
+                    ended,
+                    duration_ns,
+                    certain_ns,
+                    stuck,
+                    len(chain),
+                    period.is_partial,
+                    spares_majority=_spare_majority(faults, roles),
                 )
 
 
-def check_stalls(stalls: Sequence[Stall], history: History, stall_max_s: float) -> Verdict:
+def _spare_majority(faults: Sequence[FaultWindow], roles: Roles) -> bool:
+    failures = [it for it in faults if it.kind != TRANSFER]
+    rest = roles.nodes.difference(*(it.nodes for it in failures))
+    are_plain = all(affects_only_targets(it.kind) for it in failures)
+    return bool(faults) and are_plain and roles.has_majority(rest)
+
+
+def check_stalls(
+    stalls: Sequence[Stall], history: History, stall_max_s: float, origin: str = "stall_max_s"
+) -> Verdict:
     """Return ``Invalid`` if one of the ``stalls`` of ``history`` is certainly too long."""
     too_long = [stall for stall in stalls if stall.certain_ns > stall_max_s * 1e9]
     if not too_long and (doubtful := [it for it in stalls if it.duration_ns > stall_max_s * 1e9]):
@@ -154,7 +177,7 @@ def check_stalls(stalls: Sequence[Stall], history: History, stall_max_s: float) 
             severity=Severity.DELAY,
             source=AVAILABILITY_SOURCE,
             rule="while it has a healthy majority, the system must not stall for more than"
-            f" {stall_max_s:g} s (stall_max_s)",
+            f" {stall_max_s:g} s ({origin})",
             details=tuple(
                 f"{it.kind} of {join_names(it.nodes)},"
                 f" {format_seconds(it.began)} to {format_seconds(it.ended)}"
@@ -234,7 +257,7 @@ def _healthy_periods(events: Sequence[Event], roles: Roles) -> Iterator[FaultPer
     # A node that is asked to end may refuse calls long before the journal says that it has.
     onset_slack_ns: dict[int, int] = {
         it.time: INJECTION_MAX_NS
-        if effects_of(it.kind) & Effect.TRANSFERS_LEADERSHIP
+        if effects_of(it.kind) & Effect.TRANSFERS_LEADERSHIP and it.kind != TRANSFER
         else FAULT_ONSET_SLACK_NS
         for it in events
         if isinstance(it, FaultBegan)

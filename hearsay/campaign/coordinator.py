@@ -39,10 +39,10 @@ from hearsay.campaign.records import (
     read_campaign,
 )
 from hearsay.campaign.sampling.applicability import adapted, has_sampled_faults, is_wasted
-from hearsay.campaign.sampling.run_durations import durations_for
-from hearsay.campaign.sampling.sampling import TIME
+from hearsay.campaign.sampling.run_durations import durations_for, hang_time_for
 from hearsay.campaign.sampling.startup import StartupTracker
 from hearsay.campaign.sampling.time_shares import TimeShares
+from hearsay.campaign.sampling.values import TIME
 from hearsay.campaign.spec import (
     NO_CANARY,
     Spec,
@@ -54,7 +54,6 @@ from hearsay.campaign.spec import (
 from hearsay.campaign.summary.summary import EndReason, is_finished, planned_tasks
 from hearsay.campaign.task import Task, required_tasks
 from hearsay.campaign.workers.jobs import (
-    RESERVED_SHARE,
     CanaryJob,
     Job,
     RerunJob,
@@ -68,8 +67,6 @@ from hearsay.store.store import CAMPAIGNS, RunDirectory, RunStore, make_unique_d
 from hearsay.worlds.live.shrink import default_jobs
 from hearsay.worlds.world_choice import shrinks_in_simulator
 
-RETRY_SHARE: Final = 1 / 3
-"""Earlier failures are repeated only in this first part of the time, so that the search goes on."""
 TRIALS_MIN: Final = 10
 """A live run is shrunk only if there is time for this many trials; else the search goes on."""
 OVERRUN_FACTOR: Final = 1.05
@@ -378,9 +375,19 @@ class Coordinator:
         if task.retries is None:
             return False
         signature = self._earlier[task.retries].signature
-        is_early = self.elapsed_s <= RETRY_SHARE * (self.spec.budget.seconds or math.inf)
-        is_open = not self.results.has_come_back(signature, task, self.tasks)
-        return not task.is_extra or not self._started or (is_early and is_open)
+        if not (task.is_extra and self._started):
+            return True
+        retries = [
+            task,
+            *(self.tasks[n] for n in self._started if self.tasks[n].retries is not None),
+        ]
+        results = self.results.by_task
+        spent_s = sum(
+            results[it.number].seconds if it.number in results else it.expected_seconds
+            for it in retries
+        )
+        allowed_s = (self.spec.budget.reserve_s or math.inf) * self._workers.count
+        return spent_s <= allowed_s and not self.results.has_come_back(signature, task, self.tasks)
 
     def _has_time_for(self, task: Task) -> bool:
         is_first_retry = task.retries is not None and not self._started
@@ -393,7 +400,13 @@ class Coordinator:
             return {}
         budget = self.spec.budget
         has_time = TIME in task.fixed if task.is_random else "time_s" in task.explicit
-        return durations_for(
+        alike = [
+            attempt
+            for number, result in self.results.by_task.items()
+            if result.impact and self.tasks[number].live and _is_set_alike(self.tasks[number], task)
+            for attempt in result.impact.attempts
+        ]
+        return hang_time_for(task, alike) | durations_for(
             task,
             self._impacts[task.configuration].attempts,
             seconds_left=min(
@@ -457,9 +470,8 @@ class Coordinator:
 
     def _reserved_s(self) -> float:
         """Return the seconds to reserve for shrinking and repeating the failures found so far."""
-        if (limit_s := self.spec.budget.seconds) is None:
+        if not (reserve_s := self.spec.budget.reserve_s):
             return 0.0
-        reserve_s = self.spec.budget.reserve_s
         # Trials that need the whole reserve would no longer fit by the time that they could begin.
         chosen = self._shrinkable(group_findings(self._failures()), reserve_s - SHRINK_MARGIN_S)
         tasks = [self.tasks[result.task] for result in chosen]
@@ -469,11 +481,6 @@ class Coordinator:
             * (1 if shrinks_in_simulator(task.options) else self._workers.count)
             + self.spec.budget.reruns * task.expected_seconds
             for task in tasks
-        )
-        reserve_s = (
-            limit_s * RESERVED_SHARE
-            if all(shrinks_in_simulator(it.options) for it in tasks)
-            else reserve_s
         )
         return min(reserve_s, needed_s / self._workers.count)
 
@@ -513,6 +520,11 @@ class Coordinator:
                 return max(task.expected_seconds, self._slowest_s[task.matrix])
             case CanaryJob():
                 return 0.0
+
+
+def _is_set_alike(one: Task, other: Task) -> bool:
+    settings = attrgetter("configuration", "options.settings")
+    return bool(settings(one) == settings(other))
 
 
 class _PollingIterator:

@@ -29,7 +29,7 @@ from hearsay.campaign.code_changes.changed_lines import ChangedLines
 from hearsay.campaign.code_changes.code_under_test import CodeUnderTest
 from hearsay.campaign.failures.earlier_failures import EarlierFailure
 from hearsay.campaign.failures.known_failures import KnownFailure
-from hearsay.campaign.sampling.sampling import Choices
+from hearsay.campaign.sampling.values import Choices
 from hearsay.campaign.spec import Spec
 from hearsay.campaign.task import Task
 from hearsay.checker.metrics.impact import Impact

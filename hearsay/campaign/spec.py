@@ -19,13 +19,8 @@ from hearsay.base.names import FieldPath
 from hearsay.base.seeds import derive_rng
 from hearsay.campaign.failures.known_failures import KnownFailure, read_known_failures
 from hearsay.campaign.sampling.choices import choices_for, prepare
-from hearsay.campaign.sampling.sampling import (
-    Choices,
-    pairs_in,
-    sample,
-    startup_probes,
-    to_raw_options,
-)
+from hearsay.campaign.sampling.sampling import sample
+from hearsay.campaign.sampling.values import Choices, pairs_in, startup_probes, to_raw_options
 from hearsay.campaign.task import Task
 from hearsay.campaign.workers.jobs import CampaignBudget
 from hearsay.options.ineffective import without_ineffective

@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from msgspec import Struct, structs
 
-from hearsay.campaign.sampling.sampling import FAULTS, pairs_in
+from hearsay.campaign.sampling.values import FAULTS, pairs_in
 from hearsay.options.options import GivenOptions, RunOptions, option_strings
 from hearsay.options.parsing import parse_system_settings
 from hearsay.planning.faults import options_for_schedule

@@ -246,6 +246,21 @@ class RunOptions(Struct, frozen=True, kw_only=True):
             allowed=AllowedRange(0, DAY_S, " seconds", exclusive_min=True),
         ),
     ] = None
+    hang_time_s: Annotated[
+        float | None,
+        RunOption(
+            help="It is a violation if the majority serves no read or no write for this long, after"
+            " only a minority was stopped or isolated. System.stall_max_s overrides it."
+            "  [default: no limit; in a campaign, ten failovers]",
+            name="hang-time",
+            unit=" s",
+            metavar=DURATION,
+            only_live=True,
+            group=FAULTS,
+            parser=SECONDS,
+            allowed=AllowedRange(1, DAY_S, " seconds"),
+        ),
+    ] = None
     schedule: Annotated[
         str | None,
         RunOption(

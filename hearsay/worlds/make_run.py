@@ -61,8 +61,9 @@ def make_run(
         if keep_valid or (result := _if_valid_in_memory(plan, execution, check_seconds)) is None:
             objects = replace(plan.objects, used_workload=execution.workload)
             with watcher.checking() as progress:
+                run_files, budget = execution.files(), budget_of(check_seconds, progress)
                 result = analyze_run(
-                    store, execution.files(), budget_of(check_seconds, progress), objects=objects
+                    store, run_files, budget, save_valid=keep_valid, objects=objects
                 )
         is_inconclusive = isinstance(result.overall, Inconclusive) and not execution.incomplete
         has_failed = isinstance(result.overall, Invalid) or is_inconclusive

@@ -15,7 +15,7 @@ from hearsay.checker.interface.base import Budget
 from hearsay.checker.metrics.impact import Impact
 from hearsay.checker.metrics.metrics import LIMIT_EXCEEDED
 from hearsay.checker.verdicts.reasons import reasons_of
-from hearsay.checker.verdicts.verdict import Verdict, is_user_error
+from hearsay.checker.verdicts.verdict import Valid, Verdict, is_user_error
 from hearsay.histories.calls.user_calls import restore_calls
 from hearsay.histories.cluster.event import FaultBegan
 from hearsay.options.options import RunOptions
@@ -127,14 +127,18 @@ def analyze_run(
     budget: Budget,
     *,
     save: bool = True,
+    save_valid: bool = True,
     objects: UserObjects = NO_OBJECTS,
 ) -> RunResult:
     """Check a stored run from its files; if ``save``, store its verdict and write its report.
+
+    Without ``save_valid``, a valid run gets neither, because the caller is going to delete it.
 
     Raises:
         BadInput, HistoryError: See ``analyze``.
     """
     analysis = analyze(run, budget, objects=objects)
+    save = save and (save_valid or not isinstance(analysis.verdict, Valid))
     stored = store_verdict(store, run, analysis) if save else StoreResult(analysis=analysis)
     return RunResult(
         verdicts=stored.analysis.verdicts,

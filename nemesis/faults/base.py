@@ -109,9 +109,11 @@ class NodeFault(Struct, frozen=True, tag_field="kind"):
         """Return the planned fault in words, such as "kill the leader"."""
         raise NotImplementedError
 
-    def eligible(self, controls: Controls, active: Collection[object]) -> Collection[NodeId]:
+    def eligible(
+        self, controls: Controls, active: Collection[object], leader: NodeId | None
+    ) -> Collection[NodeId]:
         """Return the nodes whose turn it is beside the ``active`` faults, or raise ``NoTarget``."""
-        del active
+        del active, leader
         return controls.names
 
     async def inject(self, nodes: Sequence[NodeId], controls: Controls) -> Hit:

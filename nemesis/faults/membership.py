@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from typing import TypeAlias
 
 from hearsay.base.names import NodeId
 from hearsay.nemesis.controls import Capability, Controls
 from hearsay.nemesis.evidence import Evidence, merge_evidence
 from hearsay.nemesis.faults.base import NodeFault
-from hearsay.nemesis.faults.target import describe_target
+from hearsay.nemesis.faults.target import Leader, describe_target
 
 
 class RemoveNode(NodeFault, frozen=True, tag="membership:remove"):
@@ -72,6 +72,13 @@ class TransferLeadership(NodeFault, frozen=True, tag="membership:transfer"):
 
     def describe(self) -> str:
         return f"hand leadership to {describe_target(self.target)}"
+
+    def eligible(
+        self, controls: Controls, active: Collection[object], leader: NodeId | None
+    ) -> Collection[NodeId]:
+        """Return the nodes that do not lead already, unless the leader itself is the target."""
+        del active
+        return [it for it in controls.names if it != leader or self.target == Leader()]
 
     async def inject_node(self, node: NodeId, controls: Controls) -> Evidence:
         return await controls.members.transfer(node)

@@ -22,8 +22,11 @@ class Upgrade(StopFault, frozen=True, tag="upgrade"):
     def describe(self) -> str:
         return f"upgrade {describe_target(self.target)}"
 
-    def eligible(self, controls: Controls, active: Collection[object]) -> Collection[NodeId]:
+    def eligible(
+        self, controls: Controls, active: Collection[object], leader: NodeId | None
+    ) -> Collection[NodeId]:
         """Return the nodes that are furthest behind, so that at most two versions run together."""
+        del leader
         assert controls.versions is not None
         if any(isinstance(fault, Upgrade) for fault in active):
             raise NoTarget("another node is changing its version")

@@ -117,7 +117,7 @@ async def inject(
             if fault.silences:
                 effects.append(Evidence(outage.describe_lost_majority(hit.nodes, view)))
         case NodeFault():
-            eligible = fault.eligible(controls, [other.fault for other in active])
+            eligible = fault.eligible(controls, [other.fault for other in active], leader)
             target = outage.choose(fault, view, eligible)
             nodes, evidence = await _inject_node_fault(fault, target.nodes, controls)
             hit = ResolvedTarget(tuple(nodes), target.note)

@@ -190,7 +190,8 @@ class Campaign:
     Attributes:
         variants: Values of your options, by the option's name: ``{"compaction": (10, 1000)}``.
             Campaigns try them beside the default, in this order, unless ``--set`` gives the option.
-        nodes: The numbers of nodes beside the default; shrinking tries them, too.
+        nodes: The numbers of nodes beside the default; shrinking tries them, too.  A system of
+            three nodes that can remove members also gets four.
         clients_max: The number of clients in runs with bursts of calls.  Lower it if your nodes
             accept fewer connections; Hearsay needs a few more for ``ready`` and ``status``.
         tolerates: Returns whether the guarantee holds under a kind of fault.  For a system that

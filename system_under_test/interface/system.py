@@ -161,7 +161,7 @@ class System:
         stop_timeout_s: The seconds that a node may take to end after SIGTERM; then it is killed.
         stall_max_s: The seconds for which no read, or no change, may succeed while a majority of
             the nodes of each role is healthy and connected.  A longer stall is a violation; by
-            default it is only reported.
+            default it is only reported, unless a campaign finds it ten times as long as a failover.
         tolerates_partial_partitions: True if ``stall_max_s`` also holds while just one node can
             reach a majority in both directions.  Raft does not promise that.
         locks_end_with_holder: True if a lock may become free once the node through which it was

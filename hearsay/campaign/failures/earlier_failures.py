@@ -19,7 +19,7 @@ from msgspec.structs import replace
 
 from hearsay.base.errors import BadInput
 from hearsay.base.files import read_json, wrap_os_errors, write_atomically
-from hearsay.campaign.sampling.sampling import CONCURRENCY, FAULTS, KEYS, NO_FAULTS, TIME, Choices
+from hearsay.campaign.sampling.values import CONCURRENCY, FAULTS, KEYS, NO_FAULTS, TIME, Choices
 from hearsay.campaign.spec import check_task, sampled_task
 from hearsay.campaign.task import Task
 from hearsay.store.store import CAMPAIGNS
@@ -29,7 +29,7 @@ TRIES: Final = 3
 MISSES_MAX: Final = 5
 """A failure is forgotten when this many campaigns in a row have not seen it."""
 
-_DURATIONS: Final = ("time_s", "failover_time_s")
+_DURATIONS: Final = ("time_s", "failover_time_s", "hang_time_s")
 
 
 class EarlierFailure(Struct, frozen=True, kw_only=True):

@@ -12,7 +12,7 @@ from msgspec import Struct
 
 from hearsay.base.spelling import not_one_of
 from hearsay.campaign.failures.subtraction import LOST_WRITE, STALE_READ
-from hearsay.campaign.sampling.sampling import pairs_in
+from hearsay.campaign.sampling.values import pairs_in
 from hearsay.campaign.task import SETTING_SHORTCUTS, Task
 from hearsay.checker.symptoms import IMPOSSIBLE
 from hearsay.checker.verdicts.signature import signature_of

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import Final
 
-from hearsay.campaign.sampling.sampling import FAULTS, Choices
+from hearsay.campaign.sampling.values import FAULTS, Choices
 from hearsay.campaign.task import Task
 from hearsay.checker.metrics.impact import Impact
 from hearsay.histories.cluster.resources import Resource, resource_of

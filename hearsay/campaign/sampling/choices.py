@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from hearsay.analysis.checker_choice.requested_checkers import InapplicableGuarantee
 from hearsay.base.errors import BadInput, BadOption, EnvironmentFailure
-from hearsay.campaign.sampling.sampling import (
+from hearsay.campaign.sampling.values import (
     AT_EVENTS,
     AT_LEADER,
     AT_ONCE,
@@ -227,7 +227,10 @@ class _ChoicesBuilder:
         return [first, *(name for name in listed if name != stock_name(first))]
 
     def _cluster_sizes(self) -> list[str]:
-        sizes = (self._options.nodes, *self._system.campaign.nodes)
+        usual = self._options.nodes
+        # A system whose members can change must get its majorities right for an even number, too.
+        even = (usual + 1,) if usual == 3 and overrides(self._system, "remove_node") else ()
+        sizes = (usual, *even, *self._system.campaign.nodes)
         return [] if has_fixed_size(self._system) else [str(size) for size in sizes]
 
     def _variants(self) -> dict[str, tuple[str, ...]]:

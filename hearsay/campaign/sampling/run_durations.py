@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from statistics import median_high
 from typing import Final
 
-from hearsay.campaign.sampling.sampling import LONG_TIMEOUT_MS
+from hearsay.campaign.sampling.values import LONG_TIMEOUT_MS
 from hearsay.campaign.task import LIVE_OVERHEAD_S, Task
 from hearsay.checker.inconclusive.failover import FailoverAttempt
 from hearsay.driver.faults.pacing import WAIT_MAX_NS
@@ -19,6 +19,10 @@ from hearsay.system_under_test.interface.system import knows_leader
 
 FAILOVERS_PER_RUN: Final = 3
 """A run whose length is open lasts as long as this many failovers."""
+HANG_FAILOVERS: Final = 10
+HANG_MIN_S: Final = 10
+"""A system hangs if it stalls for so many of its slowest failovers, and at least for these seconds:
+its time-outs for connecting, and its pauses between attempts, do not shrink with its elections."""
 _DEFAULT_WAIT_S: Final = WAIT_MAX_NS / 1e9
 _WAIT_FAILOVERS: Final = 7
 _WAIT_MIN_S: Final = 2
@@ -34,17 +38,9 @@ def durations_for(
     the system may take to recover.  That costs a fast system nothing.
     """
     options = task.options
-    if options.schedule or options.fault_time or options.nodes == 1:
+    if not (measured_s := _failovers_s(task, attempts)):
         return {}
-    system = task.system()
-    modes = set(FAILURE_MODES if ALL in options.faults else map(failure_mode, options.faults))
-    if not (knows_leader(system) and system.automatic_failover and any(modes)):
-        return {}
-    wait_max_s = options.failover_time_s or recovery_timeout_s(system)
-    measured_s = [
-        _failover_s([it for it in attempts if failure_mode(it.kind) == mode], wait_max_s)
-        for mode in filter(None, modes)
-    ]
+    wait_max_s = options.failover_time_s or recovery_timeout_s(task.system())
     slowest_s = max(it or 0 for it in measured_s)
     available_s = seconds_left - LIVE_OVERHEAD_S
     wait_s = min(available_s, max(2 * slowest_s, wait_max_s if None in measured_s else 0))
@@ -59,6 +55,38 @@ def durations_for(
         time_s = max(min(FAILOVERS_PER_RUN * slowest_s, available_s / 2), slowest_s, options.time_s)
         durations["time_s"] = float(math.ceil(time_s))
     return durations
+
+
+def hang_time_for(task: Task, attempts: Sequence[FailoverAttempt]) -> dict[str, float]:
+    """Return the ``--hang-time`` of a live ``task``, if its failure modes have all been measured.
+
+    The ``attempts`` must be those of runs with the very same settings, which may be time-outs.
+    """
+    measured_s = _failovers_s(task, attempts)
+    if (
+        not (measured_s and all(measured_s))
+        or task.options.hang_time_s
+        or task.system().stall_max_s
+    ):
+        return {}
+    slowest_s = max(it.duration_ns / 1e9 for it in attempts if it.has_failed_over)
+    return {"hang_time_s": float(max(HANG_MIN_S, math.ceil(HANG_FAILOVERS * slowest_s)))}
+
+
+def _failovers_s(task: Task, attempts: Sequence[FailoverAttempt]) -> list[float | None]:
+    """Return ``_failover_s`` for each failure mode of ``task``, if its faults await failovers."""
+    options = task.options
+    if options.schedule or options.fault_time or options.nodes == 1:
+        return []
+    system = task.system()
+    if not (knows_leader(system) and system.automatic_failover):
+        return []
+    modes = set(FAILURE_MODES if ALL in options.faults else map(failure_mode, options.faults))
+    wait_max_s = options.failover_time_s or recovery_timeout_s(system)
+    return [
+        _failover_s([it for it in attempts if failure_mode(it.kind) == mode], wait_max_s)
+        for mode in filter(None, modes)
+    ]
 
 
 def _may_speed_up(options: RunOptions) -> bool:

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from typing import TypeAlias
 
 from hearsay.campaign.records import CampaignResults, TaskResult
-from hearsay.campaign.sampling.sampling import OptionValue, startup_values
+from hearsay.campaign.sampling.values import OptionValue, startup_values
 from hearsay.campaign.task import Task
 
 _ProbeKey: TypeAlias = tuple[int | None, OptionValue | None]

@@ -34,12 +34,14 @@ class TimeShares:
                 del queues[number]
 
     def on_start(self, task: Task) -> None:
-        self._running[task.number] = task
+        if task.retries is None:  # Else the matrix would make its required run last, and too late.
+            self._running[task.number] = task
 
     def on_end(self, task: Task, seconds: float) -> None:
         self._running.pop(task.number, None)
-        self._measured_s[task.matrix] += seconds
-        self._measured_count[task.matrix] += 1
+        if task.retries is None:
+            self._measured_s[task.matrix] += seconds
+            self._measured_count[task.matrix] += 1
 
     def _rank(self, task: Task) -> tuple[float, float]:
         own = self._matrices[task.matrix]

@@ -11,8 +11,8 @@ from hearsay.campaign.records import (
     TaskResult,
 )
 from hearsay.campaign.sampling.applicability import inapplicable
-from hearsay.campaign.sampling.sampling import FAULTS, WORKLOAD, Choices, pairs_in
 from hearsay.campaign.sampling.startup import StartupTracker
+from hearsay.campaign.sampling.values import FAULTS, WORKLOAD, Choices, pairs_in
 from hearsay.campaign.task import Task
 from hearsay.checker.metrics.impact import Impact
 from hearsay.nemesis.kinds.kinds import is_default_variant, without_variant

@@ -13,7 +13,7 @@ from xml.etree import ElementTree as ET
 
 from hearsay.campaign.failures.groups import signature_of
 from hearsay.campaign.records import CampaignResults, TaskResult
-from hearsay.campaign.sampling.sampling import pairs_in
+from hearsay.campaign.sampling.values import pairs_in
 from hearsay.campaign.summary import wording
 from hearsay.campaign.summary.summary import Summary
 from hearsay.campaign.task import Task

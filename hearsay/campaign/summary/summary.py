@@ -29,7 +29,7 @@ from hearsay.campaign.records import (
     TaskResult,
 )
 from hearsay.campaign.sampling.applicability import has_sampled_faults, inapplicable, is_wasted
-from hearsay.campaign.sampling.sampling import FAULTS, Choices
+from hearsay.campaign.sampling.values import FAULTS, Choices
 from hearsay.campaign.spec import NO_CANARY, first_seed
 from hearsay.campaign.summary.coverage import Coverage, coverage_of
 from hearsay.campaign.task import Task, required_tasks

@@ -10,10 +10,10 @@ from hearsay.campaign.failures.known_failures import KnownFailure
 from hearsay.campaign.task import Task
 from hearsay.system_under_test.programs.processes.line_coverage import Line
 
-RESERVED_SHARE: Final = 1 / 3
-"""At most this share of a campaign's time is reserved for shrinking and repeating failed runs."""
-LIVE_SHRINK_S: Final = 60.0
-"""A short campaign reserves more than that share, up to this many seconds, for live trials."""
+RESERVED_SHARE: Final = 1 / 5
+"""Shrinking takes at most this share of a campaign's time from the search, and so do retries."""
+SHRINK_MIN_S: Final = 60.0
+"""Shrinking may take this long in a short campaign, too, if the search has left the time."""
 
 
 class CampaignBudget(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -39,13 +39,14 @@ class CampaignBudget(Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
 
     @property
     def reserve_s(self) -> float:
-        """Return the most seconds that are kept free for live trials of failed runs."""
-        return max((self.seconds or 0) * RESERVED_SHARE, LIVE_SHRINK_S)
+        """Return the most seconds that are kept free for shrinking and repeating failed runs."""
+        return (self.seconds or 0) * RESERVED_SHARE
 
     @property
     def shrink_s(self) -> float:
         """Return the seconds for shrinking one failure; in the simulator, these are CPU time."""
-        return self.reserve_s if self.shrink_seconds is None else self.shrink_seconds
+        default_s = max(self.reserve_s, SHRINK_MIN_S)
+        return default_s if self.shrink_seconds is None else self.shrink_seconds
 
     def timeout_s(self, job: Job) -> float:
         """Return the seconds after which the worker that does ``job`` counts as stuck."""

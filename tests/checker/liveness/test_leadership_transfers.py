@@ -8,7 +8,8 @@ import pytest
 from msgspec.structs import replace
 
 from hearsay.base.units import MS, SECOND, Nanos
-from hearsay.checker.liveness.leadership_transfers import TRANSFER, check_transfers
+from hearsay.checker.liveness.fault_timeline import TRANSFER
+from hearsay.checker.liveness.leadership_transfers import check_transfers
 from hearsay.checker.verdicts.verdict import Invalid, Valid
 from hearsay.histories.cluster.event import Event, FaultBegan, FaultEnded, NodeDied
 from hearsay.histories.cluster.trace import Committed, NodeEvent

@@ -257,6 +257,35 @@ def test_reads_hide_no_stall_of_changes_at_their_node(reader: str, found: tuple[
     )
 
 
+@pytest.mark.parametrize(
+    ("others", "spares_majority"),
+    [
+        (fault("kill", "n0"), True),
+        ([*fault("pause", "n2"), *fault("membership:transfer", "n2", span=(3, 4), number=1)], True),
+        (
+            [*fault("kill", "n0"), *fault("membership:transfer", "n2", span=(13, 14), number=1)],
+            True,
+        ),
+        ([], False),
+        (fault("partition:one-way", "n0", cuts="10 20"), False),
+        (
+            [*fault("kill", *NODES, span=(2, 4)), *fault("kill", "n0", span=(5, 12), number=1)],
+            False,
+        ),
+        ([*fault("kill", "n0", span=(2, 4)), *fault("kill", "n2", span=(5, 12), number=1)], False),
+        (
+            [*fault("disk:full", "n2", span=(2, 4)), *fault("kill", "n2", span=(5, 12), number=1)],
+            False,
+        ),
+    ],
+)
+def test_a_stall_spares_the_majority_if_one_failover_should_have_ended_it(
+    others: list[FaultBegan | FaultEnded], *, spares_majority: bool
+) -> None:
+    longest = max(stalls_of(*journal(others), Roles.of(NODES)), key=lambda it: it.duration_ns)
+    assert longest.spares_majority == spares_majority
+
+
 def test_the_impact_counts_overlapping_faults_but_each_call_once() -> None:
     began, ended = fault("kill", "n0", span=(1, 10))
     events, history = journal(

@@ -47,6 +47,11 @@ class Server(socketserver.ThreadingTCPServer):
             LEASE.touch()
         return is_holder
 
+    def misses(self, follower: str) -> bool:
+        """Return whether ``follower`` has got no call for a second."""
+        silence_s = STARTED.stat().st_mtime - Path("..", follower, STARTED).stat().st_mtime
+        return silence_s > 1
+
     def answer(self, key: str, value: object) -> object:
         """Write ``value`` unless it is ``None``; return the old value, or "refused"."""
         if self.shows("hangs") or (value and self.shows("writes-hang")):
@@ -56,6 +61,8 @@ class Server(socketserver.ThreadingTCPServer):
         with CHANGES.open("a+") as changes:
             fcntl.flock(changes, fcntl.LOCK_EX)
             if (self.takeover_s and not self.leads()) or (value and self.shows("read-only")):
+                return "refused"
+            if value and self.bug == "needs-n2" and self.misses("n2"):
                 return "refused"
             changes.seek(0)
             old = dict(map(json.loads, changes)).get(key)

@@ -281,18 +281,20 @@ def test_a_short_campaign_shrinks_without_waiting_for_its_last_run(
     file: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     matrix = f'world = "live"\nsystem = "{STORE}"\ntime = 5\nseeds = "1..9"'
-    file.write_text(f'[budget]\nseconds = "1m"\n[[matrix]]\n{matrix}')
+    file.write_text(f'[budget]\nseconds = "3m"\n[[matrix]]\n{matrix}')
     workers, phases = PretendingWorkers(), list[int]()
     watcher = Nobody()
     monkeypatch.setattr(watcher, "on_phase", lambda *_: phases.append(len(workers.did)))
-    monkeypatch.setattr(Coordinator, "elapsed_s", property(lambda _: 20.0 * len(workers.did)))
+    monkeypatch.setattr(
+        Coordinator, "elapsed_s", property(lambda _: min(150, 150 * len(workers.did)))
+    )
     directory, record = opened(file)
     with directory:
         Coordinator(directory, record, workers, watcher).run()
     first, second = workers.did[: phases[2]]  # The phases are the canary, the runs and the rest.
     assert isinstance(first, RunJob)
     assert isinstance(second, ShrinkJob)
-    assert second.seconds_left == 38
+    assert second.seconds_left == 28
 
 
 def test_no_time_is_reserved_for_a_shrinking_that_will_not_fit(
@@ -343,7 +345,7 @@ def test_a_run_that_outlasts_the_budget_still_counts(
     assert len(coordinator.results.by_task) == 1
 
 
-@pytest.mark.parametrize(("seconds", "shrink_s"), [(None, 60), (90, 60), (1800, 600), (7200, 2400)])
+@pytest.mark.parametrize(("seconds", "shrink_s"), [(None, 60), (90, 60), (1800, 360), (7200, 1440)])
 def test_the_time_for_shrinking_grows_with_the_budget(seconds: int | None, shrink_s: int) -> None:
     budget = CampaignBudget(seconds=seconds)
     job = ShrinkJob(task=Task.of(0, {}, live=True), signature="", run="")

@@ -74,6 +74,18 @@ def test_a_failover_that_outlasts_the_run_is_awaited(tmp_path: Path, flaw: str, 
     assert (summary.exit_code, summary.impact.failovers) == (code, 1)
 
 
+@pytest.mark.parametrize(
+    ("flaw", "result"), [("none", (0,)), ("needs-n2", (1, "stalls: stall: changes"))]
+)
+def test_a_hang_is_seen_although_the_end_of_its_fault_cures_it(
+    tmp_path: Path, flaw: str, result: tuple[int | str, ...]
+) -> None:
+    options = (
+        f"--faults kill --at-leader --time 25 --failover-time 4 --hang-time 3 --set flaw={flaw}"
+    )
+    assert result_of(campaign(tmp_path, f"{options} --set takeover_s=1 --rate 200")) == result
+
+
 @pytest.mark.parametrize(("system", "code"), [("Flawed", 3), ("Manual", 0)])
 def test_a_system_without_failover_must_say_so(tmp_path: Path, system: str, code: int) -> None:
     summary = campaign(tmp_path, KILL_LEADERS, system)

@@ -33,7 +33,7 @@ from hearsay.nemesis.faults.network import (
     SlowLinks,
 )
 from hearsay.nemesis.faults.process import Kill, Pause
-from hearsay.nemesis.faults.target import All, AnyNode, Follower, Leader, Minority, Named
+from hearsay.nemesis.faults.target import All, AnyNode, Follower, Leader, Minority, Named, Released
 from hearsay.nemesis.injection.inject import InjectedFault, heal_all, inject, undo
 from hearsay.nemesis.links.conditions import (
     Condition,
@@ -236,6 +236,14 @@ async def test_removed_nodes_are_named_and_readmitted() -> None:
     assert (injected.nodes, injected.detail) == (("n2",), "leader; n2 was removed")
     assert (await undo(injected, Controls.of(system))).description == "n2 was added"
     assert (await undo(injected, Controls.of(system))).description == "all nodes are members again"
+
+
+async def test_no_transfer_is_wasted_on_a_released_node_that_leads_by_now() -> None:
+    controls = Controls.of(FakeSystem(3, NodeId("n0")))
+    injected = await inject(
+        TransferLeadership(Released()), controls, rng(), released=[NodeId("n0")]
+    )
+    assert injected.nodes != ("n0",)
 
 
 async def test_leadership_is_handed_to_one_who_does_not_lead() -> None:

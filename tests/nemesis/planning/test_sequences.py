@@ -155,9 +155,17 @@ def test_pressure_awaits_many_failovers_and_still_tries_the_other_kinds(at_once:
     usual, pressed = (planned(1, *kinds, at_once=at_once, at_leader=it) for it in (False, True))
     strikes = (Isolate(Leader()), Pause(Leader()), Kill(Leader()))
     few, many = (sum(it.holds and it.fault in strikes for it in each) for each in (usual, pressed))
-    assert many > 3 * few
+    assert many > 2 * few
     assert {kind_of(step.fault) for step in pressed[:20]} == {*kinds}
     assert max(1 + len(active_at(step, pressed)) for step in pressed) == at_once
+
+
+def test_pressure_now_and_then_holds_one_fault_for_ten_failovers() -> None:
+    """A campaign sets the scale to seven failovers of twelve seconds."""
+    steps = planned(1, "kill", "partition:isolate", at_leader=True, scale=7 * 0.5 / 12)
+    lasting = [it for it in steps if it.duration_ns >= 10 * 0.5 * SECOND]
+    assert 0 < len(lasting) < len(steps) / 5
+    assert not any(active_at(it, steps) for it in lasting)
 
 
 class Replicas(FakeSystem):

@@ -7,11 +7,12 @@ import pytest
 from hearsay.base.errors import BadOption
 from hearsay.base.units import MS, SECOND
 from hearsay.built_in_cluster.system import GossipRaft
-from hearsay.campaign.sampling.run_durations import durations_for
+from hearsay.campaign.sampling.run_durations import durations_for, hang_time_for
 from hearsay.campaign.spec import choices_of, default_spec, tasks_of
 from hearsay.campaign.task import Task
 from hearsay.checker.inconclusive.failover import FailoverAttempt
 from hearsay.options.options import RunOptions
+from hearsay.options.system_table import BUILT_IN
 from hearsay.worlds.live.plan import resolve
 
 UNKNOWN = {"failover_time_s": GossipRaft.recovery_timeout_s}
@@ -61,6 +62,27 @@ def test_a_fast_system_gets_its_faults_faster(
     seen = [FailoverAttempt(kind="kill", has_failed_over=True, duration_ns=failover_ms * MS)]
     sizes = durations_for(task, seen, seconds_left=300, may_lengthen=True)
     assert sizes.get("failover_time_s") == wait_s
+
+
+@pytest.mark.parametrize(
+    ("faults", "given", "seen_ms", "hang_s"),
+    [
+        (("kill", "membership:transfer"), {}, [300, 400], 10),
+        (("kill",), {}, [300, 400, 2_500], 25),
+        (("kill",), {}, [], None),
+        (("kill", "pause"), {}, [300], None),
+        (("kill",), {"hang_time_s": 60}, [300], None),
+        (("kill",), {"system": BUILT_IN}, [300], None),  # It declares stall_max_s.
+    ],
+)
+def test_a_hang_is_ten_of_the_slowest_failovers_once_each_failure_mode_is_measured(
+    faults: tuple[str, ...], given: dict[str, object], seen_ms: list[int], hang_s: int | None
+) -> None:
+    task = Task.of(0, {"system": "etcd", "faults": faults, **given}, live=True)
+    seen = [
+        FailoverAttempt(kind="kill", has_failed_over=True, duration_ns=it * MS) for it in seen_ms
+    ]
+    assert hang_time_for(task, seen).get("hang_time_s") == hang_s
 
 
 @pytest.mark.parametrize("time_s", [31, 33.3, 36, 100])

@@ -5,9 +5,9 @@ from __future__ import annotations
 import dataclasses
 import random
 import shlex
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
-from itertools import islice
+from itertools import islice, pairwise
 from pathlib import Path
 from typing import Any
 
@@ -15,9 +15,11 @@ import pytest
 from msgspec.structs import replace
 
 from hearsay.base.errors import BadInput
+from hearsay.base.units import SECOND, Nanos
 from hearsay.campaign.coordinator import CannotRun, Coordinator, open_campaign
 from hearsay.campaign.records import TOLERATED, CampaignResults, Record, ShrinkJobResult, TaskResult
-from hearsay.campaign.sampling.sampling import DEFAULT, Choices, sample
+from hearsay.campaign.sampling.sampling import sample
+from hearsay.campaign.sampling.values import DEFAULT, Choices
 from hearsay.campaign.spec import check_task, choices_of, default_spec, read_spec, tasks_of
 from hearsay.campaign.summary.coverage import coverage_of
 from hearsay.campaign.summary.summary import Summary, summarize
@@ -27,7 +29,23 @@ from hearsay.campaign.workers.jobs import Job, RunJob, ShrinkJob, WorkerSettings
 from hearsay.cli.web.campaign_page import render_campaign_page
 from hearsay.histories.cluster.event import FaultBegan, FaultEnded
 from hearsay.histories.text.notation_parser import parse_history
-from hearsay.nemesis.kinds.kinds import FAULT_KINDS, KINDS, without_variant
+from hearsay.nemesis.faults.custom import Custom
+from hearsay.nemesis.faults.membership import RemoveNode
+from hearsay.nemesis.faults.network import Partition
+from hearsay.nemesis.faults.process import Kill
+from hearsay.nemesis.faults.target import AnyNode
+from hearsay.nemesis.kinds.catalogue import Catalogue
+from hearsay.nemesis.kinds.kinds import (
+    FAULT_KINDS,
+    KINDS,
+    SAMPLE_NODES,
+    FaultKind,
+    FaultSeries,
+    fixed_templates,
+    without_variant,
+)
+from hearsay.nemesis.planning.plan import plan
+from hearsay.nemesis.schedules.schedule import TimedFault
 from hearsay.store.store import RunStore
 from hearsay.system_under_test.gossip_raft_adapter.tuning import LIVE_VALUES
 from hearsay.worlds.live.plan import resolve
@@ -103,48 +121,77 @@ def test_the_first_runs_cover_what_matters_and_all_can_be_made(tmp_path: Path) -
 
 def first_runs(seed: int, count: int) -> list[dict[str, str]]:
     """Return the first runs for a system with all faults, a small variant and a weak one."""
+    names = [it for it in (*FAULT_KINDS, "compact") if not it.startswith("upgrade")]
     choices = Choices(
         fixed={"workload": "register"},
         values={
-            "faults": ("none", *FAULT_KINDS),
+            "faults": ("none", *names),
+            "nodes": ("3", "4", "5"),
             "at_leader": ("no", "yes"),
             "set small": ("yes", DEFAULT),
             "set weak": ("yes", DEFAULT),
         },
-        kinds={kind: (kind,) for kind in FAULT_KINDS if not kind.startswith("upgrade")},
+        kinds={kind: (kind,) for kind in names},
+        conflicts=tuple((("nodes", "3"), ("faults", f"partition:{it}")) for it in ("hub", "ring")),
         tuning=("set small",),
     )
     return list(islice(sample(choices, random.Random(seed)), count))
 
 
-def test_the_seed_orders_the_mixes_and_those_for_rare_bugs_come_soon() -> None:
-    orders = {tuple(run["faults"] for run in first_runs(seed, 11)) for seed in range(10)}
-    assert len(orders) == 10
-    for order in orders:
-        assert {*order[:2]} == {"partition", "power"}
-        assert {*order} > {
-            "partition:isolate",
-            "membership:transfer,partition:isolate",
-            "kill:all,kill",
-        }
+def planned_steps(seed: int, run: dict[str, str]) -> Sequence[TimedFault]:
+    """Return the faults of a ``run`` that presses on the leader of a system that is quick."""
+    compactions = FaultSeries(faults=(Custom(AnyNode(), "compact"),), period_ns=SECOND, active_ns=0)
+    own = {"compact": FaultKind("", fixed_templates(compactions))}
+    steps = plan(
+        random.Random(seed),
+        run["faults"].split(","),
+        SAMPLE_NODES[: int(run["nodes"])],
+        Nanos(int(run["time"]) * SECOND),
+        is_paced=True,
+        scale=0.3,
+        at_once=2,
+        at_leader=True,
+        catalogue=Catalogue(kinds={**FAULT_KINDS, **own}),
+    ).fault_steps
+    return steps[:STEPS_PER_RUN]
 
 
-@pytest.mark.parametrize("seed", range(3))
-def test_the_first_runs_press_on_the_leader_and_try_every_family(seed: int) -> None:
+STEPS_PER_RUN = 25
+"""A live run waits for failovers, and so gets only this far in its plan."""
+
+
+@pytest.mark.parametrize("seed", range(60))
+def test_the_first_ten_runs_reach_every_family_and_the_rare_states(seed: int) -> None:
     runs = first_runs(seed, 10)
-    assert sum(run["at_leader"] == "yes" for run in runs) >= 3
     families = {without_variant(kind) for run in runs for kind in run["faults"].split(",")}
-    assert families >= {*KINDS} - {"upgrade"}
-    assert {run["faults"] for run in runs} != {run["faults"] for run in first_runs(seed + 1, 10)}
+    assert families >= {*KINDS, "compact"} - {"upgrade"}
+    pressing = [run for run in runs if run["at_leader"] == "yes"]
+    assert len(pressing) == 6
+    assert "4" in {run["nodes"] for run in pressing}
+    plans = [planned_steps(10 * seed + number, run) for number, run in enumerate(pressing)]
+    pairs = [pair for steps in plans for pair in pairwise(steps)]
+    assert any(
+        isinstance(one.fault, RemoveNode)
+        and isinstance(other.fault, Partition)
+        and other.at_ns < one.end_ns
+        for one, other in pairs
+    )
+    assert any(
+        isinstance(one.fault, Custom) and other.fault == Kill(one.fault.target)
+        for one, other in pairs
+    )
+
+
+def test_another_seed_tries_other_faults() -> None:
+    assert len({tuple(run["faults"] for run in first_runs(seed, 10)) for seed in range(10)}) == 10
 
 
 @pytest.mark.parametrize("seed", range(3))
-def test_variants_and_defaults_take_turns_overall_and_in_each_mix(seed: int) -> None:
-    runs = first_runs(seed, 30)
-    assert [run["set small"] for run in runs[:6]] == ["yes", DEFAULT] * 3
-    rotations = [run["set small"] for run in runs if run["faults"] == "kill:all,kill"]
-    assert {*rotations[:2]} == {"yes", DEFAULT}
-    assert {run["set weak"] for run in runs if run["faults"] != "none"} == {"yes", DEFAULT}
+def test_every_third_run_of_a_mix_has_the_default_settings(seed: int) -> None:
+    runs = first_runs(seed, 10)
+    pressing = [run for run in runs if run["at_leader"] == "yes"]
+    assert [run["set small"] for run in pressing] == ["yes", "yes", DEFAULT] * 2
+    assert {run["set weak"] for run in runs} == {"yes", DEFAULT}
 
 
 @pytest.mark.deep

@@ -248,6 +248,11 @@ def test_a_partition_ends_as_planned_if_the_leader_keeps_a_majority(
     assert partition_s(cuts, leader, "w0", "w0") == 1
 
 
+@pytest.mark.parametrize(("after", "length_s"), [("r0 w0", 6), ("r0", 12)])
+def test_a_follower_stays_cut_off_while_the_majority_only_reads(after: str, length_s: int) -> None:
+    assert partition_s("20 02 21 12", "n0", "r0", after) == length_s
+
+
 def test_the_majority_is_not_awaited_without_automatic_failover() -> None:
     assert partition_s(ISOLATED, None, "r0", "r0", awaits_failover=False) == 1
 
