@@ -307,17 +307,21 @@ class Etcd(Replicated, Reconfigurable):
                 yield self.query_status(client)
 
     def query_status(self, client: Gateway) -> Status:
+        # etcd reads its revision first and its indexes later, and may apply entries in between.
+        # The revision belongs to an index only if that was applied before etcd read the revision,
+        # and was still the last committed one afterwards.  That takes two answers.
+        applied = int(client.rpc("maintenance/status", {}).get("raftAppliedIndex", 0))
         state = client.rpc("maintenance/status", {})
         # That answer has the term of the last applied entry; a new leader's own is higher.
         raft = json.load(client.send("/debug/vars"))["raft.status"]
-        commit, applied = (int(state.get(name, 0)) for name in ("raftIndex", "raftAppliedIndex"))
         return Status(
             term=raft["term"],
             role=raft["raftState"],
             commit_index=raft["commit"],
             applied_index=applied,
-            # While an entry is being applied, the revision may be ahead of the applied index.
-            digest=int(state["header"]["revision"]) if commit == applied else None,
+            digest=int(state["header"]["revision"])
+            if int(state.get("raftIndex", 0)) == applied
+            else None,
         )
 
     def transfer_leadership(self, node: Node, nodes: Sequence[Node]) -> None:

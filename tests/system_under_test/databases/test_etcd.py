@@ -14,7 +14,7 @@ import pytest
 
 import hearsay
 from hearsay import CompareAndSet, Node, Ok, Poll, Read, Txn
-from hearsay.system_under_test.databases.etcd import Client, encode
+from hearsay.system_under_test.databases.etcd import Client, Etcd, encode
 from tests.skips import require_program
 
 ABSENT = {"header": {"revision": "2"}}
@@ -38,7 +38,7 @@ def client_of(*connections: list[bytes]) -> Iterator[tuple[Client, list[str]]]:
             with listener.accept()[0] as connection, connection.makefile("rb") as requests:
                 for prepared in answers:
                     paths.append(requests.readline().split()[1].decode())
-                    requests.read(int(parse_headers(requests)["Content-Length"]))
+                    requests.read(int(parse_headers(requests).get("Content-Length", 0)))
                     connection.sendall(prepared)
 
     with socket.create_server(("127.0.0.1", 0)) as listener, ThreadPoolExecutor(1) as thread:
@@ -98,6 +98,22 @@ def test_an_error_or_a_broken_answer_gives_no_outcome(
 ) -> None:
     with client_of([message]) as (client, _), pytest.raises(error, match=text):
         client.call(Read("k"))
+
+
+@pytest.mark.parametrize(
+    ("applied_before", "committed_after", "digest"), [(7, 7, 3), (6, 7, None), (7, 8, None)]
+)
+def test_a_revision_is_a_digest_only_if_no_entry_was_applied_around_it(
+    applied_before: int, committed_after: int, digest: int | None
+) -> None:
+    statuses = [
+        {"header": {"revision": "3"}, "raftIndex": str(index), "raftAppliedIndex": str(index)}
+        for index in (applied_before, committed_after)
+    ]
+    raft = {"raft.status": {"term": 2, "raftState": "StateLeader", "commit": committed_after}}
+    with client_of([*map(answer, statuses), answer(raft)]) as (client, _):
+        status = Etcd().query_status(client)
+    assert (status.applied_index, status.digest) == (applied_before, digest)
 
 
 @pytest.mark.full
