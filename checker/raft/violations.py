@@ -102,8 +102,9 @@ REQUIRED_EVIDENCE: Final = {
     Invariant.ELECTION_RESTRICTION: "appended events, and voted with last_index and last_term",
     Invariant.DURABLE_FIRST: "booted and persisted events, and vote_told or position_told",
     Invariant.ELECTED: "role_changed events, booted with members, and vote_told of the others",
-    Invariant.ACKNOWLEDGED_KEPT: "appended, truncated, persisted and position_told events",
+    Invariant.ACKNOWLEDGED_KEPT: "position_told events, and persisted with last_index",
     Invariant.FRESH_READS: "appended and read_served events",
+    Invariant.MEMBERSHIP: "two membership_changed events of a leader, with appended and committed",
 }
 """The least evidence for each invariant, the cheapest first.
 

@@ -18,9 +18,16 @@ from hearsay.checker.raft.ledger import Ledger
 from hearsay.checker.raft.partial_traces.partial_traces import record_partial_traces
 from hearsay.checker.raft.polls.polls import record_polls
 from hearsay.checker.verdicts.verdict import Observations, Verdict
-from hearsay.histories.cluster.event import Event, FaultBegan, JournalHeader, without_calls
-from hearsay.histories.cluster.fault_effects import Effect, effects_of, may_lose_data
+from hearsay.histories.cluster.event import (
+    Event,
+    FaultBegan,
+    JournalHeader,
+    main_phase_start_ns,
+    without_calls,
+)
+from hearsay.histories.cluster.fault_effects import Effect, effects_of
 from hearsay.histories.cluster.partial_trace import PartialEvent, PartialTrace, to_node_event
+from hearsay.histories.cluster.poll import LEADER
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.formats.traces import read_partial_trace
 from hearsay.histories.journal.journal import read_polls
@@ -36,6 +43,9 @@ NO_INVARIANT_WARNING: Final = (
 _MARGIN_NS: Final = 600 * SECOND
 """A time further than this from the run is on another clock, and is ignored."""
 
+_WALL_CLOCK_MIN_NS: Final = 10**18
+"""This is the year 2001.  No machine has been up that long, so a later time is no monotonic one."""
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NodeTraces:
@@ -46,6 +56,7 @@ class NodeTraces:
     reports_restarts: bool = False
     may_lose_state: Collection[str] = ()
     is_reconfigured: bool = False
+    on_one_clock: Collection[str] = ()
 
     @property
     def is_timed(self) -> bool:
@@ -59,6 +70,7 @@ class NodeTraces:
             records_restarts=self.reports_restarts,
             damaged=self.may_lose_state,
             is_reconfigured=self.is_reconfigured,
+            on_one_clock=self.on_one_clock,
             deadline=deadline,
         )
 
@@ -97,8 +109,19 @@ def read_run_traces(run: RunDirectory, record: RunRecord, events: Sequence[Event
     ]
     silent = _missing_trace_warnings([node for node in nodes if node not in changed], traces)
     faults = [event for event in without_calls(events) if isinstance(event, FaultBegan)]
+
+    def hit_by(effect: Effect) -> set[str]:
+        """Return the nodes of the faults with ``effect``; a user's own fault may have any."""
+        return {
+            n for it in faults if effect & effects_of(it.kind, effect) for n in it.nodes or nodes
+        }
+
+    steps = _map_times(traces, to_journal_time)
+    # A node on another machine shows itself by a trace that does not begin when the nodes start.
+    ready_ns = main_phase_start_ns(events)
+    local = {node for node, at_ns in _first_times(steps).items() if 0 <= at_ns <= ready_ns}
     return NodeTraces(
-        steps=dict.fromkeys(nodes, ()) | _map_times(traces, to_journal_time),
+        steps=dict.fromkeys(nodes, ()) | steps,
         # Hearsay has killed the nodes itself, so torn lines are expected.
         warnings=(
             *lost,
@@ -106,11 +129,10 @@ def read_run_traces(run: RunDirectory, record: RunRecord, events: Sequence[Event
             *silent,
         ),
         reports_restarts=True,
-        # A fault of the user's own may do anything to a disk, or to the membership.
-        may_lose_state={n for it in faults if may_lose_data(it.kind) for n in it.nodes or nodes},
-        is_reconfigured=any(
-            Effect.CHANGES_MEMBERS in effects_of(it.kind, Effect.CHANGES_MEMBERS) for it in faults
-        ),
+        may_lose_state=hit_by(Effect.LOSES_DATA | Effect.CHANGES_MEMBERS),
+        is_reconfigured=bool(hit_by(Effect.CHANGES_MEMBERS)),
+        # A clock keeps what it has gained or lost, even after its fault is undone.
+        on_one_clock=local - hit_by(Effect.SHIFTS_CLOCK),
     )
 
 
@@ -127,10 +149,30 @@ def read_trace_files(files: Mapping[str, Path]) -> NodeTraces:
         for trace in traces.values()
         for line in trace.torn_lines
     )
+    # The monotonic clocks of two machines differ by the time between their boots.  One trace then
+    # seems to begin only after the nodes have begun to vote and to commit.
+    timed = _map_times(traces, lambda at_ns: at_ns - origin)
+    last_start = max(_first_times(timed).values(), default=0)
+    is_one_clock = origin < _WALL_CLOCK_MIN_NS and all(
+        step.at is None or step.at - origin >= last_start
+        for step in steps
+        if step.type in ("vote_told", "position_told", "committed") or step.role == LEADER
+    )
     return NodeTraces(
-        steps=dict.fromkeys(nodes, ()) | _map_times(traces, lambda at_ns: at_ns - origin),
+        steps=dict.fromkeys(nodes, ()) | timed,
+        on_one_clock=nodes if is_one_clock else (),
         warnings=(*torn, *_unknown_field_warnings(traces), *_missing_trace_warnings(nodes, traces)),
     )
+
+
+def _first_times(traces: Mapping[str, Sequence[PartialEvent]]) -> dict[str, float]:
+    """Return the time of the first event that has one, for each node that gives times."""
+    return {
+        node: step.at
+        for node, steps in traces.items()
+        for step in reversed(steps)
+        if step.at is not None
+    }
 
 
 def _map_times(

@@ -11,7 +11,7 @@ from hearsay.base.spelling import not_one_of
 from hearsay.base.units import MS, Nanos
 from hearsay.checker.verdicts.signature import by_signature, signatures
 from hearsay.checker.verdicts.verdict import Verdict
-from hearsay.histories.cluster.event import Event, FaultBegan, Invoked, Note
+from hearsay.histories.cluster.event import Event, FaultBegan, Invoked, main_phase_start_ns
 from hearsay.histories.op import FOREVER
 from hearsay.shrinking.candidate import ViolationTiming
 from hearsay.store.store import RunDirectory
@@ -66,9 +66,3 @@ def violation_timing(
     return ViolationTiming(
         since_ns=since_ns - start_ns, seen_ns=max(0, seen_ns - start_ns), began=began
     )
-
-
-def main_phase_start_ns(events: Sequence[Event]) -> int:
-    """Return the journal's time for the schedule's 0: in a live run, when the nodes are ready."""
-    notes = (event for event in events if isinstance(event, Note))
-    return next((note.time for note in notes if note.topic == "main-phase"), 0)

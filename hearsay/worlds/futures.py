@@ -15,11 +15,10 @@ from msgspec import structs
 from hearsay.base import mounts
 from hearsay.base.errors import BadInput, EnvironmentFailure
 from hearsay.base.files import wrap_os_errors, write_atomically
-from hearsay.histories.cluster.event import FaultBegan, JournalHeader
+from hearsay.histories.cluster.event import FaultBegan, JournalHeader, main_phase_start_ns
 from hearsay.histories.journal.journal import encode_event, read_journal
 from hearsay.histories.text.formatting import format_seconds
 from hearsay.shrinking.bisection import Bisection, BranchPoint, FutureOutcome, outcome_of
-from hearsay.shrinking.target_failure import main_phase_start_ns
 from hearsay.store.store import RunDirectory, RunStore
 from hearsay.worlds.live.deterministic.machine_record import read_machine
 from hearsay.worlds.live.shrink import scratch_dir

@@ -2,8 +2,7 @@
 
 This is the file format between systems and the checkers of Raft's invariants.  The built-in
 nodes use these classes, and so write *complete* traces; any other system may leave out kinds and
-fields (see ``partial_trace.py``).  Only the order within one node is trusted, never the
-clocks of different nodes.
+fields (see ``partial_trace.py``).  Complete traces are checked by the order within each node alone.
 
 A line is one JSON object: ``{"type": "appended", "at": 81200, "index": 3, ...}``.  Every event is
 written before its effect becomes visible outside the node, and a "persisted" event only after the
@@ -24,8 +23,8 @@ UNSTAMPED: Final = 0
 class TraceEvent(Struct, frozen=True, tag_field="type"):
     """The base of all events.
 
-    ``at`` is the time on the node's own monotonic clock, in nanoseconds.  It is only for human
-    readers: no check relies on it.
+    ``at`` is the time on the node's own monotonic clock, in nanoseconds.  Only partial traces are
+    checked by it, and only those of nodes that share a clock (see ``majorities.py``).
     """
 
     at: int

@@ -15,9 +15,11 @@ class KnownLog:
        before it commits or builds on these indexes.
     2. A restart may also undo a truncation.  So wherever the node has ever dropped an entry, the
        entry is known only during the incarnation that appended it.
+    3. Unless the node's appends are recorded, any entry may have been replaced, so none is known.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, *, is_recorded: bool) -> None:
+        self._is_recorded = is_recorded
         self._entries: dict[int, KnownEntry] = {}  # By ascending index.
         self._ever_truncated: set[int] = set()
         self._written_since_boot: set[int] = set()
@@ -31,7 +33,7 @@ class KnownLog:
     def get(self, index: int) -> KnownEntry | None:
         """Return the entry at ``index``, if it is certain."""
         is_certain = index not in self._ever_truncated or index in self._written_since_boot
-        return self._entries.get(index) if is_certain else None
+        return self._entries.get(index) if is_certain and self._is_recorded else None
 
     def last(self, witness: Witness) -> KnownEntry | None:
         """Return an entry at which the log ends, or before which it does."""
@@ -82,6 +84,7 @@ class KnownLog:
         stored = self.get(last.index)
         if stored is None or stored.term is None or stored.term != last.term:
             self._reset_to(last)
+        self._is_end_exact |= self._end is not None and self._end <= last.index
         self._end = max(self._end or 0, last.index)
         self._max_index = max(self._max_index, last.index)
 

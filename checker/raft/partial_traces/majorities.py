@@ -2,11 +2,16 @@
 
 This is for partial traces.  A voter counts against a leader only if its trace shows that it records
 such messages; any other voter is assumed to have agreed.
+
+A voter records a message before it sends it, and a leader records its step after it has received
+the message.  So on one clock, a message with a later time cannot have caused that step, however
+long either node was paused in between.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from bisect import bisect_left
+from collections.abc import Collection, Iterable, Mapping, Sequence
 
 from hearsay.checker.raft.rules import check_election
 from hearsay.checker.raft.violations import Invariant, Violations, Witness
@@ -14,26 +19,29 @@ from hearsay.histories.cluster.partial_trace import PartialEvent
 
 
 class Majorities:
-    """All that the nodes have ever told each other; times are not compared."""
+    """All that the nodes have told each other; only the times of ``on_one_clock`` are compared."""
 
     def __init__(
-        self, traces: Mapping[str, Sequence[PartialEvent]], violations: Violations
+        self,
+        traces: Mapping[str, Sequence[PartialEvent]],
+        violations: Violations,
+        on_one_clock: Collection[str],
     ) -> None:
         self._violations = violations
+        self._on_one_clock = on_one_clock
         self._nodes = {node for node, events in traces.items() if events}
-        self._votes: dict[str, set[tuple[int | None, str]]] = {}
-        self._positions: dict[str, dict[int, int]] = {}
-        """For each node and term, the highest index that the node acknowledged in that term."""
-        for node, events in traces.items():
-            votes = {(it.term, str(it.candidate)) for it in events if it.type == "vote_told"}
-            if votes and self.knows(candidate for _, candidate in votes):
-                self._votes[node] = votes
-            told = {(it.term, it.last_index) for it in events if it.type == "position_told"}
-            whole = [
-                (term, index) for term, index in told if term is not None and index is not None
-            ]
-            if whole and len(whole) == len(told):
-                self._positions[node] = dict(sorted(whole))
+        self._votes = {
+            node: _first_replies(votes)
+            for node, events in traces.items()
+            if (votes := [it for it in events if it.type == "vote_told"])
+            and self.knows(str(it.candidate) for it in votes)
+        }
+        self._positions = {
+            node: _first_replies(told)
+            for node, events in traces.items()
+            if (told := [it for it in events if it.type == "position_told"])
+            and all(None not in (it.term, it.last_index) for it in told)
+        }
 
     def knows(self, names: Iterable[str]) -> bool:
         """Return whether all ``names`` have traces; if not, the nodes may go by other names."""
@@ -43,7 +51,11 @@ class Majorities:
         traced = [it for it in voters if it in self._votes and it != election.node]
         if traced and 2 * len(traced) >= len(voters):
             self._violations.checked.add(Invariant.ELECTED)
-            others = {it for it in traced if (term, election.node) not in self._votes[it]}
+            others = {
+                it
+                for it in traced
+                if not self._has_replied(self._votes[it].get((term, election.node), ()), election)
+            }
             check_election(self._violations, term, voters, set(voters) - others, election)
 
     def check_commit(self, term: int, index: int, voters: Sequence[str], commit: Witness) -> None:
@@ -52,13 +64,44 @@ class Majorities:
             for it in voters
             if it == commit.node
             or it not in self._positions
-            or self._positions[it].get(term, 0) >= index
+            or self._has_replied(self._positions[it].get((term, None), ()), commit, index)
         ]
         if voters and 2 * len(holders) <= len(voters):
             self._violations.report(
                 Invariant.COMMIT_RULE,
                 f"{commit.node}, the leader of term {term}, committed entry {index}, although only"
-                f" {len(holders)} of {len(voters)} nodes ({', '.join(holders) or 'none'}) ever"
+                f" {len(holders)} of {len(voters)} nodes ({', '.join(holders) or 'none'}) had"
                 " acknowledged it in that term",
                 commit,
             )
+
+    def _has_replied(self, replies: Sequence[PartialEvent], step: Witness, index: int = 0) -> bool:
+        """Return whether a reply that reaches ``index`` may have come before the leader's step."""
+        first = bisect_left(replies, index, key=_last_index)
+        return any(
+            reply.at is None
+            or step.at is None
+            or not (reply.node in self._on_one_clock and step.node in self._on_one_clock)
+            or int(reply.at) <= step.at
+            for reply in replies[first : first + 1]
+        )
+
+
+def _first_replies(
+    replies: Iterable[PartialEvent],
+) -> dict[tuple[int | None, str | None], list[PartialEvent]]:
+    """Group replies by term and candidate, and keep those that go beyond all earlier ones.
+
+    So the first vote remains, and the acknowledgements 4, 7, 5, 9 of one term become 4, 7, 9.
+    """
+    groups: dict[tuple[int | None, str | None], list[PartialEvent]] = {}
+    for reply in replies:
+        candidate = None if reply.candidate is None else str(reply.candidate)
+        rising = groups.setdefault((reply.term, candidate), [])
+        if not rising or _last_index(reply) > _last_index(rising[-1]):
+            rising.append(reply)
+    return groups
+
+
+def _last_index(event: PartialEvent) -> int:
+    return event.last_index or 0

@@ -42,6 +42,7 @@ def record_partial_traces(
     records_restarts: bool = False,
     damaged: Collection[str] = (),
     is_reconfigured: bool = False,
+    on_one_clock: Collection[str] = (),
     deadline: Deadline = no_deadline,
 ) -> Observations:
     """Enter the facts of ``traces`` in ``ledger``.  Cost: O(n) in the number of steps.
@@ -49,8 +50,10 @@ def record_partial_traces(
     Args:
         traces: The steps of each node; none for a node that wrote nothing.
         records_restarts: Every restart has a ``booted``, even in a trace without any.
-        damaged: The nodes whose disks were damaged or wiped; they may forget anything.
+        damaged: The nodes whose disks were damaged or wiped, or that were removed from the
+            cluster; they may forget anything.
         is_reconfigured: The voters may have changed, even if no trace says so.
+        on_one_clock: The nodes whose times can be compared with each other.
 
     Raises:
         DeadlineExceeded: The ``deadline`` has passed.
@@ -60,11 +63,13 @@ def record_partial_traces(
     # A gap in one log's indexes means batches or snapshots that no trace records.  These may
     # replace entries unnoticed in the other logs, too.
     follows_logs = not any(map(_has_index_gaps, traces.values()))
-    is_reconfigured |= (
-        len({frozenset(it.members) for it in chain(*traces.values()) if it.members}) > 1
-    )
+    memberships = {
+        frozenset(map(str, voters))
+        for it in chain(*traces.values())
+        if (voters := it.members or it.voters)
+    }
     leader_terms = _leader_terms(traces)
-    majorities = Majorities(traces, ledger.violations)
+    majorities = Majorities(traces, ledger.violations, on_one_clock)
     count = 0
     for (node, events), event_types in zip(traces.items(), kinds, strict=True):
         coverage = _TraceCoverage(
@@ -75,11 +80,13 @@ def record_partial_traces(
             records_terms=any(
                 it.term and it.type in ("term_adopted", "persisted") for it in events
             ),
-            records_voters="membership_changed" in event_types or not is_reconfigured,
+            records_voters="membership_changed" in event_types
+            or not (is_reconfigured or len(memberships) > 1),
             has_node_zero=any(it.candidate == 0 for it in events),
             leader_terms=leader_terms,
             applies_prove_commits=appending > 0,
             may_lose_data=node in damaged,
+            may_rejoin=len({node in voters for voters in memberships}) > 1,
         )
         reader = _NodeMonitor(node, ledger, majorities, coverage)
         for event in events:
@@ -138,6 +145,7 @@ class _TraceCoverage:
     leader_terms: Sequence[int] | None
     applies_prove_commits: bool
     may_lose_data: bool
+    may_rejoin: bool
 
     def may_be_replaced(self, entry: KnownEntry, term: int | None) -> bool:
         """Return whether a later leader may have made a node drop ``entry``, up to ``term``."""
@@ -149,9 +157,10 @@ class _TraceCoverage:
 
 @dataclass(frozen=True, slots=True)
 class _EventWitness:
-    """A step as a witness."""
+    """A step as a witness; that of a commit also shows the step that has ``appended`` the entry."""
 
     event: PartialEvent
+    appended: Witness | None = None
 
     @property
     def node(self) -> str:
@@ -166,7 +175,8 @@ class _EventWitness:
         node, line, kind = fields.pop("node"), fields.pop("line"), fields.pop("type")
         when = f" at {fields.pop('at') / 1e9:.6f} s" if "at" in fields else ""
         message = ", ".join(f"{name} {value!r:.80}" for name, value in fields.items())
-        return f"{node}{when}: {kind} {message} (line {line} of its trace)"
+        earlier = f"{self.appended}; then " if self.appended else ""
+        return f"{earlier}{node}{when}: {kind} {message} (line {line} of its trace)"
 
 
 class _NodeMonitor:
@@ -182,14 +192,15 @@ class _NodeMonitor:
         self._votes = VoteMonitor(node, ledger.violations, is_complete=False)
         self._voters: list[str] = []
         self._voted_term = 0
-        self._log = KnownLog()
+        self._log = KnownLog(is_recorded=coverage.records_log)
         self._committed: dict[int, KnownEntry] = {}
-        self._promised: KnownEntry | None = None
-        """The newest entry that the node has reported as durable."""
+        self._durable: KnownEntry | None = None
+        """The newest entry that the node has reported as durable, until it truncates that."""
         self._acknowledged: KnownEntry | None = None
-        """The newest one of which it has told that to others."""
-        self._retraction: Witness | None = None
-        """The truncation that has dropped ``_promised``, if one has."""
+        """The newest entry that it has acknowledged to others."""
+        self._snapshot_index = 0
+        self._voters_entry: KnownEntry | None = None
+        """The entry that has changed the voters last."""
         self._durable_max: tuple[float, int] = (0, 0)
         """No entry with a higher term, and none with a higher index, has ever been persisted."""
         self._reset_volatile_state()
@@ -216,7 +227,7 @@ class _NodeMonitor:
             case "booted":
                 self._boot(event, last, witness)
             case "membership_changed":
-                self._set_voters(event.voters)
+                self._change_voters(event, witness)
             case "term_adopted" | "role_changed":
                 self._on_term_event(event, witness)
             case "voted":
@@ -234,9 +245,9 @@ class _NodeMonitor:
                 self._truncate(event.from_index or 0, witness)
             case "committed":
                 self._check_monotonic(Invariant.COMMIT_POINTS, entry.index, "commit index", witness)
-                self._commit(entry, event.leader_term or None)
+                self._commit(entry, event)
             case "applied":
-                self._apply(entry, _normalize_digest(event.result_digest))
+                self._apply(entry, event)
             case "answered":
                 self._ledger.record_commit(entry)
             case "read_served":
@@ -249,23 +260,22 @@ class _NodeMonitor:
     # --- restarts, terms and votes -------------------------------------------------
 
     def _boot(self, event: PartialEvent, last: KnownEntry | None, witness: Witness) -> None:
-        has_disk = not (event.recovering or self._coverage.may_lose_data)
+        is_new_member = self._coverage.may_rejoin and event.term == 0
+        has_disk = not (event.recovering or self._coverage.may_lose_data or is_new_member)
         if not has_disk:
-            self._promised = self._acknowledged = None
-            self._committed, self._log = {}, KnownLog()
+            self._committed, self._log = {}, KnownLog(is_recorded=self._coverage.records_log)
+        # The leader that has ordered a truncation may be of a term that was not yet on the disk.
+        if not (has_disk and self._durable):
+            self._durable = self._acknowledged = None
         self._restart(event.term, self._vote_of(event), witness, has_disk=has_disk)
         self._set_voters(event.members)
         if last is None:
             return
-        promised = None if self._retraction else self._promised
-        if (
-            promised
-            and promised.index > (event.snapshot_index or 0)
-            and self._must_keep(promised, event.term)
-        ):
-            rules.check_recovered_log(self._violations, promised, last)
+        self._snapshot_index = event.snapshot_index or 0
+        if self._durable and self._is_owed(self._durable, event.term):
+            rules.check_recovered_log(self._violations, self._durable, last)
         self._log.recover(last)
-        self._raise_durable_max(last)
+        self._record_log_end(last)
 
     def _restart(
         self, term: int | None, vote: str | None, boot: Witness, *, has_disk: bool
@@ -284,6 +294,30 @@ class _NodeMonitor:
         self._voters = (
             names if self._coverage.records_voters and self._majorities.knows(names) else []
         )
+
+    def _change_voters(self, event: PartialEvent, witness: Witness) -> None:
+        """Check that a leader begins a change of voters only when the last one is committed."""
+        before, voters = self._voters_entry, set(self._voters)
+        self._set_voters(event.voters)
+        if voters == set(self._voters):
+            return
+        self._voters_entry = entry = self._log.get(event.index or 0)
+        leader = entry and self._ledger.leaders.get(entry.term or 0)
+        if (
+            (before and entry and leader)
+            and leader.node == witness.node
+            and before.index < entry.index
+            and self._log.get(before.index) is before
+            and Invariant.COMMIT_POINTS in self._high_water_marks
+        ):
+            self._violations.checked.add(Invariant.MEMBERSHIP)
+            if not (self._knows_committed(before) or before.index in self._committed):
+                message = (
+                    f"{witness.node}, leader of term {entry.term}, began to change the membership"
+                    f" at entry {entry.index} before the change at entry {before.index} was"
+                    " committed"
+                )
+                self._violations.report(Invariant.MEMBERSHIP, message, before.witness, witness)
 
     def _on_term_event(self, event: PartialEvent, witness: Witness) -> None:
         term = event.term
@@ -306,7 +340,7 @@ class _NodeMonitor:
         self._votes.record_vote(term, candidate, vote)
         # A node may repeat its vote without comparing the logs again.
         is_first, self._voted_term = term != self._voted_term, term
-        own = self._log.certain_last() if self._coverage.records_log else None
+        own = self._log.certain_last()
         if not (is_first and own and own.term and claimed and claimed.term is not None):
             return
         if own.term < term and self._must_keep(own, term - 1):
@@ -318,8 +352,9 @@ class _NodeMonitor:
         self._votes.record_persist(event.term, self._vote_of(event), witness)
         if last is not None:
             self._last_write = witness
-            self._raise_durable_max(last)
-            self._promise(last, is_sent=False)
+            self._check_acknowledged_kept(last)
+            self._record_log_end(last)
+            self._durable = self._newer(self._durable, last)
 
     def _acknowledge(self, term: int | None, last: KnownEntry | None, witness: Witness) -> None:
         if term is not None:
@@ -331,50 +366,58 @@ class _NodeMonitor:
             term_max, index_max = self._durable_max
             if last.index > index_max or (last.term or 0) > term_max:
                 rules.report_not_durable(self._violations, last, self._last_write)
-        self._promise(last, is_sent=True)
+        # A truncation is judged only now, since the node may append the same entries again.
+        if self._durable is None and (end := self._log.certain_last()):
+            self._check_acknowledged_kept(replace(end, witness=witness))
+        self._durable = self._newer(self._durable, last)
+        self._acknowledged = self._newer(self._acknowledged, last)
 
     def _raise_durable_max(self, last: KnownEntry) -> None:
         term_max, index_max = self._durable_max
         term = math.inf if last.term is None else last.term
         self._durable_max = max(term_max, term), max(index_max, last.index)
 
-    def _promise(self, last: KnownEntry, *, is_sent: bool) -> None:
-        if last.term is None and (stored := self._log.get(last.index)):
-            last = replace(last, term=stored.term)
-        if self._promised is None or last.position >= self._promised.position:
-            self._promised, self._retraction = last, None
-            self._acknowledged = last if is_sent else self._acknowledged
-        self._check_retraction()
+    def _record_log_end(self, last: KnownEntry) -> None:
+        """Record that the log on the disk ends with ``last``, after a write or a restart."""
+        self._raise_durable_max(last)
+        self._durable, self._acknowledged = (
+            None if it and it.index > self._snapshot_index and last.ends_before(it) else it
+            for it in (self._durable, self._acknowledged)
+        )
+
+    def _newer(self, known: KnownEntry | None, entry: KnownEntry) -> KnownEntry:
+        entry = _complete(entry, self._log.get(entry.index))
+        return known if known and known.position > entry.position else entry
 
     def _must_keep(self, entry: KnownEntry, term: int | None) -> bool:
-        """Return whether a node that has had ``entry`` must still have it in ``term``."""
-        stored = self._log.get(entry.index)
-        is_untouched = stored is not None and stored.term == entry.term
-        return (is_untouched and self._coverage.records_truncations) or (
+        """Return whether a node that has had ``entry`` must still have it in ``term``.
+
+        Only a conflict with the log of a later leader allows a node to drop an entry.
+        """
+        untouched = self._log.get(entry.index) if self._coverage.records_truncations else None
+        kept = self._committed.get(entry.index, untouched)
+        return (kept is not None and entry.term is not None and kept.term == entry.term) or (
             not self._coverage.may_be_replaced(entry, term)
         )
 
-    def _check_retraction(self) -> None:
-        """Check that only a conflict has made the node drop entries that it had acknowledged.
+    def _is_owed(self, entry: KnownEntry, term: int | None) -> bool:
+        """Return whether the log on the disk must still reach ``entry``, which was durable."""
+        return entry.index > self._snapshot_index and self._must_keep(entry, term)
 
-        This waits for the node's next write or answer, since it may append them again before that.
-        """
-        entry, last, term = self._acknowledged, self._log.certain_last(), self._votes.term
-        coverage = self._coverage
-        if not (entry and last and coverage.records_truncations and coverage.records_terms):
+    def _check_acknowledged_kept(self, last: KnownEntry) -> None:
+        """Check a log that now ends with ``last``, whichever step has made it shorter."""
+        entry = self._acknowledged
+        term = max(self._votes.term, last.term or 0) if self._coverage.records_terms else None
+        if entry is None:
             return
         self._violations.checked.add(Invariant.ACKNOWLEDGED_KEPT)
-        if (
-            self._retraction
-            and last.index < entry.index
-            and not coverage.may_be_replaced(entry, term)
-        ):
+        if last.ends_before(entry) and self._is_owed(entry, term):
             message = (
-                f"{entry.witness.node} dropped {entry} in term {term}, although it had"
-                " acknowledged that entry, and no later leader had replaced it"
+                f"{entry.witness.node} dropped {entry}, although it had acknowledged that entry,"
+                f" and no later leader had replaced it; its log then ended at index {last.index}"
             )
             self._violations.report(
-                Invariant.ACKNOWLEDGED_KEPT, message, entry.witness, self._retraction
+                Invariant.ACKNOWLEDGED_KEPT, message, entry.witness, last.witness
             )
 
     # --- the log -------------------------------------------------------------------
@@ -404,8 +447,7 @@ class _NodeMonitor:
         ):
             self._report_dropped(committed, "overwrote", entry.witness)
         check_entry(self._ledger, entry, self._log.get(entry.index - 1))
-        if self._coverage.records_log:
-            self._log.append(entry)
+        self._log.append(entry)
 
     def _truncate(self, index: int, witness: Witness) -> None:
         if (
@@ -426,8 +468,8 @@ class _NodeMonitor:
             self._knows_committed(committed) or self._log.get(index)
         ):
             self._report_dropped(committed, "truncated", witness)
-        if self._promised and index <= self._promised.index:
-            self._retraction = witness
+        if self._durable and index <= self._durable.index:
+            self._durable = None
         self._log.truncate(index)
 
     def _knows_committed(self, committed: KnownEntry) -> bool:
@@ -441,16 +483,13 @@ class _NodeMonitor:
             Invariant.COMMITTED_KEPT, message, entry.witness, witness, blamed=witness
         )
 
-    def _commit(self, last: KnownEntry, leader_term: int | None = None) -> None:
+    def _commit(self, last: KnownEntry, event: PartialEvent) -> None:
         """Record that the node knows its log up to ``last`` to be committed."""
         if not last.index:
             return
         stored = self._log.confirm(last)
-        if stored is not None and last.digest is None:
-            last = replace(last, digest=stored.digest)
-        if stored is not None and last.term is None:
-            last = replace(last, term=stored.term)
-        if leader_term is not None:
+        last = _complete(last, stored)
+        if (leader_term := event.leader_term or None) is not None:
             self._majorities.check_commit(leader_term, last.index, self._voters, last.witness)
             if last.term is not None:
                 counted = replace(stored or last, term=last.term)
@@ -462,15 +501,15 @@ class _NodeMonitor:
         self._ledger.record_commit(last, leader_term)
         for entry in self._log.commit(last.index):
             self._committed[entry.index] = known = replace(
-                entry, witness=_CommitWitness(entry.witness, last.witness)
+                entry, witness=_EventWitness(event, appended=entry.witness)
             )
             self._ledger.record_commit(known)
 
-    def _apply(self, entry: KnownEntry, result: int | str | None) -> None:
+    def _apply(self, entry: KnownEntry, event: PartialEvent) -> None:
         self._check_monotonic(
             Invariant.STATE_MACHINE_SAFETY, entry.index, "applying entry", entry.witness
         )
-        self._ledger.record_apply(entry, result)
+        self._ledger.record_apply(entry, _normalize_digest(event.result_digest))
         if entry.term is not None:
             self._votes.record_binding_term(entry.term, entry.witness)
         stored = self._log.confirm(entry)
@@ -484,7 +523,7 @@ class _NodeMonitor:
                 Invariant.APPLIED_COMMITTED, message, stored.witness, entry.witness
             )
         elif self._coverage.applies_prove_commits:
-            self._commit(entry)
+            self._commit(entry, event)
 
     def _read(self, index: int, term: int, witness: Witness) -> None:
         if (last := self._log.certain_last()) and last.term and self._must_keep(last, term - 1):
@@ -492,31 +531,24 @@ class _NodeMonitor:
             rules.check_read(self._violations, unapplied, term, witness)
 
     def _snapshot(self, event: PartialEvent, last: KnownEntry) -> None:
+        self._snapshot_index = last.index
         if event.type == "snapshot_installed":
             self._log.install(last)
             self._raise_durable_max(last)
-        self._commit(last)
+        self._commit(last, event)
         if (image := _normalize_digest(event.image_digest)) is not None:
             self._ledger.record_state(last.index, image, last.witness)
 
 
-@dataclass(frozen=True, slots=True)
-class _CommitWitness:
-    """The commit of an entry as a witness, with the step that had appended it."""
-
-    appended: Witness
-    committed: Witness
-
-    @property
-    def node(self) -> str:
-        return self.committed.node
-
-    @property
-    def at(self) -> int | None:
-        return self.committed.at
-
-    def __str__(self) -> str:
-        return f"{self.appended}; then {self.committed}"
+def _complete(entry: KnownEntry, stored: KnownEntry | None) -> KnownEntry:
+    """Return ``entry``, with the term and the digest of ``stored`` where it gives none."""
+    known = stored or entry
+    return KnownEntry(
+        entry.index,
+        known.term if entry.term is None else entry.term,
+        known.digest if entry.digest is None else entry.digest,
+        entry.witness,
+    )
 
 
 def _is_older(one: KnownEntry, other: KnownEntry) -> bool:

@@ -18,13 +18,12 @@ from hearsay.checker.verdicts.verdict import Invalid, by_time
 from hearsay.cli.output.printing import print_text
 from hearsay.cli.output.terminal import Terminal
 from hearsay.cli.running.run import TerminalWatcher
-from hearsay.histories.cluster.event import JournalHeader
+from hearsay.histories.cluster.event import JournalHeader, main_phase_start_ns
 from hearsay.histories.journal.journal import read_journal
 from hearsay.histories.text.formatting import format_count, format_seconds
 from hearsay.options.limits import check_number, read_duration
 from hearsay.report.data import span_of
 from hearsay.report.wording import shorten
-from hearsay.shrinking.target_failure import main_phase_start_ns
 from hearsay.store.store import RunDirectory, RunStore
 from hearsay.system_under_test.programs.processes.child import describe_exit
 from hearsay.worlds.live.deterministic.deterministic import replay_until

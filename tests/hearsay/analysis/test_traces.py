@@ -11,9 +11,13 @@ import pytest
 
 import hearsay
 from hearsay import Defaults, Invalid, Node, System
+from hearsay.analysis.traces import NodeTraces, read_run_traces
+from hearsay.base.units import Nanos
+from hearsay.histories.cluster.event import FaultBegan, FaultEnded, Note
 from hearsay.histories.formats.traces import read_partial_trace
 from hearsay.store.store import RunDirectory
 from hearsay.system_under_test.nodes.nodes import record_restart
+from tests.hearsay.store.test_store import record
 from tests.processes import ROOT
 
 
@@ -27,6 +31,47 @@ def test_a_restart_is_marked_only_in_a_trace_that_is_used(tmp_path: Path) -> Non
     assert not silent.trace.read_text()
     trace = read_partial_trace(node.trace, "n0")
     assert [step.type for step in trace.steps] == ["committed", "booted"]
+
+
+def traces_after(directory: Path, fault: str, n1_boots_at: int = 5) -> NodeTraces:
+    """Return the traces of a run whose nodes are ready at time 10, and in which n1 had a fault."""
+    run = RunDirectory(directory)
+    run.nodes.mkdir()
+    for node, at in (("n0", 5), ("n1", n1_boots_at)):
+        (run.nodes / f"{node}.jsonl").write_text(f'{{"type": "booted", "at": {at}}}\n')
+    journal = (
+        Note(time=Nanos(10), text="", topic="main-phase"),
+        FaultBegan(time=Nanos(20), fault=0, kind=fault, nodes=("n1",), detail=""),
+        FaultEnded(time=Nanos(30), fault=0, evidence=""),
+    )
+    return read_run_traces(run, record(), journal)
+
+
+@pytest.mark.parametrize(
+    ("fault", "may_forget", "keeps_time"),
+    [
+        ("pause", False, True),
+        ("power", False, True),
+        ("membership:transfer", False, True),
+        ("membership:remove", True, True),
+        ("damage", True, True),
+        ("clock:rate", False, False),
+        ("a fault of the user", True, False),
+    ],
+)
+def test_a_fault_excuses_only_its_node_and_only_for_its_effects(
+    tmp_path: Path, fault: str, *, may_forget: bool, keeps_time: bool
+) -> None:
+    traces = traces_after(tmp_path, fault)
+    assert traces.may_lose_state == ({"n1"} if may_forget else set())
+    assert traces.on_one_clock == ({"n0", "n1"} if keeps_time else {"n0"})
+
+
+@pytest.mark.parametrize("boots_at", [-1, 11, 10**18])
+def test_a_trace_that_does_not_begin_with_the_run_is_on_another_clock(
+    tmp_path: Path, boots_at: int
+) -> None:
+    assert traces_after(tmp_path, "pause", boots_at).on_one_clock == {"n0"}
 
 
 class Idle(hearsay.Client):

@@ -125,6 +125,23 @@ def test_a_vote_for_nobody_differs_from_one_that_is_not_given(tmp_path: Path, no
     assert "with a vote for nobody" in anomaly.explanation
 
 
+@pytest.mark.parametrize(
+    ("origin", "voters_ahead", "voted", "code"),
+    [(0, 0, 4, 0), (0, 0, 6, 1), (0, 10**12, 4, 0), (0, 10**12, 6, 0), (2 * 10**18, 0, 10**6, 0)],
+    ids=["in time", "late", "other machines", "late on other machines", "wall clocks"],
+)
+def test_a_late_vote_does_not_count_if_the_traces_are_on_one_clock(
+    tmp_path: Path, origin: int, voters_ahead: int, voted: int, code: int
+) -> None:
+    def trace(start: int, after: int, **step: object) -> str:
+        boot = {"type": "booted", "at": start, "members": ["n0", "n1", "n2"]}
+        return f"{json.dumps(boot)}\n{json.dumps({'term': 1, 'at': start + after, **step})}"
+
+    leader = trace(origin, 5, type="role_changed", role="leader")
+    voter = trace(origin + voters_ahead, voted, type="vote_told", candidate="n0")
+    assert hearsay.check(write(tmp_path, leader, voter, voter)).exit_code == code
+
+
 def test_the_shipped_schema_is_that_of_the_types(golden: GoldenFiles) -> None:
     path = ROOT / "histories" / "cluster" / "trace.schema.json"
     golden.check(path, json.dumps(schema(), indent=1) + "\n")

@@ -34,6 +34,7 @@ class Campaign:
     faults: tuple[str, ...]
     workload: str = "append"
     reads: str | None = None
+    rate_hz: float = 30.0
     node: Mapping[str, int | str | None] = field(default_factory=dict)
 
     def run(self, seed: int, mutant: PlantedBug = CORRECT) -> SimulationResult:
@@ -43,7 +44,7 @@ class Campaign:
             "faults": self.faults,
             "time_s": 8.0,
             "concurrency": 10,
-            "rate_hz": 30.0,
+            "rate_hz": self.rate_hz,
             "reads": self.reads,
         }
         plan = sample_plan(seed, given)

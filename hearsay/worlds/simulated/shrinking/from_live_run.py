@@ -14,7 +14,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from hearsay.base.units import SECOND, Nanos
-from hearsay.histories.cluster.event import Event, FaultBegan, Invoked
+from hearsay.histories.cluster.event import Event, FaultBegan, Invoked, main_phase_start_ns
 from hearsay.histories.journal.journal import read_journal
 from hearsay.nemesis.faults.clock import ClockSkew
 from hearsay.nemesis.faults.damage import FileFault, FlipBit
@@ -24,7 +24,6 @@ from hearsay.nemesis.schedules.schedule import Schedule, heal_at
 from hearsay.options.options import RunOptions
 from hearsay.planning.faults import read_run_schedule
 from hearsay.shrinking.simplification import without_triggers
-from hearsay.shrinking.target_failure import main_phase_start_ns
 from hearsay.store.record import RunRecord, Script
 from hearsay.store.store import RunDirectory
 from hearsay.system_under_test.gossip_raft.runtime.configuration import in_nanoseconds

@@ -5,6 +5,7 @@ from __future__ import annotations
 import random
 from collections.abc import Mapping, Sequence
 from functools import partial
+from itertools import combinations
 from typing import Final
 
 import msgspec
@@ -22,7 +23,7 @@ from tests.system_under_test.gossip_raft.campaign import COMPACTING, Campaign
 WORDS: Final = {
     "boot": ("booted", "term", "vote", "last_index", "last_term", "snapshot_index"),
     "join": ("booted", "members"),
-    "voters": ("membership_changed", "voters"),
+    "voters": ("membership_changed", "voters", "index"),
     "term": ("term_adopted", "term"),
     "vote": ("voted", "term", "candidate", "last_index", "last_term"),
     "save": ("persisted", "term", "vote", "last_index", "last_term"),
@@ -33,6 +34,7 @@ WORDS: Final = {
     "truncate": ("truncated", "from_index"),
     "commit": ("committed", "index", "term", "leader_term"),
     "apply": ("applied", "index", "digest", "result_digest"),
+    "compact": ("snapshot_taken", "index", "term"),
     "install": ("snapshot_installed", "index", "term"),
 }
 
@@ -40,8 +42,9 @@ WORDS: Final = {
 def step_of(node: str, line: int, text: str) -> PartialEvent:
     """Read "append 3 1 a" as ``WORDS`` says, and "leader 2" as a role and a term.
 
-    "-" is a vote for nobody, and "n0+n1" a list.
+    "-" is a vote for nobody, "n0+n1" a list, and "@7" at the end the time.
     """
+    text, _, at = text.partition("@")
     word, *values = (
         int(it) if it.isdigit() else it.split("+") if "+" in it else it.strip("-")
         for it in text.split()
@@ -49,15 +52,21 @@ def step_of(node: str, line: int, text: str) -> PartialEvent:
     kind, *names = WORDS.get(str(word), ("role_changed", "term"))
     fields = {name: value for name, value in zip(names, values, strict=False) if value != "None"}
     fields |= {} if str(word) in WORDS else {"role": word}
+    fields |= {"at": int(at)} if at else {}
     return msgspec.convert({"node": node, "line": line, "type": kind, **fields}, PartialEvent)
 
 
-def run_check(*scripts: str, forgetful: Sequence[str] = ()) -> Verdict | None:
+def run_check(
+    *scripts: str, forgetful: Sequence[str] = (), on_one_clock: Sequence[str] | None = None
+) -> Verdict | None:
     traces = {
         f"n{number}": [step_of(f"n{number}", *each) for each in enumerate(script.split(","), 1)]
         for number, script in enumerate(scripts)
     }
-    return check_invariants([partial(record_partial_traces, traces, damaged=forgetful)])
+    clocks = traces if on_one_clock is None else on_one_clock
+    return check_invariants(
+        [partial(record_partial_traces, traces, damaged=forgetful, on_one_clock=clocks)]
+    )
 
 
 BOOTSTRAP: Final = "follower 1, append 1 1 a, append 2 1 b, commit 2, apply 1 a, apply 2 b"
@@ -137,6 +146,11 @@ def test_the_least_evidence_proves_a_violation(case: tuple[str, ...]) -> None:
 
 TRIO: Final = "join n0+n1+n2"
 TWO: Final = "boot, append 1 1, append 2 1"
+ACKED: Final = f"{TWO}, save 1 - 2 1, ack 1 2 1"
+CHANGING: Final = (
+    "join n0+n1+n2+n3+n4, leader 1, append 1 1, commit 1, append 2 1, voters n0+n1+n2+n3 2"
+)
+FOUR_MORE: Final = "; follower 1" * 4
 RULES: Final = [
     # The invariant, traces with a gap, a filling that breaks it, and one that keeps it.
     ("recovery", "tell 2 n1, boot, boot 2 {}", "-", "n1"),
@@ -172,6 +186,54 @@ RULES: Final = [
         f"{TWO}, save 1, ack 1 2 1, save 2, truncate 2, ack 2 1 1; {{}} 2",
         "candidate",
         "leader",
+    ),
+    # A message counts only if it came before the step.
+    ("elected by a majority", f"{TRIO}, leader 2 @5; tell 2 n0 @{{}}; tell 1 n0", "6", "5"),
+    (
+        "elected by a majority",
+        f"{TRIO}, leader 2 @5; tell 2 n0 @{{}}, tell 2 n0 @9; tell 1 n0",
+        "6",
+        "4",
+    ),
+    (
+        "commit rule",
+        f"{TRIO}, commit 5 2 2 @5; ack 2 4 @1, ack 2 7 @{{}}, ack 2 5 @9; ack 2 4",
+        "6",
+        "5",
+    ),
+    # Half of an even number of voters is no majority, even if a third one follows.
+    (
+        "commit rule",
+        "join n0+n1+n2+n3+n4, voters n0+n1+n2+n3, commit 5 2 2 @5;"
+        " ack 2 5 @1; ack 2 5 @{}; ack 2 4 @1; ack 2 5 @1",
+        "6",
+        "4",
+    ),
+    # Each way in which a durable log gets shorter.
+    ("acknowledged entries are kept", f"{ACKED}, install 1 1, save 1 - {{}} 1", "1", "2"),
+    ("acknowledged entries are kept", f"{ACKED}, save None None {{}} 1", "1", "2"),
+    ("acknowledged entries are kept", f"{ACKED}, install {{}} 1, save 1 - 0 0", "1", "2"),
+    ("acknowledged entries are kept", f"{TWO}, save 1 - 3 1, ack 1 {{}} 1, save 1 - 1 1", "2", "1"),
+    (
+        "acknowledged entries are kept",
+        "leader 1; follower 1, append 1 1, ack 1 2 1, save 1 - {} 1",
+        "1",
+        "2",
+    ),
+    ("acknowledged entries are kept", f"{ACKED}, {{}} save 2 - 1 1; leader 2", "commit 2,", ""),
+    ("recovery", f"{ACKED}, install 1 1, boot 1 - {{}} 1", "1", "2"),
+    # The log is cut before the snapshot is saved, and the node crashes in between.
+    ("recovery", f"{ACKED}, compact 2 1, save 1 - 0 0, boot, boot 1 - {{}}", "0 0", "2 1"),
+    ("recovery", f"{ACKED}, commit 2, install 9 2, boot 2 - {{}}; leader 2", "0 0", "9 2"),
+    # The log of a voter is empty after a compaction.
+    ("election restriction", f"{TWO}, compact 2 1, vote 2 n1 {{}} 1", "1", "2"),
+    ("election restriction", f"{TWO}, boot, boot 1 - 2 1 2, vote 2 n1 {{}} 1", "1", "2"),
+    ("election restriction", f"{TWO}, boot, install 9 1, vote 2 n1 {{}} 1", "8", "9"),
+    (
+        "one membership change at a time",
+        f"{CHANGING}, commit {{}}, append 3 1, voters n0+n1+n2 3{FOUR_MORE}",
+        "1",
+        "2",
     ),
 ]
 
@@ -213,6 +275,33 @@ EXCUSED: Final = {
     "ZAB commits an old epoch, and elects by epoch": (
         f"{TWO}, follower 1, leader 2, commit 2 1; {TWO}, append 3 1, vote 2 n0, tell 2 n0"
     ),
+    "a voter gives no times": f"{TRIO}, leader 2 @5; tell 2 n0; tell 1 n0 @1",
+    "a power loss takes what a restart had found": f"{TWO}, boot 1 - 2 1, boot 1 - 1 1",
+    "a snapshot drops what was not acknowledged": (
+        f"{TWO}, ack 1 1 1, save 1 - 2 1, install 1 1, save 1 - 1 1, boot 1 - 1 1"
+    ),
+    "a later leader's snapshot replaces a longer log": (
+        f"{ACKED}, install 1 2, save 2 - 1 2; leader 2"
+    ),
+    "a crash takes the term that caused a truncation": (
+        f"{ACKED}, truncate 2, boot 1 - 1 1, save 1 - 1 1; leader 2"
+    ),
+    "the entry of a restart is replaced without an event": (
+        "leader 1, boot 1 - 1 1, follower 2, commit 1; leader 2, boot 2 - 1 2, commit 1"
+    ),
+    "a node leads after such an entry was replaced": (
+        "boot 1 - 2 1, follower 2, leader 3, commit 2 None 3; leader 2"
+    ),
+    "a follower gets two changes before their commits": (
+        f"{CHANGING.replace('leader', 'follower')}, append 3 1, voters n0+n1+n2 3; leader 1"
+        f"{FOUR_MORE}"
+    ),
+    "a change that leaves the voters alone": (
+        f"{CHANGING}, append 3 1, voters n0+n1+n2+n3 3{FOUR_MORE}"
+    ),
+    "an uncommitted change was replaced": (
+        f"{CHANGING}, follower 2, append 2 2, leader 3, append 3 3, voters n0+n1+n2 3{FOUR_MORE}"
+    ),
     "MongoDB rolls back what it has reported in the same term": (
         f"{TWO}, term 2, ack 2 2 1, truncate 2, ack 2 1 1; append 1 1, leader 2, append 2 2"
     ),
@@ -227,6 +316,26 @@ def test_no_rule_blames_what_may_be_right(name: str) -> None:
 def test_a_node_whose_disk_was_damaged_may_forget_its_term() -> None:
     assert isinstance(run_check("leader 3, boot 0, leader 1", forgetful=["n0"]), Valid)
     assert isinstance(run_check("leader 3, boot 0", forgetful=["n1"]), Invalid)
+
+
+@pytest.mark.parametrize("exempt", ["n0", "n1"])
+@pytest.mark.parametrize(
+    "late",
+    ["leader 2 @5; tell 2 n0 @6; tell 1 n0 @1", "commit 5 2 2 @5; ack 2 5 @6; ack 2 4 @1"],
+)
+def test_only_times_on_one_clock_are_compared(late: str, exempt: str) -> None:
+    scripts = f"{TRIO}, {late}".split(";")
+    assert isinstance(run_check(*scripts, on_one_clock=["n0", "n1"]), Invalid)
+    others = [node for node in ("n0", "n1", "n2") if node != exempt]
+    assert isinstance(run_check(*scripts, on_one_clock=others), Valid)
+
+
+def test_a_member_that_was_removed_may_start_as_a_new_one() -> None:
+    removal = f"{TRIO}, voters n0+n1, leader 3"
+    forgets = f"{ACKED}, save 3, boot 0 - 0 0, follower 3"
+    assert not isinstance(run_check(removal, "follower 3", forgets), Invalid)
+    assert isinstance(run_check(removal, forgets, "follower 3"), Invalid)
+    assert isinstance(run_check(removal, "follower 3", f"{ACKED}, boot 1 - 0 0"), Invalid)
 
 
 def test_the_verdict_says_what_was_checked_and_what_the_rest_needs() -> None:
@@ -284,3 +393,38 @@ def test_no_projection_of_a_correct_run_is_invalid(seed: int) -> None:
     ]
     assert [verdict for verdict in verdicts if isinstance(verdict, Invalid)] == []
     assert sum(isinstance(verdict, Valid) for verdict in verdicts) >= 7
+
+
+DOCUMENTED: Final = (
+    *("role_changed", "appended", "committed", "applied", "booted", "vote_told", "position_told"),
+    *("persisted", "truncated", "snapshot_installed", "voted", "read_served", "membership_changed"),
+)
+"""The kinds of events in docs/invariants.md."""
+REQUIRES: Final = {"appended": "snapshot_installed", "booted": "membership_changed"}
+"""That page requires these of a system that has snapshots, and whose voters change."""
+SHARES: Final = 6
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("seed", range(SHARES))
+def test_no_allowed_subset_of_kinds_makes_a_correct_run_invalid(seed: int) -> None:
+    """Each run gets its share of the subsets, so that all runs together get every subset."""
+    subsets = [
+        kept
+        for size in range(len(DOCUMENTED) + 1)
+        for kept in combinations(DOCUMENTED, size)
+        if all(needed in kept for kind, needed in REQUIRES.items() if kind in kept)
+    ]
+    faults = ("partition", "power", "kill", "membership")
+    campaign = Campaign(nodes=3, faults=faults, workload="register", node=COMPACTING, rate_hz=1)
+    complete = {
+        node: [
+            msgspec.convert(msgspec.to_builtins(event) | {"node": node, "line": line}, PartialEvent)
+            for line, event in enumerate(events, 1)
+        ]
+        for node, events in campaign.run(seed).traces.items()
+    }
+    for kept in subsets[seed::SHARES]:
+        traces = {node: [it for it in complete[node] if it.type in kept] for node in complete}
+        verdict = check_invariants([partial(record_partial_traces, traces, on_one_clock=traces)])
+        assert not isinstance(verdict, Invalid), kept

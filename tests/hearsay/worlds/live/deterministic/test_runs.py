@@ -22,11 +22,10 @@ from hypothesis import Phase, find, settings
 
 from hearsay import RunResult
 from hearsay import run as run_system
-from hearsay.histories.cluster.event import FaultBegan, Invoked
+from hearsay.histories.cluster.event import FaultBegan, Invoked, main_phase_start_ns
 from hearsay.histories.journal.journal import read_journal
 from hearsay.nemesis.faults.fault import kind_of
 from hearsay.nemesis.schedules.schedule import Schedule
-from hearsay.shrinking.target_failure import main_phase_start_ns
 from hearsay.store.store import RunDirectory, RunStore
 from hearsay.strategies import schedules
 from hearsay.system_under_test.programs.processes import tree
