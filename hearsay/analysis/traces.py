@@ -111,10 +111,10 @@ def read_run_traces(run: RunDirectory, record: RunRecord, events: Sequence[Event
     faults = [event for event in without_calls(events) if isinstance(event, FaultBegan)]
 
     def hit_by(effect: Effect) -> set[str]:
-        """Return the nodes of the faults with ``effect``; a user's own fault may have any."""
-        return {
-            n for it in faults if effect & effects_of(it.kind, effect) for n in it.nodes or nodes
-        }
+        """Return the nodes of the faults with ``effect``."""
+        # A user's own fault may do anything to a disk or to the members, but not to Linux's clock.
+        own = Effect.LOSES_DATA | Effect.CHANGES_MEMBERS
+        return {n for it in faults if effect & effects_of(it.kind, own) for n in it.nodes or nodes}
 
     steps = _map_times(traces, to_journal_time)
     # A node on another machine shows itself by a trace that does not begin when the nodes start.

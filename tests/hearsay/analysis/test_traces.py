@@ -56,7 +56,7 @@ def traces_after(directory: Path, fault: str, n1_boots_at: int = 5) -> NodeTrace
         ("membership:remove", True, True),
         ("damage", True, True),
         ("clock:rate", False, False),
-        ("a fault of the user", True, False),
+        ("a fault of the user", True, True),
     ],
 )
 def test_a_fault_excuses_only_its_node_and_only_for_its_effects(
