@@ -46,7 +46,7 @@ class CrashMoment(Enum):
     """A kind of crash point: a step of a node, such as a write, at which it can be killed.
 
     In a live run, Hearsay finds them among a node's system calls; ``SEND`` exists only in simulated
-    runs.
+    runs. ``RARE`` exists only in live runs, and lets Hearsay choose the call (see ``rare_steps``).
     """
 
     ANY = "any"
@@ -57,9 +57,11 @@ class CrashMoment(Enum):
     AFTER_SYNC = "after-sync"
     BEFORE_RENAME = "before-rename"
     AFTER_RENAME = "after-rename"
+    RARE = "rare"
 
 
 SYSCALL_MOMENTS: Final = tuple(moment for moment in CrashMoment if moment is not CrashMoment.SEND)
+SIMULATED_MOMENTS: Final = tuple(moment for moment in CrashMoment if moment is not CrashMoment.RARE)
 
 
 class Bumped(Struct, frozen=True, tag_field="condition", tag="bumped"):

@@ -141,7 +141,7 @@ def simpler_faults(fault: Fault) -> Iterator[Fault]:
             if count > 1:
                 yield CrashAt(target, moment, 1, files)
                 yield CrashAt(target, moment, count // 2, files)
-            if moment is CrashMoment.ANY:
+            if moment in (CrashMoment.ANY, CrashMoment.RARE):
                 yield CrashAt(target, CrashMoment.BEFORE_WRITE, 1, files)
         case LossyLinks():
             modes = [name for name in ("loss", "duplication", "straggling") if getattr(fault, name)]

@@ -14,11 +14,12 @@ from typing import Final
 
 from hearsay.base.globs import matches, recursive_glob
 from hearsay.base.tasks import spawn
-from hearsay.base.wall_clock import loop_deadline, pause
+from hearsay.base.wall_clock import loop_deadline, monotonic_seconds, pause
 from hearsay.histories.text.formatting import format_count
 from hearsay.nemesis.conditions import CrashMoment
 from hearsay.nemesis.disks.damage import reachable_name, relative_name
 from hearsay.nemesis.disks.power.torn_writes import SECTOR_BYTES
+from hearsay.nemesis.disks.rare_steps import RARE_WAIT_S, RareSteps, Step
 from hearsay.nemesis.evidence import Evidence
 from hearsay.nemesis.supervisor.bpf import traps_of
 from hearsay.nemesis.supervisor.handler import Decision, Hold
@@ -29,11 +30,14 @@ LINGER_S: Final = 0.05
 """How long a call is held before the kill, so that other threads can acknowledge too early."""
 TEAR_TIMEOUT_S: Final = 1.5
 """How long to wait for a write to tear."""
+RARE_TIMEOUT_S: Final = RARE_WAIT_S + 0.5
+"""How long a crash at a rare step stays armed at least, so that a routine step can stand in."""
 RETURN_TIMEOUT_S: Final = 10.0
 """How long to wait for the call after which a node is to crash; its disk may be slow."""
 
 _SYSCALLS: Final[Mapping[CrashMoment, Collection[str]]] = {
     CrashMoment.ANY: (*WRITES, *SYNCS, *RENAMES),
+    CrashMoment.RARE: (*WRITES, *SYNCS, *RENAMES, "truncate", "ftruncate", "unlink", "unlinkat"),
     **dict.fromkeys((CrashMoment.BEFORE_WRITE, CrashMoment.AFTER_WRITE), WRITES),
     **dict.fromkeys((CrashMoment.BEFORE_SYNC, CrashMoment.AFTER_SYNC), SYNCS),
     **dict.fromkeys((CrashMoment.BEFORE_RENAME, CrashMoment.AFTER_RENAME), RENAMES),
@@ -49,6 +53,7 @@ class _CrashPoint:
 
     ``reached`` gets the call and a description of it, or ``None`` if it never came. With
     ``tear_rng``, only writes that can be torn count, and ``tear_rng`` chooses the offset.
+    ``is_after`` says whether the call is made before the node crashes.
     """
 
     moment: CrashMoment
@@ -56,6 +61,8 @@ class _CrashPoint:
     globs: Sequence[str]
     reached: asyncio.Future[tuple[SystemCall, str] | None]
     tear_rng: random.Random | None
+    armed_s: float
+    is_after: bool
     seen: int = 0
 
 
@@ -68,6 +75,7 @@ class CrashPoints:
         files: Sequence[str],
         planned: Collection[CrashMoment],
         kill: Callable[[], Awaitable[None]],
+        steps: RareSteps,
     ) -> None:
         """Trap the calls that the ``planned`` moments need.
 
@@ -76,11 +84,14 @@ class CrashPoints:
             files: Globs for the files that count if a crash point names none.
             planned: The moments that may be armed.
             kill: Ends the node.
+            steps: Chooses the call for the moment ``RARE``; all nodes share it.
         """
         self.traps: Final = traps_of(name for moment in planned for name in _SYSCALLS[moment])
         self._directory = directory
         self._files = files
         self._kill = kill
+        self._steps = steps
+        self._records_steps = CrashMoment.RARE in planned
         self._point: _CrashPoint | None = None
         self._lock = threading.Lock()
         self._crash_task: asyncio.Task[None] | None = None
@@ -96,7 +107,9 @@ class CrashPoints:
         await self.disarm()
         globs = (recursive_glob(glob),) if glob else self._files
         reached = asyncio.get_running_loop().create_future()
-        self._point = _CrashPoint(moment, count, globs, reached, tear_rng)
+        self._point = _CrashPoint(
+            moment, count, globs, reached, tear_rng, monotonic_seconds(), is_after=moment in _AFTER
+        )
         self._crash_task = spawn(self._crash_at(self._point))
 
     async def tear(self, rng: random.Random) -> Evidence:
@@ -117,12 +130,16 @@ class CrashPoints:
 
     async def report(self) -> Evidence:
         """Disarm, and say once where the node has crashed, or how far it was from that."""
+        if (point := self._point) and point.moment is CrashMoment.RARE:
+            left_s = point.armed_s + RARE_TIMEOUT_S - monotonic_seconds()
+            await asyncio.wait([point.reached], timeout=left_s)
         await self.disarm()
         evidence = self._evidence
         self._evidence = Evidence()
         return evidence
 
     def handle(self, call: SystemCall) -> Decision:
+        step = self._record_step(call) if self._records_steps else None
         if (point := self._point) is None:
             return None
         # No shared file is torn: the other nodes would write on behind the partial record.
@@ -131,18 +148,34 @@ class CrashPoints:
         with self._lock:
             if point is not self._point or not names:
                 return None
-            if point.seen < point.count and self._matches(point, call, names):
+            if point.seen < point.count and self._matches(point, call, names, step):
                 point.seen += 1
                 if point.seen == point.count:
-                    call.stop_on_return = point.moment in _AFTER
-                    found = call, f"{call.name} of {' to '.join(names)}"
+                    hits = self._steps.record_hit(step) if step else 0
+                    if point.moment is CrashMoment.RARE:  # Before and after a step take turns.
+                        point.is_after = hits % 2 == 0
+                    call.stop_on_return = point.is_after
+                    remark = " (a rare step)" if step and step.is_rare else ""
+                    found = call, f"{call.name} of {' to '.join(names)}{remark}"
                     point.reached.get_loop().call_soon_threadsafe(point.reached.set_result, found)
             # Other threads wait, too: what they wrote meanwhile could make up for the lost call.
-            is_due = point.seen == point.count and point.moment not in _AFTER
+            is_due = point.seen == point.count and not point.is_after
             return Hold(math.inf) if is_due else None
 
-    @staticmethod
-    def _matches(point: _CrashPoint, call: SystemCall, names: Sequence[str]) -> bool:
+    def _record_step(self, call: SystemCall) -> Step | None:
+        """Note and return the step that ``call`` is; ``None`` if it is not on the node's files."""
+        names = [name for path in call.paths if (name := reachable_name(self._directory, path))]
+        if not names:
+            return None
+        return self._steps.record_call(self._directory.name, call.name, names, monotonic_seconds())
+
+    def _matches(
+        self, point: _CrashPoint, call: SystemCall, names: Sequence[str], step: Step | None
+    ) -> bool:
+        if point.moment is CrashMoment.RARE and (
+            step is None or monotonic_seconds() - point.armed_s < self._steps.wait_s(step)
+        ):
+            return False
         return (
             call.name in _SYSCALLS[point.moment]
             and any(matches(name, glob) for name in names for glob in point.globs)
@@ -158,7 +191,7 @@ class CrashPoints:
             return
         call, what = reached
         problem = ""
-        if point.moment in _AFTER:
+        if point.is_after:
             when = "after"
             expired = loop_deadline(RETURN_TIMEOUT_S)
             while not tree.is_stopped(call.tid) and not expired():

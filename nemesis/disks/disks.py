@@ -31,6 +31,7 @@ from hearsay.nemesis.disks.damage import DataFiles
 from hearsay.nemesis.disks.faulty_disk import FaultyDisk
 from hearsay.nemesis.disks.power.shared import SharedSupply
 from hearsay.nemesis.disks.power.supply import PowerSupply, stall_all_syncs
+from hearsay.nemesis.disks.rare_steps import RareSteps
 from hearsay.nemesis.disks.refusal import is_cpu_fault, is_refusal, reports_bug, reports_cpu_fault
 from hearsay.nemesis.evidence import Evidence, merge_evidence
 from hearsay.nemesis.faults.damage import DamageFault
@@ -117,6 +118,7 @@ class Disks(NodeHooks):
         self._damages_files = any(isinstance(it, DamageFault | CrashTorn) for it in planned)
         self._files: dict[str, DataFiles] = {}
         self._crash_points: dict[str, CrashPoints] = {}
+        self._steps = RareSteps()
         self._disks: dict[str, FaultyDisk] = {}
         self._supplies: dict[str, PowerSupply] = {}
         self._shared: SharedSupply | None = None
@@ -135,7 +137,9 @@ class Disks(NodeHooks):
         self._files[name] = DataFiles(directory, targets, settings.last_write)
         if self._moments:
             kill = partial(self._nodes.kill, NodeId(name))
-            self._crash_points[name] = CrashPoints(directory, targets, self._moments, kill)
+            self._crash_points[name] = CrashPoints(
+                directory, targets, self._moments, kill, self._steps
+            )
         if self._loses_power:
             syncs_fail = FailingSync() in self._conditions
             if self._shared is None:

@@ -8,7 +8,7 @@ from typing import TypeAlias
 from hearsay.base.errors import BadField
 from hearsay.base.globs import require_glob
 from hearsay.base.names import NodeId
-from hearsay.nemesis.conditions import SYSCALL_MOMENTS, CrashMoment
+from hearsay.nemesis.conditions import SIMULATED_MOMENTS, SYSCALL_MOMENTS, CrashMoment
 from hearsay.nemesis.controls import Capability, Controls
 from hearsay.nemesis.evidence import Evidence, merge_evidence
 from hearsay.nemesis.faults.base import Hit, NodeFault
@@ -106,7 +106,7 @@ class CrashAt(NodeFault, frozen=True, tag="crash"):
 
         ``at_syscalls`` says whether it is crashed at its system calls, and not simulated.
         """
-        moments = SYSCALL_MOMENTS if at_syscalls else tuple(CrashMoment)
+        moments = SYSCALL_MOMENTS if at_syscalls else SIMULATED_MOMENTS
         if self.moment not in moments:
             known = ", ".join(moment.value for moment in moments)
             return f"has no moment '{self.moment.value}'; choose one of {known}"

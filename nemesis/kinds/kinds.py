@@ -336,27 +336,15 @@ _CONSTRAINED_ELECTION: Final = FaultSeries(
 )
 _RESTARTS: Final = (Terminate(Leader()), Kill(Leader()), Kill(Follower()))
 _CRASHES: Final = tuple(
-    # Half of them come before a write: only there does a crash lose data without a power loss.
-    _series(2_400, 600, CrashAt(Leader(), CrashMoment.BEFORE_WRITE, count), second, third)
-    for count, second, third in (
-        (
-            1,
-            CrashAt(Leader(), CrashMoment.BEFORE_RENAME),
-            CrashAt(AnyNode(), CrashMoment.BEFORE_WRITE, 2),
-        ),
-        (
-            2,
-            CrashAt(Leader(), CrashMoment.AFTER_SYNC),
-            CrashAt(AnyNode(), CrashMoment.BEFORE_WRITE),
-        ),
-        (1, CrashAt(AnyNode(), CrashMoment.ANY, 4), CrashAt(Leader(), CrashMoment.BEFORE_WRITE, 3)),
-        (3, CrashAt(AnyNode(), CrashMoment.BEFORE_SYNC, 2), CrashAt(Leader(), CrashMoment.ANY, 3)),
-        (
-            2,
-            CrashAt(Leader(), CrashMoment.AFTER_WRITE),
-            CrashAt(AnyNode(), CrashMoment.AFTER_RENAME),
-        ),
+    # The first crash comes before an ordinary write, because that loses data without a power loss.
+    _series(
+        2_400,
+        600,
+        CrashAt(Leader(), CrashMoment.BEFORE_WRITE, count),
+        CrashAt(Leader(), CrashMoment.RARE),
+        CrashAt(AnyNode(), CrashMoment.RARE),
     )
+    for count in (1, 2, 3)
 )
 _TRANSFERS: Final = (TransferLeadership(Follower()), TransferLeadership(AnyNode()))
 
@@ -477,7 +465,7 @@ FAULT_KINDS: Final[Mapping[str, FaultKind]] = {
         "processes crash at critical moments, such as between sync and answer",
         fixed_templates(*_CRASHES),
     ),
-    "crash:at-call": FaultKind("a process is killed just before or after a write, sync or rename"),
+    "crash:at-call": FaultKind("a process is killed at a write, sync or rename, mostly a rare one"),
     "crash:torn": FaultKind(
         "nodes are killed during a write, which leaves half a record in the log",
         fixed_templates(CrashTorn(Leader()), CrashTorn(Follower()), CrashTorn(All())),

@@ -14,8 +14,9 @@ import pytest
 from hearsay.base.globs import matches
 from hearsay.base.wall_clock import pause
 from hearsay.nemesis.conditions import SYSCALL_MOMENTS, CrashMoment
-from hearsay.nemesis.disks import crash_points
+from hearsay.nemesis.disks import crash_points, rare_steps
 from hearsay.nemesis.disks.crash_points import CrashPoints
+from hearsay.nemesis.disks.rare_steps import RareSteps
 from hearsay.nemesis.evidence import Evidence
 from hearsay.system_under_test.programs.processes import tree
 from tests.supervised import Supervised, supervised
@@ -29,13 +30,16 @@ SAVE = (
 
 
 @contextmanager
-def crashable(tmp_path: Path) -> Iterator[tuple[Supervised, CrashPoints]]:
+def crashable(
+    tmp_path: Path, steps: RareSteps | None = None
+) -> Iterator[tuple[Supervised, CrashPoints]]:
     async def kill() -> None:
         await asyncio.to_thread(tree.kill, program.process.pid)
 
-    (directory := tmp_path / "n0").mkdir()
+    (directory := tmp_path / "n0").mkdir(parents=True)
     (directory / "d").mkdir()
-    points = CrashPoints(directory, ["d/*.wal"], SYSCALL_MOMENTS, kill)
+    moments = [it for it in SYSCALL_MOMENTS if steps or it is not CrashMoment.RARE]
+    points = CrashPoints(directory, ["d/*.wal"], moments, kill, steps or RareSteps())
     with supervised(directory, points) as program:
         yield program, points
 
@@ -74,6 +78,50 @@ async def test_a_point_that_is_not_reached_is_reported_and_forgotten(tmp_path: P
         assert await points.report() == Evidence("such calls of n0 on **/1.*: 1", False)
         assert program.do(SAVE) == "ok"
         assert await points.report() == Evidence()
+
+
+APPEND = "os.write(log, b'x')"
+COMPACT = "os.ftruncate(log, 0); os.rename('d/7.tmp', 'd/7.wal')"
+
+
+async def crash_while_compacting(
+    folder: Path, moment: CrashMoment, steps: RareSteps, then: str = COMPACT
+) -> str:
+    """Crash a program that appends, cuts its log and only then saves a snapshot; say where."""
+    with crashable(folder, steps) as (program, points):
+        (folder / "n0/d/7.tmp").touch()
+        program.do(f"log = os.open('d/log.wal', os.O_WRONLY | os.O_CREAT); {APPEND}")
+        await points.arm(moment, 1, "")
+        assert await asyncio.to_thread(program.do, f"{APPEND}; {APPEND}; {then}") == ""
+        return (await points.report()).description
+
+
+async def test_crashes_pass_the_appends_and_reach_the_window_after_a_cut(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(crash_points, "monotonic_seconds", lambda: 0.0)
+    steps = RareSteps()
+    moments = (CrashMoment.ANY, CrashMoment.RARE, CrashMoment.RARE)
+    assert [
+        await crash_while_compacting(tmp_path / str(number), moment, steps)
+        for number, moment in enumerate(moments)
+    ] == [
+        "n0 crashed before write of d/log.wal",
+        "n0 crashed before ftruncate of d/log.wal (a rare step)",
+        "n0 crashed before rename of d/7.tmp to d/7.wal (a rare step)",
+    ]
+    assert sizes_in(tmp_path / "2/n0/d") == {"log.wal": 0, "7.tmp": 0}
+
+
+async def test_a_routine_step_stands_in_when_the_wait_is_over(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(crash_points, "monotonic_seconds", lambda: 0.0)
+    monkeypatch.setattr(rare_steps, "RARE_WAIT_S", 0.0)
+    steps = RareSteps()
+    for when in ("before", "after"):
+        where = await crash_while_compacting(tmp_path / when, CrashMoment.RARE, steps, APPEND)
+        assert where == f"n0 crashed {when} write of d/log.wal"
 
 
 @pytest.mark.parametrize("glob", ["*", "**/*", "*.log", "a/*", "a/**/*.log", "**/b/*", "./a/?.log"])

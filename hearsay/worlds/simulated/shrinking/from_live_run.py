@@ -16,6 +16,7 @@ from msgspec.structs import replace
 from hearsay.base.units import SECOND, Nanos
 from hearsay.histories.cluster.event import Event, FaultBegan, Invoked, main_phase_start_ns
 from hearsay.histories.journal.journal import read_journal
+from hearsay.nemesis.conditions import CrashMoment
 from hearsay.nemesis.faults.clock import ClockSkew
 from hearsay.nemesis.faults.damage import FileFault, FlipBit
 from hearsay.nemesis.faults.fault import Fault
@@ -78,6 +79,8 @@ def _resolve_triggers(schedule: Schedule, events: Sequence[Event]) -> Schedule:
 def _to_simulated_fault(fault: Fault) -> Fault:
     """Return the nearest fault that the simulator can inject."""
     match fault:
+        case CrashAt(moment=CrashMoment.RARE):
+            return replace(fault, moment=CrashMoment.ANY, files="")
         case CrashAt():
             return replace(fault, files="")
         case FileFault():
