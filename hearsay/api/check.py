@@ -487,19 +487,22 @@ def _check_nil_readings(
     path: str, parsed: ParsedHistory, requested: CheckOptions, spec: CheckSpec, budget: Budget
 ) -> Result:
     """Check a file; it is not valid if it is so only because its reads of nil were left out."""
-    result = _check_alternatives(path, parsed, requested, spec, budget)
-    if not result or not parsed.with_nil_reads or requested.nil_reads == IGNORED:
-        return result
+    if not parsed.with_nil_reads or requested.nil_reads == IGNORED:
+        return _check_alternatives(path, parsed, requested, spec, budget)
     (history, left_out), *others = parsed.with_nil_reads
-    parsed = replace(parsed, history=history, left_out=left_out, alternatives=tuple(others))
-    budget = replace(budget, on_violation=None)
-    strict = _check_alternatives(path, parsed, requested, spec, budget)
+    counted = replace(parsed, history=history, left_out=left_out, alternatives=tuple(others))
+    # A file that is valid with these reads is valid without them, so one check is mostly enough.
+    # A violation that it finds is never shown, and so gets no time for a smaller proof.
+    hasty = replace(budget, on_violation=lambda: lambda: True)
+    if strict := _check_alternatives(path, counted, requested, spec, hasty):
+        return strict
+    if not (result := _check_alternatives(path, parsed, requested, spec, budget)):
+        return result
     # One initial value for all keys may be a mere default, as in Knossos's own histories: they are
     # checked from 0, but the store answered nil until the first write.  Nothing vanished there.
-    if not strict and spec.initial is not None and not isinstance(spec.initial, Mapping):
-        from_empty = replace(spec, initial=None)
-        strict = _check_alternatives(path, parsed, requested, from_empty, budget) or strict
-    if strict:
+    has_default = spec.initial is not None and not isinstance(spec.initial, Mapping)
+    from_empty = replace(spec, initial=None)
+    if has_default and _check_alternatives(path, counted, requested, from_empty, hasty):
         return result
     detail = (
         'the history is valid if its reads of null or "key does not exist" are ignored, but'

@@ -12,9 +12,11 @@ from hearsay.histories.formats.codec import (
     AmbiguousCodec,
     Codec,
     CodecError,
+    Decoded,
     InitialValues,
     LeftOut,
     unknown_field,
+    with_nil_reads,
 )
 from hearsay.histories.formats.codecs.base import NIL_READ, NO_KEY_READ
 from hearsay.histories.formats.entry import HistoryEntry
@@ -69,7 +71,7 @@ def assemble(
         codec: Says what the entries mean.
         nemesis: The entries of the nemesis, which become faults.
         unparsed: Counts what the file's parser has left out, by reason.
-        nil_is_absent: See ``Codec.adapt_to``.
+        nil_is_absent: True if a read of nil means that the key was absent.
         in_order: True if the entries are roughly in the order in which they happened.
         time_unit: The unit of the entries' times; see ``times_of``.
 
@@ -78,7 +80,9 @@ def assemble(
     """
     has_invocations = not entries or any(entry.type == "invoke" for entry in entries)
     times = times_of(entries, in_order=in_order and has_invocations, unit=time_unit)
-    adapted = codec.adapt_to(entries, nil_is_absent=nil_is_absent)
+    adapted = codec.adapt_to(entries)
+    if nil_is_absent:
+        adapted = with_nil_reads(adapted)
     known_fields = adapted.vocabulary.fields
     left_out = Counter(unparsed)
     left_out += count_unknown_fields(
@@ -94,21 +98,23 @@ def assemble(
     next_process = max((entry.process for entry in entries), default=0) + 1
     faults = faults_of(nemesis, entries, times)
 
-    def variants(first: Codec) -> Iterator[Alternative]:
-        for each in (first, *(first.alternatives() if isinstance(first, AmbiguousCodec) else ())):
-            unused = left_out.copy()
-            setup: list[Txn] = []
-            ops = tuple(_operations(spans, each, next_process, unused, setup))
-            contents = {it.key: it.value for txn in setup for it in txn.micro if type(it) is Write}
-            initial = InitialState(contents, tuple((txn, Ok()) for txn in setup))
-            history = History(ops, faults, initial=initial)
-            yield Alternative(history, tuple(unused.items()))
+    def reading(calls: Iterable[Sequence[Decoded]]) -> Alternative:
+        unused = left_out.copy()
+        setup: list[Txn] = []
+        ops = tuple(_operations(spans, calls, next_process, unused, setup))
+        contents = {it.key: it.value for txn in setup for it in txn.micro if type(it) is Write}
+        initial = InitialState(contents, tuple((txn, Ok()) for txn in setup))
+        return Alternative(History(ops, faults, initial=initial), tuple(unused.items()))
 
-    best, *others = variants(adapted)
-    with_nil_reads: tuple[Alternative, ...] = ()
-    if any(LeftOut(reason) in (NIL_READ, NO_KEY_READ) for reason, _ in best.left_out):
-        with_nil_reads = tuple(variants(codec.adapt_to(entries, nil_is_absent=True)))
-    return Assembled(*best, notes, times.measured, times.unit, tuple(others), with_nil_reads)
+    readings, nil_readings = [], []
+    alternatives = adapted.alternatives() if isinstance(adapted, AmbiguousCodec) else ()
+    for each in (adapted, *alternatives):
+        calls = [tuple(each.read(call, end)) for _, _, _, call, end in spans]
+        readings.append(reading(calls))
+        if any(LeftOut(reason) in _NIL_READS for reason, _ in readings[0].left_out):
+            nil_readings.append(reading(_count_nil_reads(spans, calls, with_nil_reads(each))))
+    best, *others = readings
+    return Assembled(*best, notes, times.measured, times.unit, tuple(others), tuple(nil_readings))
 
 
 def count_unknown_fields(unused: Iterable[str]) -> Counter[str]:
@@ -119,6 +125,7 @@ def count_unknown_fields(unused: Iterable[str]) -> Counter[str]:
 
 
 _NAMED_MAX: Final = 8
+_NIL_READS: Final = (NIL_READ, NO_KEY_READ)
 
 _Span: TypeAlias = tuple[int, int, int, HistoryEntry, HistoryEntry | None]
 """A call: (start time, position in the file, end time, invocation, completion or ``None``)."""
@@ -175,22 +182,31 @@ def _lone_completions(entries: Sequence[HistoryEntry], times: Times) -> list[_Sp
     return spans
 
 
+def _count_nil_reads(
+    spans: Sequence[_Span], calls: Iterable[Sequence[Decoded]], codec: Codec
+) -> Iterator[Sequence[Decoded]]:
+    """Yield the decoded ``calls``; ``codec`` decodes only the reads of nil among them again."""
+    for (_, _, _, invocation, completion), parts in zip(spans, calls, strict=True):
+        is_nil_read = NIL_READ in parts or NO_KEY_READ in parts
+        yield tuple(codec.read(invocation, completion)) if is_nil_read else parts
+
+
 def _operations(
     spans: Sequence[_Span],
-    codec: Codec,
+    calls: Iterable[Sequence[Decoded]],
     next_process: int,
     left_out: Counter[str],
     initial: list[Txn],
 ) -> Iterator[Op]:
-    """Yield the operations for the calls in ``spans``.
+    """Yield the operations for the calls in ``spans``, which ``calls`` has in decoded form.
 
     ``next_process`` is the first unused process.  ``left_out`` and ``initial`` receive whatever
-    else the codec yields.
+    else the codec has found.
     """
     last_calls = {invocation.process: position for _, position, _, invocation, _ in spans}
     index = 0
-    for began, position, ended, invocation, completion in spans:
-        for part, decoded in enumerate(codec.read(invocation, completion)):
+    for (began, position, ended, invocation, completion), parts in zip(spans, calls, strict=True):
+        for part, decoded in enumerate(parts):
             if isinstance(decoded, LeftOut):
                 left_out[decoded.reason] += 1
                 continue

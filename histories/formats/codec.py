@@ -92,15 +92,10 @@ class Codec(Protocol):
     def vocabulary(self) -> Vocabulary:
         """Return the calls that this codec produces."""
 
-    def adapt_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Codec:
+    def adapt_to(self, entries: Sequence[HistoryEntry]) -> Codec:
         """Return this codec, adapted to a file after looking at all its entries.
 
         For example, only the whole file shows whether all values are ``[key value]`` pairs.
-
-        Args:
-            entries: All entries of the file.
-            nil_is_absent: True if a read of nil means that the key was absent. Otherwise nil means
-                an unknown value, as in Knossos, and the read is left out.
         """
 
     def read(self, invocation: HistoryEntry, completion: HistoryEntry | None) -> Iterable[Decoded]:
@@ -115,6 +110,19 @@ class Codec(Protocol):
         Raises:
             CodecError: The invocation or the completion does not fit this codec.
         """
+
+
+@runtime_checkable
+class NilSkippingCodec(Protocol):
+    """A codec that leaves out reads of nil, because nil may be an unknown value, as in Knossos."""
+
+    def with_nil_reads(self) -> Codec:
+        """Return this codec, except that a read of nil means that the key was absent."""
+
+
+def with_nil_reads(codec: Codec) -> Codec:
+    """Return the adapted ``codec``, so that a read of nil means that the key was absent."""
+    return codec.with_nil_reads() if isinstance(codec, NilSkippingCodec) else codec
 
 
 @runtime_checkable

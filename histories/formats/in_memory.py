@@ -227,8 +227,8 @@ class _CallObjectCodec(Struct, frozen=True):
     operations: Sequence[Mapping[Any, Any]]
     vocabulary: Vocabulary = Vocabulary(frozenset())
 
-    def adapt_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:
-        del entries, nil_is_absent
+    def adapt_to(self, entries: Sequence[HistoryEntry]) -> Self:
+        del entries
         return self
 
     def read(

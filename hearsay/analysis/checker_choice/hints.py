@@ -138,8 +138,7 @@ class _SamplingCodec:
     entries: list[HistoryEntry] = field(default_factory=list)
     vocabulary: Vocabulary = Vocabulary(frozenset())  # noqa: RUF009  It is immutable.
 
-    def adapt_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:
-        del nil_is_absent
+    def adapt_to(self, entries: Sequence[HistoryEntry]) -> Self:
         self.entries.extend(entries[:_ENTRIES_MAX])
         return self
 

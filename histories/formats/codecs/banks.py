@@ -37,8 +37,8 @@ class BankCodec(ObjectCodec):
     vocabulary: ClassVar = Vocabulary(frozenset({"transfer", "txn"}), steps=frozenset({"read"}))
     default_key: ClassVar = ""
 
-    def adapt_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:
-        codec = super(BankCodec, self).adapt_to(entries, nil_is_absent=nil_is_absent)
+    def adapt_to(self, entries: Sequence[HistoryEntry]) -> Self:
+        codec = super(BankCodec, self).adapt_to(entries)
         accounts: dict[str, dict[str, None]] = {}
         for entry in entries:
             if entry.type != "ok":

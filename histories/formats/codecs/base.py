@@ -98,8 +98,11 @@ class ObjectCodec:
     completion_fills_args: ClassVar[bool] = True
     """True if a completion may supply an argument where its invocation has nil."""
 
-    def adapt_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:
-        return replace(self, keyed=are_keyed(entries), nil_is_absent=nil_is_absent, keys=KeyNames())
+    def adapt_to(self, entries: Sequence[HistoryEntry]) -> Self:
+        return replace(self, keyed=are_keyed(entries), keys=KeyNames())
+
+    def with_nil_reads(self) -> Self:
+        return replace(self, nil_is_absent=True)
 
     def read(self, invocation: HistoryEntry, completion: HistoryEntry | None) -> Iterable[Decoded]:
         key, argument = self.split_key(invocation)

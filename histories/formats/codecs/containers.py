@@ -122,8 +122,8 @@ class QueueCodec(ObjectCodec):
     vocabulary: ClassVar = Vocabulary(frozenset({"enqueue", "dequeue"}))
     default_key: ClassVar = "queue"
 
-    def adapt_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:
-        codec = super(QueueCodec, self).adapt_to(entries, nil_is_absent=nil_is_absent)
+    def adapt_to(self, entries: Sequence[HistoryEntry]) -> Self:
+        codec = super(QueueCodec, self).adapt_to(entries)
         if all(entry.f != "drain" for entry in entries):
             return codec
         calls: dict[int, tuple[HistoryEntry, HistoryEntry | None]] = {}

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Sequence, Set
 from dataclasses import dataclass
 from typing import Final
 
-from hearsay.histories.formats.codec import Codec, CodecError, Decoded, Vocabulary
+from hearsay.histories.formats.codec import Codec, CodecError, Decoded, Vocabulary, with_nil_reads
 from hearsay.histories.formats.codecs.banks import BankCodec
 from hearsay.histories.formats.codecs.containers import QueueCodec, SetCodec
 from hearsay.histories.formats.codecs.counters import CounterCodec, LockCodec, UniqueIdCodec
@@ -39,9 +39,7 @@ STOCK_VOCABULARY: Final = Vocabulary(
 """Every function and transaction step that some stock codec supports."""
 
 
-def detect_codec(
-    entries: Sequence[HistoryEntry], wanted: Set[str], *, nil_is_absent: bool
-) -> Codec | None:
+def detect_codec(entries: Sequence[HistoryEntry], wanted: Set[str]) -> Codec | None:
     """Return a stock codec that can read the entries, suited to them, if there is one.
 
     Of several, those with more of the ``wanted`` functions come first: ``add`` may be a set's or a
@@ -49,7 +47,7 @@ def detect_codec(
     """
     calls = [entry for entry in entries if entry.type == "invoke"] or entries
     codecs = sorted(_CODECS, key=lambda codec: -len(wanted & codec.vocabulary.functions))
-    adapted = (codec.adapt_to(entries, nil_is_absent=nil_is_absent) for codec in codecs)
+    adapted = (codec.adapt_to(entries) for codec in codecs)
     return next((codec for codec in adapted if _can_read(codec, calls)), None)
 
 
@@ -74,9 +72,8 @@ class NilIsAbsent:
         """Return the calls that the wrapped codec allows."""
         return self.codec.vocabulary
 
-    def adapt_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Codec:
-        del nil_is_absent
-        return self.codec.adapt_to(entries, nil_is_absent=True)
+    def adapt_to(self, entries: Sequence[HistoryEntry]) -> Codec:
+        return with_nil_reads(self.codec.adapt_to(entries))
 
     def read(self, invocation: HistoryEntry, completion: HistoryEntry | None) -> Iterable[Decoded]:
         return self.codec.read(invocation, completion)

@@ -57,8 +57,7 @@ class KafkaCodec:
         fields=frozenset({_SEEK}),
     )
 
-    def adapt_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:
-        del nil_is_absent
+    def adapt_to(self, entries: Sequence[HistoryEntry]) -> Self:
         consumers: dict[int, dict[str, int | None]] = {}
         subscribed: set[int] = set()
         starts: dict[int, Mapping[str, int | None]] = {}

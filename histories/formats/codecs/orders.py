@@ -52,8 +52,8 @@ class PresenceCodec(SnapshotCodec):
     The inner dicts serve as sets that keep the order of first appearance.
     """
 
-    def adapt_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:
-        codec = super(PresenceCodec, self).adapt_to(entries, nil_is_absent=nil_is_absent)
+    def adapt_to(self, entries: Sequence[HistoryEntry]) -> Self:
+        codec = super(PresenceCodec, self).adapt_to(entries)
         written: dict[str, dict[str, None]] = {}
         for entry in entries:
             key, value = codec.split_key(entry)
@@ -103,8 +103,7 @@ class SubkeyCodec(SnapshotCodec):
     widths: dict[str, int] = field(default_factory=dict)
     has_names: bool = False
 
-    def adapt_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:
-        del nil_is_absent
+    def adapt_to(self, entries: Sequence[HistoryEntry]) -> Self:
         keys = KeyNames()
         widths = dict[str, int]()
         has_names = False

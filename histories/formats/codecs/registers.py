@@ -80,10 +80,11 @@ class RegisterCodec(ObjectCodec):
     absent: ClassVar[Scalar] = None
     """The value that the object holds after a delete."""
 
-    def adapt_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:
+    def adapt_to(self, entries: Sequence[HistoryEntry]) -> Self:
         functions = {entry.f for entry in entries}
-        nil_is_absent = nil_is_absent or not functions.isdisjoint((*DELETES, *_INSERTS))
-        codec = super(RegisterCodec, self).adapt_to(entries, nil_is_absent=nil_is_absent)
+        codec = super(RegisterCodec, self).adapt_to(entries)
+        if not functions.isdisjoint((*DELETES, *_INSERTS)):
+            codec = codec.with_nil_reads()
         if not functions.isdisjoint(_INSERTS):
             codec = replace(codec, has_inserts=codec.inserts_create_keys(entries))
         writes = [entry for entry in entries if entry.f in _WRITES and entry.type == "invoke"]

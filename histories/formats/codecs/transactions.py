@@ -152,8 +152,7 @@ class TxnCodec:
         scans = ("scan",) if self == REGISTER_TXNS else ()
         return Vocabulary(frozenset({"txn"}), steps=frozenset({"read", *scans, *self.writes}))
 
-    def adapt_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:
-        del nil_is_absent  # In this codec, nil always means that the key is absent.
+    def adapt_to(self, entries: Sequence[HistoryEntry]) -> Self:
         return replace(self, keys=KeyNames(), steps=_FileSteps(entries))
 
     def read(self, invocation: HistoryEntry, completion: HistoryEntry | None) -> Iterator[Decoded]:

@@ -30,6 +30,7 @@ from hearsay.histories.formats.codec import (
     DecodedOp,
     Vocabulary,
     unknown_field,
+    with_nil_reads,
 )
 from hearsay.histories.formats.codecs.base import outcome_without_answer, unused_argument
 from hearsay.histories.formats.codecs.detect import STOCK_VOCABULARY, detect_codec
@@ -68,12 +69,12 @@ class UserCallCodec:
     def vocabulary(self) -> Vocabulary:
         return replace(STOCK_VOCABULARY, has_user_calls=True, fields=self._fields)
 
-    def adapt_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Codec:
+    def adapt_to(self, entries: Sequence[HistoryEntry]) -> Codec:
         user_classes = [kind for kind in self.classes if kind in set(user_call_classes())]
         by_name = {_normalize(kind.__name__): kind for kind in reversed(user_classes)}
         others = [entry for entry in entries if _normalize(entry.f) not in by_name]
         wanted = {function_name(kind) for kind in self.classes if kind not in user_classes}
-        stock = detect_codec(others, wanted, nil_is_absent=nil_is_absent)
+        stock = detect_codec(others, wanted)
         if stock is not None and len(others) == len(entries):
             return stock
         if stock is None and not self.is_for_display:
@@ -89,6 +90,9 @@ class UserCallCodec:
         adapted = replace(self, _class_by_function=kinds, _stock=stock, _fields=frozenset(fields))
         answering = adapted._find_answering_functions(entries)  # noqa: SLF001  It is a copy of self.
         return replace(adapted, _functions_with_answers=frozenset(answering))
+
+    def with_nil_reads(self) -> Codec:
+        return replace(self, _stock=self._stock and with_nil_reads(self._stock))
 
     def read(self, invocation: HistoryEntry, completion: HistoryEntry | None) -> Iterable[Decoded]:
         used = {_RESULT}

@@ -43,9 +43,9 @@ class VersionedRegisterCodec(ObjectCodec):
     vocabulary: ClassVar = Vocabulary(frozenset({"read", "put"}))
     default_key: ClassVar = "register"
 
-    def adapt_to(self, entries: Sequence[HistoryEntry], *, nil_is_absent: bool = False) -> Self:
+    def adapt_to(self, entries: Sequence[HistoryEntry]) -> Self:
         keyed = any(map(_has_key, entries))
-        return replace(self, keyed=keyed, nil_is_absent=nil_is_absent, keys=KeyNames())
+        return replace(self, keyed=keyed, keys=KeyNames())
 
     def split_key(self, entry: HistoryEntry) -> tuple[str, Data]:
         if entry.key is None:

@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import sys
 from typing import Any
+from unittest.mock import Mock, patch
 
 import pytest
 
 import hearsay
+from hearsay.analysis.checks import run_checks
 from hearsay.base.errors import BadInput
+from hearsay.histories.formats.codecs.registers import RegisterCodec
 from tests.tiers import deep_after
 
 NIL = {"type": "ok", "value": None}
@@ -41,6 +45,24 @@ def test_a_value_that_vanishes_needs_an_option(answer: dict[str, Any], model: st
         assert f"--nil-reads {meaning}" in result.message
         assert hearsay.check(vanishes, model=model, nil_reads=meaning).word == word
     assert hearsay.check(history(answer, is_late=False, f=f), model=model)
+
+
+@pytest.mark.parametrize("answer", ANSWERS)
+def test_a_valid_file_is_decoded_and_checked_once(
+    answer: dict[str, Any], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    checked = Mock(wraps=run_checks)
+    monkeypatch.setattr(sys.modules[hearsay.check.__module__], "run_checks", checked)
+    with patch.object(RegisterCodec, "read", autospec=True, side_effect=RegisterCodec.read) as read:
+        assert hearsay.check(history(answer, is_late=False), model="register")
+    assert checked.call_count == 1
+    assert read.call_count == 3 + 1  # Only the read of nil is decoded twice.
+
+
+def test_a_violation_beside_a_read_of_nil_is_shown_without_that_read() -> None:
+    result = hearsay.check([*history(NIL, is_late=True), *call("read", None, value=2)])
+    assert result.word == "invalid"
+    assert len(result.history.ops) == 3
 
 
 @pytest.mark.parametrize("error", ["timeout", "node-not-found", "20 ms have passed"])
