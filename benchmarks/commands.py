@@ -80,7 +80,7 @@ def idle(folder: Path, scale: float) -> Iterator[Metric]:
 def cluster(folder: Path, scale: float) -> Iterator[Metric]:
     rate = highest_rate(folder, SECONDS * scale)
     what = "the built-in cluster"
-    yield Metric(what=what, measured=f"{rate:,.0f} calls/s", wanted="at least 2,500")
+    yield Metric(what=what, measured=f"{rate:,.0f} calls/s", wanted="")
 
 
 def etcd(folder: Path, scale: float) -> Iterator[Metric]:

@@ -107,8 +107,7 @@ def porcupine(program: Path, model: str, history: History, limit: float) -> Iter
     ``limit`` is how many CPU seconds it has for all checks together.
     """
     with TemporaryDirectory() as directory:
-        path = Path(directory) / "history"
-        path.write_text("".join(_lines(history)), encoding="ascii")
+        path = write_history(Path(directory), history)
         with subprocess.Popen(  # noqa: S603  We built this program ourselves.
             [program, model, path],
             stdin=subprocess.PIPE,
@@ -127,6 +126,13 @@ def porcupine(program: Path, model: str, history: History, limit: float) -> Iter
                 yield Porcupine(process, process.stdin, process.stdout, limit)
             finally:
                 process.kill()
+
+
+def write_history(folder: Path, history: History) -> Path:
+    """Write ``history`` into ``folder`` as ``main.go`` reads it, and return the file."""
+    path = folder / "history"
+    path.write_text("".join(_lines(history)), encoding="ascii")
+    return path
 
 
 def _lines(history: History) -> Iterator[str]:
