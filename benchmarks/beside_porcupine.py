@@ -66,7 +66,9 @@ def _race(case: Case, judge: Path, folder: Path, limit_s: int) -> tuple[str, str
     # Linux counts this process's peak memory as that of its children, so it must stay small.
     with ProcessPoolExecutor(1) as pool:
         edn, lines = pool.submit(_write_files, case, folder).result()
-    ours = execute(*HEARSAY, "check", edn, "--model", case.model, "--budget", limit_s)
+    check = (*HEARSAY, "check", edn, "--model", case.model, "--budget", limit_s)
+    execute(*check, expected=None)  # The first check may have to compile.
+    ours = execute(*check)
     limited = ("prlimit", f"--as={BYTES_MAX}", "timeout", limit_s, judge, case.model, lines)
     theirs = execute("sh", "-c", 'echo | "$@"', "sh", *limited, expected=None)
     if theirs.exit_code == _TIMED_OUT:
