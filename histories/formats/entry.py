@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Any, Final, TypeAlias
 
 from msgspec import Struct
@@ -77,3 +78,21 @@ def freeze_data(data: Any) -> Any:
 def is_over(error: str) -> bool:
     """Return whether this is MIT's "ErrMaybe": the outcome is unknown, but the call has ended."""
     return "maybe" in error.lower()
+
+
+def calls_of(entries: Iterable[HistoryEntry]) -> list[tuple[HistoryEntry, HistoryEntry | None]]:
+    """Return each invocation with its completion, if it has one, in the order of the invocations.
+
+    A completion without an invocation stands for both.
+    """
+    calls: list[tuple[HistoryEntry, HistoryEntry | None]] = []
+    pending: dict[int, int] = {}
+    for entry in entries:
+        if entry.type == "invoke":
+            pending[entry.process] = len(calls)
+            calls.append((entry, None))
+        elif (position := pending.pop(entry.process, None)) is None:
+            calls.append((entry, entry))
+        else:
+            calls[position] = calls[position][0], entry
+    return calls

@@ -33,7 +33,7 @@ from hearsay.histories.formats.codecs.base import (
     unused_answer,
     unused_argument,
 )
-from hearsay.histories.formats.entry import Data, HistoryEntry
+from hearsay.histories.formats.entry import Data, HistoryEntry, calls_of
 
 
 class SetCodec(ObjectCodec):
@@ -126,16 +126,9 @@ class QueueCodec(ObjectCodec):
         codec = super(QueueCodec, self).adapt_to(entries)
         if all(entry.f != "drain" for entry in entries):
             return codec
-        calls: dict[int, tuple[HistoryEntry, HistoryEntry | None]] = {}
-        latest: dict[int, HistoryEntry] = {}
-        for entry in entries:
-            if entry.type == "invoke":
-                latest[entry.process] = entry
-            invocation = latest.get(entry.process, entry)
-            calls[invocation.number] = invocation, None if entry.type == "invoke" else entry
         queued: dict[str, Counter[Hashable]] = {}
         first_info_drain: dict[str, int] = {}
-        for number, (invocation, completion) in calls.items():
+        for invocation, completion in calls_of(entries):
             for decoded in codec.read(invocation, completion):
                 match decoded:
                     case DecodedOp(Enqueue(key=key, element=element), Ok() | Indeterminate()):
@@ -143,7 +136,7 @@ class QueueCodec(ObjectCodec):
                     case DecodedOp(Dequeue(key=key), Ok(values=(taken,))):
                         queued.setdefault(key, Counter())[value_key(taken)] -= 1
                     case DecodedOp(Dequeue(key=key), Indeterminate()) if invocation.f == "drain":
-                        first_info_drain.setdefault(key, number)
+                        first_info_drain.setdefault(key, invocation.number)
                     case _:
                         pass
         # Unary plus drops negative counts: elements that came out more often than they went in.

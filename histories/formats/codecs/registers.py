@@ -37,7 +37,7 @@ from hearsay.histories.formats.codecs.write_inference import (
     rank_interpretations,
     writes_return_old_values,
 )
-from hearsay.histories.formats.entry import Data, HistoryEntry
+from hearsay.histories.formats.entry import Data, HistoryEntry, calls_of
 
 CORRECTED_WRITE: Final = LeftOut(
     "values of writes whose :ok names another value, which was used instead"
@@ -120,15 +120,8 @@ class RegisterCodec(ObjectCodec):
 
     def write_attempts(self, entries: Sequence[HistoryEntry]) -> Iterator[WriteAttempt]:
         """Yield the writes that did not fail, in the order of their invocations."""
-        completions: dict[int, HistoryEntry] = {}
-        calls: list[tuple[HistoryEntry, HistoryEntry | None]] = []
-        for entry in reversed(entries):
-            if entry.type != "invoke":
-                completions[entry.process] = entry
-            else:
-                calls.append((entry, completions.pop(entry.process, None)))
-        for invocation, completion in reversed(calls):
-            if invocation.f not in _WRITES:
+        for invocation, completion in calls_of(entries):
+            if invocation.f not in _WRITES or invocation.type != "invoke":
                 continue
             key, argument = self.split_key(invocation)
             if completion is None or completion.type == "info":

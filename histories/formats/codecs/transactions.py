@@ -43,7 +43,7 @@ from hearsay.histories.formats.codecs.base import (
     to_text,
     unused_argument,
 )
-from hearsay.histories.formats.entry import Data, EdnSet, HistoryEntry
+from hearsay.histories.formats.entry import Data, EdnSet, HistoryEntry, calls_of
 
 DEFAULT_STORE: Final = ""
 """The ``Txn.key`` of transactions that all share one store, which needs no name."""
@@ -94,16 +94,10 @@ class _FileSteps:
         """Count the steps that may have written each value to each key."""
         written = defaultdict[str, Counter[str]](Counter)
         # An ok completion replaces the steps of its invocation, and a failure withdraws them.
-        pending: dict[int, HistoryEntry] = {}
-        ended = []
-        for entry in self._entries:
-            if entry.type == "invoke":
-                pending[entry.process] = entry
+        for invocation, end in calls_of(self._entries):
+            if end is not None and end.type == "fail":
                 continue
-            invocation = pending.pop(entry.process, entry)
-            if entry.type != "fail":
-                ended.append(entry if entry.type == "ok" and any(_raw_steps(entry)) else invocation)
-        for entry in (*ended, *pending.values()):
+            entry = end if end and end.type == "ok" and any(_raw_steps(end)) else invocation
             for name, value in self._accesses(entry, _WRITES):
                 written[name][value] += 1
         return written

@@ -34,7 +34,7 @@ from hearsay.histories.formats.codec import (
 )
 from hearsay.histories.formats.codecs.base import outcome_without_answer, unused_argument
 from hearsay.histories.formats.codecs.detect import STOCK_VOCABULARY, detect_codec
-from hearsay.histories.formats.entry import EdnSet, HistoryEntry, freeze_data
+from hearsay.histories.formats.entry import EdnSet, HistoryEntry, calls_of, freeze_data
 
 _RESULT: Final = "result"
 _ENTRY_FIELDS: Final = frozenset({"process", "type", "f", "value", "time", "index", "error"})
@@ -124,11 +124,8 @@ class UserCallCodec:
 
     def _find_answering_functions(self, entries: Sequence[HistoryEntry]) -> Iterator[str]:
         """Yield the function of each completion whose value says more than its invocation."""
-        pending: dict[int, HistoryEntry] = {}
-        for entry in entries:
-            if entry.type == "invoke":
-                pending[entry.process] = entry
-            elif (invocation := pending.pop(entry.process, entry)).f in self._class_by_function:
+        for invocation, entry in calls_of(entries):
+            if entry is not None and invocation.f in self._class_by_function:
                 try:
                     is_answer = not strict_equal(
                         freeze_data(entry.value), freeze_data(invocation.value)

@@ -34,7 +34,7 @@ from hearsay.histories.formats.codec import (
     unknown_field,
 )
 from hearsay.histories.formats.codecs.base import to_edn, to_text
-from hearsay.histories.formats.entry import Data, HistoryEntry
+from hearsay.histories.formats.entry import Data, HistoryEntry, calls_of
 from hearsay.histories.formats.syntax.edn import parse_values
 from hearsay.histories.formats.tools.jepsen import JepsenReader, MalformedRecord
 from hearsay.histories.formats.tools.jepsen_writer import NEMESIS, Line, lines_of
@@ -171,19 +171,11 @@ def _pair_entries(
     entries: Iterable[HistoryEntry],
 ) -> Iterable[tuple[HistoryEntry, HistoryEntry | None]]:
     """Return each invocation with its completion, in the order of the invocations."""
-    calls: dict[int, tuple[HistoryEntry, HistoryEntry | None]] = {}
-    pending: dict[int, HistoryEntry] = {}
-    for entry in entries:
-        if entry.type == "invoke":
-            pending[entry.process] = entry
-            calls[entry.number] = entry, None
-        elif (
-            invocation := pending.pop(entry.process, None)
-        ) is not None and invocation.f == entry.f:
-            calls[invocation.number] = invocation, entry
-        else:
-            raise CodecError("completes no call", entry, "process")
-    return calls.values()
+    calls = calls_of(entries)
+    for invocation, completion in calls:
+        if completion is not None and (completion is invocation or completion.f != invocation.f):
+            raise CodecError("completes no call", completion, "process")
+    return calls
 
 
 def _round_trips(op: Op, codec: Codec, invocation: HistoryEntry, completion: HistoryEntry) -> bool:
