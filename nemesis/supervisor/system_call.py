@@ -345,7 +345,7 @@ class SystemCall:
         if (descriptor := self.descriptor) is not None:
             found = [_read_link(f"/proc/{self.tid}/fd/{descriptor}")]
         elif self.name == "msync":
-            found = self._mapped_files()
+            found = [name for _, name in self.mappings() if name]
         else:
             found = [self._resolve(*where) for where in _PATH_ARGUMENTS.get(self.name, ())]
         found = [path for path in found if path[0] == "/"]
@@ -355,15 +355,14 @@ class SystemCall:
             return [translate_path(path, theirs, ours) for path in found]
         return found
 
-    def _mapped_files(self) -> list[str]:
+    def mappings(self) -> Iterator[tuple[int, str]]:
+        """Yield the inode number and the name, or "", of each mapping that an ``msync`` covers."""
         start, length = self.arguments[:2]
-        found = []
         for line in self.read_proc("maps").splitlines():
-            span, _, _, _, _, *name = line.split(maxsplit=5)
+            span, _, _, _, number, *name = line.split(maxsplit=5)
             low, high = (int(bound, 16) for bound in span.split("-"))
             if low < start + length and start < high:
-                found += name
-        return found
+                yield int(number), "".join(name)
 
     def _resolve(self, dirfd_index: int | None, name_index: int) -> str:
         """Follow a name as the kernel will for the caller: ``realpath`` would take it for ours."""

@@ -287,7 +287,8 @@ class PowerSupply:
         if self._syncs_file_system(call):
             return self._cache.watched
         if call.name == "msync" and not call.arguments[0] % mmap.PAGESIZE:  # Else it fails.
-            mapped = _mapped_inode_numbers(call)
+            # A mapping's path may be gone, and its device is not stat's.
+            mapped = {inode_number for inode_number, _ in call.mappings()}
             return [inode for inode in self._cache.watched if inode[1] in mapped]
         is_file_sync = call.name in ("fsync", "fdatasync")
         return [inode_of(status)] if is_file_sync and (status := call.fstat()) is not None else []
@@ -315,15 +316,3 @@ class PowerSupply:
             for link, target in targets
             if path.is_relative_to(target)
         )
-
-
-def _mapped_inode_numbers(call: SystemCall) -> Collection[int]:
-    """Return what ``msync`` syncs. A mapping's path may be gone, and its device is not stat's."""
-    start, length = call.arguments[:2]
-    found = set()
-    for line in call.read_proc("maps").splitlines():
-        span, _, _, _, number, *_ = line.split()
-        low, high = (int(bound, 16) for bound in span.split("-"))
-        if low < start + length and start < high:
-            found.add(int(number))
-    return found
