@@ -53,7 +53,8 @@ class _CrashPoint:
 
     ``reached`` gets the call and a description of it, or ``None`` if it never came. With
     ``tear_rng``, only writes that can be torn count, and ``tear_rng`` chooses the offset.
-    ``is_after`` says whether the call is made before the node crashes.
+    ``is_after`` says whether the call is made before the node crashes. A crash at a rare step
+    begins to wait when it is armed, and again at the first call that it sees.
     """
 
     moment: CrashMoment
@@ -61,8 +62,9 @@ class _CrashPoint:
     globs: Sequence[str]
     reached: asyncio.Future[tuple[SystemCall, str] | None]
     tear_rng: random.Random | None
-    armed_s: float
+    waits_since_s: float
     is_after: bool
+    has_seen_call: bool = False
     seen: int = 0
 
 
@@ -130,8 +132,10 @@ class CrashPoints:
 
     async def report(self) -> Evidence:
         """Disarm, and say once where the node has crashed, or how far it was from that."""
-        if (point := self._point) and point.moment is CrashMoment.RARE:
-            left_s = point.armed_s + RARE_TIMEOUT_S - monotonic_seconds()
+        while (point := self._point) and point.moment is CrashMoment.RARE:
+            left_s = point.waits_since_s + RARE_TIMEOUT_S - monotonic_seconds()
+            if point.reached.done() or left_s <= 0:
+                break
             await asyncio.wait([point.reached], timeout=left_s)
         await self.disarm()
         evidence = self._evidence
@@ -148,7 +152,8 @@ class CrashPoints:
         with self._lock:
             if point is not self._point or not names:
                 return None
-            if point.seen < point.count and self._matches(point, call, names, step):
+            is_match = point.seen < point.count and self._matches(point, call, names)
+            if is_match and self._has_waited_for(point, step):
                 point.seen += 1
                 if point.seen == point.count:
                     hits = self._steps.record_hit(step) if step else 0
@@ -169,13 +174,17 @@ class CrashPoints:
             return None
         return self._steps.record_call(self._directory.name, call.name, names, monotonic_seconds())
 
-    def _matches(
-        self, point: _CrashPoint, call: SystemCall, names: Sequence[str], step: Step | None
-    ) -> bool:
-        if point.moment is CrashMoment.RARE and (
-            step is None or monotonic_seconds() - point.armed_s < self._steps.wait_s(step)
-        ):
-            return False
+    def _has_waited_for(self, point: _CrashPoint, step: Step | None) -> bool:
+        """Return whether ``point`` accepts ``step`` by now; only ``RARE`` is choosy."""
+        if point.moment is not CrashMoment.RARE or step is None:
+            return True
+        # A stall must not use up the wait, or the first call after it would be hit every time.
+        if not point.has_seen_call:
+            point.has_seen_call, point.waits_since_s = True, monotonic_seconds()
+        return monotonic_seconds() - point.waits_since_s >= self._steps.wait_s(step)
+
+    @staticmethod
+    def _matches(point: _CrashPoint, call: SystemCall, names: Sequence[str]) -> bool:
         return (
             call.name in _SYSCALLS[point.moment]
             and any(matches(name, glob) for name in names for glob in point.globs)

@@ -19,7 +19,7 @@ from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 RARE_WAIT_S: Final = 1.6
-"""How long a crash waits for a rare step; three crashes still fit into 8 s."""
+"""How long a crash waits for a rare step; about six crashes still fit into 20 s."""
 ROUTINE_WAIT_S: Final = 0.2
 """How much longer it waits for the routine step that has been hit least."""
 QUIET_S: Final = 0.5

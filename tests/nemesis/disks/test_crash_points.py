@@ -113,6 +113,22 @@ async def test_crashes_pass_the_appends_and_reach_the_window_after_a_cut(
     assert sizes_in(tmp_path / "2/n0/d") == {"log.wal": 0, "7.tmp": 0}
 
 
+async def test_a_stall_does_not_use_up_the_wait(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    clock = Mock(return_value=0.0)
+    monkeypatch.setattr(crash_points, "monotonic_seconds", clock)
+    steps = RareSteps()
+    steps.record_call("n1", "fsync", ["d/log.wal"], 0.0)
+    steps.record_hit(steps.record_call("n1", "write", ["d/log.wal"], 0.0))
+    with crashable(tmp_path, steps) as (program, points):
+        program.do("log = os.open('d/log.wal', os.O_WRONLY | os.O_CREAT)")
+        await points.arm(CrashMoment.RARE, 1, "")
+        clock.return_value = 60.0
+        await asyncio.to_thread(program.do, f"{APPEND}; os.fsync(log)")
+        assert "before fsync" in (await points.report()).description
+
+
 async def test_a_routine_step_stands_in_when_the_wait_is_over(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
