@@ -187,11 +187,14 @@ def test_a_leader_that_hands_over_before_its_fault_is_confirmed_has_a_successor(
 ISOLATED = "01 10 02 20"
 
 
-def partition_s(cuts: str, leader: str | None, before: str, after: str, **limits: Any) -> int:
+def partition_s(
+    cuts: str, leader: str | None, before: str, after: str, writes_until_ns: int = 0, **limits: Any
+) -> int:
     """Return how long a partition lasts that is planned for 1 s, if n1 takes over after 5 s.
 
     The cut "01" is from n0 to n1.  ``before`` and ``after`` have the answers of every 100 ms before
-    and after the election: "r0 w1" is a read at n0 and a write at n1.
+    and after the election: "r0 w1" is a read at n0 and a write at n1.  Before all
+    that, n0 serves writes until ``writes_until_ns``.
     """
     options = replace(some_options(time_limit=30 * SECOND), **limits)
     tracker = FailoverTracker(Roles.of(NODES), awaits_failover=options.awaits_failover)
@@ -217,7 +220,7 @@ def partition_s(cuts: str, leader: str | None, before: str, after: str, **limits
         now += 100 * MS
         if leader and now == 5 * SECOND:
             tracker.record_leader("n1", now, now)
-        serve(before if now < 5 * SECOND else after, now)
+        serve("w0" if now < writes_until_ns else before if now < 5 * SECOND else after, now)
     return round(now / SECOND)
 
 
@@ -248,9 +251,14 @@ def test_a_partition_ends_as_planned_if_the_leader_keeps_a_majority(
     assert partition_s(cuts, leader, "w0", "w0") == 1
 
 
-@pytest.mark.parametrize(("after", "length_s"), [("r0 w0", 6), ("r0", 12)])
-def test_a_follower_stays_cut_off_while_the_majority_only_reads(after: str, length_s: int) -> None:
-    assert partition_s("20 02 21 12", "n0", "r0", after) == length_s
+@pytest.mark.parametrize(
+    ("after", "limit_s", "length_s"), [("w0", 15, 5), ("r0", 15, 15), ("r0", 0, 1)]
+)
+def test_a_follower_stays_cut_off_while_no_write_succeeds_if_stalls_have_a_limit(
+    after: str, limit_s: int, length_s: int
+) -> None:
+    limits = {"reaction_wait_ns": limit_s * SECOND, "writes_until_ns": SECOND // 2}
+    assert partition_s("20 02 21 12", "n0", "r0", after, **limits) == length_s
 
 
 def test_the_majority_is_not_awaited_without_automatic_failover() -> None:
