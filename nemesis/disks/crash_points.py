@@ -19,7 +19,7 @@ from hearsay.histories.text.formatting import format_count
 from hearsay.nemesis.conditions import CrashMoment
 from hearsay.nemesis.disks.damage import reachable_name, relative_name
 from hearsay.nemesis.disks.power.torn_writes import SECTOR_BYTES
-from hearsay.nemesis.disks.rare_steps import RARE_WAIT_S, RareSteps, Step
+from hearsay.nemesis.disks.rare_steps import RARE_WAIT_S, ROUTINE_WAIT_S, RareSteps, Step
 from hearsay.nemesis.evidence import Evidence
 from hearsay.nemesis.supervisor.bpf import traps_of
 from hearsay.nemesis.supervisor.handler import Decision, Hold
@@ -30,7 +30,7 @@ LINGER_S: Final = 0.05
 """How long a call is held before the kill, so that other threads can acknowledge too early."""
 TEAR_TIMEOUT_S: Final = 1.5
 """How long to wait for a write to tear."""
-RARE_TIMEOUT_S: Final = RARE_WAIT_S + 0.5
+RARE_TIMEOUT_S: Final = RARE_WAIT_S + ROUTINE_WAIT_S + 0.3
 """How long a crash at a rare step stays armed at least, so that a routine step can stand in."""
 RETURN_TIMEOUT_S: Final = 10.0
 """How long to wait for the call after which a node is to crash; its disk may be slow."""

@@ -8,6 +8,7 @@ import random
 import stat
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Container, Sequence
 from contextlib import asynccontextmanager
+from copy import copy
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
@@ -118,7 +119,7 @@ class Disks(NodeHooks):
         self._damages_files = any(isinstance(it, DamageFault | CrashTorn) for it in planned)
         self._files: dict[str, DataFiles] = {}
         self._crash_points: dict[str, CrashPoints] = {}
-        self._steps = RareSteps()
+        self._steps = RareSteps(copy(rng))  # The supervisors draw at times that no seed fixes.
         self._disks: dict[str, FaultyDisk] = {}
         self._supplies: dict[str, PowerSupply] = {}
         self._shared: SharedSupply | None = None

@@ -4,23 +4,24 @@ Most calls append to the log or sync it, so a crash at a random call would seldo
 Therefore calls are grouped into *steps*, such as "rename of snapshot-#.tmp to snapshot-#.bin". The
 longer a crash has waited, the more steps it accepts:
 
-    at once                     rare steps that have been hit least, or that are new
-    within ``RARE_WAIT_S``      the other rare steps, the least hit first
-    just after that             routine steps, the least hit first
+    within ``RARE_WAIT_S``      rare steps, the least hit first
+    within ``ROUTINE_WAIT_S``   after that, routine steps, the least hit first
 
-So a crash that waits for a rare step in vain still happens.
+So a crash that waits for a rare step in vain still happens.  Steps with equally many hits come in a
+random order; otherwise the one that comes first would win, which is mostly the append again.
 """
 
 from __future__ import annotations
 
+import random
 import re
 import threading
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
-RARE_WAIT_S: Final = 1.6
-"""How long a crash waits for a rare step; about six crashes still fit into 20 s."""
-ROUTINE_WAIT_S: Final = 0.2
+RARE_WAIT_S: Final = 0.8
+"""How long a crash waits for a rare step; about seven crashes still fit into 20 s."""
+ROUTINE_WAIT_S: Final = 1.0
 """How much longer it waits for the routine step that has been hit least."""
 QUIET_S: Final = 0.5
 """A call is rare if its node has not made it for this long, which is less than most elections."""
@@ -47,8 +48,10 @@ class RareSteps:
     The supervisors of all nodes share it, and each has a thread of its own.
     """
 
-    def __init__(self) -> None:
-        self._hits: dict[Step, int] = {}
+    def __init__(self, rng: random.Random) -> None:
+        self._rng = rng
+        self._hits: dict[Step, float] = {}
+        """The hits of each step, plus a random fraction that breaks ties."""
         self._last_call_s: dict[tuple[str, str, tuple[str, ...]], float] = {}
         self._lock = threading.Lock()
 
@@ -59,7 +62,8 @@ class RareSteps:
             last_s = self._last_call_s.get((node, call, files))
             self._last_call_s[node, call, files] = now_s
             step = Step(call, files, is_rare=last_s is None or now_s - last_s >= QUIET_S)
-            self._hits.setdefault(step, 0)
+            if step not in self._hits:
+                self._hits[step] = self._rng.random()
         return step
 
     def wait_s(self, step: Step) -> float:
@@ -73,4 +77,4 @@ class RareSteps:
         """Note that a crash hits ``step``; return how many have hit it, including this one."""
         with self._lock:
             self._hits[step] += 1
-            return self._hits[step]
+            return int(self._hits[step])

@@ -39,7 +39,9 @@ def crashable(
     (directory := tmp_path / "n0").mkdir(parents=True)
     (directory / "d").mkdir()
     moments = [it for it in SYSCALL_MOMENTS if steps or it is not CrashMoment.RARE]
-    points = CrashPoints(directory, ["d/*.wal"], moments, kill, steps or RareSteps())
+    points = CrashPoints(
+        directory, ["d/*.wal"], moments, kill, steps or RareSteps(Mock(random=lambda: 0.0))
+    )
     with supervised(directory, points) as program:
         yield program, points
 
@@ -100,7 +102,7 @@ async def test_crashes_pass_the_appends_and_reach_the_window_after_a_cut(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(crash_points, "monotonic_seconds", lambda: 0.0)
-    steps = RareSteps()
+    steps = RareSteps(Mock(random=lambda: 0.0))
     moments = (CrashMoment.ANY, CrashMoment.RARE, CrashMoment.RARE)
     assert [
         await crash_while_compacting(tmp_path / str(number), moment, steps)
@@ -118,7 +120,7 @@ async def test_a_stall_does_not_use_up_the_wait(
 ) -> None:
     clock = Mock(return_value=0.0)
     monkeypatch.setattr(crash_points, "monotonic_seconds", clock)
-    steps = RareSteps()
+    steps = RareSteps(Mock(random=lambda: 0.0))
     steps.record_call("n1", "fsync", ["d/log.wal"], 0.0)
     steps.record_hit(steps.record_call("n1", "write", ["d/log.wal"], 0.0))
     with crashable(tmp_path, steps) as (program, points):
@@ -134,7 +136,7 @@ async def test_a_routine_step_stands_in_when_the_wait_is_over(
 ) -> None:
     monkeypatch.setattr(crash_points, "monotonic_seconds", lambda: 0.0)
     monkeypatch.setattr(rare_steps, "RARE_WAIT_S", 0.0)
-    steps = RareSteps()
+    steps = RareSteps(Mock(random=lambda: 0.0))
     for when in ("before", "after"):
         where = await crash_while_compacting(tmp_path / when, CrashMoment.RARE, steps, APPEND)
         assert where == f"n0 crashed {when} write of d/log.wal"

@@ -252,7 +252,7 @@ def test_a_partition_ends_as_planned_if_the_leader_keeps_a_majority(
 
 
 @pytest.mark.parametrize(
-    ("after", "limit_s", "length_s"), [("w0", 15, 5), ("r0", 15, 15), ("r0", 0, 1)]
+    ("after", "limit_s", "length_s"), [("w0", 15, 6), ("r0", 15, 15), ("r0", 0, 1)]
 )
 def test_a_follower_stays_cut_off_while_no_write_succeeds_if_stalls_have_a_limit(
     after: str, limit_s: int, length_s: int
