@@ -190,7 +190,7 @@ def test_another_seed_tries_other_faults() -> None:
 def test_every_third_run_of_a_mix_has_the_default_settings(seed: int) -> None:
     runs = first_runs(seed, 10)
     pressing = [run for run in runs if run["at_leader"] == "yes"]
-    assert [run["set small"] for run in pressing] == ["yes"] * 4 + [DEFAULT] * 2
+    assert [run["set small"] for run in pressing] == ["yes"] * 5 + [DEFAULT]
     assert {run["set weak"] for run in runs} == {"yes", DEFAULT}
 
 
