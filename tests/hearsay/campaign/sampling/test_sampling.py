@@ -187,10 +187,9 @@ def test_another_seed_tries_other_faults() -> None:
 
 
 @pytest.mark.parametrize("seed", range(3))
-def test_every_third_run_of_a_mix_has_the_default_settings(seed: int) -> None:
-    runs = first_runs(seed, 10)
-    pressing = [run for run in runs if run["at_leader"] == "yes"]
-    assert [run["set small"] for run in pressing] == ["yes"] * 5 + [DEFAULT]
+def test_every_fourth_run_has_the_default_settings(seed: int) -> None:
+    runs = first_runs(seed, 12)
+    assert [run["set small"] for run in runs] == ["yes", "yes", "yes", DEFAULT] * 3
     assert {run["set weak"] for run in runs} == {"yes", DEFAULT}
 
 
