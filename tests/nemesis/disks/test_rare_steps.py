@@ -46,10 +46,10 @@ def test_the_least_hit_step_comes_first_and_every_step_comes_in_time() -> None:
 
 
 def test_each_step_has_its_chance_however_often_another_is_taken() -> None:
+    calls = [*["write", "fsync"] * 50, *["unlink", "rename"] * 2]
     first = set()
     for seed in range(20):
         steps = RareSteps(random.Random(seed))
-        calls = [*["write", "fsync"] * 50, *["unlink", "rename"] * 2]
         taken = {steps.record_call("n0", call, ["log"], 0.0) for call in calls}
         first.add(min((it for it in taken if not it.is_rare), key=steps.wait_s).call)
     assert first == {*calls}
