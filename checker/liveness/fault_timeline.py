@@ -37,7 +37,8 @@ SHUN: Final = "partition:shun"
 A node that cannot reach the leader gets its entries and heartbeats through other nodes. This holds
 only while the leader still has direct links to a majority.
 """
-STOP_EFFECTS: Final = Effect.ENDS_PROCESS | Effect.MAY_END_PROCESS | Effect.PAUSES_PROCESS
+RESTART_EFFECTS: Final = Effect.ENDS_PROCESS | Effect.MAY_END_PROCESS
+STOP_EFFECTS: Final = RESTART_EFFECTS | Effect.PAUSES_PROCESS
 PERMANENT_EFFECTS: Final = Effect.LOSES_DATA | Effect.CHANGES_MEMBERS
 """Effects that change nodes permanently: availability is not checked from then on."""
 INJECTION_MAX_NS: Final = 10_000_000_000

@@ -19,6 +19,7 @@ from hearsay.checker.liveness.fault_timeline import (
     AVAILABILITY_SOURCE,
     FAULT_ONSET_SLACK_NS,
     INJECTION_MAX_NS,
+    RESTART_EFFECTS,
     TRANSFER,
     FaultPeriod,
     affects_only_targets,
@@ -49,7 +50,7 @@ from hearsay.histories.cluster.event import (
 )
 from hearsay.histories.cluster.fault_effects import Effect, effects_of
 from hearsay.histories.cluster.roles import Roles
-from hearsay.histories.history import FaultWindow, History
+from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER, Op
 from hearsay.histories.text.formatting import format_count, format_seconds, join_names, natural_key
 
@@ -78,7 +79,8 @@ class Stall:
     of which nothing is known, because nobody had called for over a second. ``certain_ns`` also
     leaves out what only the failures of ``_CONDITIONAL`` calls prove.  It ``spares_majority`` if
     there were faults since the last success, and all of them together only stopped or isolated a
-    minority, or transferred the leadership.
+    minority, or transferred the leadership.  Nodes that have not served since a restart count as
+    stopped.
     """
 
     began_ns: int
@@ -132,7 +134,6 @@ def _stalls(
             hits_most = 2 * len(stuck) > len(in_use) or any(not it.node for it in chain)
             if (duration_ns := _proven_ns(chain, first, last)) > STALL_MIN_NS and hits_most:
                 certain_ns = _proven_ns([it for it in chain if it.is_certain], first, last)
-                faults = [it for it in history.faults if it.began < ended and it.ended > served_ns]
                 yield Stall(
                     began,
                     ended,
@@ -141,13 +142,19 @@ def _stalls(
                     stuck,
                     len(chain),
                     period.is_partial,
-                    spares_majority=_spare_majority(faults, roles),
+                    spares_majority=_spares_majority(history, served_ns, ended, roles),
                 )
 
 
-def _spare_majority(faults: Sequence[FaultWindow], roles: Roles) -> bool:
+def _spares_majority(history: History, since_ns: int, until_ns: int, roles: Roles) -> bool:
+    faults = [it for it in history.faults if it.began < until_ns and it.ended > since_ns]
     failures = [it for it in faults if it.kind != TRANSFER]
     rest = roles.nodes.difference(*(it.nodes for it in failures))
+    # A node may need much longer to rejoin than an election takes, so it must have served since.
+    for restart in (it for it in history.faults if effects_of(it.kind) & RESTART_EFFECTS):
+        if restart.ended <= since_ns:
+            later = _ops_between(history, restart.ended, until_ns)
+            rest -= set(restart.nodes) - {op.node for op in later if isinstance(op.outcome, Ok)}
     are_plain = all(affects_only_targets(it.kind) for it in failures)
     return bool(faults) and are_plain and roles.has_majority(rest)
 

@@ -5,11 +5,12 @@ from __future__ import annotations
 from bisect import bisect_left, bisect_right
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
-from typing import Final, TypeVar
+from typing import TypeVar
 
 from msgspec import UNSET, Struct
 
 from hearsay.checker.inconclusive.failover import FailoverAttempt, failover_attempts
+from hearsay.checker.liveness.fault_timeline import RESTART_EFFECTS
 from hearsay.checker.liveness.stalls import STALL_MIN_NS, Stall, ok_completion_times
 from hearsay.histories.cluster.event import (
     Event,
@@ -17,7 +18,7 @@ from hearsay.histories.cluster.event import (
     FaultEnded,
     Note,
 )
-from hearsay.histories.cluster.fault_effects import Effect, effects_of
+from hearsay.histories.cluster.fault_effects import effects_of
 from hearsay.histories.cluster.resources import Resource
 from hearsay.histories.cluster.roles import Roles
 from hearsay.histories.history import History
@@ -25,8 +26,6 @@ from hearsay.histories.op import FOREVER
 from hearsay.histories.text.formatting import format_count, join_names
 
 _Key = TypeVar("_Key")
-
-_RESTARTS: Final = Effect.ENDS_PROCESS | Effect.MAY_END_PROCESS
 
 
 class Impact(Struct, frozen=True, kw_only=True):
@@ -155,7 +154,7 @@ def impact_of(
         injected=Counter(it.kind for it in history.faults),
         ineffective=Counter(it.kind for it in history.faults if it.effect is False),
         failovers=len(failovers),
-        restarts=sum(len(it.nodes) for it in windows if effects_of(it.kind) & _RESTARTS),
+        restarts=sum(len(it.nodes) for it in windows if effects_of(it.kind) & RESTART_EFFECTS),
         served_during=during,
         served_between=served - during,
         attempts=tuple(failover_attempts(events, roles)),

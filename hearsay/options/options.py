@@ -258,7 +258,7 @@ class RunOptions(Struct, frozen=True, kw_only=True):
             only_live=True,
             group=FAULTS,
             parser=SECONDS,
-            allowed=AllowedRange(1, DAY_S, " seconds"),
+            allowed=AllowedRange(0, DAY_S, " seconds", exclusive_min=True),
         ),
     ] = None
     schedule: Annotated[

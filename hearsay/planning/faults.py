@@ -77,11 +77,20 @@ def plan_faults(
             at_once=at_once,
             at_events=options.at_events,
             at_leader=options.at_leader,
+            lasting_ns=_lasting_ns(options),
             catalogue=catalogue,
             parameters_rng=derive_rng(options.seed, "fault parameters"),
         )
     except (ImpossiblePlan, MalformedSchedule) as error:
         raise BadOption("--faults", str(error)) from error
+
+
+def _lasting_ns(options: RunOptions) -> int:
+    """Return how long to hold a fault, so that a hang can begin; 0 if no stall would count."""
+    if options.overload or not (options.stall_max_s or options.hang_time_s):
+        return 0
+    # A campaign sets --failover-time to seven failovers, so that this is about ten.
+    return round(1000 * min(1.5 * (options.failover_time_s or math.inf), options.time_s / 4)) * MS
 
 
 def scale_of(options: RunOptions) -> float:

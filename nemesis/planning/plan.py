@@ -75,6 +75,7 @@ def plan(
     at_once: int = 1,
     at_events: bool = False,
     at_leader: bool = False,
+    lasting_ns: int = 0,
     catalogue: Catalogue = SIMULATOR_CATALOGUE,
     parameters_rng: random.Random | None = None,
 ) -> Schedule:
@@ -96,6 +97,7 @@ def plan(
             plans are sampled and merged; but a paced plan with few kinds gets ``sequences``.
         at_events: True if each fault is followed by one that strikes at an event.
         at_leader: True if a paced plan forces one change of the leader after another.
+        lasting_ns: If not 0, such a plan now and then holds one fault for this long.
         catalogue: The faults that the system supports.
         parameters_rng: Samples the parameters of the faults, such as delays; without it, they are
             those of the templates.
@@ -142,6 +144,7 @@ def plan(
                     at_once=at_once,
                     at_events=at_events,
                     at_leader=at_leader,
+                    lasting_ns=lasting_ns,
                 ).steps(round(scale * _FIRST_MS[0]) * MS, last_ns)
                 break
             follow_up = partial(add_follow_up, rng, catalogue=catalogue) if at_events else None

@@ -10,7 +10,7 @@ from typing import Final
 from hearsay.campaign.sampling.values import LONG_TIMEOUT_MS
 from hearsay.campaign.task import LIVE_OVERHEAD_S, Task
 from hearsay.checker.inconclusive.failover import FailoverAttempt
-from hearsay.driver.faults.pacing import WAIT_MAX_NS
+from hearsay.driver.faults.pacing import HANG_FAILOVERS, WAIT_MAX_NS
 from hearsay.histories.cluster.fault_effects import FAILURE_MODES, failure_mode
 from hearsay.nemesis.kinds.kinds import ALL
 from hearsay.options.options import RunOptions
@@ -19,10 +19,8 @@ from hearsay.system_under_test.interface.system import knows_leader
 
 FAILOVERS_PER_RUN: Final = 3
 """A run whose length is open lasts as long as this many failovers."""
-HANG_FAILOVERS: Final = 10
 HANG_MIN_S: Final = 10
-"""A system hangs if it stalls for so many of its slowest failovers, and at least for these seconds:
-its time-outs for connecting, and its pauses between attempts, do not shrink with its elections."""
+"""A hang lasts at least this long, since time-outs for connecting do not shrink with elections."""
 _DEFAULT_WAIT_S: Final = WAIT_MAX_NS / 1e9
 _WAIT_FAILOVERS: Final = 7
 _WAIT_MIN_S: Final = 2

@@ -266,6 +266,8 @@ def test_reads_hide_no_stall_of_changes_at_their_node(reader: str, found: tuple[
             [*fault("kill", "n0"), *fault("membership:transfer", "n2", span=(13, 14), number=1)],
             True,
         ),
+        ([*fault("kill", "n1", span=(1, 2)), *fault("kill", "n0", span=(3, 12), number=1)], True),
+        ([*fault("kill", "n2", span=(1, 2)), *fault("kill", "n0", span=(3, 12), number=1)], False),
         ([], False),
         (fault("partition:one-way", "n0", cuts="10 20"), False),
         (

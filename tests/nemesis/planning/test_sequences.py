@@ -160,10 +160,12 @@ def test_pressure_awaits_many_failovers_and_still_tries_the_other_kinds(at_once:
     assert max(1 + len(active_at(step, pressed)) for step in pressed) == at_once
 
 
-def test_pressure_now_and_then_holds_one_fault_for_ten_failovers() -> None:
-    """A campaign sets the scale to seven failovers of twelve seconds."""
-    steps = planned(1, "kill", "partition:isolate", at_leader=True, scale=7 * 0.5 / 12)
-    lasting = [it for it in steps if it.duration_ns >= 10 * 0.5 * SECOND]
+@pytest.mark.parametrize("seed", range(5))
+def test_pressure_soon_holds_one_fault_for_long(seed: int) -> None:
+    kinds = ("kill", "partition:isolate", "membership:transfer")
+    steps = planned(seed, *kinds, at_leader=True, lasting_ns=5 * SECOND)
+    lasting = [it for it in steps if it.duration_ns == 5 * SECOND]
+    assert lasting[0] in steps[:5]
     assert 0 < len(lasting) < len(steps) / 5
     assert not any(active_at(it, steps) for it in lasting)
 

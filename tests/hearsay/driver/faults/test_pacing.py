@@ -261,6 +261,11 @@ def test_a_follower_stays_cut_off_while_no_write_succeeds_if_stalls_have_a_limit
     assert partition_s("20 02 21 12", "n0", "r0", after, **limits) == length_s
 
 
+def test_a_new_leader_that_never_serves_is_awaited_for_ten_failovers() -> None:
+    limits = {"failover_max_ns": 600 * SECOND}
+    assert partition_s(ISOLATED, "n0", "", "r1", **limits) == 50
+
+
 def test_the_majority_is_not_awaited_without_automatic_failover() -> None:
     assert partition_s(ISOLATED, None, "r0", "r0", awaits_failover=False) == 1
 
