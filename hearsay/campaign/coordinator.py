@@ -38,7 +38,7 @@ from hearsay.campaign.records import (
     pending_tasks,
     read_campaign,
 )
-from hearsay.campaign.sampling.applicability import adapted, has_sampled_faults, is_wasted
+from hearsay.campaign.sampling.applicability import adapted, has_sampled_faults
 from hearsay.campaign.sampling.run_durations import durations_for, hang_time_for
 from hearsay.campaign.sampling.startup import StartupTracker
 from hearsay.campaign.sampling.time_shares import TimeShares
@@ -201,8 +201,6 @@ class Coordinator:
         self._choices = record.choices
         self._impacts: dict[str, Impact] = defaultdict(Impact)
         """What the faults of the live runs have done so far, by ``Task.configuration``."""
-        self._owed: set[int | None] = set()
-        """The ``Choices`` whose required run had only faults that cannot apply."""
         for result in self.results.by_task.values():
             task = self.tasks[result.task].with_options(result.sizes)
             if result.requested_faults and has_sampled_faults(task, record.choices):
@@ -273,8 +271,6 @@ class Coordinator:
         if (task := next(chain(probes, self._waiting), None)) is None:
             return self._urgent_shrink()
         self._started.add(task.number)
-        if task.faults:
-            self._owed.discard(task.choices_index)
         self._shares.on_start(task)
         limit_s = self.spec.budget.seconds
         return RunJob(
@@ -313,11 +309,7 @@ class Coordinator:
         self._startup.record(task := self.tasks[result.task], result)
         if task.is_probe and self.is_unable_to_start:
             raise CannotRun(result)
-        impact = self._impacts[task.configuration]
-        is_owed = task.number in self._required and is_wasted(task, self._choices, impact)
-        if is_owed and not impact.faults:
-            self._owed.add(task.choices_index)
-        if task.is_probe or is_owed:
+        if task.is_probe:
             self._waiting = self._runnable_tasks()  # Those that had to wait for it come first.
 
     def _is_redundant_known(self, new: TaskResult) -> bool:
@@ -391,8 +383,7 @@ class Coordinator:
 
     def _has_time_for(self, task: Task) -> bool:
         is_first_retry = task.retries is not None and not self._started
-        is_owed = bool(task.faults) and task.choices_index in self._owed
-        is_required = is_first_retry or is_owed or task.number in self._required
+        is_required = is_first_retry or task.number in self._required
         return is_required or self._fits(self._expected_s(RunJob(task=task)) + self._reserved_s())
 
     def _durations_for(self, task: Task) -> dict[str, float]:

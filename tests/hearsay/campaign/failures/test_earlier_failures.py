@@ -38,6 +38,7 @@ class Night:
 
     verdict: Callable[[Task], str] = lambda _: "valid"
     count: int = 1
+    seconds: float = 1
     made: list[Task] = field(default_factory=list)
 
     def imap_unordered(self, items: Iterable[Job]) -> Iterator[tuple[Job, Record]]:
@@ -45,7 +46,7 @@ class Night:
             assert isinstance(job, RunJob)
             self.made.append(job.task)
             verdict = self.verdict(job.task)
-            result = task_result(job.task.number, verdict)
+            result = replace(task_result(job.task.number, verdict), seconds=self.seconds)
             yield job, replace(result, signatures={LOST: LOST} if verdict == "known" else {})
 
     def run(
@@ -96,8 +97,8 @@ def test_the_same_run_comes_first_until_it_fails(
 def test_repetitions_leave_most_of_the_time_to_the_search(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    failure, night = last_run(tmp_path, RANDOM)[1], Night()
-    monkeypatch.setattr(Coordinator, "elapsed_s", property(lambda _: 200 * len(night.made)))
+    failure, night = last_run(tmp_path, RANDOM)[1], Night(seconds=90)
+    monkeypatch.setattr(Coordinator, "elapsed_s", property(lambda _: 190 * len(night.made)))
     recurrences = night.run(tmp_path, RANDOM, *(replace(failure, seed=it) for it in (7, 8, 9)))
     assert [it.options.seed for it in night.made] == [7, 8, 100, 101, 102]
     assert recurrences[-1] is Recurrence.UNDECIDED

@@ -97,9 +97,9 @@ def test_a_named_fault_that_cannot_apply_is_never_valid(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("has_luck", "code"), [(True, ExitCode.VALID), (False, ExitCode.INCONCLUSIVE)]
 )
-def test_a_wasted_first_run_is_made_up_for_however_late_it_is(
+def test_the_first_run_has_faults_that_apply_to_any_system(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, code: ExitCode, *, has_luck: bool
 ) -> None:
     monkeypatch.setattr(Coordinator, "elapsed_s", 600)
     summary = campaign(tmp_path, Workers(lambda _: False, has_luck))
-    assert (summary.done, summary.exit_code) == (2, code)
+    assert (summary.done, summary.exit_code) == (1, code)

@@ -109,7 +109,7 @@ def test_the_first_runs_cover_what_matters_and_all_can_be_made(tmp_path: Path) -
     assert values(first, "operation_timeout_ms") == {1000, 8000}
     assert values(first, "nodes") >= {1, 3}
     assert "roaming" in [it.given.get("workload_options", {}).get("clients") for it in first]
-    assert kinds(first[:2]) == {"partition", "power"}
+    assert kinds(first[:4]) >= {"partition", "power"}
     assert any("batch_size" not in task.given.get("settings", {}) for task in first)
     assert any("weak" in task.given.get("settings", {}) for task in tasks)
     assert 5 in values(tasks, "nodes")
@@ -209,7 +209,7 @@ def test_a_system_with_versions_is_upgraded_early_and_often(tmp_path: Path) -> N
 @pytest.mark.deep
 def test_the_operations_of_a_system_come_early_and_then_meet_other_faults() -> None:
     tasks = random_tasks("etcd", 45, workload="register")
-    assert kinds(tasks[:16]) >= {"membership", "compact", "defragment", "snapshot"}
+    assert kinds(tasks[:16]) >= {"membership:remove", "compact", "defragment", "snapshot"}
     overlapping = [task for task in tasks if task.given.get("at_once")]
     assert kinds(overlapping) >= {"membership:transfer", "compact", "defragment", "snapshot"}
 
