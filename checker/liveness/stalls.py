@@ -13,7 +13,7 @@ from dataclasses import dataclass, replace
 from itertools import accumulate, pairwise
 from typing import Final, NamedTuple
 
-from msgspec import structs
+from msgspec import UNSET, structs
 
 from hearsay.checker.liveness.fault_timeline import (
     AVAILABILITY_SOURCE,
@@ -46,6 +46,7 @@ from hearsay.histories.cluster.event import (
     Completed,
     Event,
     FaultBegan,
+    FaultEnded,
     without_calls,
 )
 from hearsay.histories.cluster.fault_effects import Effect, effects_of
@@ -114,14 +115,15 @@ def _stalls(
     bounds = (ops[0].invoked if ops else 0, *ok_completion_times(ops), FOREVER)
     gaps = [(a, b) for a, b in pairwise(bounds) if b - a > STALL_MIN_NS]
     calls = _unserved_calls(events, history, ops)
-    for period in _healthy_periods(without_calls(events), roles):
+    cluster_events = without_calls(events)
+    for period in _healthy_periods(cluster_events, roles):
         healthy = period.majority
         for served_ns, next_ns in gaps:
             first, last = max(served_ns, period.since_ns), int(min(next_ns, period.until_ns))
             if last - first <= STALL_MIN_NS:
                 continue
             # A smart client that cannot connect names no node: it had all of them to choose from.
-            targets = healthy | {""}
+            targets = healthy | {""} | _unreplaced_leader(cluster_events, first, last)
             to_healthy = (it for it in calls if it.node in targets and it.began_ns < last)
             if not (chain := [it for it in to_healthy if it.stalled_until_ns > first]):
                 continue
@@ -144,6 +146,20 @@ def _stalls(
                     period.is_partial,
                     spares_majority=_spares_majority(history, served_ns, ended, roles),
                 )
+
+
+def _unreplaced_leader(events: Sequence[Event], since_ns: int, until_ns: int) -> set[str]:
+    """Return the leader that a fault cut off for all this time, if no other node took over.
+
+    The other nodes send a smart client back to it, and the journal names only the last node.
+    """
+    began = {it.fault: it for it in events if isinstance(it, FaultBegan) and it.time <= since_ns}
+    ends = [it for it in events if isinstance(it, FaultEnded) and it.time > since_ns]
+    ends = [it for it in ends if it.fault in began]
+    if any(it.successor is not UNSET for it in ends):
+        return set()
+    lasting = (began[it.fault] for it in ends if it.time + FAULT_ONSET_SLACK_NS >= until_ns)
+    return {it.leader for it in lasting if it.leader and it.cuts}
 
 
 def _spares_majority(history: History, since_ns: int, until_ns: int, roles: Roles) -> bool:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 
 import pytest
+from msgspec import UNSET, UnsetType
 from msgspec.structs import replace
 
 from hearsay.analysis.checks import Evidence, run_checks
@@ -286,6 +287,15 @@ def test_a_stall_spares_the_majority_if_one_failover_should_have_ended_it(
 ) -> None:
     longest = max(stalls_of(*journal(others), Roles.of(NODES)), key=lambda it: it.duration_ns)
     assert longest.spares_majority == spares_majority
+
+
+@pytest.mark.parametrize(("successor", "seconds"), [(UNSET, 6), ("n1", 0)])
+def test_calls_at_a_deaf_leader_prove_a_stall_unless_another_has_taken_over(
+    successor: str | UnsetType, seconds: int
+) -> None:
+    began, ended = fault("partition:one-way", "n0", cuts="10 20")
+    others = [began, replace(ended, successor=successor)]
+    assert longest_s(*journal(others, lambda _: ("n0", 0, Failed("no quorum")))) == seconds
 
 
 def test_the_impact_counts_overlapping_faults_but_each_call_once() -> None:
