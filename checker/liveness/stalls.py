@@ -78,10 +78,10 @@ class Stall:
 
     If there is a ``service``, this is true only of its calls. ``duration_ns`` leaves out the time
     of which nothing is known, because nobody had called for over a second. ``certain_ns`` also
-    leaves out what only the failures of ``_CONDITIONAL`` calls prove.  It ``spares_majority`` if
-    there were faults since the last success, and all of them together only stopped or isolated a
-    minority, or transferred the leadership.  Nodes that have not served since a restart count as
-    stopped.
+    leaves out what only the failures of ``_CONDITIONAL`` calls prove.
+
+    ``hang_ns`` counts only the certain calls that are known to have reached a node, since a smart
+    client may be the one that is stuck.  It is 0 unless the faults spare a majority.
     """
 
     began_ns: int
@@ -91,7 +91,7 @@ class Stall:
     nodes: tuple[str, ...]
     calls: int
     is_partial: bool
-    spares_majority: bool
+    hang_ns: int
     service: OpClass | None = None
 
 
@@ -135,16 +135,18 @@ def _stalls(
             in_use = healthy & {op.node for op in recent}
             hits_most = 2 * len(stuck) > len(in_use) or any(not it.node for it in chain)
             if (duration_ns := _proven_ns(chain, first, last)) > STALL_MIN_NS and hits_most:
-                certain_ns = _proven_ns([it for it in chain if it.is_certain], first, last)
+                certain = [it for it in chain if it.is_certain]
+                is_hang = _spares_majority(history, served_ns, ended, roles)
+                received = [it for it in certain if it.node and is_hang]
                 yield Stall(
                     began,
                     ended,
                     duration_ns,
-                    certain_ns,
+                    _proven_ns(certain, first, last),
                     stuck,
                     len(chain),
                     period.is_partial,
-                    spares_majority=_spares_majority(history, served_ns, ended, roles),
+                    hang_ns=_proven_ns(received, first, last),
                 )
 
 
@@ -163,6 +165,7 @@ def _unreplaced_leader(events: Sequence[Event], since_ns: int, until_ns: int) ->
 
 
 def _spares_majority(history: History, since_ns: int, until_ns: int, roles: Roles) -> bool:
+    """Return whether there were faults, which together only stopped or isolated a minority."""
     faults = [it for it in history.faults if it.began < until_ns and it.ended > since_ns]
     failures = [it for it in faults if it.kind != TRANSFER]
     rest = roles.nodes.difference(*(it.nodes for it in failures))

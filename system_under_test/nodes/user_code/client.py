@@ -116,12 +116,18 @@ class GuardedClient(OperationClient):
 
     @property
     def last_node(self) -> str:
-        """Return the node that got the last call: the client's ``asked``, or else its own node."""
-        if self._system.system.clients.smart and not self._is_call_sent:
-            return ""  # Its ``connect`` may have tried any node.
+        """Return the node that got the last call: the client's ``asked``, or else its own node.
+
+        A smart client may have tried any node, so its own node never stands in.
+        """
+        is_smart = self._system.system.clients.smart
+        if is_smart and not self._is_call_sent:
+            return ""
         # This runs no code of the user, which could block.
         name = self._attributes.get("asked", self._class_last_node)
-        return name if isinstance(name, str) and name in self._node.members else self._node.name
+        if isinstance(name, str) and name in self._node.members:
+            return name
+        return "" if is_smart else self._node.name
 
     def connect(self) -> asyncio.Task[Failed | UserException | None]:
         """Begin to connect, unless that is under way; the next call learns how it ended."""

@@ -286,7 +286,12 @@ def test_a_stall_spares_the_majority_if_one_failover_should_have_ended_it(
     others: list[FaultBegan | FaultEnded], *, spares_majority: bool
 ) -> None:
     longest = max(stalls_of(*journal(others), Roles.of(NODES)), key=lambda it: it.duration_ns)
-    assert longest.spares_majority == spares_majority
+    assert longest.hang_ns == (longest.duration_ns if spares_majority else 0)
+
+
+def test_a_smart_client_that_reaches_no_node_proves_no_hang() -> None:
+    events, history = journal(fault("kill", "n0"), lambda _: ("", 0, Failed("no primary found")))
+    assert {it.hang_ns for it in stalls_of(events, history, Roles.of(NODES))} == {0}
 
 
 @pytest.mark.parametrize(("successor", "seconds"), [(UNSET, 6), ("n1", 0)])
