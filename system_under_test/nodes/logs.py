@@ -100,8 +100,10 @@ class AlarmScanner:
         }
 
     def new_alarms(self) -> Iterator[Alarm]:
-        """Yield an alarm for each new log line that matches a pattern, once per node and line."""
-        self._logs.catch_up()
+        """Yield the alarms in the lines that have been read, once per node and line.
+
+        This reads nothing, because a line that came after ``skip`` would lose its excuse.
+        """
         for key in tuple(self._pending):
             self._reported.add(key)
             yield self._pending.pop(key)

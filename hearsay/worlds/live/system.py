@@ -543,6 +543,7 @@ class LiveSystem:
 
     async def _report_alarms(self) -> None:
         self.report_failed_assertions()
+        self.logs.catch_up()
         for node in self.names:
             self.disks.skip_explained_alarms(node)
         if self.on_alarm is not None:  # Before the run begins, alarms cannot be journaled.
