@@ -111,6 +111,7 @@ async def test_nodes_join_leave_and_hand_over_under_load(tmp_path: Path) -> None
             async with asyncio.timeout(TIME_S):
                 while N3 not in (await admin.wait_for_leader())[1].membership.voters:
                     await progress(writers)
+            await cluster.write(Put("x", 1))  # The status shows a change before it is committed.
             again = await admin.request(AddServer(N3, address), TIME_S)
             assert again == Unavailable("n3 is already a member")
             await progress(writers)
