@@ -193,6 +193,14 @@ def test_every_fourth_run_has_the_default_settings(seed: int) -> None:
     assert {run["set weak"] for run in runs} == {"yes", DEFAULT}
 
 
+@pytest.mark.parametrize("seed", range(3))
+def test_the_runs_that_can_see_a_hang_have_the_settings_that_were_measured(seed: int) -> None:
+    runs = [it for it in first_runs(seed, 60) if it["at_leader"] == "yes"]
+    settings = [(it["set small"], it["set weak"]) for it in runs if "remove" not in it["faults"]]
+    assert len(set(settings[:4])) == 1
+    assert len({it for it in settings if it[0] != DEFAULT}) == 2
+
+
 @pytest.mark.deep
 def test_a_variant_with_another_guarantee_is_not_preferred(tmp_path: Path) -> None:
     (choices,) = choices_of(default_spec({"system": system_in(tmp_path)}, 10)[0])
