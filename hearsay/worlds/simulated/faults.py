@@ -7,20 +7,14 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Final
 
-from hearsay.base.units import MS, SECOND
+from hearsay.base.units import SECOND
 from hearsay.nemesis.errors import ImpossiblePlan
 from hearsay.nemesis.faults.clock import ClockRate, ClockSkew
 from hearsay.nemesis.faults.membership import TransferLeadership
 from hearsay.nemesis.faults.network import Isolate, OneWay
 from hearsay.nemesis.faults.process import Kill, Pause
-from hearsay.nemesis.faults.target import All, Follower, Leader, Released
-from hearsay.nemesis.kinds.kinds import (
-    SAMPLE_NODES,
-    FaultKind,
-    FaultSeries,
-    Simultaneous,
-    fixed_templates,
-)
+from hearsay.nemesis.faults.target import All, Follower, Leader
+from hearsay.nemesis.kinds.kinds import SAMPLE_NODES, FaultKind, Simultaneous, fixed_templates
 from hearsay.nemesis.kinds.simulator_catalogue import SIMULATOR_CATALOGUE
 from hearsay.nemesis.links.conditions import RpcFault, RpcFaultKind
 
@@ -56,17 +50,7 @@ TRANSFER_CUT: Final = FaultKind(
                 Isolate(Leader(), how=_DROP_PULLS),  # The successor cannot catch up.
                 OneWay(All(), Leader()),  # The leader does not learn that it has a successor.
             )
-        ),
-        # The leader is deposed while it waits for its successor, and then gets to lead again.
-        FaultSeries(
-            faults=(
-                Isolate(Leader()),
-                *[TransferLeadership(Follower())] * 3,
-                TransferLeadership(Released()),
-            ),
-            period_ns=200 * MS,
-            active_ns=650 * MS,
-        ),
+        )
     ),
 )
 PAUSE_CUT: Final = FaultKind(

@@ -124,6 +124,9 @@ class RequestAudit(NodeAudit):
                     Audit.NO_REQUEST_WAITS,
                     f"no longer leads, but has not answered {_name(waiting)}",
                 )
+        # On a follower this harms nobody until it is elected again, which a short run seldom sees.
+        if state.is_transferring and not self._is_transferring():
+            raise Broken(Audit.REFUSALS, "would still refuse writes, although its transfer is over")
         for kind, limit in (
             (PutEntries, config.writes_waiting_max),
             (ReadKeys, config.reads_waiting_max),

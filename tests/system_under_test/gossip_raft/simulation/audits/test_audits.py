@@ -147,6 +147,10 @@ FURTHER_MISTAKES: Final = (
         Audit.DISK_ERRORS,
         Mistake(FileOps.sync, "self._os", "with suppress(OSError): self._os", "disk:fail-sync"),
     ),
+    (
+        Audit.REFUSALS,
+        Mistake(LeadershipTransfer.__init__, "self._resume_writes", "lambda: None", "transfer-cut"),
+    ),
     (Audit.SESSIONS, Mistake(GatewayService.__init__, "rng.getrandbits(64)", "7")),
     (Audit.SNAPSHOTS, Mistake(SnapshotSource.chunk_for, "else 0", "else 1")),
 )
