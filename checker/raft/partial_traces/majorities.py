@@ -34,7 +34,7 @@ class Majorities:
             node: _first_replies(votes)
             for node, events in traces.items()
             if (votes := [it for it in events if it.type == "vote_told"])
-            and self.knows(str(it.candidate) for it in votes)
+            and self._knows(str(it.candidate) for it in votes)
         }
         self._positions = {
             node: _first_replies(told)
@@ -43,13 +43,13 @@ class Majorities:
             and all(None not in (it.term, it.last_index) for it in told)
         }
 
-    def knows(self, names: Iterable[str]) -> bool:
+    def _knows(self, names: Iterable[str]) -> bool:
         """Return whether all ``names`` have traces; if not, the nodes may go by other names."""
         return self._nodes.issuperset(names)
 
     def check_election(self, term: int, voters: Sequence[str], election: Witness) -> None:
         traced = [it for it in voters if it in self._votes and it != election.node]
-        if traced and 2 * len(traced) >= len(voters):
+        if traced and 2 * len(traced) >= len(voters) and self._knows(voters):
             self._violations.checked.add(Invariant.ELECTED)
             others = {
                 it
@@ -66,7 +66,7 @@ class Majorities:
             or it not in self._positions
             or self._has_replied(self._positions[it].get((term, None), ()), commit, index)
         ]
-        if voters and 2 * len(holders) <= len(voters):
+        if voters and 2 * len(holders) <= len(voters) and self._knows(voters):
             self._violations.report(
                 Invariant.COMMIT_RULE,
                 f"{commit.node}, the leader of term {term}, committed entry {index}, although only"

@@ -290,10 +290,7 @@ class _NodeMonitor:
         return None if event.vote is None else str(event.vote)
 
     def _set_voters(self, voters: Sequence[str | int] | None) -> None:
-        names = [str(it) for it in voters or ()]
-        self._voters = (
-            names if self._coverage.records_voters and self._majorities.knows(names) else []
-        )
+        self._voters = [str(it) for it in voters or ()] if self._coverage.records_voters else []
 
     def _change_voters(self, event: PartialEvent, witness: Witness) -> None:
         """Check that a leader begins a change of voters only when the last one is committed."""

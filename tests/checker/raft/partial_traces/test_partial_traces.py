@@ -235,6 +235,13 @@ RULES: Final = [
         "1",
         "2",
     ),
+    (  # The nodes that are added have written nothing yet.
+        "one membership change at a time",
+        f"{TRIO}, leader 1, append 1 1, commit 1, append 2 1, voters n0+n1+n2+n3 2, commit {{}},"
+        " append 3 1, voters n0+n1+n2+n3+n4 3; follower 1; follower 1",
+        "1",
+        "2",
+    ),
 ]
 
 
