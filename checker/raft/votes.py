@@ -50,8 +50,8 @@ class VoteMonitor:
     ) -> None:
         """Check the term and vote that the node restarted with.
 
-        A node that is new or has lost its disk need not recover anything. Its earlier votes still
-        count, so a vote for a second candidate in the same term is reported.
+        A node that is new or has lost its disk need not recover anything. Its votes for others
+        still count, so a vote for a second candidate in the same term is reported.
         """
         if not has_disk:
             self._durable = self._announced = _Term()
@@ -64,6 +64,9 @@ class VoteMonitor:
             lost = self._volatile_vote_terms.pop()
             if (lost, self._votes[lost].candidate) != (term, vote):
                 del self._votes[lost]
+        if not (has_disk or self._is_complete):
+            # A removed node campaigns in vain, in terms that its cluster may reach only later.
+            self._votes = {t: it for t, it in self._votes.items() if it.candidate != self._node}
         self._knows_term = self._knows_vote = False
         self._current = self._binding_term if term is None else _Term(term, boot)
         if term is not None:

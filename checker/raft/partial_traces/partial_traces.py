@@ -11,7 +11,7 @@ A rule that only Raft obeys needs a field that other protocols have no reason to
 from __future__ import annotations
 
 import math
-from bisect import bisect_right
+from bisect import bisect_left, bisect_right
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 from itertools import chain
@@ -82,11 +82,12 @@ def record_partial_traces(
             ),
             records_voters="membership_changed" in event_types
             or not (is_reconfigured or len(memberships) > 1),
+            replies=[it for it in events if it.type == "position_told"],
             has_node_zero=any(it.candidate == 0 for it in events),
             leader_terms=leader_terms,
             applies_prove_commits=appending > 0,
             may_lose_data=node in damaged,
-            may_rejoin=len({node in voters for voters in memberships}) > 1,
+            may_rejoin=any(node not in it and not it.isdisjoint(traces) for it in memberships),
         )
         reader = _NodeMonitor(node, ledger, majorities, coverage)
         for event in events:
@@ -141,11 +142,17 @@ class _TraceCoverage:
     records_truncations: bool
     records_terms: bool
     records_voters: bool
+    replies: Sequence[PartialEvent]
     has_node_zero: bool
     leader_terms: Sequence[int] | None
     applies_prove_commits: bool
     may_lose_data: bool
     may_rejoin: bool
+
+    def next_term(self, line: int) -> int:
+        """Return the term of the first acknowledgement from ``line`` on; 0 if there is none."""
+        first = bisect_left(self.replies, line, key=lambda it: it.line)
+        return max((it.term or 0 for it in self.replies[first : first + 1]), default=0)
 
     def may_be_replaced(self, entry: KnownEntry, term: int | None) -> bool:
         """Return whether a later leader may have made a node drop ``entry``, up to ``term``."""
@@ -238,7 +245,7 @@ class _NodeMonitor:
             case "persisted":
                 self._persist(event, last, witness)
             case "position_told":
-                self._acknowledge(event.term, last, witness)
+                self._acknowledge(event, last, witness)
             case "appended":
                 self._append(entry)
             case "truncated":
@@ -349,13 +356,13 @@ class _NodeMonitor:
         self._votes.record_persist(event.term, self._vote_of(event), witness)
         if last is not None:
             self._last_write = witness
-            self._check_acknowledged_kept(last)
+            self._check_acknowledged_kept(last, event.line)
             self._record_log_end(last)
             self._durable = self._newer(self._durable, last)
 
-    def _acknowledge(self, term: int | None, last: KnownEntry | None, witness: Witness) -> None:
-        if term is not None:
-            self._votes.record_sent_term(term, witness)
+    def _acknowledge(self, event: PartialEvent, last: KnownEntry | None, witness: Witness) -> None:
+        if event.term is not None:
+            self._votes.record_sent_term(event.term, witness)
         if last is None:
             return
         if self._last_write is not None:
@@ -365,7 +372,7 @@ class _NodeMonitor:
                 rules.report_not_durable(self._violations, last, self._last_write)
         # A truncation is judged only now, since the node may append the same entries again.
         if self._durable is None and (end := self._log.certain_last()):
-            self._check_acknowledged_kept(replace(end, witness=witness))
+            self._check_acknowledged_kept(replace(end, witness=witness), event.line)
         self._durable = self._newer(self._durable, last)
         self._acknowledged = self._newer(self._acknowledged, last)
 
@@ -401,10 +408,12 @@ class _NodeMonitor:
         """Return whether the log on the disk must still reach ``entry``, which was durable."""
         return entry.index > self._snapshot_index and self._must_keep(entry, term)
 
-    def _check_acknowledged_kept(self, last: KnownEntry) -> None:
+    def _check_acknowledged_kept(self, last: KnownEntry, line: int) -> None:
         """Check a log that now ends with ``last``, whichever step has made it shorter."""
         entry = self._acknowledged
-        term = max(self._votes.term, last.term or 0) if self._coverage.records_terms else None
+        # A node may sync its log before its new term, as long as both precede its reply.
+        terms = (self._votes.term, last.term or 0, self._coverage.next_term(line))
+        term = max(terms) if self._coverage.records_terms else None
         if entry is None:
             return
         self._violations.checked.add(Invariant.ACKNOWLEDGED_KEPT)

@@ -290,6 +290,13 @@ EXCUSED: Final = {
     "a later leader's snapshot replaces a longer log": (
         f"{ACKED}, install 1 2, save 2 - 1 2; leader 2"
     ),
+    "the log is synced before the term": (
+        f"{ACKED}, truncate 2, save 1 - 1 1, append 2 2, save 1 - 2 2, save 2, ack 2 2 2; leader 2"
+    ),
+    "a removed node has campaigned in a term that its cluster reaches later": (
+        f"{TRIO}, vote 2 n0, save 2 n0, boot 0, vote 2 n1, tell 2 n1; voters n1+n2; follower 1"
+    ),
+    "a learner starts over": "follower 1, save 1, boot 0; join n1+n2; follower 1",
     "a crash takes the term that caused a truncation": (
         f"{ACKED}, truncate 2, boot 1 - 1 1, save 1 - 1 1; leader 2"
     ),
