@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from bisect import bisect_left
+from collections.abc import Iterable, Iterator, Sequence, Set
 from itertools import pairwise
 from typing import Final
 
 from msgspec import UNSET, Struct
 
 from hearsay.base.units import SECOND
-from hearsay.checker.liveness.stalls import STALL_MIN_NS
+from hearsay.checker.liveness.fault_timeline import RESTART_EFFECTS
+from hearsay.checker.liveness.stalls import STALL_MIN_NS, Stall
 from hearsay.checker.verdicts.causes import Cause
 from hearsay.checker.verdicts.reasons import reasons_of
 from hearsay.checker.verdicts.verdict import Inconclusive
@@ -43,27 +45,73 @@ class FailoverAttempt(Struct, frozen=True, kw_only=True):
         has_failed_over: True if another node took over before the fault ended.
         duration_ns: The time until then; or else the length of the fault.
         is_replaced: True if another node led at the next fault, or at the end of the run.
+        outage_ns: The time until a write succeeded under the new leader, if the fault lasted that
+            long.  It is much longer than an election if that leader waits for a lease to expire.
+        rejoin_ns: If that write needed a node that had been restarted, the time since then.
     """
 
     kind: str
     has_failed_over: bool
     duration_ns: int
     is_replaced: bool = False
+    outage_ns: int | None = None
+    rejoin_ns: int | None = None
 
 
-def failover_attempts(events: Sequence[Event], roles: Roles) -> Iterator[FailoverAttempt]:
+def failover_attempts(
+    events: Sequence[Event], history: History, roles: Roles
+) -> Iterator[FailoverAttempt]:
     """Yield the attempts in the live run with this journal."""
     ends = {it.fault: it for it in events if isinstance(it, FaultEnded) and it.effect is not False}
     with_leader = [it for it in events if isinstance(it, FaultBegan | Settled) and it.leader]
+    writes = ops_by_class(history)["changes"] if with_leader else []
     for began, following in pairwise((*with_leader, None)):
-        if isinstance(began, FaultBegan) and began.fault in ends and forces_failover(began, roles):
-            ended = ends[began.fault]
-            yield FailoverAttempt(
-                kind=began.kind,
-                has_failed_over=ended.successor is not UNSET,
-                duration_ns=ended.failover_ns or ended.time - began.time,
-                is_replaced=following is not None and following.leader != began.leader,
-            )
+        if not (
+            isinstance(began, FaultBegan) and began.fault in ends and forces_failover(began, roles)
+        ):
+            continue
+        ended, side = ends[began.fault], deposed_side(began, roles)
+        has_failed_over = ended.successor is not UNSET
+        joined = ends.get(following.fault) if isinstance(following, FaultBegan) else None
+        if not has_failed_over and joined and joined.successor and joined.time <= ended.time:
+            continue  # Of two faults on one leader, only the later is credited with the failover.
+        duration_ns = ended.failover_ns or ended.time - began.time
+        first = bisect_left(writes, began.time + duration_ns, key=lambda op: op.invoked)
+        last = bisect_left(writes, ended.time, key=lambda op: op.invoked)
+        made = [op for op in writes[first:last] if isinstance(op.outcome, Ok)]
+        times = (op.completed for op in made if op.node not in side and op.completed <= ended.time)
+        served_ns = min(times, default=None)
+        yield FailoverAttempt(
+            kind=began.kind,
+            has_failed_over=has_failed_over,
+            duration_ns=duration_ns,
+            is_replaced=following is not None and following.leader != began.leader,
+            outage_ns=served_ns and served_ns - began.time,
+            rejoin_ns=served_ns and _rejoin_ns(history, roles.nodes - side, served_ns, roles),
+        )
+
+
+def _rejoin_ns(history: History, nodes: Set[str], now_ns: int, roles: Roles) -> int | None:
+    """Return for how long a majority among ``nodes`` has been running; ``None`` if always."""
+    restarts = (it for it in history.faults if effects_of(it.kind) & RESTART_EFFECTS)
+    for restart in sorted(restarts, key=lambda it: it.ended, reverse=True):
+        if restart.ended < now_ns and not roles.has_majority(nodes := nodes - {*restart.nodes}):
+            return now_ns - restart.ended
+    return None
+
+
+def check_writes_resumed(
+    attempts: Sequence[FailoverAttempt], stalls: Iterable[Stall]
+) -> Inconclusive | None:
+    """Return a verdict if new leaders were elected, but accepted no write in a long fault."""
+    if not any(it.has_failed_over for it in attempts) or any(it.outage_ns for it in attempts):
+        return None
+    longest_ns = max((it.hang_ns for it in stalls), default=0)
+    message = (
+        "another node took over, but no write succeeded until the old leader was back, which took"
+        f" up to {longest_ns / 1e9:.1f} s; declare stall_max_s to say whether that is a violation"
+    )
+    return Inconclusive(Cause.NOT_SERVING, message) if longest_ns >= LONG_ATTEMPT_NS else None
 
 
 def check_failover(attempts: Sequence[FailoverAttempt]) -> Inconclusive | None:

@@ -19,7 +19,6 @@ from hearsay.checker.liveness.fault_timeline import (
     AVAILABILITY_SOURCE,
     FAULT_ONSET_SLACK_NS,
     INJECTION_MAX_NS,
-    RESTART_EFFECTS,
     TRANSFER,
     FaultPeriod,
     affects_only_targets,
@@ -47,6 +46,7 @@ from hearsay.histories.cluster.event import (
     Event,
     FaultBegan,
     FaultEnded,
+    Settled,
     without_calls,
 )
 from hearsay.histories.cluster.fault_effects import Effect, effects_of
@@ -116,6 +116,9 @@ def _stalls(
     gaps = [(a, b) for a, b in pairwise(bounds) if b - a > STALL_MIN_NS]
     calls = _unserved_calls(events, history, ops)
     cluster_events = without_calls(events)
+    leaders = {it.leader for it in cluster_events if isinstance(it, FaultBegan | Settled)}
+    # With fewer clients than nodes, the one node that would serve may have none.
+    unasked_leaders = leaders.difference(op.node for op in history.ops)
     for period in _healthy_periods(cluster_events, roles):
         healthy = period.majority
         for served_ns, next_ns in gaps:
@@ -137,6 +140,7 @@ def _stalls(
             if (duration_ns := _proven_ns(chain, first, last)) > STALL_MIN_NS and hits_most:
                 certain = [it for it in chain if it.is_certain]
                 is_hang = _spares_majority(history, served_ns, ended, roles)
+                is_hang &= healthy.isdisjoint(unasked_leaders)
                 received = [it for it in certain if it.node and is_hang]
                 yield Stall(
                     began,
@@ -169,11 +173,6 @@ def _spares_majority(history: History, since_ns: int, until_ns: int, roles: Role
     faults = [it for it in history.faults if it.began < until_ns and it.ended > since_ns]
     failures = [it for it in faults if it.kind != TRANSFER]
     rest = roles.nodes.difference(*(it.nodes for it in failures))
-    # A node may need much longer to rejoin than an election takes, so it must have served since.
-    for restart in (it for it in history.faults if effects_of(it.kind) & RESTART_EFFECTS):
-        if restart.ended <= since_ns:
-            later = _ops_between(history, restart.ended, until_ns)
-            rest -= set(restart.nodes) - {op.node for op in later if isinstance(op.outcome, Ok)}
     are_plain = all(affects_only_targets(it.kind) for it in failures)
     return bool(faults) and are_plain and roles.has_majority(rest)
 

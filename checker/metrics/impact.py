@@ -157,7 +157,7 @@ def impact_of(
         restarts=sum(len(it.nodes) for it in windows if effects_of(it.kind) & RESTART_EFFECTS),
         served_during=during,
         served_between=served - during,
-        attempts=tuple(failover_attempts(events, roles)),
+        attempts=tuple(failover_attempts(events, history, roles)),
         failed_over=frozenset(failovers),
         stall_ns=longest.get(None, 0),
         partial_stall_ns=max(

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import math
 from collections.abc import Sequence
-from statistics import median_high
+from statistics import median_high, median_low
 from typing import Final
 
 from hearsay.campaign.sampling.values import LONG_TIMEOUT_MS
 from hearsay.campaign.task import LIVE_OVERHEAD_S, Task
 from hearsay.checker.inconclusive.failover import FailoverAttempt
 from hearsay.driver.faults.pacing import HANG_FAILOVERS, WAIT_MAX_NS
-from hearsay.histories.cluster.fault_effects import FAILURE_MODES, failure_mode
+from hearsay.histories.cluster.fault_effects import FAILURE_MODES, Effect, failure_mode
 from hearsay.nemesis.kinds.kinds import ALL
 from hearsay.options.options import RunOptions
 from hearsay.system_under_test.interface.definition import recovery_timeout_s
@@ -36,9 +36,13 @@ def durations_for(
     the system may take to recover.  That costs a fast system nothing.
     """
     options = task.options
-    if not (measured_s := _failovers_s(task, attempts)):
+    if not (modes := _failure_modes(task)):
         return {}
     wait_max_s = options.failover_time_s or recovery_timeout_s(task.system())
+    measured_s = [
+        _failover_s([it for it in attempts if failure_mode(it.kind) == mode], wait_max_s)
+        for mode in modes
+    ]
     slowest_s = max(it or 0 for it in measured_s)
     available_s = seconds_left - LIVE_OVERHEAD_S
     wait_s = min(available_s, max(2 * slowest_s, wait_max_s if None in measured_s else 0))
@@ -56,35 +60,37 @@ def durations_for(
 
 
 def hang_time_for(task: Task, attempts: Sequence[FailoverAttempt]) -> dict[str, float]:
-    """Return the ``--hang-time`` of a live ``task``, if its failure modes have all been measured.
+    """Return the ``--hang-time`` of a live ``task``, if all that its faults cause was measured.
 
     The ``attempts`` must be those of runs with the very same settings, which may be time-outs.
     """
-    measured_s = _failovers_s(task, attempts)
-    if (
-        not (measured_s and all(measured_s))
-        or task.options.hang_time_s
-        or task.system().stall_max_s
-    ):
+    modes = _failure_modes(task)
+    outages_ns = [
+        [it.outage_ns for it in attempts if it.outage_ns and failure_mode(it.kind) == mode]
+        for mode in modes
+    ]
+    # Each of these is only an upper bound, since the node may have been ready long before.
+    rejoins_ns = [it.rejoin_ns for it in attempts if it.rejoin_ns]
+    if not (modes and all(outages_ns) and (rejoins_ns or Effect.ENDS_PROCESS not in modes)):
         return {}
-    slowest_s = max(it.duration_ns / 1e9 for it in attempts if it.has_failed_over)
-    return {"hang_time_s": float(max(HANG_MIN_S, math.ceil(HANG_FAILOVERS * slowest_s)))}
+    # A single outage can be long just because all clients were waiting for the old leader.
+    elections_ns = (it.duration_ns for it in attempts if it.has_failed_over)
+    slowest_s = max(*elections_ns, *map(median_low, outages_ns)) / 1e9
+    hang_s = max(HANG_MIN_S, HANG_FAILOVERS * slowest_s) + min(rejoins_ns, default=0) / 1e9
+    is_declared = task.options.hang_time_s or task.system().stall_max_s
+    return {} if is_declared else {"hang_time_s": float(math.ceil(hang_s))}
 
 
-def _failovers_s(task: Task, attempts: Sequence[FailoverAttempt]) -> list[float | None]:
-    """Return ``_failover_s`` for each failure mode of ``task``, if its faults await failovers."""
+def _failure_modes(task: Task) -> set[Effect]:
+    """Return the ways in which ``task`` can lose a leader, if its faults await failovers."""
     options = task.options
     if options.schedule or options.fault_time or options.nodes == 1:
-        return []
+        return set()
     system = task.system()
     if not (knows_leader(system) and system.automatic_failover):
-        return []
-    modes = set(FAILURE_MODES if ALL in options.faults else map(failure_mode, options.faults))
-    wait_max_s = options.failover_time_s or recovery_timeout_s(system)
-    return [
-        _failover_s([it for it in attempts if failure_mode(it.kind) == mode], wait_max_s)
-        for mode in filter(None, modes)
-    ]
+        return set()
+    modes = FAILURE_MODES if ALL in options.faults else map(failure_mode, options.faults)
+    return set(filter(None, modes))
 
 
 def _may_speed_up(options: RunOptions) -> bool:

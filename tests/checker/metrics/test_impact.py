@@ -262,13 +262,13 @@ def test_reads_hide_no_stall_of_changes_at_their_node(reader: str, found: tuple[
     ("others", "spares_majority"),
     [
         (fault("kill", "n0"), True),
-        ([*fault("pause", "n2"), *fault("membership:transfer", "n2", span=(3, 4), number=1)], True),
+        ([*fault("pause", "n0"), *fault("membership:transfer", "n0", span=(3, 4), number=1)], True),
         (
             [*fault("kill", "n0"), *fault("membership:transfer", "n2", span=(13, 14), number=1)],
             True,
         ),
-        ([*fault("kill", "n1", span=(1, 2)), *fault("kill", "n0", span=(3, 12), number=1)], True),
-        ([*fault("kill", "n2", span=(1, 2)), *fault("kill", "n0", span=(3, 12), number=1)], False),
+        ([*fault("kill", "n2", span=(1, 2)), *fault("kill", "n0", span=(3, 12), number=1)], True),
+        (fault("pause", "n2"), False),  # No client ever called n0, which leads.
         ([], False),
         (fault("partition:one-way", "n0", cuts="10 20"), False),
         (

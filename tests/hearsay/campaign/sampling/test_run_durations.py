@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pytest
+from msgspec.structs import replace
 
 from hearsay.base.errors import BadOption
 from hearsay.base.units import MS, SECOND
@@ -16,6 +17,9 @@ from hearsay.options.system_table import BUILT_IN
 from hearsay.worlds.live.plan import resolve
 
 UNKNOWN = {"failover_time_s": GossipRaft.recovery_timeout_s}
+QUICK = FailoverAttempt(
+    kind="kill", has_failed_over=True, duration_ns=300 * MS, outage_ns=400 * MS, rejoin_ns=SECOND
+)
 
 
 @pytest.mark.parametrize(
@@ -67,8 +71,8 @@ def test_a_fast_system_gets_its_faults_faster(
 @pytest.mark.parametrize(
     ("faults", "given", "seen_ms", "hang_s"),
     [
-        (("kill", "membership:transfer"), {}, [300, 400], 10),
-        (("kill",), {}, [300, 400, 2_500], 25),
+        (("kill", "membership:transfer"), {}, [300, 400], 11),
+        (("kill",), {}, [300, 400, 2_500], 26),
         (("kill",), {}, [], None),
         (("kill", "pause"), {}, [300], None),
         (("kill",), {"hang_time_s": 60}, [300], None),
@@ -79,10 +83,24 @@ def test_a_hang_is_ten_of_the_slowest_failovers_once_each_failure_mode_is_measur
     faults: tuple[str, ...], given: dict[str, object], seen_ms: list[int], hang_s: int | None
 ) -> None:
     task = Task.of(0, {"system": "etcd", "faults": faults, **given}, live=True)
-    seen = [
-        FailoverAttempt(kind="kill", has_failed_over=True, duration_ns=it * MS) for it in seen_ms
-    ]
+    seen = [replace(QUICK, duration_ns=it * MS, outage_ns=it * MS) for it in seen_ms]
     assert hang_time_for(task, seen).get("hang_time_s") == hang_s
+
+
+@pytest.mark.parametrize(
+    ("slow", "hang_s"),
+    [
+        ({"outage_ns": 12 * SECOND}, 121),  # A new leader waits for the old one's lease.
+        ({"rejoin_ns": 16 * SECOND}, 26),
+        ({"outage_ns": None}, None),
+        ({"rejoin_ns": None}, None),
+    ],
+)
+def test_a_hang_allows_for_the_time_until_writes_resume_and_restarted_nodes_count(
+    slow: dict[str, int | None], hang_s: int | None
+) -> None:
+    task = Task.of(0, {"system": "etcd", "faults": ("kill",)}, live=True)
+    assert hang_time_for(task, [replace(QUICK, **slow)]).get("hang_time_s") == hang_s
 
 
 @pytest.mark.parametrize("time_s", [31, 33.3, 36, 100])
