@@ -11,7 +11,7 @@ import pytest
 
 from tests.processes import ROOT
 
-pytestmark = pytest.mark.deep
+pytestmark = pytest.mark.full
 
 TIERS = """
 import itertools, pytest, subprocess, sys

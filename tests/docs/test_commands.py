@@ -129,8 +129,8 @@ def parse(arguments: Sequence[str], *, values: bool) -> None:
 
 
 def marked(page: Path) -> Any:
-    marks = {"deterministic": pytest.mark.deterministic, "changing": pytest.mark.deep}
-    return pytest.param(page, marks=marks.get(page.stem, pytest.mark.full))
+    mark = pytest.mark.deterministic if page.stem == "deterministic" else pytest.mark.full
+    return pytest.param(page, marks=mark)
 
 
 @pytest.mark.live

@@ -85,7 +85,7 @@ for behaviour in Behaviour(), Behaviour(defect=Defect.LOSES, wrong=0.005, latenc
 """
 
 
-@pytest.mark.deep
+@pytest.mark.full
 @pytest.mark.parametrize("workload", soak_after(3, dict.fromkeys(["append", "wr", *WORKLOADS])))
 def test_no_run_of_the_default_size_imports_numba(workload: str) -> None:
     python("-c", DEFAULT_RUNS, workload)

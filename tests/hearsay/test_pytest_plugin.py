@@ -152,7 +152,7 @@ def test_a_users_own_client_is_tested_in_ten_lines(suite: pytest.Pytester, wrong
         )
 
 
-@pytest.mark.deep
+@pytest.mark.full
 @pytest.mark.live
 def test_a_live_run_that_is_not_valid_fails_and_is_kept_where_it_is_wanted(
     suite: pytest.Pytester,

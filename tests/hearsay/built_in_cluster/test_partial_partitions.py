@@ -87,7 +87,7 @@ def assert_partial_stall(verdict: Verdict) -> None:
     assert "although a node could reach a majority" in verdict.anomalies[0].explanation
 
 
-@pytest.mark.deep
+@pytest.mark.full
 def test_a_simulated_node_that_campaigns_without_pulling_stalls_the_cluster() -> None:
     """The plans are those of ``hearsay simulate``, whose faults are usually too short for that."""
     plans = (sample_plan(seed, {"faults": ("partition:hub",), "nodes": 5}) for seed in range(100))

@@ -193,7 +193,7 @@ def test_only_a_program_that_answers_gets_a_verdict(
     assert (tmp_path / "runs/latest/nodes/clients.log").exists()
 
 
-@pytest.mark.deep
+@pytest.mark.full
 @pytest.mark.live
 def test_a_run_waits_for_programs_that_start_slowly(tmp_path: Path) -> None:
     use_program(tmp_path, "sh", "-c", f"sleep 3; exec node {ROOT}/examples/clients/store.js $0")

@@ -38,7 +38,7 @@ def feed_shuffled(rng: random.Random, nodes: tuple[Script, ...]) -> Verdict:
     return monitor.finish()
 
 
-@pytest.mark.deep
+@pytest.mark.full
 @pytest.mark.parametrize("seed", range(3))
 def test_any_interleaving_of_the_nodes_gives_the_same_verdict(seed: int) -> None:
     rng = random.Random(seed)

@@ -48,13 +48,13 @@ def falsify_each(expected: str, runs: tuple[Run, ...]) -> list[Falsified]:
     return positions
 
 
-@pytest.mark.deep
+@pytest.mark.full
 def test_the_true_traces_are_valid(runs: tuple[Run, ...]) -> None:
     for run in runs:
         assert isinstance(check_traces(run.traces, budget=Budget()), Valid)
 
 
-@pytest.mark.deep
+@pytest.mark.full
 @pytest.mark.parametrize("expected", LIES)
 def test_a_lie_is_found(expected: str, runs: tuple[Run, ...]) -> None:
     rule = LIES[expected].rule
@@ -65,7 +65,7 @@ def test_a_lie_is_found(expected: str, runs: tuple[Run, ...]) -> None:
         assert anomaly.at >= falsified.true.at
 
 
-@pytest.mark.deep
+@pytest.mark.full
 @pytest.mark.parametrize("expected", UNSEEN)
 def test_a_lie_that_no_invariant_can_see_passes(expected: str, runs: tuple[Run, ...]) -> None:
     for falsified in falsify_each(expected, runs):
@@ -73,7 +73,7 @@ def test_a_lie_that_no_invariant_can_see_passes(expected: str, runs: tuple[Run, 
         assert isinstance(verdict, Valid), "it is seen now: move it from unseen_lies.py to lies.py"
 
 
-@pytest.mark.deep
+@pytest.mark.full
 def test_there_is_a_lie_about_every_field_of_every_event(runs: tuple[Run, ...]) -> None:
     missing = {
         (kind.__name__, field)

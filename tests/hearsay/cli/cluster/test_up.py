@@ -113,7 +113,7 @@ def test_watching_goes_on_until_ctrl_c_and_a_given_configuration_is_found_in_the
     port.close()
 
 
-@pytest.mark.deep
+@pytest.mark.full
 @pytest.mark.live
 def test_a_node_that_lost_its_data_is_rebuilt_only_on_demand(tmp_path: Path) -> None:
     with cluster_up(tmp_path) as (_, url):

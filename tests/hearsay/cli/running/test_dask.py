@@ -129,7 +129,7 @@ def test_live_runs_are_made_by_dask_workers(tmp_path: Path, cluster: Cluster) ->
     assert [run.verdict for run in search_runs(tmp_path / "runs")] == ["valid", "valid"]
 
 
-@pytest.mark.deep
+@pytest.mark.full
 def test_a_cluster_is_started_here_if_requested(tmp_path: Path) -> None:
     file = written(
         tmp_path, 'canary = "none"\n' + SIMULATED.replace("0..2", "0").replace("[10]", "[5]")
@@ -140,7 +140,7 @@ def test_a_cluster_is_started_here_if_requested(tmp_path: Path) -> None:
     assert json.loads(summary.read_text())["ending"] == "complete"
 
 
-@pytest.mark.deep
+@pytest.mark.full
 def test_a_scheduler_that_is_not_there_is_the_environments_fault(tmp_path: Path) -> None:
     file = written(tmp_path, SIMULATED)
     arguments = ("campaign", file, "--scheduler", "tcp://127.0.0.1:1", "--store", tmp_path / "runs")

@@ -33,7 +33,7 @@ system = Mine()
 """
 
 
-@pytest.mark.deep
+@pytest.mark.full
 @pytest.mark.live
 def test_a_failure_that_needs_no_fault_loses_them_all(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch

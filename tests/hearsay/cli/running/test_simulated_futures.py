@@ -32,7 +32,7 @@ def stored(store: Path) -> RunDirectory:
     return store_run(store, simulate(plan))
 
 
-@pytest.mark.deep
+@pytest.mark.full
 def test_futures_that_fail_are_counted_and_can_be_repeated(tmp_path: Path) -> None:
     run = stored(tmp_path)
     seeds = f"{BAD_SEED - 1}..{BAD_SEED}"

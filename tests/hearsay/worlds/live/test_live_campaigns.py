@@ -168,7 +168,7 @@ def test_killing_the_harness_leaves_no_process_and_a_history_that_can_be_checked
         assert "the run ended before its recovery could be checked" in result.stdout
 
 
-@pytest.mark.deep
+@pytest.mark.full
 def test_two_campaigns_at_once_do_not_disturb_each_other(tmp_path: Path) -> None:
     arguments = ("--time", "6", "--seed", "5")
     with started(tmp_path, *arguments) as one, started(tmp_path, *arguments) as other:

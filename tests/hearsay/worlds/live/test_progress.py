@@ -103,7 +103,8 @@ def test_the_others_get_their_final_reads_if_a_node_is_dead_for_good(project: Pa
     )
     edit(project / "server.py", SERVE, SERVE + dies.replace("'n1' in", "'/n1/' in"))
     edit(project / "server.py", "asyncio.run(", "assert not Path('dead').exists()\nasyncio.run(")
-    edit(project / "system.py", "(System):\n", "(System):\n    promises = 'monotonic-reads'\n")
+    declared = "    promises = 'monotonic-reads'\n    recovery_timeout_s = 10\n"
+    edit(project / "system.py", "(System):\n", f"(System):\n{declared}")
     message, made = run(project, "--nodes 3 --faults none --time 1", 1)
     assert "n1 died by itself" in message
     events = read_journal(made.journal).events

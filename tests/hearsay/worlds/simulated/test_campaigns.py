@@ -81,7 +81,7 @@ def test_a_correct_cluster_survives_one_run(campaign: Campaign) -> None:
     campaign.survived(1)
 
 
-@pytest.mark.deep
+@pytest.mark.full
 def test_a_correct_cluster_survives_loss_crashes_and_partitions(depth: int) -> None:
     runs = ATTACKED.survived(5 * depth)
     faults = {e.kind for run in runs for e in run.events if isinstance(e, FaultBegan)}
@@ -95,7 +95,7 @@ def test_a_correct_cluster_survives_loss_crashes_and_partitions(depth: int) -> N
     }, faults
 
 
-@pytest.mark.deep
+@pytest.mark.full
 def test_a_cluster_that_compacts_and_loses_disks_survives_as_well(depth: int) -> None:
     runs = WIPED.survived(4 * depth)
     assert len(events_of(runs, SnapshotInstalled)) > len(runs)
@@ -103,7 +103,7 @@ def test_a_cluster_that_compacts_and_loses_disks_survives_as_well(depth: int) ->
     assert len(recovered) > len(runs) / 2
 
 
-@pytest.mark.deep
+@pytest.mark.full
 def test_a_cluster_survives_changes_of_its_members_under_crashes_and_partitions(
     depth: int,
 ) -> None:
