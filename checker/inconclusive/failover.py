@@ -101,15 +101,22 @@ def _rejoin_ns(history: History, nodes: Set[str], now_ns: int, roles: Roles) -> 
 
 
 def check_writes_resumed(
-    attempts: Sequence[FailoverAttempt], stalls: Iterable[Stall]
+    attempts: Sequence[FailoverAttempt], stalls: Iterable[Stall], history: History
 ) -> Inconclusive | None:
     """Return a verdict if new leaders were elected, but accepted no write in a long fault."""
     if not any(it.has_failed_over for it in attempts) or any(it.outage_ns for it in attempts):
         return None
-    longest_ns = max((it.hang_ns for it in stalls), default=0)
+    under_faults_ns = (
+        min(it.hang_ns, fault.ended - max(fault.began, it.began_ns))
+        for it in stalls
+        for fault in history.faults
+        if fault.began < it.ended_ns
+    )
+    longest_ns = max(under_faults_ns, default=0)
     message = (
         "another node took over, but no write succeeded until the old leader was back, which took"
-        f" up to {longest_ns / 1e9:.1f} s; declare stall_max_s to say whether that is a violation"
+        f" up to {longest_ns / 1e9:.1f} s; allow more time with --failover-time, or declare"
+        " stall_max_s to make that a violation"
     )
     return Inconclusive(Cause.NOT_SERVING, message) if longest_ns >= LONG_ATTEMPT_NS else None
 

@@ -46,12 +46,11 @@ from hearsay.histories.cluster.event import (
     Event,
     FaultBegan,
     FaultEnded,
-    Settled,
     without_calls,
 )
 from hearsay.histories.cluster.fault_effects import Effect, effects_of
 from hearsay.histories.cluster.roles import Roles
-from hearsay.histories.history import History
+from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.op import FOREVER, Op
 from hearsay.histories.text.formatting import format_count, format_seconds, join_names, natural_key
 
@@ -116,9 +115,6 @@ def _stalls(
     gaps = [(a, b) for a, b in pairwise(bounds) if b - a > STALL_MIN_NS]
     calls = _unserved_calls(events, history, ops)
     cluster_events = without_calls(events)
-    leaders = {it.leader for it in cluster_events if isinstance(it, FaultBegan | Settled)}
-    # With fewer clients than nodes, the one node that would serve may have none.
-    unasked_leaders = leaders.difference(op.node for op in history.ops)
     for period in _healthy_periods(cluster_events, roles):
         healthy = period.majority
         for served_ns, next_ns in gaps:
@@ -139,8 +135,10 @@ def _stalls(
             hits_most = 2 * len(stuck) > len(in_use) or any(not it.node for it in chain)
             if (duration_ns := _proven_ns(chain, first, last)) > STALL_MIN_NS and hits_most:
                 certain = [it for it in chain if it.is_certain]
-                is_hang = _spares_majority(history, served_ns, ended, roles)
-                is_hang &= healthy.isdisjoint(unasked_leaders)
+                faults = [it for it in history.faults if it.began < ended and it.ended > served_ns]
+                # With fewer clients than nodes, the one node that would serve may have none.
+                unasked = healthy & _successors(cluster_events, faults) - {*stuck}
+                is_hang = _spares_majority(faults, roles) and not unasked
                 received = [it for it in certain if it.node and is_hang]
                 yield Stall(
                     began,
@@ -168,9 +166,16 @@ def _unreplaced_leader(events: Sequence[Event], since_ns: int, until_ns: int) ->
     return {it.leader for it in lasting if it.leader and it.cuts}
 
 
-def _spares_majority(history: History, since_ns: int, until_ns: int, roles: Roles) -> bool:
+def _successors(events: Sequence[Event], faults: Sequence[FaultWindow]) -> set[str]:
+    """Return the nodes that took over under these ``faults``."""
+    numbers = {it.number for it in faults}
+    ends = (it for it in events if isinstance(it, FaultEnded) and it.fault in numbers)
+    targets = (it.nodes for it in faults if it.kind == TRANSFER and it.effect)
+    return {it.successor for it in ends if it.successor}.union(*targets)
+
+
+def _spares_majority(faults: Sequence[FaultWindow], roles: Roles) -> bool:
     """Return whether there were faults, which together only stopped or isolated a minority."""
-    faults = [it for it in history.faults if it.began < until_ns and it.ended > since_ns]
     failures = [it for it in faults if it.kind != TRANSFER]
     rest = roles.nodes.difference(*(it.nodes for it in failures))
     are_plain = all(affects_only_targets(it.kind) for it in failures)

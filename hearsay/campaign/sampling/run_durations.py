@@ -102,5 +102,6 @@ def _may_speed_up(options: RunOptions) -> bool:
 def _failover_s(attempts: Sequence[FailoverAttempt], wait_max_s: float) -> float | None:
     """Return the usual time of a failover; 0 if waiting for one is useless, ``None`` if unknown."""
     if times_s := [it.duration_ns / 1e9 for it in attempts if it.has_failed_over]:
-        return median_high(times_s)
+        outages_s = (it.outage_ns / 1e9 for it in attempts if it.outage_ns)
+        return max(median_high(times_s), min(outages_s, default=0))
     return 0 if any(it.duration_ns / 1e9 >= wait_max_s for it in attempts) else None

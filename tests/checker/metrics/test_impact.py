@@ -268,7 +268,8 @@ def test_reads_hide_no_stall_of_changes_at_their_node(reader: str, found: tuple[
             True,
         ),
         ([*fault("kill", "n2", span=(1, 2)), *fault("kill", "n0", span=(3, 12), number=1)], True),
-        (fault("pause", "n2"), False),  # No client ever called n0, which leads.
+        (fault("membership:transfer", "n1", span=(2.5, 3)), True),
+        (fault("membership:transfer", "n2", span=(2.5, 3)), False),  # No client calls n2.
         ([], False),
         (fault("partition:one-way", "n0", cuts="10 20"), False),
         (

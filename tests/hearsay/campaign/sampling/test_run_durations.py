@@ -68,6 +68,14 @@ def test_a_fast_system_gets_its_faults_faster(
     assert sizes.get("failover_time_s") == wait_s
 
 
+def test_a_quick_election_does_not_shorten_the_faults_if_writes_resume_late() -> None:
+    task = Task.of(0, {"faults": ("kill",)}, live=True, choices_index=0)
+    seen = [replace(QUICK, outage_ns=12 * SECOND)]
+    assert durations_for(task, seen, seconds_left=300, may_lengthen=False) == {
+        "failover_time_s": 24
+    }
+
+
 @pytest.mark.parametrize(
     ("faults", "given", "seen_ms", "hang_s"),
     [
