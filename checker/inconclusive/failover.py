@@ -18,7 +18,7 @@ from hearsay.checker.verdicts.verdict import Inconclusive
 from hearsay.histories.calls.call import Ok
 from hearsay.histories.calls.op_classes import ops_by_class
 from hearsay.histories.cluster.connectivity import deposed_side, forces_failover
-from hearsay.histories.cluster.event import Event, FaultBegan, FaultEnded, Note, Settled
+from hearsay.histories.cluster.event import Event, FaultBegan, FaultEnded, LagChecked, Note
 from hearsay.histories.cluster.fault_effects import Effect, effects_of
 from hearsay.histories.cluster.roles import Roles
 from hearsay.histories.history import History
@@ -63,7 +63,7 @@ def failover_attempts(
 ) -> Iterator[FailoverAttempt]:
     """Yield the attempts in the live run with this journal."""
     ends = {it.fault: it for it in events if isinstance(it, FaultEnded) and it.effect is not False}
-    with_leader = [it for it in events if isinstance(it, FaultBegan | Settled) and it.leader]
+    with_leader = [it for it in events if isinstance(it, FaultBegan | LagChecked) and it.leader]
     writes = ops_by_class(history)["changes"] if with_leader else []
     for began, following in pairwise((*with_leader, None)):
         if not (
@@ -151,7 +151,7 @@ def check_leader_named(events: Sequence[Event]) -> Inconclusive | None:
 
 def blind_attempts(events: Sequence[Event], roles: Roles) -> list[tuple[FaultBegan, FaultEnded]]:
     """Return the faults that may have deposed the leader, if the system cannot name that."""
-    is_named = any(isinstance(it, FaultBegan | Settled) and it.leader for it in events)
+    is_named = any(isinstance(it, FaultBegan | LagChecked) and it.leader for it in events)
     if is_named or _no_leader_evidence(events):
         return []
     began = {

@@ -16,11 +16,11 @@ from hearsay.histories.cluster.event import (
     Event,
     FaultBegan,
     FaultEnded,
+    LagChecked,
     LogAlarm,
     NodeDied,
     Note,
-    Settled,
-    Stuck,
+    NotRecovered,
     without_calls,
 )
 from hearsay.histories.cluster.fault_effects import may_lose_data
@@ -65,20 +65,23 @@ def check_liveness(events: Sequence[Event], traces: Mapping[str, Sequence[NodeEv
                 anomaly = _assertion_anomaly(event)
                 # Another program checks the system's answers, and those are never excused.
                 cause = blame.of_node(event.node, event.time) if event.program == "node" else None
-            case Stuck():
-                anomaly, cause = _unrecovered_anomaly(event, events), blame.of_stuck(event)
-            case Settled():
+            case NotRecovered():
+                anomaly, cause = (
+                    _unrecovered_anomaly(event, events),
+                    blame.of_failed_recovery(event),
+                )
+            case LagChecked():
                 anomaly = _unsettled_anomaly(event, cluster_events, traces)
                 cause = blame.of_delay(event.time)
             case _:
                 assert_never(event)
         if cause is not None:
             inconclusive.append(excused(anomaly, cause))
-        elif isinstance(event, Stuck) and not (event.had_served and event.timeout_ns):
+        elif isinstance(event, NotRecovered) and not (event.had_served and event.timeout_ns):
             inconclusive.append(Inconclusive(Cause.NOT_SERVING, anomaly.explanation))
         else:
             anomalies.append(anomaly)
-    if not (settled := [event for event in cluster_events if isinstance(event, Settled)]):
+    if not (settled := [event for event in cluster_events if isinstance(event, LagChecked)]):
         inconclusive.append(
             Inconclusive(Cause.INTERRUPTED, "the run ended before its recovery could be checked")
         )
@@ -89,13 +92,13 @@ def check_liveness(events: Sequence[Event], traces: Mapping[str, Sequence[NodeEv
 
 def has_recovered(events: Iterable[Event]) -> bool:
     """Return whether the run with this journal ended with a system that served and had settled."""
-    endings = [it for it in without_calls(events) if isinstance(it, Stuck | Settled)]
-    return all(isinstance(it, Settled) and it.settled for it in endings)
+    endings = [it for it in without_calls(events) if isinstance(it, NotRecovered | LagChecked)]
+    return all(isinstance(it, LagChecked) and it.caught_up for it in endings)
 
 
 def _failure_events(
     events: Sequence[Event],
-) -> Iterator[NodeDied | LogAlarm | AssertionFailed | Stuck | Settled]:
+) -> Iterator[NodeDied | LogAlarm | AssertionFailed | NotRecovered | LagChecked]:
     """Yield the events that report a failure, except those that follow from another."""
     yield from (event for event in events if isinstance(event, AssertionFailed))
     deaths = [event for event in events if isinstance(event, NodeDied)]
@@ -108,12 +111,12 @@ def _failure_events(
     unsettled = [
         event
         for event in events
-        if isinstance(event, Settled) and not event.settled
+        if isinstance(event, LagChecked) and not event.caught_up
         if _lag_start_times(event) or not _dead_for_good(events)
     ]
     yield from unsettled
     if all(map(_lag_start_times, unsettled)):
-        yield from (event for event in events if isinstance(event, Stuck))
+        yield from (event for event in events if isinstance(event, NotRecovered))
 
 
 def _dead_for_good(events: Sequence[Event]) -> set[str]:
@@ -168,7 +171,7 @@ def _assertion_anomaly(failure: AssertionFailed) -> Anomaly:
     )
 
 
-def _unrecovered_anomaly(stuck: Stuck, events: Sequence[Event]) -> Anomaly:
+def _unrecovered_anomaly(stuck: NotRecovered, events: Sequence[Event]) -> Anomaly:
     failed = [it for it in events if type(it) is Completed and it.op in stuck.ops]
     nodes = sorted({it.node for it in failed if it.node}, key=natural_key)
     late = "an answer that came after the time-out"
@@ -224,7 +227,7 @@ def _unrecovered_anomaly(stuck: Stuck, events: Sequence[Event]) -> Anomaly:
 
 
 def _unsettled_anomaly(
-    event: Settled, events: Sequence[Event], traces: Mapping[str, Sequence[NodeEvent]]
+    event: LagChecked, events: Sequence[Event], traces: Mapping[str, Sequence[NodeEvent]]
 ) -> Anomaly:
     """Say which node waited for which, and how the last elections went."""
     healed = max((end.time for end in events if isinstance(end, FaultEnded)), default=0)
@@ -243,7 +246,7 @@ def _unsettled_anomaly(
     )
 
 
-def _lag_start_times(event: Settled) -> list[int]:
+def _lag_start_times(event: LagChecked) -> list[int]:
     """Return since when each member has been behind the leader, by its status."""
     return [wait.lags_since for wait in event.waits if wait.lags_since is not None]
 
@@ -297,7 +300,7 @@ def _check_data_loss(
                 break
 
 
-def _stuck_nodes(event: Settled) -> tuple[str, ...]:
+def _stuck_nodes(event: LagChecked) -> tuple[str, ...]:
     """Return the nodes to blame for a cluster that did not settle.
 
     These are the stuck nodes that wait for no other node or, if there are none, all stuck nodes.
@@ -306,7 +309,7 @@ def _stuck_nodes(event: Settled) -> tuple[str, ...]:
     return tuple(dict.fromkeys(wait.node for wait in root_waits or event.waits))
 
 
-def _describe_waits(event: Settled) -> Iterator[str]:
+def _describe_waits(event: LagChecked) -> Iterator[str]:
     for wait in event.waits:
         awaited = f" waits for {', '.join(wait.awaits)}" if wait.awaits else ""
         yield f"{wait.node}{awaited}: {wait.reason}"

@@ -21,7 +21,7 @@ from hearsay.histories.cluster.event import (
     Interference,
     InterferenceKind,
     Invoked,
-    Stuck,
+    NotRecovered,
 )
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER, replace_fields
@@ -51,7 +51,7 @@ class Blame:
         """Return what may have kept the nodes from agreeing by ``time``."""
         return next(iter(self._during(time, time)), None)
 
-    def of_stuck(self, stuck: Stuck) -> Interference | None:
+    def of_failed_recovery(self, stuck: NotRecovered) -> Interference | None:
         """Return what spoiled the last failed calls at some node, which may so have recovered."""
         spoiled = self._spoiled_calls()
         by_node: dict[str, list[int]] = {}

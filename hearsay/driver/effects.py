@@ -66,10 +66,10 @@ class ProbeConnectivity(Struct, frozen=True):
     """Check whether all links work and all nodes answer; then call ``Driver.record_probe``."""
 
 
-class AwaitSettled(Struct, frozen=True):
+class AwaitCatchUp(Struct, frozen=True):
     """Wait for all nodes to agree on one leader and one log, but not beyond the time ``until``.
 
-    Pass the result to ``Driver.record_settling``.
+    Pass the result to ``Driver.record_lag``.
     """
 
     until: Nanos
@@ -97,7 +97,7 @@ Effect: TypeAlias = (
     | ExpediteUndo
     | HealCluster
     | ProbeConnectivity
-    | AwaitSettled
+    | AwaitCatchUp
     | WaitUntil
     | Finished
 )

@@ -20,11 +20,11 @@ from hearsay.histories.cluster.event import (
     Interference,
     Invoked,
     JournalHeader,
+    LagChecked,
     LogAlarm,
     NodeDied,
     Note,
-    Settled,
-    Stuck,
+    NotRecovered,
     WorkloadState,
 )
 from hearsay.histories.errors import MalformedHistory
@@ -122,7 +122,7 @@ class _HistoryBuilder(Struct):
                 self.last_reads_from = FOREVER
                 self.locks_end_with_holder = event.locks_end_with_holder is True
                 return
-            case Settled(last_reads_from=began, last_reads_until=ended):
+            case LagChecked(last_reads_from=began, last_reads_until=ended):
                 self.last_reads_until = FOREVER if ended is None else ended
                 self.last_reads_from = FOREVER if began is None else began
             case FaultBegan(fault=fault):
@@ -131,7 +131,7 @@ class _HistoryBuilder(Struct):
                 self.faults_began[fault] = event
             case FaultEnded(fault=fault):
                 self._on_fault_end(event)
-            case NodeDied() | LogAlarm() | AssertionFailed() | Stuck():
+            case NodeDied() | LogAlarm() | AssertionFailed() | NotRecovered():
                 pass
             case Interference() | WorkloadState() | Note():
                 pass

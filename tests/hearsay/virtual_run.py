@@ -10,7 +10,7 @@ from typing import TypeAlias, assert_never
 from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.driver.driver import Driver
 from hearsay.driver.effects import (
-    AwaitSettled,
+    AwaitCatchUp,
     CloseClient,
     Dispatch,
     Effect,
@@ -137,9 +137,9 @@ class Run:
                 case CloseClient(process=process):
                     del self.open[process]
                     self.closed += 1
-                case Inject() | Undo() | HealCluster() | ProbeConnectivity() | AwaitSettled():
+                case Inject() | Undo() | HealCluster() | ProbeConnectivity() | AwaitCatchUp():
                     if self.confirms_heal or not isinstance(effect, HealCluster):
-                        settling = self.settle_after if isinstance(effect, AwaitSettled) else 0
+                        settling = self.settle_after if isinstance(effect, AwaitCatchUp) else 0
                         self.nemesis_free = Nanos(
                             max(self.nemesis_free, self.now) + self.confirm_after + settling
                         )
@@ -165,8 +165,8 @@ class Run:
                 case ProbeConnectivity():
                     problem = None if self.connected(self.now) else "n1 does not answer"
                     return self.driver.record_probe(problem, self.now)
-                case AwaitSettled():
-                    return self.driver.record_settling(self.is_settled(), "one leader", self.now)
+                case AwaitCatchUp():
+                    return self.driver.record_lag(self.is_settled(), "one leader", self.now)
                 case _:
                     raise AssertionError(effect)
 

@@ -21,7 +21,7 @@ from hearsay.analysis.diagnosis.fault_context import (
 )
 from hearsay.analysis.diagnosis.suspects import explain_by_faults
 from hearsay.checker.liveness.fault_timeline import FAULT_ONSET_SLACK_NS
-from hearsay.checker.liveness.hangs import fault_at_onset
+from hearsay.checker.liveness.onsets import fault_at_onset
 from hearsay.checker.losses.missed_writes import LostAddition, accesses_of
 from hearsay.checker.symptoms import (
     FAILED_WRITE,

@@ -23,11 +23,11 @@ from hearsay.histories.cluster.event import (
     Interference,
     Invoked,
     JournalHeader,
+    LagChecked,
     LogAlarm,
     NodeDied,
     Note,
-    Settled,
-    Stuck,
+    NotRecovered,
     WorkloadState,
 )
 from hearsay.histories.op import FOREVER
@@ -92,7 +92,12 @@ class StatusLine:
     def on_event(self, event: Event) -> None:
         match event:
             case (
-                Invoked() | JournalHeader() | Note() | Settled() | Interference() | WorkloadState()
+                Invoked()
+                | JournalHeader()
+                | Note()
+                | LagChecked()
+                | Interference()
+                | WorkloadState()
             ):
                 pass
             case Completed() if isinstance(event.outcome, Ok):
@@ -115,7 +120,7 @@ class StatusLine:
                 self._print(event.time, f"{node} logged: {line}", style="red")
             case AssertionFailed(node=node):
                 self._print(event.time, f"{node} {event.description}", style="red")
-            case Stuck():
+            case NotRecovered():
                 self._print(event.time, event.description, style="red")
             case _:
                 assert_never(event)

@@ -13,7 +13,7 @@ from math import ceil, comb
 from typing import Final, NamedTuple
 
 from hearsay.base.units import Nanos
-from hearsay.histories.cluster.event import Stuck
+from hearsay.histories.cluster.event import NotRecovered
 
 P_DOUBT: Final = 1e-3
 """A rise with a lower p-value makes a run inconclusive."""
@@ -91,13 +91,13 @@ class FailureRates:
         """Return whether more calls may show a rise; those of the ``ceased`` kinds do not come."""
         return any(it.may_have_risen() for name, it in self._rates.items() if name not in ceased)
 
-    def rise(self, since: Nanos, now: Nanos) -> Stuck | None:
+    def rise(self, since: Nanos, now: Nanos) -> NotRecovered | None:
         """Return a rate that the calls ``since`` that time show to have risen, if there is one."""
         for name, rate in self._rates.items():
             sample = [it for it in rate.latest if it.began >= since]
             failed_ops = tuple(it.op for it in sample if it.has_failed)
             if failed_ops and rate.p_value(len(failed_ops), len(sample)) < P_DOUBT:
-                return Stuck(
+                return NotRecovered(
                     time=now,
                     kind=name if isinstance(name, str) else "",
                     since=since,

@@ -33,7 +33,7 @@ from hearsay.histories.calls.call import (
     key_of,
 )
 from hearsay.histories.calls.op_classes import OpClass, class_of, keys_served, kind_of
-from hearsay.histories.cluster.event import Stuck
+from hearsay.histories.cluster.event import NotRecovered
 from hearsay.histories.final_reads import steps_of
 from hearsay.histories.op import FOREVER
 
@@ -198,7 +198,7 @@ class RecoveryTracker:
                 return True
         return not (only_failing or only_kinds) and next_op - first_op < CALLS_MIN
 
-    def violation(self, now: Nanos, deadline: Nanos, timeout_ns: int) -> Stuck | None:
+    def violation(self, now: Nanos, deadline: Nanos, timeout_ns: int) -> NotRecovered | None:
         """Return the broadest need that has failed from healing until ``deadline``, if one has."""
         failing = [
             need
@@ -213,7 +213,7 @@ class RecoveryTracker:
         proof = (it.op for it in self._failures(proven[0]) if it.began >= deadline)
         return structs.replace(stuck, ops=tuple(sorted({*stuck.ops, *proof})))
 
-    def doubt(self, now: Nanos, deadline: Nanos) -> Stuck | None:
+    def doubt(self, now: Nanos, deadline: Nanos) -> NotRecovered | None:
         """Return a need that failed for as long as it could be tried, without a ``violation``."""
 
         def is_doubtful(need: _Need) -> bool:
@@ -323,14 +323,14 @@ class RecoveryTracker:
         is_in_use = need.kind or need.served or len(failures) >= NEW_KEY_FAILURES_MIN
         return failures if is_in_use else []
 
-    def _stuck(self, need: _Need, now: Nanos, timeout_ns: int) -> Stuck:
+    def _stuck(self, need: _Need, now: Nanos, timeout_ns: int) -> NotRecovered:
         failures = self._failures(need)
         since_healing = [it for it in failures if it.op >= self._healed_op] or failures
         # A standby has failed from the start, which is not when the trouble began.
         regressions = [
             it[0].first_began for node, it in need.failures.items() if node in need.served
         ]
-        return Stuck(
+        return NotRecovered(
             time=now,
             service=need.service,
             kind=need.kind,
@@ -344,5 +344,5 @@ class RecoveryTracker:
         )
 
 
-def _narrowness(stuck: Stuck) -> tuple[bool, bool, bool, bool]:
+def _narrowness(stuck: NotRecovered) -> tuple[bool, bool, bool, bool]:
     return not stuck.had_served, stuck.serving > 0, not stuck.kind, stuck.service != "reads"

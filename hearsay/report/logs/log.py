@@ -18,11 +18,11 @@ from hearsay.histories.cluster.event import (
     Interference,
     Invoked,
     JournalHeader,
+    LagChecked,
     LogAlarm,
     NodeDied,
     Note,
-    Settled,
-    Stuck,
+    NotRecovered,
     WorkloadState,
 )
 from hearsay.histories.cluster.observation import Down, Observation, Up
@@ -98,7 +98,7 @@ def journal_lines(events: Sequence[Event]) -> Iterator[LogLine]:
                 yield LogLine(at=event.time, source="run", who=node, text=text)
             case AssertionFailed(node=node):
                 yield LogLine(at=event.time, source="run", who=node, text=event.description)
-            case Stuck() | Settled() | Interference() | WorkloadState() | Note():
+            case NotRecovered() | LagChecked() | Interference() | WorkloadState() | Note():
                 yield LogLine(at=event.time, source="run", who="", text=event.description)
 
 

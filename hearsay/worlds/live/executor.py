@@ -16,7 +16,7 @@ from hearsay.base.units import SECOND, Nanos
 from hearsay.base.wall_clock import RunClock, monotonic_ns
 from hearsay.driver.driver import Driver, Phase
 from hearsay.driver.effects import (
-    AwaitSettled,
+    AwaitCatchUp,
     CloseClient,
     Dispatch,
     Effect,
@@ -52,7 +52,7 @@ from hearsay.system_under_test.nodes.user_code.client import RoutedClient
 from hearsay.worlds.live.run_loop import paused_ns
 from hearsay.worlds.live.system import LiveSystem
 
-NemesisStep: TypeAlias = Inject | Undo | HealCluster | ProbeConnectivity | AwaitSettled
+NemesisStep: TypeAlias = Inject | Undo | HealCluster | ProbeConnectivity | AwaitCatchUp
 
 STEP_TIMEOUT_S: Final = 40.0
 """The time limit for one step of the nemesis, such as injecting or undoing a fault.
@@ -282,7 +282,7 @@ class LiveRun:
                 case CloseClient(process=process):
                     calls.pop(process, None)
                     self._close_client(process)
-                case Inject() | Undo() | HealCluster() | ProbeConnectivity() | AwaitSettled():
+                case Inject() | Undo() | HealCluster() | ProbeConnectivity() | AwaitCatchUp():
                     self._has_injected |= type(effect) is Inject
                     self._steps.put_nowait(effect)
                 case ExpediteUndo():
@@ -441,15 +441,13 @@ class LiveRun:
                     await self._system.connect(self._clients.values())  # They start slowly.
                 self._record_absent()
                 self._apply_and_wake(self._driver.record_probe(problem, now()))
-            case AwaitSettled(until=until):
+            case AwaitCatchUp(until=until):
                 seconds = max(0, until - now()) / 1e9
                 state = await self._system.settle(seconds)
                 settled = state.reason is None
                 time = now() if settled else self._record_interference(*self._system.names)
                 detail = state.reason or state.summary
-                self._apply_and_wake(
-                    self._driver.record_settling(settled, detail, time, state.waits)
-                )
+                self._apply_and_wake(self._driver.record_lag(settled, detail, time, state.waits))
             case _:
                 assert_never(step)
 

@@ -17,7 +17,7 @@ from hearsay.base.tasks import spawn
 from hearsay.base.units import Nanos
 from hearsay.driver.driver import Driver
 from hearsay.driver.effects import (
-    AwaitSettled,
+    AwaitCatchUp,
     CloseClient,
     Dispatch,
     Effect,
@@ -65,7 +65,7 @@ from hearsay.system_under_test.gossip_raft_adapter.settling import (
 )
 from hearsay.workloads.base import Workload
 
-NemesisStep: TypeAlias = Inject | Undo | HealCluster | ProbeConnectivity | AwaitSettled
+NemesisStep: TypeAlias = Inject | Undo | HealCluster | ProbeConnectivity | AwaitCatchUp
 
 SETTLE_POLL_INTERVAL: Final = Nanos(100_000_000)
 """The interval, in nanoseconds, at which to check whether the cluster has settled."""
@@ -173,7 +173,7 @@ class SimulatedExecutor:
                     # From now on the driver must not hear of the client's call.
                     task = self._calls.pop(process, None)
                     self._on_clients_loop(self._close_client, process, task)
-                case Inject() | Undo() | HealCluster() | ProbeConnectivity() | AwaitSettled():
+                case Inject() | Undo() | HealCluster() | ProbeConnectivity() | AwaitCatchUp():
                     self._steps.append(effect)
                     self._scheduler.call_at(self._now, self._run_nemesis_steps)
                 case ExpediteUndo():
@@ -246,7 +246,7 @@ class SimulatedExecutor:
                 problem = disconnected_reason(self._cluster.nodes, self._cluster.statuses())
                 self._record_dead_nodes()
                 self._execute_and_poll(driver.record_probe(problem, self._now))
-            case AwaitSettled(until=until):
+            case AwaitCatchUp(until=until):
                 self._poll_settled(until)
             case _:
                 assert_never(step)
@@ -273,12 +273,12 @@ class SimulatedExecutor:
         statuses = cluster.statuses()
         problem = unsettled_reason(cluster.nodes, statuses)
         if problem is None:
-            effects = self._driver.record_settling(
+            effects = self._driver.record_lag(
                 True, describe_settled(statuses[cluster.nodes[0]]), self._now
             )
         elif self._now >= until:
             pending = pending_waits(cluster.nodes, statuses)
-            effects = self._driver.record_settling(False, problem, self._now, pending)
+            effects = self._driver.record_lag(False, problem, self._now, pending)
         else:
             self._scheduler.call_at(
                 min(until, self._now + SETTLE_POLL_INTERVAL), self._poll_settled, until

@@ -19,7 +19,7 @@ from hearsay.checker.inconclusive.failover import (
 from hearsay.checker.interface.base import Budget
 from hearsay.checker.liveness.stalls import STALLS
 from hearsay.histories.calls.call import Failed, Ok
-from hearsay.histories.cluster.event import Event, JournalHeader, Note, Settled
+from hearsay.histories.cluster.event import Event, JournalHeader, LagChecked, Note
 from hearsay.histories.cluster.roles import Roles
 from hearsay.histories.history import History
 from hearsay.histories.op import replace_fields
@@ -50,7 +50,7 @@ def test_one_failover_is_enough_but_not_a_handover(kind: str, counts: bool) -> N
 
 @pytest.mark.parametrize("leader", ["n0", "n1"])
 def test_an_election_may_outlast_a_brief_fault(leader: str) -> None:
-    settled = Settled(time=at(9), settled=True, detail="", leader=leader)
+    settled = LagChecked(time=at(9), caught_up=True, detail="", leader=leader)
     attempts = attempts_in([*fault("kill", "n0", span=(1, 2)), settled])
     assert bool(explain_missing_failover(attempts)) == (leader == "n0")
 

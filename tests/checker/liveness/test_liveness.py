@@ -11,17 +11,17 @@ from hearsay.checker.verdicts.verdict import Inconclusive, Invalid
 from hearsay.histories.cluster.event import (
     Event,
     InterferenceKind,
+    LagChecked,
     LogAlarm,
     NodeDied,
     Note,
-    Settled,
 )
 from tests.interferences import interference
 
-SETTLED = Settled(time=Nanos(9), settled=True, detail="")
+SETTLED = LagChecked(time=Nanos(9), caught_up=True, detail="")
 DEATH = NodeDied(time=Nanos(1), node="n0", status="exit 1", last_lines=())
 ALARM = LogAlarm(time=Nanos(1), node="n0", line="panic", pattern="panic")
-UNSETTLED = Settled(time=Nanos(1), settled=False, detail="n0 hangs")
+UNSETTLED = LagChecked(time=Nanos(1), caught_up=False, detail="n0 hangs")
 CAN_KILL = (InterferenceKind.PAUSE, InterferenceKind.FULL_DISK, InterferenceKind.SIDE_EFFECT)
 
 

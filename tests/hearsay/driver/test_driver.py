@@ -18,7 +18,7 @@ from hearsay.checker.liveness.liveness import check_liveness
 from hearsay.checker.verdicts.verdict import Invalid
 from hearsay.driver.driver import RETRY_INTERVAL
 from hearsay.driver.effects import (
-    AwaitSettled,
+    AwaitCatchUp,
     CloseClient,
     Dispatch,
     HealCluster,
@@ -34,10 +34,10 @@ from hearsay.histories.cluster.event import (
     FaultBegan,
     FaultEnded,
     Invoked,
+    LagChecked,
     LogAlarm,
     NodeDied,
     Note,
-    Settled,
 )
 from hearsay.histories.journal.pairing import pair_events
 from hearsay.histories.op import FOREVER, ProcessId
@@ -256,7 +256,7 @@ def test_any_run_is_well_formed_healed_and_over_in_time(
         assert {e.process % concurrency for e in run.invoked if e.time > healed} == set(
             range(concurrency)
         )
-        assert [event.settled for event in run.events if isinstance(event, Settled)] == [True]
+        assert [event.caught_up for event in run.events if isinstance(event, LagChecked)] == [True]
     else:
         assert interrupt_at is not None
         assert all(event.time <= interrupt_at for event in run.invoked)
@@ -277,7 +277,7 @@ def test_the_end_of_a_run_keeps_its_order() -> None:
     recovery = [event for event in run.invoked if event.time > healed]
     assert recovery[0].time > probes[-1]
     first_success = next(e for e in run.completed if e.op == recovery[0].op)
-    before, afterwards = run.times(AwaitSettled)
+    before, afterwards = run.times(AwaitCatchUp)
     final = [
         event
         for event in recovery
@@ -309,7 +309,7 @@ def test_a_slow_system_gets_more_time_to_recover_and_settle(least: int, limit: i
     run = virtual_run(TEN_HZ, after(MS))
     run.connected = lambda now: now > 25 * SECOND
     run.driver.extend_recovery(Nanos(least * SECOND))
-    waits = [it.until - now for now, it in run.run().effects if isinstance(it, AwaitSettled)]
+    waits = [it.until - now for now, it in run.run().effects if isinstance(it, AwaitCatchUp)]
     assert (waits[0] > 0, waits[1]) == (limit == 30, limit * SECOND)
 
 
@@ -335,7 +335,7 @@ def test_final_reads_without_end_are_cut_off_and_waited_for() -> None:
         after(900 * MS),
         final_generator=lambda calls: EachWorker(READS),  # noqa: ARG005
     ).run()
-    settling = run.times(AwaitSettled)[-1]
+    settling = run.times(AwaitCatchUp)[-1]
     assert pair_events(run.events).last_reads_from < settling, (
         "what was read is judged all the same"
     )

@@ -13,9 +13,9 @@ from hearsay.histories.cluster.event import (
     FaultEnded,
     Invoked,
     JournalHeader,
+    LagChecked,
     NodeDied,
     Note,
-    Settled,
 )
 from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.history import FaultWindow
@@ -56,7 +56,7 @@ def test_completions_find_their_invocations() -> None:
             invoked(2, 6, process=1),
             completed(2, 7, process=1, outcome=Indeterminate("timed out")),
             NodeDied(time=Nanos(7), node="n0", status="1", last_lines=()),
-            Settled(time=Nanos(8), settled=True, detail=""),
+            LagChecked(time=Nanos(8), caught_up=True, detail=""),
         ]
     )
     assert [(op.outcome, op.invoked, op.completed) for op in history.ops] == [

@@ -12,7 +12,7 @@ from hearsay.base.names import NodeId
 from hearsay.base.units import SECOND, Nanos
 from hearsay.checker.liveness.liveness import check_liveness
 from hearsay.checker.verdicts.verdict import Invalid
-from hearsay.histories.cluster.event import Settled, Wait
+from hearsay.histories.cluster.event import LagChecked, Wait
 from hearsay.system_under_test.gossip_raft.core.messages import GossipRecord, Status
 from hearsay.system_under_test.gossip_raft.core.types import (
     LogIndex,
@@ -153,7 +153,7 @@ def test_followers_of_a_leader_that_stepped_down_are_blamed_without_it() -> None
     statuses = {node: status(node, "follower", at(1, 4), leader=A) for node in (B, C)}
     stuck = pending_waits(NODES, statuses | {A: status(A, "pre_candidate", at(1, 4))})
     assert stuck[0].reason.endswith("votes; each of b, c believes that a leads term 2")
-    ending = Settled(time=Nanos(1), settled=False, detail="", waits=stuck)
+    ending = LagChecked(time=Nanos(1), caught_up=False, detail="", waits=stuck)
     verdict = check_liveness([ending], {})
     assert isinstance(verdict, Invalid)
     assert verdict.anomalies[0].nodes == (B, C)
@@ -196,7 +196,7 @@ def test_a_bug_that_keeps_a_cluster_from_rest_is_explained(bug: str, message: st
         simulated = simulate(dataclasses.replace(plan, simulation=impatient))
         verdict = check_liveness(simulated.events, simulated.traces)
         if isinstance(verdict, Invalid):
-            (settled,) = (event for event in simulated.events if isinstance(event, Settled))
+            (settled,) = (event for event in simulated.events if isinstance(event, LagChecked))
             assert settled.waits
             (anomaly,) = (a for a in verdict.anomalies if a.kind == "never settles")
             assert any(

@@ -11,7 +11,7 @@ import pytest
 from hearsay.base.exit_codes import ExitCode
 from hearsay.base.units import Nanos
 from hearsay.histories.calls.call import Ok, Write
-from hearsay.histories.cluster.event import FaultBegan, Settled
+from hearsay.histories.cluster.event import FaultBegan, LagChecked
 from hearsay.histories.history import History
 from hearsay.histories.journal.journal import JournalWriter, read_journal
 from hearsay.histories.journal.pairing import history_of
@@ -134,7 +134,7 @@ def test_the_log_says_whether_the_nodes_settled(
     copy = RunDirectory(tmp_path)
     copy.record.write_bytes(run.record.read_bytes())
     with JournalWriter(copy.journal) as journal:
-        journal.write(Settled(time=Nanos(1), settled=settled, detail="so it is"))
+        journal.write(LagChecked(time=Nanos(1), caught_up=settled, detail="so it is"))
     assert [line.text for line in read_run_log(copy)] == [f"{word}: so it is"]
 
 

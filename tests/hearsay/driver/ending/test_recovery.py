@@ -15,7 +15,7 @@ import pytest
 
 from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.checker.verdicts.verdict import Anomaly, Invalid, combine
-from hearsay.driver.effects import AwaitSettled, Effect
+from hearsay.driver.effects import AwaitCatchUp, Effect
 from hearsay.histories.calls.call import (
     Acquire,
     Append,
@@ -30,7 +30,7 @@ from hearsay.histories.calls.call import (
     Transfer,
     Write,
 )
-from hearsay.histories.cluster.event import Completed, Interference, InterferenceKind, Stuck
+from hearsay.histories.cluster.event import Completed, Interference, InterferenceKind, NotRecovered
 from hearsay.histories.final_reads import steps_of
 from hearsay.histories.history import History
 from hearsay.histories.journal.pairing import pair_events
@@ -226,7 +226,7 @@ def test_a_healed_system_must_not_fail_more_calls_than_before(
         # Time-outs leave room for so few calls that all changes of one key may fail by chance.
         # Nobody knows then whether that key has recovered, but no rate has risen.
         for number, store in enumerate(stores):
-            doubts = [it for it in store.journal() if type(it) is Stuck]
+            doubts = [it for it in store.journal() if type(it) is NotRecovered]
             if results[number] == "not serving" and doubts and all(it.key for it in doubts):
                 results[number] = "valid"
     # A lucky start can end the test early, in one to two runs of ten.
@@ -440,7 +440,7 @@ def test_a_healthy_run_takes_little_longer_and_all_its_calls_are_checked(workloa
     store = FakeStore(lambda _: Reply(20 * MS), workload, concurrency=6)
     assert store.result(None) == "valid"
     history = pair_events(store.journal())
-    assert store.run.times(AwaitSettled)[-1] - history.last_reads_until < 2 * SECOND
+    assert store.run.times(AwaitCatchUp)[-1] - history.last_reads_until < 2 * SECOND
     early = {op.process for op in history if op.invoked < HEALED_AT}
     late = [op for op in history if op.invoked > history.last_reads_until]
     assert {op.node for op in late} == {"n0", "n1", "n2"}

@@ -24,8 +24,8 @@ from hearsay.histories.cluster.event import (
     Interference,
     Invoked,
     JournalHeader,
+    LagChecked,
     Note,
-    Settled,
 )
 from hearsay.histories.history import History
 from hearsay.histories.journal.journal import Journal, JournalWriter, read_journal
@@ -203,7 +203,7 @@ async def test_a_fault_that_cannot_be_done_is_noted_and_the_run_goes_on(tmp_path
     assert any("fault 0 failed" in text and "n0 is not running" in text for text in notes)
     assert not any(isinstance(event, FaultBegan) for event in journal.events)
     assert all(isinstance(op.outcome, Ok) for op in history.ops)
-    assert [event.settled for event in journal.events if isinstance(event, Settled)] == [True]
+    assert [event.caught_up for event in journal.events if isinstance(event, LagChecked)] == [True]
 
 
 def test_a_cluster_that_hangs_can_still_be_reported_as_unsettled() -> None:

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from hearsay.histories.calls.call import Ok
-from hearsay.histories.cluster.event import FaultBegan, FaultEnded, Settled
+from hearsay.histories.cluster.event import FaultBegan, FaultEnded, LagChecked
 from hearsay.histories.journal.journal import read_journal
 from hearsay.histories.journal.pairing import history_of
 from hearsay.report.log_diff import log_diff_rows
@@ -86,7 +86,7 @@ def test_a_campaign_on_the_correct_cluster_is_valid_and_checked_alike_again(tmp_
     history = history_of(journal)
     assert sum(isinstance(op.outcome, Ok) for op in history.ops) > 100
     assert len(history.faults) >= 1
-    assert [event.settled for event in journal.events if isinstance(event, Settled)] == [True]
+    assert [event.caught_up for event in journal.events if isinstance(event, LagChecked)] == [True]
     assert run.report.stat().st_size > 10_000
     assert sorted(run.traces()) == ["n0", "n1", "n2"]
     assert processes_of(run.path) == []

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from hearsay.histories.calls.call import Ok
-from hearsay.histories.cluster.event import Completed, FaultBegan, Settled
+from hearsay.histories.cluster.event import Completed, FaultBegan, LagChecked
 from hearsay.histories.journal.journal import read_journal
 from hearsay.store.store import RunDirectory, RunStore
 from tests.commands import hearsay_here
@@ -108,7 +108,7 @@ def test_the_others_get_their_final_reads_if_a_node_is_dead_for_good(project: Pa
     message, made = run(project, "--nodes 3 --faults none --time 1", 1)
     assert "n1 died by itself" in message
     events = read_journal(made.journal).events
-    [settled] = (it for it in events if isinstance(it, Settled))
+    [settled] = (it for it in events if isinstance(it, LagChecked))
     assert settled.detail == "n1 died for good"
     last = [it for it in events if isinstance(it, Completed)]
     last = [it for it in last if it.time > (settled.last_reads_from or 0)]

@@ -87,7 +87,7 @@ async def test_a_failed_connect_names_a_node_only_if_the_client_has_no_choice(
         await client.close()
 
 
-class Stuck(Idle):
+class NotRecovered(Idle):
     def unsettled(self, nodes: Sequence[Node]) -> Settling:
         name = nodes[0].name
         return Settling(reason=f"{name} lags", waits=(Wait(name, (), "it waits for its disk"),))
@@ -95,7 +95,7 @@ class Stuck(Idle):
 
 @pytest.mark.deep
 async def test_system_that_does_not_settle_says_who_waits(tmp_path: Path) -> None:
-    async with LiveSystem(Stuck(), 1, tmp_path, random.Random(1)) as nodes:
+    async with LiveSystem(NotRecovered(), 1, tmp_path, random.Random(1)) as nodes:
         assert await nodes.probe_connectivity() is None
         waits = (Wait("n0", (), "it waits for its disk"),)
         assert await nodes.settle(0) == Settling(reason="n0 lags", waits=waits)

@@ -15,7 +15,7 @@ import pytest
 from hearsay import Call, Clients, Node, Outcome, Replicated, Status
 from hearsay.base.units import SECOND
 from hearsay.base.user_errors import UserCodeFailed
-from hearsay.histories.cluster.event import Completed, Note, Settled
+from hearsay.histories.cluster.event import Completed, LagChecked, Note
 from hearsay.nemesis.supervisor.supervisor import Supervisors
 from hearsay.store.full_disk import describe_full_disk
 from hearsay.worlds.live.system import DEGRADED_SETTLING_S, REBOOTSTRAP_AFTER_S, LiveSystem
@@ -56,8 +56,8 @@ def test_the_others_serve_in_place_of_a_dead_node(virtual: VirtualCluster, clien
     virtual.at(0.5, partial(virtual.crash, "n0", for_good=True))
     run = virtual.run(Store, options={"clients": clients})
     assert {it.node for it in events_of(run, Completed) if it.time > 0.6 * SECOND} == {"n1", "n2"}
-    (settled,) = events_of(run, Settled)
-    assert (settled.settled, settled.detail) == (False, "n0 died for good")
+    (settled,) = events_of(run, LagChecked)
+    assert (settled.caught_up, settled.detail) == (False, "n0 died for good")
     assert settled.time < 1.5 * SECOND, "nobody waits for the dead node"
     assert {it.kind for it in run.anomalies} == {"unexpected death"}
 
@@ -73,7 +73,7 @@ def test_survivors_get_a_short_time_to_agree_if_they_have_a_quorum(
             return "a node is missing" if len(nodes) < 3 else None
 
     virtual.at(0.5, partial(virtual.crash, *dead, for_good=True))
-    (settled,) = events_of(virtual.run(Waiting), Settled)
+    (settled,) = events_of(virtual.run(Waiting), LagChecked)
     assert settled.last_reads_from is not None
     assert round(settled.last_reads_from / SECOND) == 1 + waits_s
 
@@ -87,7 +87,7 @@ def test_final_reads_are_cut_short_if_too_few_nodes_are_left(virtual: VirtualClu
 
     virtual.at(0.9, partial(virtual.crash, "n0", "n1", for_good=True))
     run = virtual.run(Majority, options={"keys_active": 20})
-    (settled,) = events_of(run, Settled)
+    (settled,) = events_of(run, LagChecked)
     assert settled.last_reads_from is not None
     assert settled.time - settled.last_reads_from < 2 * SECOND
 
@@ -95,7 +95,7 @@ def test_final_reads_are_cut_short_if_too_few_nodes_are_left(virtual: VirtualClu
 def test_a_node_with_damaged_files_may_stay_down(virtual: VirtualCluster) -> None:
     virtual.at(0.5, lambda: virtual.system.disks.absent.add("n2"))
     run = virtual.run(Store)
-    assert [it.detail for it in events_of(run, Settled)] == ["left down with damaged files: n2"]
+    assert [it.detail for it in events_of(run, LagChecked)] == ["left down with damaged files: n2"]
     assert not run.anomalies
 
 
@@ -110,7 +110,7 @@ def test_a_member_that_lags_after_healing_never_settles(
 
     monkeypatch.setattr(Supervisors, "possible_cause", lambda *_: side_effect)
     run = virtual.run(Lagging)
-    (settled,) = events_of(run, Settled)
+    (settled,) = events_of(run, LagChecked)
     assert ([it.node for it in settled.waits], settled.leader) == (["n2"], "n0")
     assert settled.time > (1 + Store.recovery_timeout_s) * SECOND
     assert run.exit_code == exit_code
@@ -141,8 +141,8 @@ def test_a_cluster_is_bootstrapped_again_only_if_no_node_gets_ready(
     unready: set[str] = set()
     virtual.at(0.5, partial(unready.update, stuck))
     run = virtual.run(Founded)
-    (settled,) = events_of(run, Settled)
-    assert settled.settled == ("a bootstrap" in settled.detail) == (len(stuck) == 3)
+    (settled,) = events_of(run, LagChecked)
+    assert settled.caught_up == ("a bootstrap" in settled.detail) == (len(stuck) == 3)
     assert settled.time > (1 + REBOOTSTRAP_AFTER_S) * SECOND
     assert "not connected: n0: ready() returned False" in [it.text for it in events_of(run, Note)]
 

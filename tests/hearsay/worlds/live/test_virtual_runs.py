@@ -35,10 +35,10 @@ from hearsay.histories.cluster.event import (
     Interference,
     InterferenceKind,
     Invoked,
+    LagChecked,
     LogAlarm,
     NodeDied,
     Note,
-    Settled,
 )
 from hearsay.histories.cluster.observation import Down, Leading, LogSize, ProxyPort, Up
 from hearsay.histories.cluster.resources import Resource
@@ -91,7 +91,7 @@ def test_a_correct_store_is_valid_and_its_run_is_recorded(virtual: VirtualCluste
     run = make_run(virtual.store, LIVE, virtual.spec(Led, kill("n1", 300, 400), rate=70), watcher)
     assert (run.exit_code, run.warnings) == (0, ())
     assert not events_of(run, Interference)
-    assert [(it.settled, it.leader) for it in events_of(run, Settled)] == [(True, "n1")]
+    assert [(it.caught_up, it.leader) for it in events_of(run, LagChecked)] == [(True, "n1")]
     assert not any(process.running for process in virtual.processes.values())
 
     display = watcher.running.return_value.__enter__.return_value

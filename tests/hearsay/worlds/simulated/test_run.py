@@ -11,7 +11,7 @@ from hearsay.analysis.stored_run import analyze
 from hearsay.checker.interface.base import Budget
 from hearsay.checker.verdicts.verdict import Invalid, Valid
 from hearsay.histories.calls.call import Ok
-from hearsay.histories.cluster.event import Completed, FaultBegan, FaultEnded, Settled
+from hearsay.histories.cluster.event import Completed, FaultBegan, FaultEnded, LagChecked
 from hearsay.nemesis.faults.membership import MembershipFault
 from hearsay.nemesis.kinds.kinds import variants_of
 from hearsay.nemesis.schedules.schedule import Schedule, heal_at
@@ -183,7 +183,7 @@ def test_a_cluster_without_a_majority_never_settles_and_says_who_lacks_what() ->
     # A bug keeps every node from leading. The run must not pass just because it broke no safety
     # rule.
     simulated = simulate(sample_plan(1, {"nodes": 3, "time_s": 5.0, "faults": ()}), NOBODY_LEADS)
-    (settled,) = (event for event in simulated.events if isinstance(event, Settled))
-    assert not settled.settled
+    (settled,) = (event for event in simulated.events if isinstance(event, LagChecked))
+    assert not settled.caught_up
     assert "no node leads" in settled.detail
     assert isinstance(simulated.verdicts(Budget())["liveness"], Invalid)

@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from hearsay.base.units import MS, SECOND, Nanos
-from hearsay.checker.liveness.hangs import with_onsets
+from hearsay.checker.liveness.onsets import with_onsets
 from hearsay.checker.verdicts.causes import Cause
 from hearsay.checker.verdicts.verdict import Anomaly, AnomalySpan, Inconclusive, Invalid
 from hearsay.histories.history import FaultWindow, History
