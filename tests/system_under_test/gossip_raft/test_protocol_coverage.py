@@ -205,6 +205,7 @@ GUARDS: Final[dict[str, dict[str, tuple[str, ...]]]] = {
             "golden/membership_one_change_at_a_time",
         ),
         "after an entry of the own term": ("golden/membership_needs_own_commit",),
+        "a removed leader begins no change": ("golden/membership_removed_leader_begins_no_change",),
         "only voters count": (
             "test_only_voters_count_and_campaign",
             "golden/membership_learner_does_not_count",

@@ -60,7 +60,8 @@ class MembershipChanges:
 
     1. A change begins only when the one before is committed and the leader has committed an entry
        of its own term (PROTOCOL rule 13), so at most one change is in progress.
-    2. A leader that was removed leads until its removal is committed, without counting itself.
+    2. A leader that was removed leads until its removal is committed and applied, without counting
+       itself. It begins no further change.
     """
 
     def __init__(self, state: NodeState, gossip: Gossip) -> None:
@@ -139,6 +140,12 @@ class MembershipChanges:
             return "another change of the membership is in progress"
         if not state.rules.may_change_membership(state.commit_point, state.term):
             return "the leader has not yet committed an entry of its term"
+        if state.id not in state.membership.voters:
+            # Suppose that n0 has committed its own removal, but must finish a disk write before it
+            # applies that entry and steps down. If it began a change now, the removal would no
+            # longer be the latest change, so n0 would go on leading. It could even add itself as
+            # a learner, and then promote itself.
+            return "the leader was removed, and is about to step down"
         return None
 
     def _invalid_reason(self, request: AddServer | RemoveServer) -> str | None:

@@ -171,6 +171,8 @@ class LeadershipAudit(NodeAudit):
             problem = "the previous change is not yet committed"
         elif state.log.position_at(state.known_commit_index).term != state.term:
             problem = "it has not yet committed an entry of its own term"
+        elif state.id not in old.voters:
+            problem = "its own removal is committed"
         elif len(set(new.voters) ^ set(old.voters)) > 1 or not new.voters:
             problem = f"the voters were {', '.join(old.voters)}"
         elif promoted and not self._has_caught_up(promoted[0]):

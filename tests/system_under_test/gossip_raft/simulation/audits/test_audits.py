@@ -10,18 +10,23 @@ from typing import Any, Final, NamedTuple
 
 import pytest
 
-from hearsay.base.units import SECOND
+from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.checker.interface.base import Budget
 from hearsay.checker.verdicts.causes import Cause
 from hearsay.checker.verdicts.verdict import Inconclusive, Invalid
 from hearsay.histories.cluster.event import NodeDied
+from hearsay.nemesis.conditions import SlowToSync
 from hearsay.store.store import RunStore
 from hearsay.system_under_test.gossip_raft.core.client_session import ClientSession
 from hearsay.system_under_test.gossip_raft.core.gossip.gossip import Gossip
 from hearsay.system_under_test.gossip_raft.core.leadership.election import Elections
+from hearsay.system_under_test.gossip_raft.core.leadership.membership_changes import (
+    MembershipChanges,
+)
 from hearsay.system_under_test.gossip_raft.core.leadership.quorum import Quorum
 from hearsay.system_under_test.gossip_raft.core.leadership.transfer import LeadershipTransfer
 from hearsay.system_under_test.gossip_raft.core.log.log import Log
+from hearsay.system_under_test.gossip_raft.core.messages import PutEntries, RemoveServer
 from hearsay.system_under_test.gossip_raft.core.node import Node
 from hearsay.system_under_test.gossip_raft.core.replication.puller import Puller
 from hearsay.system_under_test.gossip_raft.core.replication.recovery import Recovery
@@ -31,6 +36,7 @@ from hearsay.system_under_test.gossip_raft.core.requests.writes import Writes
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
 from hearsay.system_under_test.gossip_raft.core.state import NodeState
 from hearsay.system_under_test.gossip_raft.core.state_machine import StateMachine
+from hearsay.system_under_test.gossip_raft.core.types import ClientId, Put, Session
 from hearsay.system_under_test.gossip_raft.host import Host
 from hearsay.system_under_test.gossip_raft.runtime.disk.file_ops import FileOps
 from hearsay.system_under_test.gossip_raft.runtime.disk.storage import FileStorage
@@ -46,6 +52,7 @@ from hearsay.worlds.simulated.exploration.ordered import PAIRED, alone, long_fau
 from hearsay.worlds.simulated.in_memory import InMemory
 from hearsay.worlds.simulated.run import simulate
 from tests.golden_files import GoldenFiles
+from tests.system_under_test.gossip_raft.watched import WatchedCluster, done
 from tests.tiers import full_after, soak_after
 from tests.zoo.patch import Patch, applied
 
@@ -250,3 +257,28 @@ def test_every_rule_of_the_protocol_has_an_audit_and_the_page_lists_them(
     page = ROOT / "docs" / "audits.md"
     text, marker, _ = page.read_text(encoding="utf-8").partition("<!-- tables -->\n")
     golden.check(page, "\n".join((text + marker, *rows, "")))
+
+
+def test_a_leader_that_begins_a_change_after_its_own_removal_is_reported() -> None:
+    mistake = Mistake(
+        MembershipChanges._blocked_reason, "state.id not in state.membership.voters", "False"
+    )
+    cluster = WatchedCluster(3)
+    cluster.run(1_000)
+    leader = cluster.leading()
+    follower = next(node for node in cluster.nodes if node != leader)
+
+    # Writes keep the leader's disk busy, so it handles a request in the same batch as the reports
+    # that commit its removal.
+    done(cluster.impose_on_disk(leader, SlowToSync(Nanos(20 * MS))))
+    with mistake.planted():
+        cluster.request(leader, RemoveServer(leader))
+        cluster.run(10)
+        for number in range(1, 100):
+            cluster.request(leader, PutEntries(Session(ClientId("c"), number), (Put("x", 1),)))
+            cluster.request(leader, RemoveServer(follower))
+            cluster.run(1)
+
+    violation = cluster.auditor.report.violation
+    assert violation is not None
+    assert violation.explanation.endswith("although its own removal is committed")
