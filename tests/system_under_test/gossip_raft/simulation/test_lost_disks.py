@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import pytest
 
+from hearsay.base.units import MS, Nanos
 from hearsay.checker.interface.base import Budget
 from hearsay.checker.raft.invariants import check_traces
 from hearsay.checker.verdicts.verdict import Invalid, Valid, Verdict
+from hearsay.nemesis.conditions import SlowToSync
 from hearsay.system_under_test.gossip_raft.core.messages import Results
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
 from hearsay.system_under_test.gossip_raft.core.types import Term
@@ -69,3 +71,27 @@ def test_a_node_that_votes_in_spite_of_a_lost_disk_does_harm(
     assert isinstance(verdict, Invalid)
     kinds = {anomaly.kind for anomaly in verdict.anomalies}
     assert kinds >= {"leader completeness", "acknowledged entries are kept"}, kinds
+
+
+def test_no_second_disk_is_lost_until_the_end_of_a_recovery_is_on_disk() -> None:
+    cluster = WatchedCluster(3)
+    cluster.run(1_000)
+    leader = cluster.leading()
+    first, second = (node for node in cluster.nodes if node != leader)
+    assert done(cluster.wipe_disk(first)).effect
+    done(cluster.start(first))
+
+    # Stop at the moment when the node has recovered in memory, and is still syncing that fact.
+    done(cluster.impose_on_disk(first, SlowToSync(Nanos(20 * MS))))
+    for _ in range(2_000):
+        cluster.run(1)
+        if not cluster.processes[first].node.state.recovering:
+            break
+    assert not cluster.processes[first].node.state.recovering
+
+    assert not done(cluster.wipe_disk(second)).effect
+    assert not done(cluster.corrupt(second, "flip-bit", "")).effect
+    assert not done(cluster.remove(second)).effect
+
+    cluster.run(100)
+    assert done(cluster.wipe_disk(second)).effect
