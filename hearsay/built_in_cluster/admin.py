@@ -31,7 +31,6 @@ from hearsay.system_under_test.gossip_raft.core.types import ClientId, Delete, P
 from hearsay.system_under_test.gossip_raft.runtime.errors import CodecError, NoAnswer, NotConnected
 from hearsay.system_under_test.gossip_raft.runtime.wire.admin_client import AdminClient
 from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections, GrpcClient
-from hearsay.system_under_test.gossip_raft_adapter.settling import is_recovering
 
 STATUS_TIMEOUT_S: Final = 0.5
 ADMINISTRATION_TIMEOUT_S: Final = 5.0
@@ -62,7 +61,7 @@ class ClusterAdmin:
         only lose its disk, and ``False`` if it would be removed from the cluster.
         """
         statuses = await self.statuses()
-        healthy = [other for other, status in statuses.items() if not is_recovering(other, status)]
+        healthy = [other for other, status in statuses.items() if _has_all_data(other, status)]
         memberships = [status.membership for status in statuses.values()]
         return quorum_loss_reason(node, memberships, healthy, stays_member=stays_member)
 
@@ -118,3 +117,16 @@ class ClusterAdmin:
         except (NotConnected, NoAnswer, CodecError):
             return None
         return answer.body if isinstance(answer.body, Status) else None
+
+
+def _has_all_data(node: NodeId, status: Status) -> bool:
+    """Return whether ``status`` proves that ``node`` is not recovering from a lost disk.
+
+    A node answers only between its disk writes, so a recovery that it reports as over stays over.
+    """
+    own_record = next((record for record in status.records if record.node == node), None)
+    if own_record is None:
+        # A node makes its record when it first gossips. If n2 was wiped and has just restarted,
+        # it may answer before that, and its status does not yet show the loss.
+        return False
+    return not own_record.recovering

@@ -9,10 +9,14 @@ from unittest.mock import AsyncMock
 import pytest
 
 from hearsay import Node, Ok, Write
+from hearsay.base.names import NodeId
 from hearsay.built_in_cluster.admin import ClusterAdmin
 from hearsay.built_in_cluster.system import system
 from hearsay.options.options import RunOptions
-from hearsay.system_under_test.gossip_raft.core.types import Membership
+from hearsay.system_under_test.gossip_raft.core.messages import GetStatus, Message, Status
+from hearsay.system_under_test.gossip_raft.core.types import Membership, RequestId, Term
+from tests.directed.env import InteractionEnv
+from tests.directed.transcript import Stanza
 from tests.system_under_test.gossip_raft.records import at
 from tests.system_under_test.gossip_raft.runtime.wire.test_client import (
     RESULTS,
@@ -74,3 +78,54 @@ async def test_a_wiped_node_cannot_vouch_for_its_membership(
     assert await control.non_members([A]) == (A,)
     statuses[B] = status(B, "leader", at(2, 6), membership=Membership((A, B)))
     assert await control.non_members([A]) == ()
+
+
+class ScriptedAdmin(ClusterAdmin):
+    """Asks the nodes of a directed schedule for their status. At first, n0 leads n1 and n2."""
+
+    def __init__(self) -> None:
+        super().__init__({}, "test")
+        self.env = InteractionEnv()
+        self.play("nodes 3", "elect n0")
+
+    def play(self, *commands: str) -> None:
+        for command in commands:
+            self.env.handle(Stanza(comments=(), command=command, expected=""))
+
+    async def statuses(self) -> dict[NodeId, Status]:
+        self.env.answered.clear()
+        for actor in self.env.actors.values():
+            actor.receive(Message("harness", actor.node, RequestId(1), Term(0), (), GetStatus()))
+        answers = [heard.message for heard in self.env.answered]
+        return {
+            NodeId(answer.source): answer.body
+            for answer in answers
+            if isinstance(answer.body, Status)
+        }
+
+    async def may_wipe(self, node: str) -> bool:
+        return await self.unsafe_loss_reason(NodeId(node), stays_member=True) is None
+
+
+async def test_a_wiped_node_that_has_not_gossiped_yet_does_not_count_as_healthy() -> None:
+    admin = ScriptedAdmin()
+    assert await admin.may_wipe("n1")
+
+    admin.play("crash n2", "wipe n2", "restart n2")
+    assert not await admin.may_wipe("n1")
+
+
+async def test_a_wiped_node_counts_as_healthy_only_when_its_recovery_is_on_disk() -> None:
+    admin = ScriptedAdmin()
+    admin.play("crash n2", "wipe n2", "restart n2", "isolate n1", "run 300")
+
+    # n2 has the whole log again, and only waits to hear from n1. Its next write ends the recovery.
+    admin.play("slow n2", "heal", "run 300")
+    wiped = admin.env.actors["n2"]
+    assert wiped.host is not None
+    assert not wiped.host.node.state.recovering
+    assert wiped.disk.hard.recovering
+    assert not await admin.may_wipe("n1")
+
+    admin.play("sync n2", "run 100")
+    assert await admin.may_wipe("n1")
