@@ -130,7 +130,7 @@ async def run_live(
                 await stack.enter_async_context(live_system)
                 await pause(start_delay_s)
                 await _await_first_settling(options, run, live_system)
-                await _prepare_main_phase(driver, live_system)
+                await live_system.connect_first_clients(driver.concurrency)
                 live = LiveRun(
                     driver=driver,
                     system=live_system,
@@ -222,11 +222,6 @@ def _journaling_user_error(
     yield
     if problem := driver.user_error or live_system.guarded.user_error:
         journal.write(Note(time=clock.now(), text=str(problem), topic="user-error"))
-
-
-async def _prepare_main_phase(driver: Driver, live_system: LiveSystem) -> None:
-    driver.extend_recovery(Nanos(round(live_system.nodes.restart_timeout_min_s * 1e9)))
-    await live_system.connect_first_clients(driver.concurrency)
 
 
 def _raise_user_error(live_system: LiveSystem, *, is_complete: bool) -> None:

@@ -304,15 +304,6 @@ def test_final_reads_wait_for_a_success() -> None:
     assert 12 * SECOND < pair_events(run.events).last_reads_from < 12 * SECOND + 2 * RETRY_INTERVAL
 
 
-@pytest.mark.parametrize(("least", "limit"), [(1, 5), (30, 30)])
-def test_a_slow_system_gets_more_time_to_recover_and_settle(least: int, limit: int) -> None:
-    run = virtual_run(TEN_HZ, after(MS))
-    run.connected = lambda now: now > 25 * SECOND
-    run.driver.extend_recovery(Nanos(least * SECOND))
-    waits = [it.until - now for now, it in run.run().effects if isinstance(it, AwaitCatchUp)]
-    assert (waits[0] > 0, waits[1]) == (limit == 30, limit * SECOND)
-
-
 def test_a_cluster_that_stays_dead_is_given_up() -> None:
     run = virtual_run(TEN_HZ, silent)
     run.connected = lambda now: False  # noqa: ARG005
