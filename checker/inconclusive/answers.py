@@ -80,8 +80,9 @@ def check_answers(history: History, events: Sequence[Event] = ()) -> Verdict:
                 f" was active; most frequent reason: {reasons_of(final_reads)[0].text}"
             )
     undecided = None
-    if restless := [it for it in events if type(it) is Note and it.topic == "restless"]:
-        undecided = Inconclusive(Cause.INCOMPLETE_EVIDENCE, restless[0].text)
+    topics = ("backlog", "incomplete-reads")
+    if notes := [event for event in events if type(event) is Note and event.topic in topics]:
+        undecided = Inconclusive(Cause.INCOMPLETE_EVIDENCE, notes[0].text)
     elif problems:
         undecided = Inconclusive(cause, "; ".join(sorted(problems)))
     elif reason := _explain_mostly_indeterminate(history, events):

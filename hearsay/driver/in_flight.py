@@ -9,11 +9,11 @@ from msgspec import Struct
 
 from hearsay.base.units import Nanos
 from hearsay.histories.calls.call import Call
-from hearsay.histories.op import ProcessId
+from hearsay.histories.op import FOREVER, ProcessId
 
 
 class CallInFlight(Struct, frozen=True):
-    """A call to the node with the number ``node`` that has not returned.
+    """A call that has not returned, of a process that contacts the node with the number ``node``.
 
     ``op`` is the number of its operation in the journal.  Its answer is late from ``due`` on, and
     the driver gives up on it at ``deadline``; these differ only after healing.
@@ -41,17 +41,21 @@ class CallsInFlight(dict[ProcessId, CallInFlight]):
         self._deadlines.append((process, call))
 
     @property
-    def next_deadline(self) -> Nanos | None:
-        """Return the earliest stored deadline, if any; its call may have completed already."""
-        return self._deadlines[0][1].deadline if self._deadlines else None
+    def next_deadline(self) -> Nanos:
+        """Return the earliest stored deadline, or ``FOREVER``; its call may have completed."""
+        if not self._deadlines:
+            return FOREVER
+        _, call = self._deadlines[0]
+        return call.deadline
 
     def pop_overdue(self, now: Nanos) -> Iterator[tuple[ProcessId, CallInFlight]]:
         """Yield the calls whose deadline has passed; forget the deadlines of completed calls."""
         while self._deadlines:
             process, call = self._deadlines[0]
-            is_pending = self.get(process) is call
-            if is_pending and now < call.deadline:
-                return
-            self._deadlines.popleft()
-            if is_pending:
+            if self.get(process) is not call:
+                self._deadlines.popleft()
+            elif now >= call.deadline:
+                self._deadlines.popleft()
                 yield process, call
+            else:
+                return

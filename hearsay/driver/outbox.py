@@ -17,7 +17,7 @@ class Outbox:
         self._effects.append(effect)
 
     def journal(self, event: Event) -> None:
-        # Nodes may be reported dead at shutdown, but ``Finished`` is last (the driver's law 7).
+        # Nodes may be reported dead at shutdown, but ``Finished`` is last (guarantee 7).
         if not self._is_finished:
             self._effects.append(WriteEvent(event))
 

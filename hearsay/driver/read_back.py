@@ -38,7 +38,7 @@ RECENT_CHANGES: Final = 20
 SPARED_MAX: Final = 5
 """This many spared keys are remembered: as many as most workloads have in use."""
 WAIT_MAX_NS: Final = 100 * MS
-"""A call waits no longer for a read, so that a node that hangs does not stop the workload."""
+"""A call waits no longer for a read, so that a silent node does not stop the workload."""
 
 
 class ReadBack:
@@ -59,12 +59,18 @@ class ReadBack:
         self._answered: set[tuple[str, ...]] = set()
         """The functions of the workload's own reads."""
         self._changes: dict[type[Outcome], list[Call]] = {Failed: [], Indeterminate: [], Ok: []}
-        self._injected_op = self._newest_op = -1
+        """The recent changes, by their outcomes."""
+        self._injected_op = -1
+        """The first operation after the latest fault began."""
+        self._newest_op = -1
         self._newest: list[Call] = []
         """The acknowledged change that began last, if there is one."""
         self._unread: list[Call] = []
+        """The reads that no node has answered yet."""
         self._todo: list[tuple[int, Call]] = []
+        """The reads that are still to be sent, each with its node."""
         self._wait_until: Nanos | None = None
+        """Until when the workload's next call waits for a read, if it does."""
 
     def record_call(self, op: int, call: Call, outcome: Outcome) -> None:
         """Record the end of one of the workload's calls."""
@@ -72,27 +78,22 @@ class ReadBack:
         if service == "reads" and type(outcome) is Ok:
             self._answered.add(functions_of(call))
         if service == "changes":
-            recent = self._changes[type(outcome)]
-            recent.append(call)
-            if len(recent) > RECENT_CHANGES:  # A fault has interrupted the first that went wrong.
-                del recent[0 if type(outcome) is Ok else RECENT_CHANGES // 2]
-            if type(outcome) is Ok and op > self._newest_op:
-                self._newest_op, self._newest = op, [call]
-                if op < self._injected_op:  # Its answer was on the way when the fault began.
-                    self._spare(self._newest)
+            self._record_change(op, call, outcome)
 
     def record_read(self, process: ProcessId, outcome: Outcome) -> None:
         node, read = self.in_flight.pop(process)
         if type(outcome) is Ok:
-            self._unread = [it for it in self._unread if it != read]
+            self._unread = [other for other in self._unread if other != read]
         else:
-            self._todo = [it for it in self._todo if it[0] != node]
+            # A node that has failed one read, such as a follower, would fail the others, too.
+            self._todo = [(other, call) for other, call in self._todo if other != node]
 
     def record_injection(self, next_op: int) -> None:
         self._injected_op = next_op
         # Any of these may have been the store's last.  More are not protected, or reads would tie
         # up the clients of an isolated leader.
-        self._spare(latest := self._changes[Ok][-2:] + self._newest)
+        latest = self._changes[Ok][-2:] + self._newest
+        self._spare(latest)
         self._unread = list(dict.fromkeys(self._reads_for(latest) + self._unread))
 
     def record_undo_began(self) -> None:
@@ -124,7 +125,8 @@ class ReadBack:
     def take_reads(self, free: Mapping[int, ProcessId]) -> Iterator[Invoke]:
         """Yield the reads that are due, one at a time at each node with a ``free`` process."""
         for node, read in tuple(self._todo):
-            if node in free and all(node != busy for busy, _ in self.in_flight.values()):
+            busy_nodes = [busy for busy, _ in self.in_flight.values()]
+            if node in free and node not in busy_nodes:
                 self._todo.remove((node, read))
                 self.in_flight[free[node]] = node, read
                 yield Invoke(free[node], read)
@@ -135,13 +137,30 @@ class ReadBack:
         reads = [read for read in self._unread if _shows_any(read, keys)]
         if self._wait_until is None:
             self._wait_until = Nanos(now + WAIT_MAX_NS)
-            urgent = [(node, read) for read in reads for node in free]
-            tries = dict.fromkeys(urgent + self._todo)
-            self._todo = [it for it in tries if it not in self.in_flight.values()]
-        tried = (read for _, read in (*self._todo, *self.in_flight.values()))
-        if now >= self._wait_until or not any(read in reads for read in tried):
+            self._put_first([(node, read) for read in reads for node in free])
+
+        tries = (*self._todo, *self.in_flight.values())
+        is_being_read = any(read in reads for _, read in tries)
+        if now >= self._wait_until or not is_being_read:
             self._wait_until = None
         return self._wait_until
+
+    def _record_change(self, op: int, call: Call, outcome: Outcome) -> None:
+        recent = self._changes[type(outcome)]
+        recent.append(call)
+        if len(recent) > RECENT_CHANGES:
+            # The first changes that went wrong are kept, because a fault has interrupted those.
+            del recent[0 if type(outcome) is Ok else RECENT_CHANGES // 2]
+
+        if type(outcome) is Ok and op > self._newest_op:
+            self._newest_op = op
+            self._newest = [call]
+            if op < self._injected_op:  # Its answer was on the way when the fault began.
+                self._spare(self._newest)
+
+    def _put_first(self, urgent: list[tuple[int, Call]]) -> None:
+        tries = dict.fromkeys(urgent + self._todo)
+        self._todo = [each for each in tries if each not in self.in_flight.values()]
 
     def _spare(self, changes: Sequence[Call]) -> None:
         keys = (key for call in reversed(changes) for key in _overwritten_keys(call))
@@ -152,15 +171,23 @@ class ReadBack:
         return list(dict.fromkeys(self.joint_reads() + others))
 
     def _reads_for(self, changes: Sequence[Call]) -> list[Call]:
+        """Return reads that show ``changes``: the workload's final calls, or else stock reads."""
+        if not changes:
+            return []
         keys = [key_of(call) or key_of(step) for call in changes for step in steps_of(call)]
         declared = [
-            call
-            for call in (self._final_calls() if changes else ())
-            if _shows_any(call, keys) and call.read_only
-            # A user's checker may take it for granted that such a call comes only at the end.
-            if functions_of(call) in self._answered or not self._has_own_checkers
+            call for call in self._final_calls() if _shows_any(call, keys) and self._may_make(call)
         ]
         return declared or self._stock_reads(changes)
+
+    def _may_make(self, final_call: Call) -> bool:
+        """Return whether a final call of the workload may be made in the middle of a run."""
+        if not final_call.read_only:
+            return False
+        if self._has_own_checkers:
+            # A user's checker may take it for granted that such a call comes only at the end.
+            return functions_of(final_call) in self._answered
+        return True
 
     def _stock_reads(self, changes: Sequence[Call]) -> list[Call]:
         return [read for read in reads_of(changes) if functions_of(read) in self._answered]
@@ -168,11 +195,13 @@ class ReadBack:
 
 def _overwritten_keys(call: Call) -> list[str]:
     """Return the keys in which ``call`` could hide a loss; a group of keys goes by its own name."""
-    steps = (it for it in steps_of(call) if not (it.read_only or it.only_adds))
+    steps = (step for step in steps_of(call) if not (step.read_only or step.only_adds))
     return [key_of(call) or key_of(step) for step in steps]
 
 
 def _shows_any(read: Call, keys: Sequence[str]) -> bool:
     """Return whether ``read`` is about one of ``keys``; a call without a key is about all."""
     shown = {key_of(read) or key_of(step) for step in steps_of(read)}
-    return any(key in shown or not key or "" in shown for key in keys)
+    if "" in shown or "" in keys:
+        return bool(keys)
+    return not shown.isdisjoint(keys)

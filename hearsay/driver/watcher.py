@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Protocol
 
 from hearsay.base.units import Nanos
-from hearsay.driver.driver import Phase
+from hearsay.driver.run_state import Phase
 from hearsay.histories.cluster.event import Event
 
 

@@ -19,7 +19,7 @@ from hearsay.base.user_errors import UserCodeFailed
 from hearsay.checker.interface.base import Budget
 from hearsay.checker.metrics.impact import Impact
 from hearsay.checker.verdicts.verdict import Anomaly, Verdict
-from hearsay.driver.driver import Phase
+from hearsay.driver.run_state import Phase
 from hearsay.driver.watcher import Watcher
 from hearsay.histories.cluster.event import Event
 from hearsay.nemesis.kinds.catalogue import Catalogue

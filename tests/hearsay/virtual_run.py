@@ -166,7 +166,9 @@ class Run:
                     problem = None if self.connected(self.now) else "n1 does not answer"
                     return self.driver.record_probe(problem, self.now)
                 case AwaitCatchUp():
-                    return self.driver.record_lag(self.is_settled(), "one leader", self.now)
+                    return self.driver.record_lag(
+                        "one leader", self.now, caught_up=self.is_settled()
+                    )
                 case _:
                     raise AssertionError(effect)
 

@@ -116,10 +116,10 @@ def test_slow_final_polls_go_on_while_they_deliver_and_prove_nothing_if_cut_shor
 
 
 def test_jobs_that_run_again_are_progress() -> None:
-    answers = ReadingProgress(latest_news=Nanos(0), deadline=FOREVER)
+    answers = ReadingProgress(advanced_at=Nanos(0), deadline=FOREVER)
     for now, jobs in enumerate([(1, 2), (1, 2, 1), (2, 1, 1)]):
         answers.record("n0", Read("k"), Ok(jobs), range(now, now + 1), Nanos(now))
-    assert answers.latest_news == 1
+    assert answers.advanced_at == 1
 
 
 @pytest.mark.deep

@@ -12,7 +12,7 @@ from rich.text import Text
 
 from hearsay.base.units import Nanos
 from hearsay.cli.running.progress_line import bar_with_text
-from hearsay.driver.driver import Phase
+from hearsay.driver.run_state import Phase
 from hearsay.histories.calls.call import Failed, Indeterminate, Ok
 from hearsay.histories.cluster.event import (
     AssertionFailed,

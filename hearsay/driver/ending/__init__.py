@@ -1,1 +1,4 @@
-"""The driver's decisions at the end of a run: whether the system has recovered and come to rest."""
+"""The end of a run: what the healed system has kept, and whether it has recovered and caught up.
+
+Read ``ending.py`` first.
+"""

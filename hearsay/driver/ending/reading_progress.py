@@ -1,24 +1,38 @@
-"""Measure whether the final reads of a run have come to rest, so that what they lack is lost."""
+"""Measure whether the final reads have shown all that there is, so that what they lack is lost."""
 
 from __future__ import annotations
 
 from collections.abc import Hashable
 from dataclasses import dataclass, field
-from typing import Final
+from typing import Final, NamedTuple, TypeAlias
 
 from hearsay.base.units import Nanos
 from hearsay.checker.interface.observations import elements_of, identities_of
 from hearsay.histories.calls.call import Call, Ok, item_steps
+from hearsay.histories.cluster.event import Topic
 from hearsay.histories.final_reads import reading_positions
 
-_STILL_ARRIVING: Final = (
+_Source: TypeAlias = tuple[str, Hashable]
+"""A node and a key."""
+
+
+class Uncertainty(NamedTuple):
+    """A reason why the changes that the final reads lack may not be lost, and what to do."""
+
+    topic: Topic
+    text: str
+
+
+BACKLOG: Final = Uncertainty(
+    "backlog",
     "the final reads lack some changes, which may only be late: others were still arriving after"
-    " twice recovery_timeout_s. Raise that, or lower --rate or --time"
+    " twice recovery_timeout_s. Raise that, or lower --rate or --time",
 )
-_CONTRADICTED: Final = (
+INCOMPLETE_READS: Final = Uncertainty(
+    "incomplete-reads",
     "the final reads lack some elements, but a node that had answered with nothing delivered"
     " more, so its empty answers prove no loss. Let your client ask all shards, and wait for an"
-    " element, before it answers with nothing"
+    " element, before it answers with nothing",
 )
 
 
@@ -26,40 +40,43 @@ _CONTRADICTED: Final = (
 class ReadingProgress:
     """What the final reads have shown at each node.
 
-    A dequeue or a poll delivers only a part of what there is, so an empty answer marks the end.
-    That is *contradicted* if the same node delivers something from beyond it.
-
     Attributes:
-        latest_news: When an answer last had an element or a value that was new at its node.
-        deadline: If news still comes after this time, the reads are given up.
+        advanced_at: When an answer last had an element or a value that was new at its node.
+        deadline: If the reads still advance after this time, they are given up.
     """
 
-    latest_news: Nanos
+    advanced_at: Nanos
     deadline: Nanos
-    _seen: dict[tuple[str, Hashable], set[Hashable]] = field(default_factory=dict)
-    _ends: dict[tuple[str, Hashable], int] = field(default_factory=dict)
-    _delivered: dict[tuple[str, Hashable], int] = field(default_factory=dict)
+    _seen: dict[_Source, set[Hashable]] = field(default_factory=dict)
+    _ends: dict[_Source, int] = field(default_factory=dict)
+    """The earliest position at which a dequeue or a poll has found nothing."""
+    _delivered: dict[_Source, int] = field(default_factory=dict)
+    """The latest position from which one has delivered something."""
 
     @property
-    def is_late(self) -> bool:
-        return self.latest_news >= self.deadline
+    def is_overdue(self) -> bool:
+        return self.advanced_at >= self.deadline
 
-    @property
-    def doubt(self) -> str:
-        """Return why what the reads lack may not be lost, and what to do; "" if it is lost."""
+    def uncertainty(self) -> Uncertainty | None:
+        """Return why what the reads lack may not be lost; ``None`` if it is lost."""
+        # Suppose that a poll at n1 finds nothing from offset 5 on, and that a later one there
+        # delivers offset 7.  Then an empty answer of n1 does not mark the end of its log.
         if any(end <= self._delivered.get(source, -1) for source, end in self._ends.items()):
-            return _CONTRADICTED
-        return _STILL_ARRIVING if self.is_late else ""
+            return INCOMPLETE_READS
+        return BACKLOG if self.is_overdue else None
 
     def record(self, node: str, call: Call, outcome: Ok, ops: range, now: Nanos) -> None:
         """Record an answer; ``ops`` are the operations that began meanwhile, its own the first."""
         for step, answer in item_steps(call, outcome):
-            source, elements = (node, step.key), elements_of(answer)
+            source = node, step.key
+            elements = elements_of(answer)
+            # The length counts, too: a list that grows from (1, 2) to (1, 2, 1) has advanced.
+            shown = (*identities_of(elements), ("length", len(elements)))
             seen = self._seen.setdefault(source, set())
-            # A list that only grows by repeated elements shows progress, too.
-            if not seen.issuperset(shown := (*identities_of(elements), ("length", len(elements)))):
+            if not seen.issuperset(shown):
                 seen.update(shown)
-                self.latest_news = now
+                self.advanced_at = now
+
             end, delivered = reading_positions(step, answer, ops)
             if end is not None:
                 self._ends[source] = min(end, self._ends.get(source, end))

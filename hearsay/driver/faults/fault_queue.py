@@ -41,8 +41,11 @@ class FaultQueue:
         self.faults: list[FaultTime] = []
         self._remaining: set[int] = set()
         self._timed: list[tuple[Nanos, int]] = []
+        """A heap of the faults without a trigger, as (time when due, number)."""
         self._fired: list[tuple[Nanos, int]] = []
+        """The same for the faults whose events have happened."""
         self._to_arm: list[tuple[Nanos, int]] = []
+        """A heap of the other faults with a trigger, as (time when it begins to wait, number)."""
         self._armed: dict[int, int] = {}
         """The faults that wait for an event, and how many matching ones each has seen."""
         self._changed_at_ns: dict[TriggerEvent, int] = {}
@@ -52,28 +55,32 @@ class FaultQueue:
     def add(self, fault: FaultTime) -> None:
         """Add the next fault, which must not be due before those that are there."""
         assert not self.faults or self.faults[-1].at <= fault.at, fault
-        self._remaining.add(number := len(self.faults))
+        number = len(self.faults)
         self.faults.append(fault)
-        if not fault.repeats_previous:
-            heapq.heappush(self._to_arm if fault.trigger else self._timed, (fault.at, number))
+        self._remaining.add(number)
+
+        if fault.repeats_previous:
+            return  # It waits for ``arm_repetition``.
+        heap = self._timed if fault.trigger is None else self._to_arm
+        heapq.heappush(heap, (fault.at, number))
 
     def fire_triggers(self, event: TriggerEvent, now_ns: int) -> bool:
         """Fire the triggers that wait for ``event``; return whether there was one."""
         self._arm(now_ns)
-        quiet_ns: int = FOREVER
-        if event.kind is ChangesFile:
-            quiet_ns = now_ns - self._changed_at_ns.get(event, -FOREVER)
-            self._changed_at_ns[event] = now_ns
-        fired = len(self._fired)
+        quiet_ns = self._record_quiet_time(event, now_ns)
+
+        has_fired = False
         for number in tuple(self._armed):
             trigger = self._trigger(number)
-            if now_ns < self._deadline_ns(number) and trigger.matches(event, quiet_ns):
-                self._armed[number] += 1
-                if self._armed[number] == trigger.count:
-                    del self._armed[number]
-                    self.trigger_events[number] = event, now_ns
-                    heapq.heappush(self._fired, (Nanos(now_ns + trigger.after_ns), number))
-        return len(self._fired) > fired
+            if now_ns >= self._deadline_ns(number) or not trigger.matches(event, quiet_ns):
+                continue
+            self._armed[number] += 1
+            if self._armed[number] == trigger.count:
+                del self._armed[number]
+                self.trigger_events[number] = event, now_ns
+                heapq.heappush(self._fired, (Nanos(now_ns + trigger.after_ns), number))
+                has_fired = True
+        return has_fired
 
     def has_triggered_due(self, now_ns: int) -> bool:
         """Return whether a fault is due that an event has fired."""
@@ -90,12 +97,14 @@ class FaultQueue:
 
     def arm_repetition(self, number: int, now_ns: int) -> None:
         """Note that a fault is being undone or was left out, so that its repetition may wait."""
-        if number + 1 < len(self.faults) and self.faults[number + 1].repeats_previous:
-            heapq.heappush(self._to_arm, (Nanos(now_ns), number + 1))
+        following = number + 1
+        if following < len(self.faults) and self.faults[following].repeats_previous:
+            heapq.heappush(self._to_arm, (Nanos(now_ns), following))
 
     def pop_expired(self, now_ns: int) -> Iterator[tuple[int, str]]:
         """Hand out the faults whose triggers have reached their limits, each with the reason."""
         self._arm(now_ns)
+        # The repetition of an expired fault is armed only now, and may have expired, too.
         while overdue := [number for number in self._armed if now_ns >= self._deadline_ns(number)]:
             for number in overdue:
                 within_ns = self._deadline_ns(number) - self.faults[number].at
@@ -109,10 +118,11 @@ class FaultQueue:
         """Hand out all faults that are left when the workload ends, each with the reason."""
         for number in sorted(self._remaining):
             fault = self.faults[number]
-            if fault.trigger is None or number in self.trigger_events or now_ns < fault.at:
-                yield number, "was skipped, because the workload ended before the fault was due"
-            else:
+            has_waited = fault.trigger is not None and now_ns >= fault.at
+            if has_waited and number not in self.trigger_events:
                 yield number, self._never_fired(number, "before the workload ended")
+            else:
+                yield number, "was skipped, because the workload ended before the fault was due"
         self._remaining.clear()
 
     def next_due_ns(self) -> int:
@@ -128,7 +138,16 @@ class FaultQueue:
 
     def _arm(self, now_ns: int) -> None:
         while self._to_arm and self._to_arm[0][0] <= now_ns:
-            self._armed[heapq.heappop(self._to_arm)[1]] = 0
+            _, number = heapq.heappop(self._to_arm)
+            self._armed[number] = 0
+
+    def _record_quiet_time(self, event: TriggerEvent, now_ns: int) -> int:
+        """Return for how long the file of ``event`` had not changed; ``FOREVER`` if it has none."""
+        if event.kind is not ChangesFile:
+            return FOREVER
+        previous_ns = self._changed_at_ns.get(event, -FOREVER)
+        self._changed_at_ns[event] = now_ns
+        return now_ns - previous_ns
 
     def _never_fired(self, number: int, until: str) -> str:
         if seen := self._armed.get(number):

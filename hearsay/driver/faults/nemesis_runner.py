@@ -69,6 +69,7 @@ class NemesisRunner:
         self._timeout = timeout
         self._injected: dict[int, InjectedFault] = {}
         self._released: tuple[NodeId, ...] = ()
+        """The nodes that the latest ``Undo`` has set free."""
         self._spawn = spawn
         self._transfers: list[Awaitable[None]] = []
         self._other_faults = 0
@@ -87,26 +88,15 @@ class NemesisRunner:
             case Undo(fault=number):
                 await self._undo(number)
             case HealCluster():
-                with suppress(TimeoutError):
-                    async with self._timeout():
-                        for number in tuple(self._injected):  # One by one, to learn what each did.
-                            await self._undo(number)
-                evidence = await self._heal()
-                while self._transfers:  # The leader must not change during the final reads.
-                    await self._transfers.pop()
-                effective = [number for number, it in self._injected.items() if it.took_effect]
-                self._injected.clear()
-                self._apply_effects(self._driver.record_healing(evidence, self._now(), effective))
+                await self._heal()
             case _:
                 assert_never(step)
 
     async def _inject(self, number: int) -> None:
-        step = self._schedule.steps[number]
-        fault = step.fault
-        active = self._injected.values()
-        trigger_node = self._driver.trigger_node(number)
-        is_transfer = isinstance(fault, TransferLeadership)
-        self._other_faults += 0 if is_transfer else 1
+        fault = self._schedule.steps[number].fault
+        if not isinstance(fault, TransferLeadership):
+            self._other_faults += 1
+
         starts: list[Nanos] = []
         try:
             async with self._timeout():
@@ -114,53 +104,61 @@ class NemesisRunner:
                     fault,
                     self._controls,
                     self._rng,
-                    active,
-                    trigger_node,
+                    self._injected.values(),
+                    self._driver.trigger_node(number),
                     released=self._released,
                     sole_writer=self._driver.sole_writer,
                     on_start=lambda: starts.append(self._now()),
                 )
         except NoTarget as no_target:
-            self._apply_effects(
-                self._driver.record_miss(number, f"was skipped: {no_target}", self._now())
-            )
+            self._report_miss(number, f"was skipped: {no_target}")
         except ProcessControlError:
             raise
         except _NON_FATAL_ERRORS as error:
-            self._apply_effects(
-                self._driver.record_miss(number, f"failed: {_format_error(error)}", self._now())
-            )
+            self._report_miss(number, f"failed: {_format_error(error)}")
         else:
-            in_background = is_transfer and injected.took_effect is None
-            if in_background:
-                outcome = self._await_transfer(number, injected, self._other_faults)
-                self._transfers.append(self._spawn(outcome))
-            else:
-                self._injected[number] = injected
-            links = injected.links if isinstance(fault, Partition) else ()
-            cuts = sorted((link.source, link.target) for link in links)
-            now = self._now()
-            began = FaultBegan(
-                time=now,
-                injection_ns=now - starts[0],
-                fault=number,
-                kind=injected.kind,
-                nodes=injected.nodes,
-                detail=injected.detail,
-                cuts=tuple(cut for cut in cuts if CLIENTS not in cut),
-                leader=injected.leader,
-                lost_files=injected.lost_files,
-            )
-            self._apply_effects(
-                self._driver.record_injection(began, burst=step.burst, in_background=in_background)
-            )
+            self._report_injection(number, injected, started_at=starts[0])
 
-    async def _await_transfer(self, number: int, injected: InjectedFault, others: int) -> None:
+    def _report_miss(self, number: int, reason: str) -> None:
+        self._apply_effects(self._driver.record_miss(number, reason, self._now()))
+
+    def _report_injection(self, number: int, injected: InjectedFault, *, started_at: Nanos) -> None:
+        step = self._schedule.steps[number]
+        # A transfer that fails takes seconds to do so, and must not hold up the other faults.
+        in_background = isinstance(step.fault, TransferLeadership) and injected.took_effect is None
+        if in_background:
+            outcome = self._await_transfer(number, injected, others=self._other_faults)
+            self._transfers.append(self._spawn(outcome))
+        else:
+            self._injected[number] = injected
+
+        links = injected.links if isinstance(step.fault, Partition) else ()
+        cuts = sorted((link.source, link.target) for link in links)
+        now = self._now()
+        began = FaultBegan(
+            time=now,
+            injection_ns=now - started_at,
+            fault=number,
+            kind=injected.kind,
+            nodes=injected.nodes,
+            detail=injected.detail,
+            cuts=tuple(cut for cut in cuts if CLIENTS not in cut),
+            leader=injected.leader,
+            lost_files=injected.lost_files,
+        )
+        self._apply_effects(
+            self._driver.record_injection(began, burst=step.burst, in_background=in_background)
+        )
+
+    async def _await_transfer(self, number: int, injected: InjectedFault, *, others: int) -> None:
         """Report the outcome of a transfer that began after this many ``others`` had."""
         try:
             outcome = await undo(injected, self._controls)
         except _NON_FATAL_ERRORS as error:
             outcome = Evidence(f"failed: {_format_error(error)}", effect=False)
+
+        # Suppose that the leader n0 is to hand over to n1, and is paused meanwhile.  Then n1 may
+        # lead because it has won an election.
         if outcome.effect and self._other_faults > others:
             outcome = Evidence(f"{outcome.description}, but a later fault may have caused that")
         self._apply_effects(
@@ -171,6 +169,7 @@ class NemesisRunner:
         """Undo one fault; tell the driver what effect it has had, or why undoing failed."""
         if number not in self._injected:
             return
+
         try:
             async with self._timeout():
                 result = await undo(self._injected[number], self._controls)
@@ -193,7 +192,22 @@ class NemesisRunner:
                 self._driver.record_undo(number, result.description, self._now(), result.effect)
             )
 
-    async def _heal(self) -> str:
+    async def _heal(self) -> None:
+        with suppress(TimeoutError):
+            async with self._timeout():
+                for number in tuple(self._injected):  # One by one, to learn what each did.
+                    await self._undo(number)
+        evidence = await self._heal_all()
+
+        while self._transfers:  # The leader must not change during the final reads.
+            await self._transfers.pop()
+
+        effective = [number for number, fault in self._injected.items() if fault.took_effect]
+        self._injected.clear()
+        self._apply_effects(self._driver.record_healing(evidence, self._now(), effective))
+
+    async def _heal_all(self) -> str:
+        """Undo whatever is left, and return what was done or why that failed."""
         try:
             async with self._timeout():
                 return await heal_all(self._controls)
@@ -201,9 +215,13 @@ class NemesisRunner:
             return f"healing failed: {_format_error(error)}"
         except ExceptionGroup as group:
             for each in group.exceptions:
-                if isinstance(each, ProcessControlError) or not isinstance(each, _NON_FATAL_ERRORS):
+                if _is_fatal(each):
                     raise each from each.__cause__
             return f"healing failed: {'; '.join(map(_format_error, group.exceptions))}"
+
+
+def _is_fatal(error: Exception) -> bool:
+    return isinstance(error, ProcessControlError) or not isinstance(error, _NON_FATAL_ERRORS)
 
 
 def _format_error(error: BaseException) -> str:

@@ -14,7 +14,7 @@ from hearsay.base.names import NodeId
 from hearsay.base.seeds import RandomStreams, derive_rng
 from hearsay.base.units import SECOND, Nanos
 from hearsay.base.wall_clock import RunClock, monotonic_ns
-from hearsay.driver.driver import Driver, Phase
+from hearsay.driver.driver import Driver
 from hearsay.driver.effects import (
     AwaitCatchUp,
     CloseClient,
@@ -31,6 +31,7 @@ from hearsay.driver.effects import (
     WriteEvent,
 )
 from hearsay.driver.faults.nemesis_runner import NemesisRunner
+from hearsay.driver.run_state import Phase
 from hearsay.driver.watcher import Watcher
 from hearsay.histories.calls.call import Call, Code, Failed, Indeterminate, Ok, Outcome, Txn
 from hearsay.histories.cluster.assertions import Assertion
@@ -447,7 +448,9 @@ class LiveRun:
                 settled = state.reason is None
                 time = now() if settled else self._record_interference(*self._system.names)
                 detail = state.reason or state.summary
-                self._apply_and_wake(self._driver.record_lag(settled, detail, time, state.waits))
+                self._apply_and_wake(
+                    self._driver.record_lag(detail, time, caught_up=settled, waits=state.waits)
+                )
             case _:
                 assert_never(step)
 

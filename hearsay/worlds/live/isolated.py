@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any, Final, TypeVar
 
 from hearsay.base.units import Nanos
-from hearsay.driver.driver import Phase
+from hearsay.driver.run_state import Phase
 from hearsay.driver.watcher import Watcher
 from hearsay.histories.cluster.event import Event
 from hearsay.histories.journal.journal import decode_event, encode_event

@@ -274,11 +274,11 @@ class SimulatedExecutor:
         problem = unsettled_reason(cluster.nodes, statuses)
         if problem is None:
             effects = self._driver.record_lag(
-                True, describe_settled(statuses[cluster.nodes[0]]), self._now
+                describe_settled(statuses[cluster.nodes[0]]), self._now, caught_up=True
             )
         elif self._now >= until:
             pending = pending_waits(cluster.nodes, statuses)
-            effects = self._driver.record_lag(False, problem, self._now, pending)
+            effects = self._driver.record_lag(problem, self._now, caught_up=False, waits=pending)
         else:
             self._scheduler.call_at(
                 min(until, self._now + SETTLE_POLL_INTERVAL), self._poll_settled, until

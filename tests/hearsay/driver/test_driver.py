@@ -16,7 +16,6 @@ from hearsay.base.seeds import derive_rng
 from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.checker.liveness.liveness import check_liveness
 from hearsay.checker.verdicts.verdict import Invalid
-from hearsay.driver.driver import RETRY_INTERVAL
 from hearsay.driver.effects import (
     AwaitCatchUp,
     CloseClient,
@@ -29,6 +28,7 @@ from hearsay.driver.effects import (
     WriteEvent,
 )
 from hearsay.driver.faults.fault_queue import FaultTime
+from hearsay.driver.run_state import RETRY_INTERVAL
 from hearsay.histories.calls.call import Call, Code, Failed, Indeterminate, Ok, Outcome, Read, Write
 from hearsay.histories.cluster.event import (
     FaultBegan,

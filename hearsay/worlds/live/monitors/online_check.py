@@ -14,7 +14,7 @@ from hearsay.checker.interface.errors import UnknownCall
 from hearsay.checker.linearizability.monitor import LinearizabilityMonitor
 from hearsay.checker.models.preparation import with_watchdog
 from hearsay.checker.verdicts.verdict import Anomaly
-from hearsay.driver.driver import Phase
+from hearsay.driver.run_state import Phase
 from hearsay.driver.watcher import Watcher
 from hearsay.histories.cluster.event import Completed, Event, Invoked
 

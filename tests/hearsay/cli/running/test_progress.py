@@ -9,7 +9,7 @@ from rich.console import Console
 
 from hearsay.base.units import Nanos
 from hearsay.cli.running.status_line import StatusLine
-from hearsay.driver.driver import Phase
+from hearsay.driver.run_state import Phase
 from hearsay.histories.op import FOREVER
 from hearsay.options.options import RunOptions
 
@@ -24,7 +24,7 @@ def test_waiting_is_only_a_status_line(*, is_terminal: bool) -> None:
     progress = StatusLine(console, RunOptions(seed=1), lambda: time)
     with progress:
         progress.enter_phase(Phase.DRAINING, FOREVER)
-        progress.enter_phase(Phase.SETTLING, Nanos(65 * SECOND))
+        progress.enter_phase(Phase.CHECKING_LAG, Nanos(65 * SECOND))
         time = Nanos(50 * SECOND)
     assert ("waiting for the nodes to agree, for at most 15 s" in shown.getvalue()) == is_terminal
     assert is_terminal or not shown.getvalue()

@@ -15,7 +15,8 @@ from hearsay.base.names import NodeId
 from hearsay.base.seeds import RandomStreams
 from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.base.wall_clock import RunClock, monotonic_ns
-from hearsay.driver.driver import SETTLE_MARGIN, Driver
+from hearsay.driver.driver import Driver
+from hearsay.driver.ending.ending import CATCH_UP_MARGIN
 from hearsay.driver.faults.fault_queue import FaultTime
 from hearsay.driver.options import DriverOptions
 from hearsay.histories.calls.call import Call, Indeterminate, Ok, Write
@@ -207,4 +208,4 @@ async def test_a_fault_that_cannot_be_done_is_noted_and_the_run_goes_on(tmp_path
 
 
 def test_a_cluster_that_hangs_can_still_be_reported_as_unsettled() -> None:
-    assert SETTLE_MARGIN > 2 * QUERY_TIMEOUT_S * 1e9, "ready() and waits() may both time out"
+    assert CATCH_UP_MARGIN > 2 * QUERY_TIMEOUT_S * 1e9, "ready() and waits() may both time out"

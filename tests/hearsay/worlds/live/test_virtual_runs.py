@@ -26,7 +26,7 @@ from hearsay.campaign.workers.jobs import CampaignBudget, RunJob, WorkerSettings
 from hearsay.checker.verdicts.causes import Cause
 from hearsay.checker.verdicts.verdict import Inconclusive
 from hearsay.cli.running.run import TerminalWatcher
-from hearsay.driver.driver import Phase
+from hearsay.driver.run_state import Phase
 from hearsay.histories.calls.call import Code, Ok
 from hearsay.histories.cluster.event import (
     AssertionFailed,

@@ -13,7 +13,7 @@ from hearsay.checker.linearizability.monitor import LinearizabilityMonitor
 from hearsay.checker.models import preparation
 from hearsay.checker.models.register import CasRegister
 from hearsay.checker.verdicts.verdict import Invalid
-from hearsay.driver.driver import Phase
+from hearsay.driver.run_state import Phase
 from hearsay.histories.calls.call import Call, Ok, Read, Write
 from hearsay.histories.cluster.event import Completed, Event, Invoked
 from hearsay.histories.op import ProcessId

@@ -1,0 +1,146 @@
+"""Take calls from a generator, and give them to the processes that it chooses."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Sequence
+from typing import assert_never
+
+from msgspec import structs
+
+from hearsay.driver.process_pool import ProcessPool
+from hearsay.driver.read_back import ReadBack
+from hearsay.driver.run_state import Phase, RunState
+from hearsay.histories.calls.call import Call, Outcome
+from hearsay.histories.op import FOREVER, ProcessId
+from hearsay.workloads.generators.base import (
+    EXHAUSTED,
+    Calls,
+    Completion,
+    Context,
+    Exhausted,
+    Generator,
+    Invoke,
+    Pending,
+    Stagger,
+    Step,
+)
+
+
+class Caller:
+    """The generator that is in use: first the workload's, and later those of the end of the run.
+
+    A generator may be a user's code.  If it raises, the run is aborted and not crashed, because
+    the faults must be healed all the same.
+
+    Attributes:
+        is_exhausted: Whether ``generator`` has said that it has no more calls.
+        repeats_reads: See ``Context``.
+    """
+
+    def __init__(
+        self,
+        generator: Generator,
+        final_generator: Callable[[Sequence[Call]], Generator],
+        *,
+        state: RunState,
+        processes: ProcessPool,
+        read_back: ReadBack,
+        make_context: Callable[[Sequence[ProcessId]], Context],
+    ) -> None:
+        self.generator = generator
+        self.is_exhausted = False
+        self.repeats_reads = False
+        self._final_generator = final_generator
+        self._state = state
+        self._processes = processes
+        self._read_back = read_back
+        self._make_context = make_context
+
+    def switch_to(self, generator: Generator, *, repeats_reads: bool = False) -> None:
+        self.generator = generator
+        self.is_exhausted = False
+        self.repeats_reads = repeats_reads
+
+    def new_final_generator(self) -> Generator:
+        """Return a generator of the final reads for all calls so far."""
+        try:
+            return self._final_generator(tuple(self._processes.calls))
+        except Exception as error:  # noqa: BLE001  # See the docstring of the class.
+            self._state.abort_for_error("the final generator", error)
+            return Calls(())
+
+    def peek(self, generator: Generator, free: Sequence[ProcessId]) -> tuple[Step, Generator]:
+        """Return what ``generator`` would do with the ``free`` processes, and its successor.
+
+        Generators are pure, so a step that is not taken comes again.
+        """
+        try:
+            step, successor = generator.next(self._make_context(free))
+            if isinstance(step, Invoke) and step.process not in self._processes.free:
+                raise ValueError(f"process {step.process} is busy or retired")  # noqa: TRY301
+        except Exception as error:  # noqa: BLE001  # See the docstring of the class.
+            self._state.abort_for_error("the generator", error)
+            return EXHAUSTED, generator
+        return step, successor
+
+    def invoke_due(self, *, timeout_ns: int = 0) -> None:
+        """Make all calls that are due; ``timeout_ns`` may give them more time than usual."""
+        state, processes = self._state, self._processes
+        state.retry_at = FOREVER
+        reads_back = state.phase is Phase.MAIN and self._read_back.has_work
+        if reads_back:
+            self._invoke_read_back()
+
+        while processes.free:
+            step, successor = self.peek(self.generator, processes.free)
+            if reads_back and isinstance(step, Invoke) and self._waits_for_read_back(step.call):
+                return
+            self.generator = successor
+            match step:
+                case Invoke():
+                    processes.dispatch(step, state.now, timeout_ns=timeout_ns)
+                case Pending(until=until):
+                    state.retry_at = until
+                    return
+                case Exhausted():
+                    self.is_exhausted = True
+                    return
+                case _:
+                    assert_never(step)
+
+    def invoke_burst(self, nodes: Collection[str]) -> None:
+        """Let every idle process at ``nodes`` make a call, whatever the rate."""
+        paced, processes = self.generator, self._processes
+        if not isinstance(paced, Stagger):
+            return  # A script has no rate, and it has the calls of its bursts already.
+
+        idle = [each for each in processes.free if f"n{processes.node_index(each)}" in nodes]
+        workload = paced.inner
+        while idle:
+            step, workload = self.peek(workload, idle)
+            if not isinstance(step, Invoke):
+                break
+            processes.dispatch(step, self._state.now)
+            idle = [process for process in idle if process != step.process]
+        self.generator = structs.replace(paced, inner=workload)
+
+    def record_call(self, process: ProcessId, call: Call, outcome: Outcome) -> None:
+        """Tell the generator that one of its calls has ended."""
+        completion = Completion(self._state.now, process, call, outcome)
+        try:
+            self.generator = self.generator.update(completion)
+        except Exception as error:  # noqa: BLE001  # See the docstring of the class.
+            self._state.abort_for_error("the generator", error)
+
+    def _waits_for_read_back(self, call: Call) -> bool:
+        """Return whether ``call`` could overwrite a key that must be read back first; read it."""
+        until = self._read_back.delays(call, self._processes.free_by_node(), self._state.now)
+        if until is None:
+            return False
+        self._state.retry_at = until
+        self._invoke_read_back()
+        return True
+
+    def _invoke_read_back(self) -> None:
+        for read in self._read_back.take_reads(self._processes.free_by_node()):
+            self._processes.dispatch(read, self._state.now)

@@ -1,0 +1,287 @@
+"""Take a healed system through the end of its run.  ``Ending._run`` lists the steps."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Final
+
+from hearsay.base.units import SECOND, Nanos
+from hearsay.driver.caller import Caller
+from hearsay.driver.effects import AwaitCatchUp, ProbeConnectivity
+from hearsay.driver.ending.final_reads import FinalReads
+from hearsay.driver.ending.prober import Prober
+from hearsay.driver.ending.recovery import RecoveryTracker
+from hearsay.driver.ending.recovery_limit import RecoveryLimit
+from hearsay.driver.in_flight import CallInFlight
+from hearsay.driver.options import DriverOptions
+from hearsay.driver.outbox import Outbox
+from hearsay.driver.process_pool import ProcessPool
+from hearsay.driver.read_back import ReadBack
+from hearsay.driver.run_state import RETRY_INTERVAL, Phase, RunState, Waiting
+from hearsay.histories.calls.call import Ok, Outcome
+from hearsay.histories.calls.op_classes import kind_of
+from hearsay.histories.cluster.event import LagChecked, Wait
+from hearsay.histories.op import FOREVER, ProcessId
+from hearsay.workloads.generators.base import Calls, Invoke, Repeat, Stagger
+
+GRACE_NS: Final = 2 * SECOND
+"""What has not failed is tried for no longer than this, so that healthy runs stay short.  Nodes
+that have lagged until the deadline also get this long to catch up after a few changes."""
+
+CATCH_UP_MARGIN: Final = Nanos(12 * SECOND)
+"""The driver waits this much longer than ``AwaitCatchUp.until`` for the result.
+
+A cluster that does not answer lets two queries run into their time limits: is it ready, and who
+waits?
+"""
+
+
+class Ending:
+    """The end of one run, from the moment at which its faults have been healed.
+
+    Args:
+        expire_calls: Ends the calls in flight whose deadlines have passed.
+    """
+
+    def __init__(
+        self,
+        options: DriverOptions,
+        *,
+        state: RunState,
+        outbox: Outbox,
+        processes: ProcessPool,
+        caller: Caller,
+        read_back: ReadBack,
+        recovery: RecoveryTracker,
+        expire_calls: Callable[[], None],
+    ) -> None:
+        self.limit = RecoveryLimit(
+            options.recovery_max, state=state, outbox=outbox, recovery=recovery
+        )
+        self._options = options
+        self._state = state
+        self._outbox = outbox
+        self._processes = processes
+        self._caller = caller
+        self._read_back = read_back
+        self._recovery = recovery
+        self._expire_calls = expire_calls
+
+        workload = caller.generator
+        self._workload = workload.inner if isinstance(workload, Stagger) else workload
+        """The rest of the workload's calls, without the limit on their rate."""
+        self._prober: Prober | None = None
+        self._final_reads: FinalReads | None = None
+        self._is_connected = False
+        self._connectivity_error: str | None = None
+        self._has_served_read = False
+        self._awaited_read_in_vain = False
+        self._awaits_lag_result = False
+        self._has_caught_up = True
+        """False if the latest wait for the nodes to catch up was in vain."""
+
+        state.enter(Phase.PROBING, self.limit.deadline)
+        self._steps = self._run()
+
+    def advance(self) -> None:
+        """Do what is due.  After the last step, the run is in the phase ``ENDING``."""
+        state = self._state
+        if not state.is_aborted:
+            next(self._steps, None)
+        if state.is_aborted:  # That step, too, may have aborted the run.
+            state.enter(Phase.ENDING)
+
+    def record_call(
+        self, process: ProcessId, call: CallInFlight, outcome: Outcome, node: str
+    ) -> None:
+        """Record the end of a call, which ``node`` has answered if it has succeeded."""
+        if self._prober is not None:
+            self._prober.record_call(process, outcome)
+        elif self._final_reads is not None and type(outcome) is Ok:
+            self._final_reads.record_answer(call, outcome, node)
+
+    def record_connectivity(self, error: str | None) -> None:
+        # A node that stays down would fill the report with sixty equal lines.
+        if error not in (None, self._connectivity_error):
+            self._state.note(f"not connected: {error}")
+        self._connectivity_error = error
+
+        if self._state.phase is Phase.PROBING:
+            self._is_connected = error is None
+            self._state.retry_at = Nanos(self._state.now + RETRY_INTERVAL)
+
+    def record_lag(
+        self, detail: str, waits: tuple[Wait, ...], *, caught_up: bool, leader: str | None
+    ) -> None:
+        state = self._state
+        if state.phase is Phase.CATCHING_UP:
+            self._awaits_lag_result = False
+            self._has_caught_up = caught_up
+        # After an interrupt, the nodes have had too little time to catch up.
+        elif state.phase is Phase.CHECKING_LAG and not state.is_aborted:
+            self._awaits_lag_result = False
+            reads_from, reads_until = self._final_reads_interval()
+            checked = LagChecked(
+                time=state.now,
+                caught_up=caught_up,
+                detail=detail,
+                waits=waits,
+                last_reads_from=reads_from,
+                last_reads_until=reads_until,
+                timeout_ns=0 if caught_up else self._options.recovery_max,
+                leader=leader,
+            )
+            self._outbox.journal(checked)
+
+    def _run(self) -> Waiting:
+        yield from self._await_connectivity()
+        self._recovery.record_healing(self._processes.next_op, self._read_back.spared)
+        self.limit.begin_reads()
+        yield from self._await_reads()
+
+        # The final reads come first, because a change could overwrite the evidence of a loss.  But
+        # some systems serve reads only after a change, and a user's checker may need them last.
+        if not self._awaited_read_in_vain and not self._options.must_end_with_reads:
+            yield from self._read_finally(is_last=False)
+
+        # A node may need a change to notice that it lags.  Many changes could also free a node that
+        # would never have caught up, and so hide that bug.  So it gets only a few.
+        if not self._has_caught_up:
+            yield from self._test_recovery(only_kinds=True)
+            yield from self._await_catch_up(Phase.CATCHING_UP, GRACE_NS)
+        if self._has_caught_up:
+            yield from self._test_recovery(only_kinds=False)
+
+        if self._needs_final_reads():
+            yield from self._read_finally(is_last=True)
+        assert self._final_reads is not None
+        if (uncertainty := self._final_reads.uncertainty) is not None:
+            self._state.note(uncertainty.text, uncertainty.topic)
+        self.limit.report_unproven_failure()
+
+        yield from self._check_lag()
+        self._state.enter(Phase.ENDING)
+
+    def _await_connectivity(self) -> Waiting:
+        state = self._state
+        state.retry_at = state.now
+        while not (state.has_expired or self._is_connected):
+            if state.now >= state.retry_at:
+                state.retry_at = FOREVER
+                self._outbox.add(ProbeConnectivity())
+            yield
+
+    def _await_reads(self) -> Waiting:
+        """Repeat the first of the final reads until it is served, or half the time is up."""
+        state, caller, recovery = self._state, self._caller, self._recovery
+        first, _ = caller.peek(caller.new_final_generator(), self._processes.free)
+        if not isinstance(first, Invoke):
+            return
+        if self._options.has_final_check:
+            return  # The check is to be made once, and fails if it comes too early.
+        if self._options.final_pause and not recovery.lacks_service.get("reads"):
+            return  # A read could repair what the quiet period is to bring out.
+
+        # Other keys take turns with it, since that one key may be all that is broken.
+        kind = kind_of(first.call)
+        others = [read for read in self._read_back.latest_reads() if kind_of(read) == kind]
+        prober = self._begin_probing(Phase.READING, self.limit.reads_deadline)
+
+        def is_awaited() -> bool:
+            if state.has_expired:
+                return False
+            if prober.has_succeeded:
+                return recovery.lacks_reads(prober.began, kind)  # Another node may still start.
+            # One try is enough if no node has to serve such reads, as when a majority is dead.
+            return not prober.has_failed or recovery.expects(kind)
+
+        yield from prober.probe(Repeat(Calls([first.call, *others])), is_awaited)
+        self._prober = None
+        self._has_served_read = prober.has_succeeded
+        self._awaited_read_in_vain = state.has_expired and not prober.has_succeeded
+
+    def _read_finally(self, *, is_last: bool) -> Waiting:
+        state, pause_ns = self._state, self._options.final_pause
+        if pause_ns:
+            state.enter(Phase.QUIET)
+            yield from state.sleep(pause_ns)
+        yield from self._await_catch_up(Phase.CATCHING_UP, self.limit.deadline - state.now)
+
+        state.enter(Phase.FINAL)
+        self._final_reads = FinalReads(
+            self._options,
+            state=state,
+            processes=self._processes,
+            caller=self._caller,
+            read_back=self._read_back,
+            recovery=self._recovery,
+            limit=self.limit,
+            is_last=is_last,
+            has_served_read=self._has_served_read,
+        )
+        yield from self._final_reads.read()
+
+    def _test_recovery(self, *, only_kinds: bool) -> Waiting:
+        """Go on with the workload, gently, until ``RecoveryTracker`` awaits no more calls."""
+        state, limit, recovery = self._state, self.limit, self._recovery
+        limit.begin_changes()
+        prober = self._begin_probing(Phase.RECOVERING, limit.deadline)
+
+        def is_awaited() -> bool:
+            limit.report_violation()
+            if limit.is_missed or state.now >= limit.last_chance:
+                return False
+            if not only_kinds and recovery.awaits_rates(state.now, limit.deadline):
+                return True
+            return recovery.awaits_calls(
+                first_op=prober.first_op,
+                next_op=self._processes.next_op,
+                only_failing=state.now >= prober.began + GRACE_NS,
+                only_kinds=only_kinds,
+            )
+
+        yield from prober.probe(self._workload, is_awaited)
+        self._prober = None
+        self._workload = self._caller.generator  # It must not write the same values again.
+
+    def _needs_final_reads(self) -> bool:
+        if self._final_reads is None:
+            return True
+        # The reads that failed may be served by now.  If not, they have yet to prove a violation.
+        return self._final_reads.lacks_reads and not self.limit.is_missed
+
+    def _check_lag(self) -> Waiting:
+        # Nodes that have lagged for the whole time of the recovery do not get that time again.
+        duration_ns = self._options.recovery_max if self._has_caught_up else 0
+        yield from self._await_catch_up(Phase.CHECKING_LAG, duration_ns)
+        if self._awaits_lag_result:
+            self._state.note("the check whether the nodes agree did not finish in time")
+
+    def _await_catch_up(self, phase: Phase, duration_ns: int) -> Waiting:
+        state = self._state
+        until = Nanos(state.now + max(0, duration_ns))
+        state.enter(phase, Nanos(until + CATCH_UP_MARGIN))
+        self._has_caught_up = False
+        self._awaits_lag_result = True
+        self._outbox.add(AwaitCatchUp(until))
+        while self._awaits_lag_result and not state.has_expired:
+            yield
+
+    def _begin_probing(self, phase: Phase, deadline: Nanos) -> Prober:
+        self._state.enter(phase, deadline)
+        self._prober = Prober(
+            state=self._state,
+            processes=self._processes,
+            caller=self._caller,
+            recovery=self._recovery,
+            limit=self.limit,
+            expire_calls=self._expire_calls,
+        )
+        return self._prober
+
+    def _final_reads_interval(self) -> tuple[Nanos | None, Nanos | None]:
+        reads = self._final_reads
+        assert reads is not None, "the final reads come before the check for replication lag"
+        if reads.uncertainty is not None:
+            return None, None  # Without final reads, no checker declares a loss.
+        return reads.began, reads.ended

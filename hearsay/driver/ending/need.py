@@ -1,0 +1,106 @@
+"""Record where and when one kind of call, or the reads or changes of one key, were served."""
+
+from __future__ import annotations
+
+from collections import Counter, deque
+from dataclasses import dataclass, field
+from typing import Final, NamedTuple
+
+from hearsay.base.units import Nanos
+from hearsay.histories.calls.op_classes import OpClass
+
+FAILURES_KEPT: Final = 10
+"""This many of the latest failures at each node are remembered."""
+
+NEW_KEY_FAILURES_MIN: Final = 5
+"""A key that was never changed is failing after this many tries.  Some workloads try each key only
+once, or up to four times."""
+
+UNCHANGED_MAX: Final = 50
+"""This many answers in a row count as service even if they changed nothing.  A compare-and-set of
+the stock workloads swaps at least one time in five."""
+
+
+class Failure(NamedTuple):
+    op: int
+    began: Nanos
+    first_began: Nanos
+    """When the first failure of this series began."""
+
+
+@dataclass(slots=True)
+class Need:
+    """Something that a system must serve: a ``kind`` of call, or else the ``service`` of a ``key``.
+
+    Nodes go by their numbers.
+
+    Attributes:
+        is_new: True for the changes of a key that the workload began to use after the first fault.
+        nodes_before: How many nodes served this kind of call at once, before the first fault.
+        tried_op: The operation that tried it last.
+        served: The latest operation that each node has served.
+        failures: The operations that have failed at each node since then.
+    """
+
+    service: OpClass
+    kind: str = ""
+    key: str = ""
+    is_new: bool = False
+    nodes_before: int = 0
+    tried_op: int = 0
+    served: dict[int, int] = field(default_factory=dict)
+    failures: dict[int, deque[Failure]] = field(default_factory=dict)
+    _unchanged: Counter[int] = field(default_factory=Counter)
+    """The number of answers in a row at each node that have changed nothing."""
+
+    @property
+    def served_op(self) -> int:
+        """Return the latest operation that any node has served; -1 if there is none."""
+        return max(self.served.values(), default=-1)
+
+    def record(
+        self, op: int, node: int, began: Nanos, *, is_served: bool, has_effect: bool
+    ) -> None:
+        self.tried_op = op
+        # A node that cannot write may still answer a compare-and-set that finds another value.
+        if is_served and not has_effect:
+            self._unchanged[node] += 1
+            if self._unchanged[node] < UNCHANGED_MAX:
+                return
+        self._unchanged.pop(node, None)
+
+        # A call from the time of a fault may time out after a later one has been served.
+        if op < self.served.get(node, -1):
+            return
+        if is_served:
+            self.failures.pop(node, None)
+            self.served[node] = op
+        else:
+            series = self.failures.setdefault(node, deque(maxlen=FAILURES_KEPT))
+            first_began = series[0].first_began if series else began
+            series.append(Failure(op, began, first_began))
+
+    def serving_nodes(self, first_op: int) -> set[int]:
+        """Return the nodes that have served an operation from ``first_op`` on."""
+        return {node for node, op in self.served.items() if op >= first_op}
+
+    def failing_nodes(self, since: Nanos) -> set[int]:
+        """Return the nodes whose latest call has failed, and began at ``since`` or later."""
+        return {node for node, series in self.failures.items() if series[-1].began >= since}
+
+    def open_failures(self, first_op: int) -> list[Failure]:
+        """Return the latest failures at the nodes that have served nothing from ``first_op`` on."""
+        serving = self.serving_nodes(first_op)
+        failures = [
+            failure
+            for node, series in self.failures.items()
+            if node not in serving
+            for failure in series
+        ]
+        if self.kind:
+            return failures
+        if self.served:
+            # Any node will do for a key, so what failed before its last success says nothing.
+            served_op = self.served_op
+            return [failure for failure in failures if failure.op >= served_op]
+        return failures if len(failures) >= NEW_KEY_FAILURES_MIN else []

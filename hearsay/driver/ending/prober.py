@@ -1,0 +1,156 @@
+"""Make the calls that find out whether a healed system serves, without putting it under load."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable
+from typing import Final
+
+from hearsay.base.units import Nanos
+from hearsay.driver.caller import Caller
+from hearsay.driver.ending.recovery import RecoveryTracker
+from hearsay.driver.ending.recovery_limit import RecoveryLimit
+from hearsay.driver.process_pool import ProcessPool
+from hearsay.driver.run_state import RETRY_INTERVAL, RunState, Waiting
+from hearsay.histories.calls.call import Code, Ok, Outcome
+from hearsay.histories.op import FOREVER, ProcessId
+from hearsay.workloads.generators.base import Exhausted, Generator, Invoke
+
+QUICK_CALLS_MAX: Final = 200
+"""This many calls follow a success at once, and later ones after ``RETRY_INTERVAL``.  Healthy runs
+need no more."""
+
+RECONNECT_FAILURES: Final = 10
+"""A client is replaced after this many failures, because it may have a dead socket."""
+
+
+class Prober:
+    """The calls of the current phase, one at a time at each node.  Nodes go by their numbers.
+
+    Attributes:
+        began: When the phase began.
+        first_op: The number of its first operation.
+        has_succeeded: Whether one of its calls has succeeded.
+    """
+
+    def __init__(
+        self,
+        *,
+        state: RunState,
+        processes: ProcessPool,
+        caller: Caller,
+        recovery: RecoveryTracker,
+        limit: RecoveryLimit,
+        expire_calls: Callable[[], None],
+    ) -> None:
+        self.began = state.now
+        self.first_op = processes.next_op
+        self.has_succeeded = False
+        self._state = state
+        self._processes = processes
+        self._caller = caller
+        self._recovery = recovery
+        self._limit = limit
+        self._expire_calls = expire_calls
+        # The first call must be later than the last final read, so that they can be told apart.
+        self._first_call_at = Nanos(state.now + 1)
+        self._next_call_at: dict[int, Nanos] = {}
+        """When each node that has had a call gets its next; ``FOREVER`` while it has one."""
+        self._failures = Counter[ProcessId]()
+        self._timed_out_nodes: set[int] = set()
+
+    @property
+    def has_failed(self) -> bool:
+        """Return whether one of the calls has failed."""
+        return bool(self._failures)
+
+    def probe(self, generator: Generator, is_awaited: Callable[[], bool]) -> Waiting:
+        """Make calls of ``generator`` while ``is_awaited()``, and wait for the last of them."""
+        state, processes = self._state, self._processes
+        self._caller.switch_to(generator)
+        while True:
+            state.retry_at = Nanos(state.now + RETRY_INTERVAL)
+            if is_awaited():
+                self._invoke_due()
+                is_done = self._caller.is_exhausted
+            else:
+                # A standby that never answers must not hold up the run with its longer time-out.
+                processes.revoke_extra_time(state.now)
+                self._expire_calls()
+                is_done = True
+
+            if is_done and not processes.in_flight:
+                return
+            yield
+
+    def record_call(self, process: ProcessId, outcome: Outcome) -> None:
+        """Decide when and where the worker of ``process`` makes its next call."""
+        processes, now = self._processes, self._state.now
+        node = processes.node_index(process)
+
+        if isinstance(outcome, Ok):
+            self.has_succeeded = True
+            self._next_call_at[node] = Nanos(now + (1 if self._is_quick() else RETRY_INTERVAL))
+            return
+
+        self._next_call_at[node] = Nanos(now + RETRY_INTERVAL)
+        self._failures[process] += 1
+        if outcome.code is Code.TIMED_OUT:
+            self._timed_out_nodes.add(node)
+
+        # With fewer workers than nodes, the leader may have moved to a node that has none.
+        vacant = processes.next_vacant_node(node)
+        if vacant is not None:
+            processes.reopen(processes.free_process_of(process), vacant)
+        elif self._failures[process] == RECONNECT_FAILURES:
+            processes.reopen(processes.free_process_of(process), node)
+
+    def _is_quick(self) -> bool:
+        return self._processes.next_op - self.first_op < QUICK_CALLS_MAX
+
+    def _invoke_due(self) -> None:
+        state, processes, caller = self._state, self._processes, self._caller
+        while (ready := self._ready_processes()) and not self._waits_for_turn():
+            step, caller.generator = caller.peek(caller.generator, ready)
+            if isinstance(step, Exhausted):
+                caller.is_exhausted = True
+                return
+            if not isinstance(step, Invoke):
+                break
+            self._next_call_at[processes.node_index(step.process)] = FOREVER
+            processes.dispatch(step, state.now, timeout_ns=self._limit.warm_up_timeout_ns())
+
+        times = (state.retry_at, self._first_call_at, *self._next_call_at.values())
+        state.retry_at = min(time for time in times if time > state.now)
+
+    def _ready_processes(self) -> list[ProcessId]:
+        """Return the free processes whose nodes are due for a call, the longest due first."""
+        processes = self._processes
+
+        def due_at(process: ProcessId, default: int) -> int:
+            return self._next_call_at.get(processes.node_index(process), default)
+
+        now = self._state.now
+        ready = [each for each in processes.free if due_at(each, self._first_call_at) <= now]
+        # The same workers come first each time, so that few connections are needed, and stay warm.
+        return sorted(ready, key=lambda each: (due_at(each, default=0), processes.worker_of(each)))
+
+    @property
+    def _halfway(self) -> Nanos:
+        return Nanos((self.began + self._state.deadline) // 2)
+
+    def _waits_for_turn(self) -> bool:
+        """Return whether the next call must wait for one at another node.
+
+        A system may serve one call at a time and refuse the others.  Three calls at once would then
+        keep two nodes failing, although they have recovered.  So in the second half of the time,
+        the nodes take turns.  Nobody waits for a call that is late, or for a node that has timed
+        out before, since that may be a standby which never answers.
+        """
+        now = self._state.now
+        if now <= self._halfway:
+            return False
+        return any(
+            now < call.due and call.node not in self._timed_out_nodes
+            for call in self._processes.in_flight.values()
+        )
