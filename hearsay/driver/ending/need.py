@@ -40,6 +40,8 @@ class Need:
         tried_op: The operation that tried it last.
         served: The latest operation that each node has served.
         failures: The operations that have failed at each node since then.
+        attempts: For each node, when its own clients began the calls since healing that it has not
+            served.  These failed, or the clients took them to another node.
     """
 
     service: OpClass
@@ -50,6 +52,7 @@ class Need:
     tried_op: int = 0
     served: dict[int, int] = field(default_factory=dict)
     failures: dict[int, deque[Failure]] = field(default_factory=dict)
+    attempts: dict[int, list[Nanos]] = field(default_factory=dict)
     _unchanged: Counter[int] = field(default_factory=Counter)
     """The number of answers in a row at each node that have changed nothing."""
 

@@ -11,14 +11,18 @@ from hearsay.driver.caller import Caller
 from hearsay.driver.ending.recovery import RecoveryTracker
 from hearsay.driver.ending.recovery_limit import RecoveryLimit
 from hearsay.driver.process_pool import ProcessPool
-from hearsay.driver.run_state import RETRY_INTERVAL, RunState, Waiting
+from hearsay.driver.run_state import RETRY_INTERVAL, Phase, RunState, Waiting
 from hearsay.histories.calls.call import Code, Ok, Outcome
 from hearsay.histories.op import FOREVER, ProcessId
-from hearsay.workloads.generators.base import Exhausted, Generator, Invoke
+from hearsay.workloads.generators.base import Exhausted, Generator, Invoke, Step
 
 QUICK_CALLS_MAX: Final = 200
 """This many calls follow a success at once, and later ones after ``RETRY_INTERVAL``.  Healthy runs
 need no more."""
+
+OVERDUE_QUICK_CALLS_MAX: Final = 2000
+"""This many more follow a success at once after the deadline.  A key that still fails must then be
+tried at every node, and the workload may choose it for only one call in a hundred."""
 
 RECONNECT_FAILURES: Final = 10
 """A client is replaced after this many failures, because it may have a dead socket."""
@@ -58,6 +62,7 @@ class Prober:
         """When each node that has had a call gets its next; ``FOREVER`` while it has one."""
         self._failures = Counter[ProcessId]()
         self._timed_out_nodes: set[int] = set()
+        self._overdue_calls = 0
 
     @property
     def has_failed(self) -> bool:
@@ -87,6 +92,8 @@ class Prober:
         """Decide when and where the worker of ``process`` makes its next call."""
         processes, now = self._processes, self._state.now
         node = processes.node_index(process)
+        if now >= self._limit.deadline:
+            self._overdue_calls += 1
 
         if isinstance(outcome, Ok):
             self.has_succeeded = True
@@ -106,12 +113,14 @@ class Prober:
             processes.reopen(processes.free_process_of(process), node)
 
     def _is_quick(self) -> bool:
+        if 0 < self._overdue_calls < OVERDUE_QUICK_CALLS_MAX:
+            return True
         return self._processes.next_op - self.first_op < QUICK_CALLS_MAX
 
     def _invoke_due(self) -> None:
         state, processes, caller = self._state, self._processes, self._caller
         while (ready := self._ready_processes()) and not self._waits_for_turn():
-            step, caller.generator = caller.peek(caller.generator, ready)
+            step, caller.generator = self._next_step(ready)
             if isinstance(step, Exhausted):
                 caller.is_exhausted = True
                 return
@@ -154,3 +163,41 @@ class Prober:
             now < call.due and call.node not in self._timed_out_nodes
             for call in self._processes.in_flight.values()
         )
+
+    def _next_step(self, ready: list[ProcessId]) -> tuple[Step, Generator]:
+        """Return the generator's next step, and its successor."""
+        caller, now = self._caller, self._state.now
+        step, successor = caller.peek(caller.generator, ready)
+        is_late = self._state.phase is Phase.RECOVERING and now > self._halfway
+        if not (is_late and isinstance(step, Invoke)):
+            return step, successor
+
+        # Suppose that only the leader n0 serves, and that 20 keys are in use.  By chance, every
+        # write of k7 may go to n1 or n2.  So a call for what still fails goes to a node that has
+        # not been asked for it.  Only failures after the deadline prove anything, so all nodes are
+        # then asked once more.
+        since = self._limit.deadline if now >= self._limit.deadline else self._halfway
+        unasked = self._recovery.unasked_nodes(step.call, since)
+        # A slow node that is being asked already must not draw all workers away from the others.
+        for call in self._processes.in_flight.values():
+            if call.node in self._recovery.unasked_nodes(call.call, since):
+                unasked = [node for node in unasked if node != call.node]
+        if not unasked:
+            return step, successor
+        return caller.peek(caller.generator, [self._process_at(unasked[0], step, since)])
+
+    def _process_at(self, node: int, step: Invoke, since: Nanos) -> ProcessId:
+        """Return a free process that takes the call of ``step`` to ``node``."""
+        processes, caller, recovery = self._processes, self._caller, self._recovery
+        own = [process for process in processes.free if processes.node_index(process) == node]
+        for process in sorted(own, key=processes.worker_of):
+            # A workload may reserve its writes for some workers, and give this one only reads.
+            offer, _ = caller.peek(caller.generator, [process])
+            if isinstance(offer, Invoke) and node in recovery.unasked_nodes(offer.call, since):
+                # A roaming client could take the call anywhere, but a new one begins at its node.
+                if node in recovery.diverting_nodes:
+                    return processes.reopen(process, node)
+                return process
+
+        # The node has no worker, or none that is free and gets such calls.
+        return processes.reopen(step.process, node)

@@ -6,7 +6,8 @@ counted and not named, because leaders move.  For example, n0 and n1 served writ
 fault, and n2 refused them.  Writes at n1 and n2 then meet the need, but writes at n2 alone do not.
 
 A need that has not failed is awaited only briefly, so that healthy runs stay short.  One that is
-failing is awaited for as long as the workload has calls for it.
+failing is awaited for as long as the workload has calls for it.  It is a violation only if it stays
+unmet even if every node would serve it that has not been asked for it after the deadline.
 
 A need may be met although many of its calls fail.  So the share of failures must not have risen,
 either, for any kind of call or any node; see ``FailureRates``.
@@ -24,7 +25,7 @@ from hearsay.driver.ending.failure_rates import Attempt, FailureRates
 from hearsay.driver.ending.need import FAILURES_KEPT, Failure, Need
 from hearsay.driver.in_flight import CallInFlight
 from hearsay.driver.options import DriverOptions
-from hearsay.histories.calls.call import ABORT_KEY, Code, Ok, Outcome, key_of
+from hearsay.histories.calls.call import ABORT_KEY, Call, Code, Ok, Outcome, key_of
 from hearsay.histories.calls.op_classes import OpClass, class_of, keys_served, kind_of
 from hearsay.histories.cluster.event import NotRecovered
 from hearsay.histories.final_reads import steps_of
@@ -40,6 +41,15 @@ usual five; one that keeps failing gets up to ten times as many."""
 CALLS_MIN: Final = 20
 """At least this many calls test recovery, so that a node that fails half of them shows."""
 
+DIVERSIONS_MAX: Final = 2
+"""A node cannot be asked for a need once its own clients have taken this many such calls elsewhere,
+as they do if they follow the leader, or if that node's role serves no clients."""
+
+SERVING_DIVERSIONS_MAX: Final = 10
+"""The same for a node that serves other calls.  A smart client may never take this key there, or
+it may choose among three nodes at random.  Then it misses one ten times in under 2% of the cases.
+"""
+
 
 class RecoveryTracker:
     """What the calls of one run say about each need.  Nodes go by their numbers.
@@ -49,11 +59,13 @@ class RecoveryTracker:
     Attributes:
         lacks_service: Whether the latest read, or the latest change, did not succeed.
         lacks_quorum: Whether too many nodes are gone for the others to make progress.
+        diverting_nodes: The nodes whose own clients have taken calls to other nodes.
     """
 
     def __init__(self, options: DriverOptions) -> None:
         self.lacks_service: dict[OpClass, bool] = {}
         self.lacks_quorum = False
+        self.diverting_nodes: set[int] = set()
         self._options = options
         self._kinds: dict[str, Need] = {}
         self._keys: dict[tuple[OpClass, str], Need] = {}
@@ -131,6 +143,14 @@ class RecoveryTracker:
             if is_ok and not is_healed:  # What was written must be read, too.
                 self._need_of_key("reads", key).served[node] = call.op
 
+        # An answer that has changed nothing shows nothing, wherever it came from.
+        is_diverted = node != call.node and service is not None
+        if is_diverted:
+            self.diverting_nodes.add(call.node)
+        if is_healed and (is_diverted or not is_served):
+            for each in self._needs_of(call.call):
+                each.attempts.setdefault(call.node, []).append(began)
+
     def _need_of_kind(self, kind: str, service: OpClass) -> Need:
         if kind not in self._kinds:
             self._kinds[kind] = Need(service, kind=kind)
@@ -142,6 +162,14 @@ class RecoveryTracker:
             is_new = service == "changes" and self._has_faults
             self._keys[name] = Need(service, key=key, is_new=is_new)
         return self._keys[name]
+
+    def _needs_of(self, call: Call) -> list[Need]:
+        """Return the needs so far that ``call`` could meet."""
+        needs = [self._kinds.get(kind_of(call))]
+        for key, is_read in keys_served(call):
+            service: OpClass = "reads" if is_read or call.read_only else "changes"
+            needs.append(self._keys.get((service, key)))
+        return [need for need in needs if need is not None]
 
     def _record_node(self, op: int, node: int, outcome: Outcome) -> None:
         self._timed_out_nodes.discard(node)
@@ -228,6 +256,40 @@ class RecoveryTracker:
         ceased = [need.kind for need in kinds if need.tried_op <= latest_op - OTHER_CALLS_MAX]
         return self._rates.may_have_risen(ceased) and not self._rates.rise(deadline, now)
 
+    def unasked_nodes(self, call: Call, since: Nanos) -> list[int]:
+        """Return the nodes that have not been asked ``since`` for a failing need of ``call``.
+
+        Those that serve other calls come first, since one of them may be the leader.
+        """
+        for need in self._needs_of(call):
+            is_failing = self._is_unmet(need) and bool(self._failures(need))
+            if is_failing and (unasked := self._unasked_nodes(need, since)):
+                return sorted(unasked, key=self._serves_any_call, reverse=True)
+        return []
+
+    def _unasked_nodes(self, need: Need, since: Nanos) -> list[int]:
+        serving = need.serving_nodes(self._healed_op)
+        return [
+            node
+            for node in range(self._options.node_count)
+            if node not in serving and f"n{node}" not in self._absent
+            if not self._was_asked(need, node, since)
+        ]
+
+    def _was_asked(self, need: Need, node: int, since: Nanos) -> bool:
+        """Return whether ``node`` has failed ``need`` since then, or cannot be reached with it."""
+        attempts = len([began for began in need.attempts.get(node, ()) if began >= since])
+        if node in need.failing_nodes(since):
+            # Its own clients must have tried, too.  If n1 and n2 are routers, the clients of n0 and
+            # n2 may call n1, and those of n1 be the only ones that reach n2.
+            return attempts > 0
+        if self._serves_any_call(node):
+            return attempts >= SERVING_DIVERSIONS_MAX
+        return attempts >= DIVERSIONS_MAX
+
+    def _serves_any_call(self, node: int) -> bool:
+        return any(node in need.serving_nodes(self._healed_op) for need in self._kinds.values())
+
     # --- the result --------------------------------------------------------------
 
     def violation(self, now: Nanos, deadline: Nanos) -> NotRecovered | None:
@@ -260,6 +322,10 @@ class RecoveryTracker:
         count = len(self._failures_since_healing(need))
         if count < FAILURES_MIN:
             return False
+        if not need.kind:
+            # Suppose that all clients call the leader, which has lost a third of the keys.  The ten
+            # failures that are kept for it could then be chance, so all attempts must count.
+            count = sum(map(len, need.attempts.values()))
         return not self._rates.is_chance(failures=count)
 
     def _has_failed_after(self, need: Need, deadline: Nanos) -> bool:
@@ -267,8 +333,7 @@ class RecoveryTracker:
         serving = need.serving_nodes(self._healed_op)
         if not need.failing_nodes(deadline) - serving:
             return False
-        tried = {node for node, series in need.failures.items() if series[-1].op >= self._healed_op}
-        return len(serving | (tried - need.failing_nodes(deadline))) < self._required(need)
+        return len(serving) + len(self._unasked_nodes(need, deadline)) < self._required(need)
 
     def _has_kept_failing(self, need: Need, deadline: Nanos) -> bool:
         failures = self._failures(need)

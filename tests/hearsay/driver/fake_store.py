@@ -55,6 +55,8 @@ class Reply:
 SERVES, HANGS = Reply(), Reply(None)
 REFUSES, HANGS_UP = Reply(MS, Failed("busy")), Reply(MS, Indeterminate("connection reset"))
 Behaviour: TypeAlias = Callable[[Request], Reply]
+Route: TypeAlias = Callable[[Request], int]
+"""Returns the node to which a client takes a request for the node that it contacts."""
 
 
 @dataclass
@@ -69,6 +71,7 @@ class FakeStore:
     options: dict[str, Any] = field(default_factory=dict)
     driver_options: dict[str, Any] = field(default_factory=dict)
     data: dict[str, Any] = field(default_factory=dict)
+    route: Route | None = None
 
     def __post_init__(self) -> None:
         name = self.workload if isinstance(self.workload, str) else self.workload.name
@@ -95,14 +98,15 @@ class FakeStore:
         )
         self.run = Run(driver, instant)
         self.run.client = self._call
-        self._nodes: dict[ProcessId, int] = {}
+        self._nodes: list[int] = []
+        """The node of each operation."""
 
     def journal(self) -> list[Event]:
         """Make the run, unless it is over, and return its events as a live run writes them."""
         if not self.run.driver.finished:
             self.run.run()
         named = (
-            replace(it, node=f"n{self._nodes[it.process]}") if type(it) is Completed else it
+            replace(it, node=f"n{self._nodes[it.op]}") if type(it) is Completed else it
             for it in self.run.events
         )
         header = JournalHeader(
@@ -126,7 +130,11 @@ class FakeStore:
         return ", ".join(signatures(verdicts)) or "valid"
 
     def _call(self, process: ProcessId, call: Call, now: Nanos) -> Iterator[tuple[int, Outcome]]:
-        node = self._nodes[process] = self.run.open[process]
+        node = self.run.open[process]
+        if self.route is not None:
+            node = self.route(Request(call, node, process, now))
+            self.run.driver.record_route(process, node)
+        self._nodes.append(node)
         reply = self.behaviour(Request(call, node, process, now))
         if reply.delay is not None:
             yield reply.delay, reply.outcome or execute(self.data, call)
