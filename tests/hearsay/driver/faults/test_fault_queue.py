@@ -7,7 +7,7 @@ from functools import partial
 from hearsay.base.names import NodeId
 from hearsay.base.units import MS, Nanos
 from hearsay.driver.effects import Effect, ExpediteUndo, Inject, Undo
-from hearsay.driver.faults.fault_queue import FaultTime
+from hearsay.driver.faults.fault_queue import FaultQueue, FaultTime
 from hearsay.histories.calls.call import Read
 from hearsay.histories.cluster.event import FaultBegan, Note
 from hearsay.nemesis.schedules.trigger import ChangesFile, LogsLine, Restarts, Trigger, TriggerEvent
@@ -115,3 +115,15 @@ def test_busy_file_does_not_fire_a_trigger_for_quiet_ones() -> None:
     events[3_050] = TriggerEvent(ChangesFile, N0, "meta/epoch")
     run = played([fault(1_000, 100, ChangesFile("*", ms(1_000)))], events)
     assert run.times(Inject) == [3_050 * MS]
+
+
+def test_fault_that_has_fired_but_is_not_due_yet_hurries_nothing() -> None:
+    faults = [fault(0, 1_000), fault(1_000, 900, Restarts(after_ns=ms(2_000)))]
+    assert played(faults, {1_100: RESTART}, step_ms=400).times(ExpediteUndo) == []
+
+
+def test_faults_that_had_not_begun_to_wait_are_skipped_at_the_end() -> None:
+    queue = FaultQueue([fault(0, 100), fault(2_000, 100, Restarts())])
+    assert queue.next_due_ns() == 0
+    reasons = {reason for _, reason in queue.drain(ms(1_000))}
+    assert reasons == {"was skipped, because the workload ended before the fault was due"}
