@@ -11,7 +11,7 @@ from hearsay.driver.caller import Caller
 from hearsay.driver.ending.recovery import RecoveryTracker
 from hearsay.driver.ending.recovery_limit import RecoveryLimit
 from hearsay.driver.process_pool import ProcessPool
-from hearsay.driver.run_state import RETRY_INTERVAL, Phase, RunState, Waiting
+from hearsay.driver.run_state import RETRY_INTERVAL, RunState, Waiting
 from hearsay.histories.calls.call import Code, Ok, Outcome
 from hearsay.histories.op import FOREVER, ProcessId
 from hearsay.workloads.generators.base import Exhausted, Generator, Invoke, Step
@@ -168,8 +168,7 @@ class Prober:
         """Return the generator's next step, and its successor."""
         caller, now = self._caller, self._state.now
         step, successor = caller.peek(caller.generator, ready)
-        is_late = self._state.phase is Phase.RECOVERING and now > self._halfway
-        if not (is_late and isinstance(step, Invoke)):
+        if now <= self._halfway or not isinstance(step, Invoke):
             return step, successor
 
         # Suppose that only the leader n0 serves, and that 20 keys are in use.  By chance, every

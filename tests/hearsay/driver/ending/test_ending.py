@@ -385,6 +385,6 @@ def test_an_interrupted_check_for_lag_is_not_journaled() -> None:
 
 def test_a_pause_of_hearsay_puts_off_the_deadline_of_the_recovery() -> None:
     run = short_run(failing(REFUSES))
-    run.at(2 * SECOND, lambda: run.driver.record_pause(Nanos(500 * MS), run.now))
+    run.at(4 * SECOND, lambda: run.driver.record_pause(Nanos(500 * MS), run.now))
     (failure,) = events_of(run.run(), NotRecovered)
     assert failure.time > DEADLINE + 500 * MS

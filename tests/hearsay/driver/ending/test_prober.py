@@ -205,7 +205,7 @@ def test_a_call_that_is_late_holds_up_no_other_node() -> None:
     def behave(request: Request) -> Reply:
         if request.now < MAIN_ENDS or request.call.read_only:
             return Reply(20 * MS)
-        return Reply(900 * MS) if request.node == 0 else REFUSES
+        return Reply(900 * MS) if request.node == 0 and request.now > HALFWAY else REFUSES
 
     run = short_run(behave).run()
     late = [call.time for call in calls_in(run, Phase.RECOVERING) if call.time > HALFWAY]
