@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
+from typing import Final
 
 from msgspec import Struct
 
@@ -17,7 +18,8 @@ from hearsay.histories.cluster.event import (
     without_calls,
 )
 
-REASONS_MAX = 3
+REASONS_MAX: Final = 3
+"""If no fault took effect, the verdict gives the reason for at most this many of them."""
 
 
 class FaultOutcome(Struct, frozen=True, kw_only=True):
@@ -42,23 +44,23 @@ def check_faults(events: Iterable[Event]) -> Verdict:
     unknown = [
         f"{fault.description}: effect unknown" for fault in faults if fault.took_effect is None
     ]
-    effective = len(faults) - len(ineffective) - len(unknown)
+    effective = [fault for fault in faults if fault.took_effect]
+
     if not effective:
-        reasons = [*ineffective, *unknown]
-        more = [f"and {len(reasons) - REASONS_MAX:,} more"] if len(reasons) > REASONS_MAX else []
-        shown = "; ".join([*reasons[:REASONS_MAX], *more]) or "none came due"
-        detail = f"no fault is known to have taken effect: {shown}"
-        return Inconclusive(Cause.NO_EFFECT, detail)
+        reasons = _list_reasons([*ineffective, *unknown])
+        return Inconclusive(Cause.NO_EFFECT, f"no fault is known to have taken effect: {reasons}")
+
     left_out = (
         ("faults without effect", len(ineffective)),
         ("faults of unknown effect", len(unknown)),
     )
-    return conclude((), Observations(used=effective, what="faults took effect", left_out=left_out))
+    observed = Observations(used=len(effective), what="faults took effect", left_out=left_out)
+    return conclude((), observed)
 
 
 def check_upgraded(events: Iterable[Event]) -> Inconclusive | None:
     """Return the verdict on a run that was to test the next version, if no node has run it."""
-    if any(isinstance(it, FaultBegan) and it.kind == "upgrade" for it in events):
+    if any(isinstance(event, FaultBegan) and event.kind == "upgrade" for event in events):
         return None
     detail = "no node was upgraded; that needs a longer run, or fewer other faults"
     return Inconclusive(Cause.NO_EFFECT, detail)
@@ -68,7 +70,7 @@ def fault_outcomes(events: Iterable[Event]) -> tuple[FaultOutcome, ...]:
     """Return what became of each fault that came due, in the order of the schedule."""
     planned: tuple[str, ...] = ()
     began: dict[int, FaultBegan] = {}
-    skipped: dict[int, str] = {}
+    reasons_not_begun: dict[int, str] = {}
     ended: dict[int, FaultEnded] = {}
     for event in without_calls(events):
         match event:
@@ -79,24 +81,38 @@ def fault_outcomes(events: Iterable[Event]) -> tuple[FaultOutcome, ...]:
             case FaultEnded(fault=fault):
                 ended[fault] = event
             case Note(fault=int() as fault, text=text):
-                skipped[fault] = text
+                reasons_not_begun[fault] = text
             case _:
                 pass
-    found = []
-    for fault, what in enumerate(planned):
-        name = f"fault {fault} ({what})"
-        if fault in skipped and fault not in began:
-            description = f"{name} {skipped[fault]}"
-            found.append(FaultOutcome(took_effect=False, has_begun=False, description=description))
-        elif fault not in began:
-            continue
-        elif fault in ended and ended[fault].effect is False:
-            beyond = " beyond that of a kill" if began[fault].kind == "power" else ""
-            description = (
-                f"{name} had no effect{beyond}: {ended[fault].evidence or began[fault].detail}"
-            )
-            found.append(FaultOutcome(took_effect=False, description=description))
-        else:
-            took_effect = ended[fault].effect if fault in ended else None
-            found.append(FaultOutcome(took_effect=took_effect, description=name))
-    return tuple(found)
+
+    outcomes = []
+    for fault, plan in enumerate(planned):
+        name = f"fault {fault} ({plan})"
+        if fault in began:
+            outcomes.append(_outcome_of(name, began[fault], ended.get(fault)))
+        elif fault in reasons_not_begun:
+            text = f"{name} {reasons_not_begun[fault]}"
+            outcomes.append(FaultOutcome(took_effect=False, has_begun=False, description=text))
+    return tuple(outcomes)
+
+
+def _list_reasons(reasons: Sequence[str]) -> str:
+    if not reasons:
+        return "none came due"
+    shown = "; ".join(reasons[:REASONS_MAX])
+    if len(reasons) > REASONS_MAX:
+        return f"{shown}; and {len(reasons) - REASONS_MAX:,} more"
+    return shown
+
+
+def _outcome_of(name: str, began: FaultBegan, ended: FaultEnded | None) -> FaultOutcome:
+    if ended is None:
+        # The run was interrupted, and only the end of a fault tells its effect.
+        return FaultOutcome(took_effect=None, description=name)
+    if ended.effect is not False:
+        return FaultOutcome(took_effect=ended.effect, description=name)
+
+    # A power loss that finds no unsynced data to drop has still ended the node's processes.
+    effect = "no effect beyond that of a kill" if began.kind == "power" else "no effect"
+    reason = ended.evidence or began.detail
+    return FaultOutcome(took_effect=False, description=f"{name} had {effect}: {reason}")

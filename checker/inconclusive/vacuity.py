@@ -38,24 +38,27 @@ class VacuityChecker(Checker):
         concurrency = peak_concurrency(
             (op.invoked for op in answered), (op.completed for op in answered)
         )
-        for number, minimum, what in (
-            (len(answered), self.acknowledged_min, "operations were answered"),
-            (history.observations(), self.observed_min, "answers showed any stored data"),
-            (
-                concurrency,
-                self.concurrency_min,
-                "answered operations were in flight at the same time",
-            ),
-        ):
-            if number < minimum:
-                return Inconclusive(
-                    Cause.NOTHING_TO_CHECK,
-                    f"only {number:,} {what} (of {len(history.ops):,} called); "
-                    f"at least {minimum:,} are needed",
-                )
-        return conclude(
-            (), count_observations(history), f"up to {concurrency} concurrent operations"
-        )
+        observations = history.observations()
+
+        def too_few(what: str, count: int, minimum: int) -> Inconclusive:
+            return Inconclusive(
+                Cause.NOTHING_TO_CHECK,
+                f"only {count:,} {what} (of {len(history.ops):,} called); "
+                f"at least {minimum:,} are needed",
+            )
+
+        if len(answered) < self.acknowledged_min:
+            return too_few("operations were answered", len(answered), self.acknowledged_min)
+        if observations < self.observed_min:
+            # If all writes are acknowledged but no read shows any data, a loss goes unnoticed.
+            return too_few("answers showed any stored data", observations, self.observed_min)
+        if concurrency < self.concurrency_min:
+            # Calls that come one after the other cannot reveal a race between them.
+            what = "answered operations were in flight at the same time"
+            return too_few(what, concurrency, self.concurrency_min)
+
+        note = f"up to {concurrency} concurrent operations"
+        return conclude((), count_observations(history), note)
 
 
 def peak_concurrency(invoked_ns: Iterable[int], completed_ns: Iterable[int]) -> int:
@@ -64,5 +67,8 @@ def peak_concurrency(invoked_ns: Iterable[int], completed_ns: Iterable[int]) -> 
     If one operation ends at the instant when another begins, both count as in flight.
     """
     ends_ns = sorted(completed_ns)
-    starts = enumerate(sorted(invoked_ns), start=1)
-    return max((begun - bisect_left(ends_ns, at_ns) for begun, at_ns in starts), default=0)
+    peak = 0
+    for begun, at_ns in enumerate(sorted(invoked_ns), start=1):
+        ended = bisect_left(ends_ns, at_ns)
+        peak = max(peak, begun - ended)
+    return peak

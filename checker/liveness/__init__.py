@@ -1,4 +1,8 @@
-"""The checkers of liveness, which find crashes, hangs and stalls.
+"""The checkers of liveness: nodes must stay alive, and the system must make progress.
 
-A cluster must serve while a majority is healthy, and must recover when the faults end.
+A system can fail to make progress in three ways:
+
+- It *stalls*: it does not serve under faults, although a majority is healthy (``stalls``).
+- Its *recovery* fails: it does not serve after the faults have ended (``failed_recovery``).
+- Its *replication lag* remains: the nodes do not catch up with each other (``replication_lag``).
 """

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass
+from typing import Final
 
 from hearsay.checker.interface.base import Budget, Checker
 from hearsay.checker.verdicts.causes import Cause
@@ -11,6 +13,9 @@ from hearsay.checker.verdicts.verdict import Anomaly, Inconclusive, Observations
 from hearsay.histories.calls.call import Ok
 from hearsay.histories.history import History
 from hearsay.histories.op import Op
+
+_NO_NODE: Final = ""
+"""The ``Op.node`` of a call that reached no node, or an unknown one."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,28 +32,41 @@ class FinalAnswersChecker(Checker):
     needs_run = True
 
     def check(self, history: History, budget: Budget) -> Verdict:  # noqa: ARG002  O(n) needs no budget.
-        finals: dict[str, list[Op]] = {op.node: [] for op in history.ops}
+        final_calls: dict[str, list[Op]] = {op.node: [] for op in history.ops}
         for op in history.ops:
             if op.invoked >= history.last_reads_from:
-                finals[op.node].append(op)
-        if any(ops for node, ops in finals.items() if node):
-            finals.pop("", None)  # These calls reached no node.
-        found = [
-            Anomaly(
-                "no-final-answer",
-                f"{node or 'the system'} did not answer its final read, although every fault had"
-                f" been healed: {outcome.reason}",
-                ops=ops,
-                severity=Severity.OUTAGE,
-            )
-            for node, ops in finals.items()
-            if ops and not isinstance(outcome := ops[-1].outcome, Ok)
-            if not any(isinstance(op.outcome, Ok) for op in ops)
+                final_calls[op.node].append(op)
+        called = {node: ops for node, ops in final_calls.items() if ops}
+
+        # A smart client that fails to connect has reached no node.  If n0 and n1 got their final
+        # calls, such a failure says nothing about any node, so it counts only if there is no other.
+        if called.keys() - {_NO_NODE}:
+            called.pop(_NO_NODE, None)
+        anomalies = [
+            anomaly for node, ops in called.items() if (anomaly := _silent_node_anomaly(node, ops))
         ]
-        unread_nodes = [node for node, ops in finals.items() if node and not ops]
-        detail = f"no final read was made at {', '.join(unread_nodes)}"
-        return conclude(
-            found,
-            Observations(used=sum(map(bool, finals.values())), what="nodes read at the end"),
-            undecided=Inconclusive(Cause.NOT_SERVING, detail) if unread_nodes else None,
-        )
+
+        undecided = None
+        if uncalled := [node for node in final_calls if node != _NO_NODE and node not in called]:
+            detail = f"no final read was made at {', '.join(uncalled)}"
+            undecided = Inconclusive(Cause.NOT_SERVING, detail)
+
+        observed = Observations(used=len(called), what="nodes read at the end")
+        return conclude(anomalies, observed, undecided=undecided)
+
+
+def _silent_node_anomaly(node: str, final_calls: Sequence[Op]) -> Anomaly | None:
+    """Return an anomaly unless ``node`` has answered one of its ``final_calls``."""
+    last_reason = ""
+    for op in final_calls:
+        if isinstance(op.outcome, Ok):
+            return None
+        last_reason = op.outcome.reason
+
+    who = "the system" if node == _NO_NODE else node
+    return Anomaly(
+        "no-final-answer",
+        f"{who} did not answer its final read, although every fault had been healed: {last_reason}",
+        ops=final_calls,
+        severity=Severity.OUTAGE,
+    )

@@ -3,27 +3,36 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Final
+from typing import Final, NamedTuple
 
 from hearsay.base.units import SECOND
-from hearsay.checker.liveness.fault_timeline import TRANSFER, UndisturbedPeriods
-from hearsay.checker.raft.timeline import cluster_timeline, value_at
+from hearsay.checker.liveness.cluster_state import TRANSFER
+from hearsay.checker.liveness.fault_timeline import UndisturbedPeriods
+from hearsay.checker.raft.timeline import SeriesByNode, cluster_timeline, value_at
 from hearsay.checker.verdicts.severity import Severity
 from hearsay.checker.verdicts.verdict import Anomaly, Observations, Verdict, conclude
-from hearsay.histories.cluster.event import (
-    Event,
-    FaultBegan,
-    FaultEnded,
-    without_calls,
-)
+from hearsay.histories.cluster.event import Event, FaultBegan, FaultEnded, without_calls
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.text.formatting import format_seconds
 
 FAILURES_MIN: Final = 3
-"""A transfer may fail by chance, as when its target was not scheduled in time; so many do not."""
-KEPT_UP_NS: Final = 2 * SECOND
-"""The target must have kept up with the leader this long before a transfer began."""
+"""This many failures in a row are a violation.
+
+One transfer may fail by chance, for example because its target was not scheduled in time.
+"""
+
+LOOK_BACK_NS: Final = 2 * SECOND
+"""The target's replication lag is measured this long before a transfer began."""
+
 LAG_MAX_NS: Final = SECOND // 4
+"""A target has kept up if it learned of the leader's commits at most this much later."""
+
+
+class _Transfer(NamedTuple):
+    """The two events of a transfer in the journal."""
+
+    began: FaultBegan
+    ended: FaultEnded
 
 
 def check_transfers(
@@ -34,41 +43,68 @@ def check_transfers(
     A failure counts only if nothing else disturbed the cluster, and the target had kept up with the
     leader.  Return ``None`` if the run shows too little: none succeeded, and too few failed.
     """
-    cluster_events = without_calls(events)
-    transfers = [it for it in cluster_events if isinstance(it, FaultBegan) and it.kind == TRANSFER]
+    transfers = _finished_transfers(without_calls(events))
     if not transfers:
-        return None
-    ends = {it.fault: it for it in cluster_events if isinstance(it, FaultEnded)}
+        return None  # This only saves time: most runs have none, and their traces are long.
     undisturbed = UndisturbedPeriods(events, ignored_kind=TRANSFER)
     commits = cluster_timeline(traces, points_max=None).commit_points
 
-    def had_to_succeed(transfer: FaultBegan) -> bool:
-        (target, *others), leader = transfer.nodes, transfer.leader
-        if others or leader in (None, target) or not {leader, target} <= commits.keys():
-            return False
-        since = transfer.time - KEPT_UP_NS
-        # Otherwise the target may have needed all its time to catch up.
-        leader_commit = value_at(commits[leader], since, 0)
-        has_kept_up = value_at(commits[target], since + LAG_MAX_NS, 0) >= leader_commit
-        return has_kept_up and undisturbed.cover(transfer.time, ends[transfer.fault].time)
-
     successes = 0
-    failures = list[FaultBegan]()
-    for transfer in (it for it in transfers if it.fault in ends):
-        # The effect is unknown if the leader changed, but perhaps because of another fault.
-        if (effect := ends[transfer.fault].effect) is not False:
-            successes += 1 if effect else 0
+    failures: list[_Transfer] = []
+    for transfer in transfers:
+        if transfer.ended.effect:
+            successes += 1
             failures = []
-        elif had_to_succeed(transfer):
+        elif transfer.ended.effect is None:
+            # The leader changed, but perhaps because of another fault.  That proves no success,
+            # but we can no longer say that the failures came in a row.
+            failures = []
+        elif _had_to_succeed(transfer, undisturbed, commits):
             failures.append(transfer)
+
         if len(failures) == FAILURES_MIN:
-            return conclude(
-                [_anomaly(failures, ends)], Observations(used=FAILURES_MIN, what="transfers")
-            )
-    return conclude((), Observations(used=successes, what="transfers")) if successes else None
+            return conclude([_anomaly(failures)], Observations(used=FAILURES_MIN, what="transfers"))
+
+    if not successes:
+        return None
+    return conclude((), Observations(used=successes, what="transfers"))
 
 
-def _anomaly(failures: Sequence[FaultBegan], ends: Mapping[int, FaultEnded]) -> Anomaly:
+def _finished_transfers(events: Sequence[Event]) -> list[_Transfer]:
+    ends = {event.fault: event for event in events if isinstance(event, FaultEnded)}
+    faults = [event for event in events if isinstance(event, FaultBegan)]
+    return [
+        _Transfer(fault, ends[fault.fault])
+        for fault in faults
+        if fault.kind == TRANSFER and fault.fault in ends
+    ]
+
+
+def _had_to_succeed(
+    transfer: _Transfer, undisturbed: UndisturbedPeriods, commits: SeriesByNode[int]
+) -> bool:
+    leader = transfer.began.leader
+    target, *other_targets = transfer.began.nodes
+    if other_targets:
+        return False  # If both n1 and n2 are asked to lead, they cannot both succeed.
+    if leader == target:
+        return False  # There is nothing to hand over.
+    if leader is None or not commits.keys() >= {leader, target}:
+        return False  # No leader was known, or a trace is missing, so the lag is unknown.
+
+    # Suppose that the transfer begins at 10 s, and that the leader had committed entry 80 at 8 s.
+    # If the target lacked that at 8.25 s, it may have needed the whole transfer to catch up.
+    measured_ns = transfer.began.time - LOOK_BACK_NS
+    leader_commit = value_at(commits[leader], measured_ns, default=0)
+    target_commit = value_at(commits[target], measured_ns + LAG_MAX_NS, default=0)
+    if target_commit < leader_commit:
+        return False
+
+    return undisturbed.cover(transfer.began.time, transfer.ended.time)
+
+
+def _anomaly(failures: Sequence[_Transfer]) -> Anomaly:
+    leaders = [failure.began.leader for failure in failures]
     return Anomaly(
         kind="leadership transfer failed",
         severity=Severity.NODE_TROUBLE,
@@ -76,11 +112,11 @@ def _anomaly(failures: Sequence[FaultBegan], ends: Mapping[int, FaultEnded]) -> 
         explanation=f"{len(failures)} transfers of leadership failed in a row, although no other"
         " fault was active and their targets had kept up",
         details=tuple(
-            f"{format_seconds(it.time)}, from {it.leader} to {it.nodes[0]}:"
-            f" {ends[it.fault].evidence}"
-            for it in failures
+            f"{format_seconds(began.time)}, from {began.leader} to {began.nodes[0]}:"
+            f" {ended.evidence}"
+            for began, ended in failures
         ),
-        nodes=tuple(dict.fromkeys(it.leader for it in failures if it.leader)),
-        since=failures[0].time,
-        at=failures[-1].time,
+        nodes=tuple(dict.fromkeys(filter(None, leaders))),
+        since=failures[0].began.time,
+        at=failures[-1].began.time,
     )

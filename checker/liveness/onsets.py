@@ -1,7 +1,8 @@
-"""Date a hang from the first call that failed, and name the fault that struck then.
+"""Find when a system stopped making progress (the *onset*), and name the fault that struck then.
 
-That a system never recovers is certain only at the end of a run, when all faults are healed and a
-time-out has passed.  But the cause lies where the calls began to fail, often much earlier.
+Suppose that n1 is killed at 10 s, and that every call fails from then on.  The failed recovery is
+certain only at 90 s, when all faults have ended and the time for recovery is up.  But the cause
+lies at 10 s, so the headline and the report show that time.
 """
 
 from __future__ import annotations
@@ -12,7 +13,7 @@ from typing import Final, NamedTuple
 
 from hearsay.base.units import SECOND
 from hearsay.checker.liveness.fault_timeline import FAULT_ONSET_SLACK_NS
-from hearsay.checker.liveness.liveness import MEMBER_LAGS
+from hearsay.checker.liveness.replication_lag import MEMBER_LAGS, NEVER_CATCHES_UP
 from hearsay.checker.verdicts.causes import Cause
 from hearsay.checker.verdicts.severity import Severity
 from hearsay.checker.verdicts.verdict import Anomaly, AnomalySpan, Inconclusive, Invalid, Verdict
@@ -23,27 +24,31 @@ from hearsay.histories.op import FOREVER, Op
 from hearsay.histories.text.formatting import format_seconds, join_names
 
 _FAILURES_MIN: Final = 3
-"""Fewer failed calls in a row may be chance."""
+"""An onset needs this many failed calls in a row, because fewer may be chance."""
 
 _MARGIN_NS: Final = SECOND
-"""When everything fails at once, chance decides within about this time which call is hit first."""
+"""Two onsets that are at most this far apart count as simultaneous.
 
-_AFTERMATH_NS: Final = 3 * SECOND
-"""A hang is shown until this long after its fault ended, so that a failed restart is included."""
+When everything fails at once, chance decides within about this time which call is hit first.
+"""
+
+_SHOWN_AFTER_FAULT_NS: Final = 3 * SECOND
+"""The report shows this much time after the fault ended, so that a failed restart is included."""
 
 
 class _Onset(NamedTuple):
-    """The beginning of a hang, and a clause that says what happened: "writes began to fail"."""
+    """When progress stopped, and a clause that says what happened: "writes began to fail"."""
 
     at_ns: int
     event: str
 
 
 def with_onsets(verdict: Verdict, history: History) -> Verdict:
-    """Return ``verdict`` with each hang described and shown from where it began."""
+    """Return ``verdict`` with each lack of progress described and shown from its onset."""
     match verdict:
         case Invalid(anomalies=anomalies):
-            return replace(verdict, anomalies=tuple(_with_onset(it, history) for it in anomalies))
+            dated = tuple(_with_onset(anomaly, history) for anomaly in anomalies)
+            return replace(verdict, anomalies=dated)
         case Inconclusive(cause=Cause.NOT_SERVING) if onset := _onset_of_system(history, FOREVER):
             return replace(verdict, detail=f"{verdict.detail}; {_describe_onset(onset, history)}")
         case _:
@@ -51,8 +56,9 @@ def with_onsets(verdict: Verdict, history: History) -> Verdict:
 
 
 def fault_at_onset(faults: Sequence[FaultWindow], onset_ns: int) -> FaultWindow | None:
-    """Return the fault that began nearest to the first failed call, unless it began much later."""
-    # A call that a fault hits may have begun before it, and a fault is recorded with a delay.
+    """Return the fault that began nearest to ``onset_ns``, unless it began much later."""
+    # A call that begins at 9.9 s may fail because of a kill that is recorded at 10.1 s: the call
+    # was still in flight, and a fault is recorded with a delay.
     candidates = [
         fault
         for fault in faults
@@ -62,99 +68,151 @@ def fault_at_onset(faults: Sequence[FaultWindow], onset_ns: int) -> FaultWindow 
 
 
 def _with_onset(anomaly: Anomaly, history: History) -> Anomaly:
-    if (found := _find_onset(anomaly, history)) is None:
-        # Clients may have noticed nothing, and then the last fault is the only clue.
-        if anomaly.kind == "never settles" and (last := fault_at_onset(history.faults, FOREVER)):
-            return replace(anomaly, details=(f"the last fault: {_label(last)}", *anomaly.details))
-        return anomaly
-    onset, ending = found
-    fault = fault_at_onset(history.faults, onset.at_ns)
-    began_ns, ended_ns = (fault.began, fault.ended) if fault else (onset.at_ns, onset.at_ns)
-    span = AnomalySpan(
-        at_ns=max(began_ns, onset.at_ns),
-        began_ns=min(began_ns, onset.at_ns),
-        ended_ns=min(max(ended_ns, onset.at_ns) + _AFTERMATH_NS, anomaly.at or FOREVER),
-    )
-    headline = f"{_describe_onset(onset, history)}, and {ending}"
-    # A cluster that does not settle is an outage only now that its clients have suffered from it.
-    severity = Severity.OUTAGE if anomaly.kind == "never settles" else anomaly.severity
-    return replace(
-        anomaly, severity=severity, headline=headline, why=anomaly.explanation, span=span
-    )
-
-
-def _find_onset(anomaly: Anomaly, history: History) -> tuple[_Onset, str] | None:
-    """Return when a hang began, and a clause that says what came of it; ``None`` for no hang."""
-    if anomaly.kind not in ("never recovers", "never settles", "no-final-answer", "stall"):
-        return None
-    since_ns, at_ns, nodes = anomaly.since or 0, anomaly.at or FOREVER, anomaly.nodes
-    onset = _onset_of_system(history, at_ns)
-    own = _Onset(since_ns, "some calls began to fail")
+    if anomaly.kind == "stall":
+        return _date_stall(anomaly, history)
     if anomaly.kind == "never recovers":
-        # If only some calls fail, the very last ones of the run may all be such calls by chance.
-        healed_ns = max([since_ns, *(fault.ended for fault in history.faults)])
-        if onset is None or onset.at_ns > healed_ns + _MARGIN_NS:
-            onset = _earliest(own, _onset_at(nodes, history))
-        ending = f"{join_names(nodes or ['the system'])} never recovered"
-    elif anomaly.kind == "never settles":
-        onset = onset or _onset_at(nodes, history)
-        if anomaly.symptom == MEMBER_LAGS:
-            lag = _Onset(since_ns, f"{join_names(nodes)} stopped making progress")
-            onset = _earliest(onset, lag)
-        ending = "the cluster never settled again"
-    elif anomaly.kind == "no-final-answer":
-        node = history.op(anomaly.evidence[0]).node
-        onset = onset or _onset_at([node], history)
-        ending = f"{node or 'the system'} never answered again"
-    else:
-        # A stall counts only from the last fault on, but the calls may have failed for longer.
-        onset = _earliest(onset, own)
-        ending = f"the system stalled until {format_seconds(at_ns)}"
-    return onset and (onset, ending)
+        return _date_failed_recovery(anomaly, history)
+    if anomaly.kind == "no-final-answer":
+        return _date_silent_node(anomaly, history)
+    if anomaly.kind == NEVER_CATCHES_UP:
+        return _date_replication_lag(anomaly, history)
+    return anomaly
 
 
-def _earliest(*onsets: _Onset | None) -> _Onset | None:
-    """Return the first of ``onsets``, unless one that is listed later is clearly earlier."""
-    found = None
-    for onset in filter(None, onsets):
-        if found is None or onset.at_ns < found.at_ns - _MARGIN_NS:
-            found = onset
-    return found
+def _date_stall(anomaly: Anomaly, history: History) -> Anomaly:
+    # A stall counts only from the last fault on, say from 47 s.  But the calls may have failed ever
+    # since an earlier fault at 10 s.
+    until_ns = _end_ns(anomaly)
+    onset = _onset_of_system(history, until_ns)
+    reported = _reported_onset(anomaly, "some calls began to fail")
+    if onset is None or _is_clearly_earlier(reported, onset):
+        onset = reported
+
+    ending = f"the system stalled until {format_seconds(until_ns)}"
+    return _shown_from(onset, anomaly, history, ending)
 
 
-def _onset_of_system(history: History, at_ns: int) -> _Onset | None:
-    """Return since when all calls, or else all writes or all reads, had failed at ``at_ns``."""
+def _date_failed_recovery(anomaly: Anomaly, history: History) -> Anomaly:
+    reported = _reported_onset(anomaly, "some calls began to fail")
+    healed_ns = max([reported.at_ns, *(fault.ended for fault in history.faults)])
+
+    # Suppose that only the calls on k3 fail, and that the last three calls of the run happen to be
+    # on k3.  It then looks as if all calls began to fail long after healing, which is not true.
+    onset = _onset_of_system(history, _end_ns(anomaly))
+    if onset is None or onset.at_ns > healed_ns + _MARGIN_NS:
+        onset = _onset_at_nodes(anomaly.nodes, history)
+        if onset is None or not _is_clearly_earlier(onset, reported):
+            onset = reported
+
+    who = join_names(anomaly.nodes) if anomaly.nodes else "the system"
+    return _shown_from(onset, anomaly, history, ending=f"{who} never recovered")
+
+
+def _date_silent_node(anomaly: Anomaly, history: History) -> Anomaly:
+    node = history.op(anomaly.evidence[0]).node
+    onset = _onset_of_system(history, _end_ns(anomaly)) or _onset_at_nodes([node], history)
+    if onset is None:
+        return anomaly
+
+    who = node or "the system"
+    return _shown_from(onset, anomaly, history, ending=f"{who} never answered again")
+
+
+def _date_replication_lag(anomaly: Anomaly, history: History) -> Anomaly:
+    onset = _onset_of_system(history, _end_ns(anomaly)) or _onset_at_nodes(anomaly.nodes, history)
+    if anomaly.symptom == MEMBER_LAGS:
+        # The status of n2 may show that it fell behind at 10 s, long before any call failed.
+        lag = _reported_onset(anomaly, f"{join_names(anomaly.nodes)} stopped making progress")
+        if onset is None or _is_clearly_earlier(lag, onset):
+            onset = lag
+
+    if onset is not None:
+        # The lag counts as an outage only now that we know when progress stopped.
+        outage = replace(anomaly, severity=Severity.OUTAGE)
+        return _shown_from(onset, outage, history, "the nodes never caught up with each other")
+
+    # The clients noticed nothing, so the last fault is the only clue.
+    if fault := fault_at_onset(history.faults, FOREVER):
+        return replace(anomaly, details=(f"the last fault: {_label(fault)}", *anomaly.details))
+    return anomaly
+
+
+def _end_ns(anomaly: Anomaly) -> int:
+    return anomaly.at or FOREVER
+
+
+def _reported_onset(anomaly: Anomaly, event: str) -> _Onset:
+    """Return the onset according to the check that found ``anomaly``."""
+    return _Onset(anomaly.since or 0, event)
+
+
+def _is_clearly_earlier(onset: _Onset, other: _Onset) -> bool:
+    return onset.at_ns < other.at_ns - _MARGIN_NS
+
+
+def _onset_of_system(history: History, until_ns: int) -> _Onset | None:
+    """Return since when all calls, or else all writes or all reads, had failed at ``until_ns``."""
     by_class = ops_by_class(history)
-    return _earliest(
-        _onset_of("calls", history.ops, at_ns),
-        _onset_of("writes", by_class["changes"], at_ns),
-        _onset_of("reads", by_class["reads"], at_ns),
-    )
-
-
-def _onset_at(nodes: Sequence[str], history: History) -> _Onset | None:
-    """Return the earliest time since which one of ``nodes`` has served no call."""
     onsets = (
-        _onset_of(f"calls to {node}", [op for op in history.ops if op.node == node], FOREVER)
-        for node in nodes
+        _onset_of("calls", history.ops, until_ns),
+        _onset_of("writes", by_class["changes"], until_ns),
+        _onset_of("reads", by_class["reads"], until_ns),
     )
-    return min(filter(None, onsets), default=None)
+
+    # If writes fail from 10.0 s on and reads from 10.1 s on, we say that calls began to fail.  If
+    # reads go on until 20 s, we say that writes began to fail at 10 s.
+    earliest = None
+    for onset in filter(None, onsets):
+        if earliest is None or _is_clearly_earlier(onset, earliest):
+            earliest = onset
+    return earliest
 
 
-def _onset_of(calls: str, ops: Sequence[Op], at_ns: int) -> _Onset | None:
-    """Return when the first of ``ops`` began that follows the last success before ``at_ns``.
+def _onset_at_nodes(nodes: Sequence[str], history: History) -> _Onset | None:
+    """Return the earliest time since which one of ``nodes`` has served no call."""
+    onsets = []
+    for node in nodes:
+        ops = [op for op in history.ops if op.node == node]
+        if onset := _onset_of(f"calls to {node}", ops, FOREVER):
+            onsets.append(onset)
+    return min(onsets, default=None)
 
-    Return ``None`` if there was no success, or if too few calls followed it.
-    """
-    served = [op.invoked for op in ops if isinstance(op.outcome, Ok) and op.completed < at_ns]
-    failed = [op.invoked for op in ops if served and served[-1] < op.invoked <= at_ns]
-    return _Onset(failed[0], f"{calls} began to fail") if len(failed) >= _FAILURES_MIN else None
+
+def _onset_of(calls: str, ops: Sequence[Op], until_ns: int) -> _Onset | None:
+    """Return when the first of ``ops`` began that follows the last success before ``until_ns``."""
+    served = [op for op in ops if isinstance(op.outcome, Ok) and op.completed < until_ns]
+    if not served:
+        return None  # Calls that never worked did not begin to fail.
+
+    failed = [op for op in ops if served[-1].invoked < op.invoked <= until_ns]
+    if len(failed) < _FAILURES_MIN:
+        return None
+    return _Onset(failed[0].invoked, f"{calls} began to fail")
+
+
+def _shown_from(onset: _Onset, anomaly: Anomaly, history: History, ending: str) -> Anomaly:
+    """Return ``anomaly`` with a headline that goes from ``onset`` to ``ending``, and a span."""
+    at_ns = began_ns = ended_ns = onset.at_ns
+    if fault := fault_at_onset(history.faults, onset.at_ns):
+        at_ns = max(onset.at_ns, fault.began)
+        began_ns = min(onset.at_ns, fault.began)
+        ended_ns = max(onset.at_ns, fault.ended)
+    ended_ns = min(ended_ns + _SHOWN_AFTER_FAULT_NS, _end_ns(anomaly))
+
+    return replace(
+        anomaly,
+        headline=f"{_describe_onset(onset, history)}, and {ending}",
+        why=anomaly.explanation,
+        span=AnomalySpan(at_ns=at_ns, began_ns=began_ns, ended_ns=ended_ns),
+    )
 
 
 def _describe_onset(onset: _Onset, history: History) -> str:
     text = f"{onset.event} at {format_seconds(onset.at_ns)}"
-    if (fault := fault_at_onset(history.faults, onset.at_ns)) is None:
+    fault = fault_at_onset(history.faults, onset.at_ns)
+    if fault is None:
         return text
+
     # A fault is recorded when it is confirmed, which can be a little later than its first effect.
     relation = "after" if fault.began <= onset.at_ns else "around the time of"
     return f"{text}, {relation} a fault ({_label(fault)})"

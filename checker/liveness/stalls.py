@@ -1,29 +1,23 @@
-"""Find the stalls of a run, and check them against a limit.
+"""Find the stalls of a run, and check them against the system's ``Guarantee``.
 
-A *stall* is a period in which no call succeeded, or no read, or no change, although some node
-could reach a majority of healthy nodes in both directions, and these got calls. If no majority was
-connected among itself, the stall is *partial*: Raft does not promise to serve then.
+A *stall* is a period in which the system gets calls, but serves no read, or no write.  For example,
+n0 leads, and is paused at 2 s.  From then on n1 and n2 refuse every call, until n0 resumes at 70 s.
+With a limit of 60 s this is a violation, and the calls that prove it are those that n1 and n2
+refused: they came without a long pause, and both nodes still refused calls after 62 s.
 """
 
 from __future__ import annotations
 
-from bisect import bisect_left
+from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass, replace
-from itertools import accumulate, pairwise
+from dataclasses import dataclass
+from itertools import pairwise
 from typing import Final, NamedTuple
 
-from msgspec import UNSET, structs
-
-from hearsay.checker.liveness.fault_timeline import (
-    AVAILABILITY_SOURCE,
-    FAULT_ONSET_SLACK_NS,
-    INJECTION_MAX_NS,
-    TRANSFER,
-    FaultPeriod,
-    affects_only_targets,
-    fault_periods,
-)
+from hearsay.base.units import SECOND
+from hearsay.checker.liveness.cluster_state import ClusterState, Period, periods_of
+from hearsay.checker.liveness.fault_timeline import AVAILABILITY_SOURCE, FAULT_ONSET_SLACK_NS
+from hearsay.checker.liveness.guarantee import Guarantee
 from hearsay.checker.verdicts.causes import Cause
 from hearsay.checker.verdicts.severity import Severity
 from hearsay.checker.verdicts.verdict import Anomaly, Inconclusive, Observations, Verdict, conclude
@@ -36,269 +30,393 @@ from hearsay.histories.calls.call import (
     Transfer,
     lacks_answer,
 )
-from hearsay.histories.calls.op_classes import (
-    OpClass,
-    ops_by_class,
-)
+from hearsay.histories.calls.op_classes import OpClass, ops_by_class
 from hearsay.histories.calls.program_runs import RunFinalProgram, is_call_of
 from hearsay.histories.cluster.event import (
     Completed,
     Event,
     FaultBegan,
     FaultEnded,
+    NotRecovered,
     without_calls,
 )
-from hearsay.histories.cluster.fault_effects import Effect, effects_of
-from hearsay.histories.cluster.roles import Roles
-from hearsay.histories.history import FaultWindow, History
+from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER, Op
 from hearsay.histories.text.formatting import format_count, format_seconds, join_names, natural_key
 
 STALLS: Final = "stalls"
 """The name of the verdict on stalls."""
-HANG_TIME: Final = "--hang-time; if longer stalls are by design, declare stall_max_s"
-"""The origin of a limit that the system has not declared."""
-STALL_MIN_NS: Final = 500_000_000
-"""Shorter stalls are not looked for."""
+STALL_MIN_NS: Final = SECOND // 2
+"""Shorter stalls are not looked for, unless the limit itself is shorter."""
 
-_GAP_MAX_NS: Final = 1_000_000_000
 _CONDITIONAL: Final = (Acquire, Release, CompareAndSet, Transfer)
 """A healthy system may fail these calls, for example because the lock is held."""
 _CALLS: Final = {None: "call", "reads": "read", "changes": "write"}
-_CONDITIONS: Final = {
-    False: "a majority of the nodes was healthy and connected",
-    True: "a node could reach a majority in both directions (tolerates_partial_partitions)",
-}
+_NO_NODE: Final = ""
+"""The node of a call whose smart client found no node to serve it, or does not say which."""
 
 
-@dataclass(frozen=True, slots=True)
-class Stall:
-    """From ``began_ns`` to ``ended_ns`` no call succeeded; ``calls`` went to the healthy ``nodes``.
+class _Call(NamedTuple):
+    """A call, which shows that the system did not serve from ``began_ns`` to ``unserved_ns``.
 
-    If there is a ``service``, this is true only of its calls. ``duration_ns`` leaves out the time
-    of which nothing is known, because nobody had called for over a second. ``certain_ns`` also
-    leaves out what only the failures of ``_CONDITIONAL`` calls prove.
-
-    ``hang_ns`` counts only the certain calls that are known to have reached a node, since a smart
-    client may be the one that is stuck.  It is 0 unless the faults spare a majority.
+    ``may_be_answer`` is true if it failed, but a healthy system might have failed it, too.
     """
 
+    node: str
     began_ns: int
     ended_ns: int
-    duration_ns: int
-    certain_ns: int
-    nodes: tuple[str, ...]
-    calls: int
-    is_partial: bool
-    hang_ns: int
-    service: OpClass | None = None
+    unserved_ns: int
+    may_be_answer: bool
 
 
-def stalls_of(events: Sequence[Event], history: History, roles: Roles) -> Iterator[Stall]:
-    """Yield the stalls of the run with this journal, as far as its calls prove them."""
-    if history.ops and is_call_of(RunFinalProgram, history.ops[-1].call):
-        history = replace(history, ops=history.ops[:-1])  # It runs alone, and may take long.
-    yield from _stalls(events, history, roles, history.ops)
-    for service, ops in ops_by_class(history).items():
-        for stall in _stalls(events, history, roles, ops):
-            during = _ops_between(history, stall.began_ns, stall.ended_ns)
-            # If only the leader serves, it may by chance have got no call of this service.
-            serving = {op.node for op in during if isinstance(op.outcome, Ok)}
-            if not serving or not serving.isdisjoint(stall.nodes):
-                yield replace(stall, service=service)
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Stall:
+    """From ``began_ns`` to ``ended_ns``, none of ``calls`` succeeded.
 
-
-def _stalls(
-    events: Sequence[Event], history: History, roles: Roles, ops: Sequence[Op]
-) -> Iterator[Stall]:
-    bounds = (ops[0].invoked if ops else 0, *ok_completion_times(ops), FOREVER)
-    gaps = [(a, b) for a, b in pairwise(bounds) if b - a > STALL_MIN_NS]
-    calls = _unserved_calls(events, history, ops)
-    cluster_events = without_calls(events)
-    for period in _healthy_periods(cluster_events, roles):
-        healthy = period.majority
-        for served_ns, next_ns in gaps:
-            first, last = max(served_ns, period.since_ns), int(min(next_ns, period.until_ns))
-            if last - first <= STALL_MIN_NS:
-                continue
-            # A smart client that cannot connect names no node: it had all of them to choose from.
-            targets = healthy | {""} | _unreplaced_leader(cluster_events, first, last)
-            to_healthy = (it for it in calls if it.node in targets and it.began_ns < last)
-            if not (chain := [it for it in to_healthy if it.stalled_until_ns > first]):
-                continue
-            began = max(first, chain[0].began_ns)
-            ended = min(last, max(it.stalled_until_ns for it in chain))
-            stuck = tuple(sorted({it.node for it in chain if it.node}, key=natural_key))
-            # Clients that change nodes all end up at one that hangs, though the others serve.
-            recent = _ops_between(history, began - _GAP_MAX_NS, ended)
-            in_use = healthy & {op.node for op in recent}
-            hits_most = 2 * len(stuck) > len(in_use) or any(not it.node for it in chain)
-            if (duration_ns := _proven_ns(chain, first, last)) > STALL_MIN_NS and hits_most:
-                certain = [it for it in chain if it.is_certain]
-                faults = [it for it in history.faults if it.began < ended and it.ended > served_ns]
-                # With fewer clients than nodes, the one node that would serve may have none.
-                unasked = healthy & _successors(cluster_events, faults) - {*stuck}
-                is_hang = _spares_majority(faults, roles) and not unasked
-                received = [it for it in certain if it.node and is_hang]
-                yield Stall(
-                    began,
-                    ended,
-                    duration_ns,
-                    _proven_ns(certain, first, last),
-                    stuck,
-                    len(chain),
-                    period.is_partial,
-                    hang_ns=_proven_ns(received, first, last),
-                )
-
-
-def _unreplaced_leader(events: Sequence[Event], since_ns: int, until_ns: int) -> set[str]:
-    """Return the leader that a fault cut off for all this time, if no other node took over.
-
-    The other nodes send a smart client back to it, and the journal names only the last node.
+    These are the calls of one ``service``, or all calls if that is ``None``.
     """
-    began = {it.fault: it for it in events if isinstance(it, FaultBegan) and it.time <= since_ns}
-    ends = [it for it in events if isinstance(it, FaultEnded) and it.time > since_ns]
-    ends = [it for it in ends if it.fault in began]
-    if any(it.successor is not UNSET for it in ends):
-        return set()
-    lasting = (began[it.fault] for it in ends if it.time + FAULT_ONSET_SLACK_NS >= until_ns)
-    return {it.leader for it in lasting if it.leader and it.cuts}
 
+    service: OpClass | None
+    began_ns: int
+    ended_ns: int
+    calls: Sequence[_Call]
 
-def _successors(events: Sequence[Event], faults: Sequence[FaultWindow]) -> set[str]:
-    """Return the nodes that took over under these ``faults``."""
-    numbers = {it.number for it in faults}
-    ends = (it for it in events if isinstance(it, FaultEnded) and it.fault in numbers)
-    targets = (it.nodes for it in faults if it.kind == TRANSFER and it.effect)
-    return {it.successor for it in ends if it.successor}.union(*targets)
+    @property
+    def duration_ns(self) -> int:
+        return self.ended_ns - self.began_ns
 
+    @property
+    def nodes(self) -> tuple[str, ...]:
+        """Return the nodes that got the calls."""
+        return tuple(sorted({call.node for call in self.calls} - {_NO_NODE}, key=natural_key))
 
-def _spares_majority(faults: Sequence[FaultWindow], roles: Roles) -> bool:
-    """Return whether there were faults, which together only stopped or isolated a minority."""
-    failures = [it for it in faults if it.kind != TRANSFER]
-    rest = roles.nodes.difference(*(it.nodes for it in failures))
-    are_plain = all(affects_only_targets(it.kind) for it in failures)
-    return bool(faults) and are_plain and roles.has_majority(rest)
-
-
-def check_stalls(
-    stalls: Sequence[Stall], history: History, stall_max_s: float, origin: str = "stall_max_s"
-) -> Verdict:
-    """Return ``Invalid`` if one of the ``stalls`` of ``history`` is certainly too long."""
-    too_long = [stall for stall in stalls if stall.certain_ns > stall_max_s * 1e9]
-    if not too_long and (doubtful := [it for it in stalls if it.duration_ns > stall_max_s * 1e9]):
-        return Inconclusive(
-            Cause.NOT_SERVING,
-            f"no {_CALLS[doubtful[0].service]} succeeded for over {stall_max_s:g} s (stall_max_s)"
-            f" from {format_seconds(doubtful[0].began_ns)} on, but the calls that failed may have"
-            " found a lock held or a value changed; use a higher --rate or another workload",
+    def __str__(self) -> str:
+        return (
+            f"no {_CALLS[self.service]} succeeded for {self.duration_ns / 1e9:.1f} s"
+            f" from {format_seconds(self.began_ns)} on"
         )
-    total = [stall for stall in too_long if stall.service is None]
-    found = [
-        Anomaly(
+
+
+class StallChecker:
+    """The stalls of one run during which its system had to serve.
+
+    Args:
+        events: The journal.
+        history: Its operations, or those that Hearsay has not interfered with.
+        clients_choose_nodes: True if the clients look for the node that serves, as smart clients
+            do.  Otherwise it is up to Hearsay to call every node.
+    """
+
+    def __init__(
+        self,
+        events: Sequence[Event],
+        history: History,
+        guarantee: Guarantee,
+        *,
+        clients_choose_nodes: bool,
+    ) -> None:
+        self._history = history
+        self._guarantee = guarantee
+        self._clients_choose_nodes = clients_choose_nodes
+        self._cluster_events = _without_ineffective_partitions(without_calls(events))
+        self._periods = list(periods_of(self._cluster_events))
+        self._starts_ns = [period.since_ns for period in self._periods]
+        self._could_serve = [guarantee.could_serve(period.state) for period in self._periods]
+        self._cut_off = [guarantee.cut_off(period.state) for period in self._periods]
+
+        self._ended_ns = {event.op: event.time for event in events if type(event) is Completed}
+        self._first_fault_ns = min((fault.began for fault in history.faults), default=FOREVER)
+        self._ops: dict[OpClass | None, Sequence[Op]] = {None: history.ops}
+        self._ops.update(ops_by_class(history).items())
+
+    def stalls(self) -> Iterator[Stall]:
+        """Yield the stalls of the nodes that had to serve; those of all calls come first."""
+        windows = list(self._windows())
+        for service, ops in self._ops.items():
+            # A leader that is cut off may go on answering, but that is no service of the majority.
+            served = (op for op in ops if op.node not in self._cut_off[self._period_at(op.invoked)])
+            for since_ns, until_ns in self._gaps(ok_completion_times(served), windows):
+                calls = self._calls_to_majority(ops, since_ns, until_ns)
+                yield from self._split_at_pauses(service, calls, since_ns, until_ns)
+
+    def longest_ns(self) -> int:
+        """Return the length of the longest stall; any limit above it would have been kept."""
+        return max((stall.duration_ns for stall in self.stalls()), default=0)
+
+    def check(self) -> Verdict:
+        """Return ``Invalid`` if the calls prove a stall beyond the limit.
+
+        Return ``Inconclusive`` if clients saw one, but the calls do not prove it.
+        """
+        too_long = [stall for stall in self.stalls() if self._is_too_long(stall)]
+        too_long = [stall for stall in too_long if not self._is_failed_recovery(stall)]
+
+        proven: list[Stall] = []
+        for stall in too_long:
+            certain = [call for call in stall.calls if not call.may_be_answer]
+            parts = self._split_at_pauses(stall.service, certain, stall.began_ns, stall.ended_ns)
+            if any(map(self._is_proven, parts)) and not _is_part_of_total(stall, proven):
+                proven.append(stall)
+
+        limit_s = self._guarantee.stall_max_ns / 1e9
+        return conclude(
+            [self._anomaly(stall) for stall in proven],
+            Observations(used=len(self._history.ops), what="operations"),
+            f"no stall was longer than {limit_s:g} s",
+            undecided=self._explain_unproven(too_long),
+        )
+
+    # --- finding stalls ------------------------------------------------------------
+
+    def _windows(self) -> Iterator[tuple[int, int]]:
+        """Yield (since, until) for each time in which the system had one limit to keep."""
+        since_ns: int | None = None
+        for index, period in enumerate(self._periods):
+            must_serve = self._guarantee.must_serve(period.state)
+            if since_ns is not None and (not must_serve or self._has_got_worse(index)):
+                # A death, for example, is journaled only when Hearsay has noticed it.
+                yield since_ns, period.since_ns - FAULT_ONSET_SLACK_NS
+                since_ns = None
+            if since_ns is None and must_serve:
+                since_ns = period.since_ns
+        if since_ns is not None:
+            yield since_ns, FOREVER
+
+    def _has_got_worse(self, index: int) -> bool:
+        """Return whether period ``index`` begins with a new fault, or with the loss of a node.
+
+        The system then gets its full time again: n0 is killed, n1 is elected 4 s later, and is
+        paused at once.  The end of a fault gives it no more time.
+        """
+        before, after = self._periods[index - 1].state, self._periods[index].state
+        if len(after.faults) > len(before.faults):
+            return True
+        return not self._could_serve[index - 1] <= self._could_serve[index]
+
+    def _gaps(
+        self, successes_ns: Sequence[int], windows: Iterable[tuple[int, int]]
+    ) -> Iterator[tuple[int, int]]:
+        """Yield (since, until) for the long parts of ``windows`` that have no success."""
+        shortest_ns = min(STALL_MIN_NS, self._guarantee.stall_max_ns)
+        for since_ns, until_ns in windows:
+            first, last = bisect_right(successes_ns, since_ns), bisect_left(successes_ns, until_ns)
+            for earlier_ns, later_ns in pairwise((since_ns, *successes_ns[first:last], until_ns)):
+                if later_ns - earlier_ns > shortest_ns:
+                    yield earlier_ns, later_ns
+
+    def _calls_to_majority(self, ops: Sequence[Op], since_ns: int, until_ns: int) -> list[_Call]:
+        """Return the calls in this time that the majority should have served."""
+        others = {_NO_NODE}
+        if self._clients_choose_nodes:
+            # n1 and n2 send a smart client back to n0, which is paused, and the journal names only
+            # n0.  That is the fault of n1 and n2 if the system itself says that n0 still leads.
+            others |= self._unreplaced_leaders(since_ns, until_ns)
+
+        return [
+            call
+            for call in self._calls_between(ops, since_ns, until_ns)
+            if call.node in others
+            or call.node in self._could_serve[self._period_at(max(call.began_ns, since_ns))]
+        ]
+
+    def _calls_between(self, ops: Sequence[Op], since_ns: int, until_ns: int) -> Iterator[_Call]:
+        for op in ops[: bisect_left(ops, until_ns, key=lambda op: op.invoked)]:
+            ended_ns = self._ended_ns.get(op.index, op.invoked)
+            if ended_ns <= since_ns:
+                continue
+            if is_call_of(RunFinalProgram, op.call):
+                continue  # The final program runs alone, and may take as long as recovery.
+            if isinstance(op.outcome, Ok) and ended_ns - op.invoked <= STALL_MIN_NS:
+                continue  # This call ends a stall, and does not show how long that has lasted.
+
+            # A fault may have swallowed this call, while a later one would have been served.  It
+            # then shows only that it began in a stall.
+            may_be_lost = lacks_answer(op.outcome) and ended_ns > self._first_fault_ns
+            unserved_ns = op.invoked if may_be_lost else ended_ns
+
+            is_refused = isinstance(op.outcome, Failed) and not lacks_answer(op.outcome)
+            may_be_answer = is_refused and isinstance(op.call, _CONDITIONAL)
+            if unserved_ns > since_ns:
+                yield _Call(op.node, op.invoked, ended_ns, unserved_ns, may_be_answer)
+
+    def _split_at_pauses(
+        self, service: OpClass | None, calls: Iterable[_Call], since_ns: int, until_ns: int
+    ) -> Iterator[Stall]:
+        """Yield a stall for each series of ``calls`` that has no pause of half the limit.
+
+        A write that fails in an election, and another that fails a minute later on a dead
+        connection, say nothing about the time between them.
+        """
+        all_series: list[list[_Call]] = []
+        busy_until_ns = 0
+        for call in calls:
+            if not all_series or 2 * (call.began_ns - busy_until_ns) > self._guarantee.stall_max_ns:
+                all_series.append([])
+            all_series[-1].append(call)
+            busy_until_ns = max(busy_until_ns, call.ended_ns)
+
+        for series in all_series:
+            yield Stall(
+                service=service,
+                began_ns=max(since_ns, series[0].began_ns),
+                ended_ns=min(until_ns, max(call.unserved_ns for call in series)),
+                calls=series,
+            )
+
+    def _period_at(self, time_ns: int) -> int:
+        return bisect_right(self._starts_ns, time_ns) - 1
+
+    def _faults_at(self, time_ns: int) -> Sequence[FaultBegan]:
+        return self._periods[self._period_at(time_ns)].state.faults
+
+    def _successors(self, time_ns: int) -> set[str]:
+        """Return the nodes that took over under the faults that were active at ``time_ns``."""
+        active = {fault.fault for fault in self._faults_at(time_ns)}
+        ends = (event for event in self._cluster_events if isinstance(event, FaultEnded))
+        return {end.successor for end in ends if end.fault in active and end.successor}
+
+    def _unreplaced_leaders(self, since_ns: int, until_ns: int) -> set[str]:
+        """Return the nodes that led when the faults of this time began, if no other took over."""
+        if self._successors(since_ns):
+            return set()
+        lasting = self._faults_at(min(until_ns, since_ns + self._guarantee.stall_max_ns) - 1)
+        return {fault.leader for fault in lasting if fault.leader}
+
+    # --- proving them --------------------------------------------------------------
+
+    def _is_too_long(self, stall: Stall) -> bool:
+        return stall.duration_ns > self._guarantee.stall_max_ns
+
+    def _is_proven(self, stall: Stall) -> bool:
+        return self._is_too_long(stall) and not self._nodes_not_asked(stall)
+
+    def _nodes_not_asked(self, stall: Stall) -> frozenset[str]:
+        """Return the nodes that might have served when the limit was reached, but got no call.
+
+        With two clients for three nodes, n1 may refuse every call because n2 leads.
+        """
+        limit_ns = stall.began_ns + self._guarantee.stall_max_ns
+        candidates = self._could_serve[self._period_at(limit_ns)]
+        if self._clients_choose_nodes:
+            # They would have found any node that serves, unless they missed a known failover.
+            candidates &= self._successors(stall.began_ns)
+        else:
+            # Clients call only some roles: the routers, say, and not the stores behind them.
+            called = {op.node for op in self._history.ops}
+            groups = (group for group in self._guarantee.roles.groups if group & called)
+            candidates &= frozenset[str]().union(*groups)
+
+        return candidates - {call.node for call in stall.calls if call.unserved_ns > limit_ns}
+
+    def _is_failed_recovery(self, stall: Stall) -> bool:
+        """Return whether ``stall`` never ended, and the run already reports that as a violation."""
+        if not any(
+            isinstance(event, NotRecovered) and event.is_violation for event in self._cluster_events
+        ):
+            return False
+        successes_ns = ok_completion_times(self._ops[stall.service])
+        return not successes_ns or successes_ns[-1] < stall.ended_ns
+
+    def _explain_unproven(self, too_long: Sequence[Stall]) -> Inconclusive | None:
+        """Say why the run proves nothing, if the system may have stalled beyond its limit."""
+        for stall in filter(self._is_proven, too_long):
+            return Inconclusive(
+                Cause.NOT_SERVING,
+                f"{stall}, which is beyond stall_max_s, but the calls that failed may have found a"
+                " lock held or a value changed; use a higher --rate or another workload",
+            )
+
+        for stall in self._stalls_until_next_step():
+            if self._is_too_long(stall) and not self._is_failed_recovery(stall):
+                missing = sorted(self._nodes_not_asked(stall), key=natural_key)
+                advice = "use more clients, or a higher --rate"
+                if self._clients_choose_nodes:
+                    advice = "look at your client, or let leader() say whether a node took over"
+                return Inconclusive(
+                    Cause.NOT_SERVING,
+                    f"{stall}, which is beyond stall_max_s, but"
+                    f" {join_names(missing or ['the healthy nodes'])} got too few of the calls to"
+                    f" prove a violation; {advice}",
+                )
+        return None
+
+    def _stalls_until_next_step(self) -> Iterator[Stall]:
+        """Yield the stalls that clients saw, at whichever nodes, until a fault began or ended."""
+        *bounded, _ = self._periods
+        periods = [period for period in bounded if self._could_exceed_limit(period)]
+        for service, ops in self._ops.items():
+            successes_ns = ok_completion_times(ops) if periods else []
+            for period in periods:
+                # The old leader may answer again a moment before the end of its fault is journaled.
+                until_ns = period.until_ns - FAULT_ONSET_SLACK_NS
+                earlier_ns = successes_ns[: bisect_left(successes_ns, until_ns)]
+                since_ns = max([period.since_ns, *earlier_ns[-1:]])
+                calls = self._calls_between(ops, since_ns, until_ns)
+                yield from self._split_at_pauses(service, calls, since_ns, until_ns)
+
+    def _could_exceed_limit(self, period: Period) -> bool:
+        is_long = period.until_ns - period.since_ns > self._guarantee.stall_max_ns
+        return is_long and self._guarantee.must_serve(period.state)
+
+    def _anomaly(self, stall: Stall) -> Anomaly:
+        state = self._periods[self._period_at(stall.began_ns)].state
+        faults = (
+            f"{fault.kind} of {join_names(fault.nodes)},"
+            f" {format_seconds(fault.began)} to {format_seconds(fault.ended)}"
+            for fault in self._history.faults
+            if fault.began <= stall.ended_ns and fault.ended >= stall.began_ns - stall.duration_ns
+        )
+        hint = (
+            "if longer stalls are by design, raise stall_max_s in your system's class (by default"
+            " it is recovery_timeout_s); if no other node is meant to take over, declare"
+            " automatic_failover = False"
+        )
+        return Anomaly(
             "stall",
-            f"no {_CALLS[stall.service]} succeeded for {stall.duration_ns / 1e9:.1f} s"
-            f" from {format_seconds(stall.began_ns)} on,"
-            f" although {_CONDITIONS[stall.is_partial]};"
+            f"{stall}, although {self._describe_health(state)};"
             f" {join_names(stall.nodes or ['the system'])} received"
-            f" {format_count(stall.calls, 'call')}",
+            f" {format_count(len(stall.calls), 'call')}",
             symptom=stall.service or "",
             severity=Severity.DELAY,
             source=AVAILABILITY_SOURCE,
-            rule="while it has a healthy majority, the system must not stall for more than"
-            f" {stall_max_s:g} s ({origin})",
-            details=tuple(
-                f"{it.kind} of {join_names(it.nodes)},"
-                f" {format_seconds(it.began)} to {format_seconds(it.ended)}"
-                for it in history.faults
-                if it.began <= stall.ended_ns and it.ended >= stall.began_ns - stall.duration_ns
-            ),
+            rule="a healthy, connected majority must serve reads and writes within"
+            f" {self._guarantee.stall_max_ns / 1e9:g} s (stall_max_s)",
+            hint=hint,
+            details=tuple(faults),
             nodes=stall.nodes,
             since=stall.began_ns,
             at=stall.ended_ns,
         )
-        for stall in too_long
-        if stall in total
-        or all(it.ended_ns < stall.began_ns or stall.ended_ns < it.began_ns for it in total)
-    ]
-    observed = Observations(used=len(history.ops), what="operations")
-    note = f"no stall was longer than {stall_max_s:g} s"
-    return conclude(found, observed, note)
+
+    def _describe_health(self, state: ClusterState) -> str:
+        if self._guarantee.is_partial_partition(state):
+            return "a node could reach a majority in both directions (tolerates_partial_partitions)"
+        return "a majority of the nodes was healthy and connected"
 
 
 def ok_completion_times(ops: Iterable[Op]) -> list[int]:
     return sorted(op.completed for op in ops if isinstance(op.outcome, Ok))
 
 
-class _UnservedCall(NamedTuple):
-    """A call that got no answer, and so proves a stall until ``stalled_until_ns``."""
+def _without_ineffective_partitions(events: Sequence[Event]) -> list[Event]:
+    """Leave out the partitions that dropped nothing.
 
-    node: str
-    began_ns: int
-    ended_ns: int
-    stalled_until_ns: int
-    is_certain: bool
-
-
-def _unserved_calls(
-    events: Sequence[Event], history: History, ops: Iterable[Op]
-) -> list[_UnservedCall]:
-    """Return the calls that did not succeed, or only late.
-
-    Once faults have begun, a call without an answer proves only that it began in a stall: it may
-    have been lost, while a later one would have been served.
+    If the nodes share a database and never talk to each other, an isolated leader is not cut off
+    from anything.  It rightly goes on, and the others rightly refuse calls.
     """
-    ends = {it.op: it.time for it in events if type(it) is Completed}
-    fault_free_until_ns = min(
-        (it.began - INJECTION_MAX_NS for it in history.faults), default=FOREVER
+    partitions = {event.fault for event in events if isinstance(event, FaultBegan) and event.cuts}
+    ends = (event for event in events if isinstance(event, FaultEnded))
+    ineffective = {end.fault for end in ends if end.fault in partitions and end.effect is False}
+    return [
+        event
+        for event in events
+        if not (isinstance(event, FaultBegan | FaultEnded) and event.fault in ineffective)
+    ]
+
+
+def _is_part_of_total(stall: Stall, reported: Iterable[Stall]) -> bool:
+    """Return whether a stall of all calls overlaps this one, and so says the same and more."""
+    totals = (other for other in reported if other.service is None)
+    return any(
+        stall.began_ns < total.ended_ns and total.began_ns < stall.ended_ns for total in totals
     )
-    calls = []
-    for op in (it for it in ops if it.node or it.index in ends):
-        ended = ends.get(op.index, op.invoked)
-        if not isinstance(op.outcome, Ok) or ended - op.invoked > STALL_MIN_NS:
-            may_be_lost = lacks_answer(op.outcome) and ended > fault_free_until_ns
-            until = op.invoked if may_be_lost else ended
-            may_be_no = isinstance(op.call, _CONDITIONAL) and isinstance(op.outcome, Failed)
-            is_certain = lacks_answer(op.outcome) or not may_be_no
-            calls.append(_UnservedCall(op.node, op.invoked, ended, until, is_certain))
-    return calls
-
-
-def _proven_ns(calls: Sequence[_UnservedCall], first_ns: int, last_ns: int) -> int:
-    """Return for how much of the time from ``first_ns`` to ``last_ns`` the calls prove a stall.
-
-    Nothing is known of the time in which none had been in flight for ``_GAP_MAX_NS``.
-    """
-    began_ns = max(first_ns, min((it.began_ns for it in calls), default=last_ns))
-    ended_ns = min(last_ns, max((it.stalled_until_ns for it in calls), default=last_ns))
-    ends_ns = accumulate((it.ended_ns for it in calls), max)
-    gaps_ns = (it.began_ns - end_ns for end_ns, it in zip(ends_ns, calls[1:], strict=False))
-    return ended_ns - began_ns - sum(max(0, gap_ns - _GAP_MAX_NS) for gap_ns in gaps_ns)
-
-
-def _ops_between(history: History, since: int, until: int) -> Sequence[Op]:
-    first, last = (bisect_left(history.ops, at, key=lambda op: op.invoked) for at in (since, until))
-    return history.ops[first:last]
-
-
-def _healthy_periods(events: Sequence[Event], roles: Roles) -> Iterator[FaultPeriod]:
-    """Yield the longest periods with a majority; each new fault gives the system its time again."""
-    # A node that is asked to end may refuse calls long before the journal says that it has.
-    onset_slack_ns: dict[int, int] = {
-        it.time: INJECTION_MAX_NS
-        if effects_of(it.kind) & Effect.TRANSFERS_LEADERSHIP and it.kind != TRANSFER
-        else FAULT_ONSET_SLACK_NS
-        for it in events
-        if isinstance(it, FaultBegan)
-    }
-    first, *later = fault_periods(events, roles)
-    for span in later:
-        goes_on = first.majority <= span.majority and first.is_partial == span.is_partial
-        if span.since_ns in onset_slack_ns or not (first.majority and goes_on):
-            if first.majority:
-                slack_ns = onset_slack_ns.get(span.since_ns, FAULT_ONSET_SLACK_NS)
-                yield structs.replace(first, until_ns=span.since_ns - slack_ns)
-            first = span
-    if first.majority:
-        yield structs.replace(first, until_ns=FOREVER)

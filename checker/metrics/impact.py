@@ -10,8 +10,9 @@ from typing import TypeVar
 from msgspec import UNSET, Struct
 
 from hearsay.checker.inconclusive.failover import FailoverAttempt, failover_attempts
-from hearsay.checker.liveness.fault_timeline import RESTART_EFFECTS
-from hearsay.checker.liveness.stalls import STALL_MIN_NS, Stall, ok_completion_times
+from hearsay.checker.liveness.cluster_state import RESTART_EFFECTS
+from hearsay.checker.liveness.stalls import ok_completion_times
+from hearsay.checker.metrics.longest_stall import LongestStall, longest_stall
 from hearsay.histories.cluster.event import (
     Event,
     FaultBegan,
@@ -40,9 +41,8 @@ class Impact(Struct, frozen=True, kw_only=True):
             in the rest of the main phase.
         attempts: The faults that stopped the leader or cut it off, if another should take over.
         failed_over: The kinds of the faults under which the leader changed.
-        stall_ns: The longest stall of all calls.
-        partial_stall_ns: The longest of those in a partial partition.
-        read_stall_ns, change_stall_ns: The longest stall of reads, and of changes.
+        longest_stall: The longest time without a successful write, under any fault.
+        majority_stall_ns: The longest stall to which ``stall_max_s`` applied, in a live run.
         used: Whether any node has used each resource, as far as that was measured.
         exercised: The answer of ``Inspector.exercised``.
         assertions: Whether each Sometimes, Reachable and Always that the nodes have declared or
@@ -57,10 +57,8 @@ class Impact(Struct, frozen=True, kw_only=True):
     served_between: int = 0
     attempts: tuple[FailoverAttempt, ...] = ()
     failed_over: frozenset[str] = frozenset()
-    stall_ns: int = 0
-    partial_stall_ns: int = 0
-    read_stall_ns: int = 0
-    change_stall_ns: int = 0
+    longest_stall: LongestStall = LongestStall()
+    majority_stall_ns: int = 0
     used: dict[Resource, bool] = {}
     exercised: dict[str, int] = {}
     assertions: dict[str, bool] = {}
@@ -75,10 +73,8 @@ class Impact(Struct, frozen=True, kw_only=True):
             served_between=self.served_between + other.served_between,
             attempts=self.attempts + other.attempts,
             failed_over=self.failed_over | other.failed_over,
-            stall_ns=max(self.stall_ns, other.stall_ns),
-            partial_stall_ns=max(self.partial_stall_ns, other.partial_stall_ns),
-            read_stall_ns=max(self.read_stall_ns, other.read_stall_ns),
-            change_stall_ns=max(self.change_stall_ns, other.change_stall_ns),
+            longest_stall=max(self.longest_stall, other.longest_stall),
+            majority_stall_ns=max(self.majority_stall_ns, other.majority_stall_ns),
             exercised=_add_counts(self.exercised, other.exercised),
             assertions=_true_in_either(self.assertions, other.assertions),
             used=_true_in_either(self.used, other.used),
@@ -109,16 +105,10 @@ class Impact(Struct, frozen=True, kw_only=True):
         return f"{during} succeeded during faults, and {self.served_between:,} between them"
 
     def describe_stalls(self) -> str:
-        """Return a phrase with the longest stall, or "" if there was none.
-
-        Reads or writes are named separately if they stood still much longer than all calls did.
-        """
-        where = " (in a partial partition)" if self.partial_stall_ns == self.stall_ns else ""
-        stalls = [f"{self.stall_ns / 1e9:.1f} s{where}"] if self.stall_ns else []
-        for service, stall_ns in (("reads", self.read_stall_ns), ("writes", self.change_stall_ns)):
-            if stall_ns > self.stall_ns + STALL_MIN_NS:
-                stalls.append(f"{stall_ns / 1e9:.1f} s for {service}")
-        return f"the longest stall was {join_names(stalls)}" if stalls else ""
+        """Return a sentence about the longest stall, or "" if no write was made."""
+        if not self.longest_stall.duration_ns:
+            return ""
+        return f"The longest stall was {self.longest_stall}."
 
 
 def _add_counts(first: Mapping[str, int], second: Mapping[str, int]) -> dict[str, int]:
@@ -129,9 +119,7 @@ def _true_in_either(first: Mapping[_Key, bool], second: Mapping[_Key, bool]) -> 
     return {key: first.get(key, False) or second.get(key, False) for key in {**first, **second}}
 
 
-def impact_of(
-    events: Sequence[Event], history: History, roles: Roles, stalls: Sequence[Stall]
-) -> Impact:
+def impact_of(events: Sequence[Event], history: History, roles: Roles) -> Impact:
     """Return what the faults did in the run with this journal."""
     windows = history.effective_faults
     counted = {window.number for window in windows}
@@ -149,7 +137,6 @@ def impact_of(
     served = max(
         covered, bisect_right(answers, phase_times[1] if len(phase_times) > 1 else FOREVER)
     )
-    longest = {it.service: it.duration_ns for it in sorted(stalls, key=lambda it: it.duration_ns)}
     return Impact(
         injected=Counter(it.kind for it in history.faults),
         ineffective=Counter(it.kind for it in history.faults if it.effect is False),
@@ -157,14 +144,9 @@ def impact_of(
         restarts=sum(len(it.nodes) for it in windows if effects_of(it.kind) & RESTART_EFFECTS),
         served_during=during,
         served_between=served - during,
-        attempts=tuple(failover_attempts(events, history, roles)),
+        attempts=tuple(failover_attempts(events, roles)),
         failed_over=frozenset(failovers),
-        stall_ns=longest.get(None, 0),
-        partial_stall_ns=max(
-            (it.duration_ns for it in stalls if it.is_partial and it.service is None), default=0
-        ),
-        read_stall_ns=longest.get("reads", 0),
-        change_stall_ns=longest.get("changes", 0),
+        longest_stall=longest_stall(events, history),
         used=next((it.used for it in events if isinstance(it, Note) and it.used), {}),
     )
 

@@ -28,6 +28,7 @@ class Cause(Enum):
     TIME_LIMIT = "time limit"
     MEMORY_LIMIT = "memory limit"
     INCOMPLETE_EVIDENCE = "incomplete evidence"
+    BACKLOG = "backlog"
     NOTHING_TO_CHECK = "nothing to check"
     FEW_ANSWERS = "few answers"
     NO_FAILOVER = "no failover"
@@ -46,11 +47,15 @@ class Tolerance(Enum):
 
 
 class Rule(Struct, frozen=True):
-    """What a cause means, and the exit code of its run and, unless tolerated, of its campaign."""
+    """What a cause means, and the exit code of its run and, unless tolerated, of its campaign.
+
+    If a cause ``is_overload``, a campaign that chose the rate tolerates it, and lowers the rate.
+    """
 
     description: str
     exit_code: ExitCode = ExitCode.INCONCLUSIVE
     tolerance: Tolerance = Tolerance.NEVER
+    is_overload: bool = False
 
 
 RULES: Final[Mapping[Cause, Rule]] = {
@@ -65,11 +70,11 @@ RULES: Final[Mapping[Cause, Rule]] = {
         ExitCode.BAD_INPUT,
     ),
     Cause.SIDE_EFFECT: Rule(
-        "A node died, logged an error, hung or was slow, but Hearsay may have caused that."
+        "A node died, logged an error, stalled or was slow, but Hearsay may have caused that."
     ),
     Cause.NOT_SERVING: Rule(
-        "Calls failed, but this does not prove a hang. They had not worked before the faults, or"
-        " failing may be their proper answer, or Hearsay could not keep trying for long enough."
+        "Calls failed, but this proves no violation. They had not worked before the faults, or"
+        " failing may be their proper answer, or Hearsay could not ask each node for long enough."
     ),
     Cause.INTERRUPTED: Rule(
         "A signal or a time limit ended the run before its recovery was checked."
@@ -77,15 +82,21 @@ RULES: Final[Mapping[Cause, Rule]] = {
     Cause.TIME_LIMIT: Rule("A check ran out of time."),
     Cause.MEMORY_LIMIT: Rule("A check ran out of memory."),
     Cause.INCOMPLETE_EVIDENCE: Rule("The records lack something that a check needs."),
+    Cause.BACKLOG: Rule(
+        "The system was still working off a backlog, so what is missing may only be late.",
+        is_overload=True,
+    ),
     Cause.NOTHING_TO_CHECK: Rule(
         "Too few answers contained any data, so a bug would have gone unnoticed.",
         tolerance=Tolerance.IN_RANDOM_RUNS,
     ),
     Cause.FEW_ANSWERS: Rule(
-        "Too many calls got no definite answer.", tolerance=Tolerance.IN_RANDOM_RUNS
+        "Too many calls got no definite answer.",
+        tolerance=Tolerance.IN_RANDOM_RUNS,
+        is_overload=True,
     ),
     Cause.NO_FAILOVER: Rule(
-        "Faults stopped or isolated the leader, but no other node took over.",
+        "The standby of a pair never took over, or the system never named its leader.",
         tolerance=Tolerance.IN_ANY_RUN,
     ),
     Cause.NO_EFFECT: Rule(
@@ -102,8 +113,14 @@ RULES: Final[Mapping[Cause, Rule]] = {
 }
 
 
-def by_severity(cause: Cause) -> tuple[int, int, bool]:
+def by_severity(cause: Cause) -> tuple[int, int, bool, bool]:
     """Return a key that sorts the worst causes first, so that a tolerated one hides no other."""
     rule = RULES[cause]
     # A side effect comes before its equals, because it usually explains them.
-    return WORST_FIRST.index(rule.exit_code), rule.tolerance.value, cause is not Cause.SIDE_EFFECT
+    is_other = cause is not Cause.SIDE_EFFECT
+    return (
+        WORST_FIRST.index(rule.exit_code),
+        rule.tolerance.value,
+        rule.is_overload,
+        is_other,
+    )

@@ -84,7 +84,7 @@ class Anomaly:
         since: The time at which the events that led to it began, if that is known.
         until: The time at which it became visible, if a diagnosis has changed the field ``at`` to
             the time of the cause.
-        span: The part of the run to show, if that is not the time around ``at``.  A hang, for
+        span: The part of the run to show, if that is not the time around ``at``.  A stall, for
             example, is certain only when a time-out ends, but is shown where it began.
         nodes: The nodes whose events show it.
         node_events: These events of their traces, each with its node.

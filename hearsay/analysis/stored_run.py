@@ -18,9 +18,8 @@ from hearsay.analysis.inspector import Inspector, call_inspector, load_inspector
 from hearsay.analysis.traces import NO_INVARIANT_WARNING, invariant_verdicts, read_run_traces
 from hearsay.analysis.workload_state import with_recorded_state
 from hearsay.base.errors import BadInput
-from hearsay.checker.inconclusive.failover import UNSEEN_FAILOVER, blind_attempts
+from hearsay.checker.inconclusive.failover import UNSEEN_FAILOVER, may_have_unseen_failover
 from hearsay.checker.interface.base import Budget, Checker
-from hearsay.checker.liveness.stalls import stalls_of
 from hearsay.checker.metrics.impact import Impact, impact_of, no_failover_warning
 from hearsay.checker.metrics.metrics import Metric
 from hearsay.checker.raft.timeline import ClusterTimeline, cluster_timeline
@@ -148,9 +147,10 @@ def analyze(
     if not record.is_simulated:
         nodes = [f"n{number}" for number in range(record.options.nodes)]
         roles = Roles.of(nodes, record.options.role_sizes)
-        stalls = list(stalls_of(journal.events, history, roles))
+        stall_checker = evidence.stall_checker(history)
         impact = structs.replace(
-            impact_of(cluster_events, history, roles, stalls),
+            impact_of(cluster_events, history, roles),
+            majority_stall_ns=stall_checker.longest_ns() if stall_checker else 0,
             exercised=dict(call_inspector(inspector.exercised, returns=Mapping, value_type=int)),
             assertions=assertions,
         )
@@ -159,7 +159,11 @@ def analyze(
         may_have_leader = is_users_system and 1 not in record.options.role_sizes
         if not record.options.automatic_failover:
             impact = structs.replace(impact, attempts=())
-        elif evidence.header.is_paced and may_have_leader and blind_attempts(cluster_events, roles):
+        elif (
+            evidence.header.is_paced
+            and may_have_leader
+            and may_have_unseen_failover(cluster_events, roles)
+        ):
             warnings.insert(0, RunWarning(WarningKind.UNSEEN_FAILOVER, UNSEEN_FAILOVER))
         if "failover" not in verdicts and impact.attempt_kinds and not impact.failovers:
             warnings.append(

@@ -39,7 +39,8 @@ from hearsay.campaign.records import (
     read_campaign,
 )
 from hearsay.campaign.sampling.applicability import adapted, has_sampled_faults
-from hearsay.campaign.sampling.run_durations import durations_for, hang_time_for
+from hearsay.campaign.sampling.rates import RateLimits
+from hearsay.campaign.sampling.run_durations import durations_for
 from hearsay.campaign.sampling.startup import StartupTracker
 from hearsay.campaign.sampling.time_shares import TimeShares
 from hearsay.campaign.sampling.values import TIME
@@ -198,6 +199,7 @@ class Coordinator:
         """The duration in seconds of the slowest run of each matrix so far."""
         self._earlier = record.earlier
         self._durations: dict[int, dict[str, float]] = {}
+        self._rates = RateLimits()
         self._choices = record.choices
         self._impacts: dict[str, Impact] = defaultdict(Impact)
         """What the faults of the live runs have done so far, by ``Task.configuration``."""
@@ -328,7 +330,9 @@ class Coordinator:
         self._lines.on_end(task, result)
         if task.live and result.impact is not None:
             self._impacts[task.configuration] += result.impact
-        if task.is_random:
+        if result.is_overloaded:
+            self._rates.record_overload(task)  # The next run will not take as long as this one.
+        elif task.is_random:
             self._overheads_s.append(result.seconds - task.expected_seconds)
         else:
             self._slowest_s[task.matrix] = max(self._slowest_s[task.matrix], result.seconds)
@@ -383,21 +387,21 @@ class Coordinator:
 
     def _has_time_for(self, task: Task) -> bool:
         is_first_retry = task.retries is not None and not self._started
-        is_required = is_first_retry or task.number in self._required
+        is_required = is_first_retry or task.number in self._required or self._needs_lower_run()
         return is_required or self._fits(self._expected_s(RunJob(task=task)) + self._reserved_s())
+
+    def _needs_lower_run(self) -> bool:
+        """Return whether the only run so far has overloaded the system, and so proved nothing."""
+        if len(self._started) != 1:
+            return False
+        return any(result.is_overloaded for result in self.results.by_task.values())
 
     def _durations_for(self, task: Task) -> dict[str, float]:
         if task.retries is not None:  # With other times, it would have other faults.
             return {}
         budget = self.spec.budget
         has_time = TIME in task.fixed if task.is_random else "time_s" in task.explicit
-        alike = [
-            attempt
-            for number, result in self.results.by_task.items()
-            if result.impact and self.tasks[number].live and _is_set_alike(self.tasks[number], task)
-            for attempt in result.impact.attempts
-        ]
-        return hang_time_for(task, alike) | durations_for(
+        return self._rates.options_for(task) | durations_for(
             task,
             self._impacts[task.configuration].attempts,
             seconds_left=min(
@@ -511,11 +515,6 @@ class Coordinator:
                 return max(task.expected_seconds, self._slowest_s[task.matrix])
             case CanaryJob():
                 return 0.0
-
-
-def _is_set_alike(one: Task, other: Task) -> bool:
-    settings = attrgetter("configuration", "options.settings")
-    return bool(settings(one) == settings(other))
 
 
 class _PollingIterator:

@@ -84,7 +84,8 @@ class TaskResult(Struct, frozen=True, kw_only=True, tag="Ran"):
         evidence: The proof of the first of ``found``.
         known: The indexes of the known failures that the run showed.
         near_misses: For each known failure that resembles one of ``found``, what differs.
-        sizes: The options that the campaign has set to suit the system's failovers.
+        sizes: The options that the campaign has set to suit the system's failovers and speed.
+        is_overloaded: True if the run is tolerated, because the campaign chose too high a rate.
         executed: Those of ``RunJob.lines`` that it executed; ``None`` if it was not measured.
     """
 
@@ -116,6 +117,7 @@ class TaskResult(Struct, frozen=True, kw_only=True, tag="Ran"):
     known: tuple[int, ...] = ()
     near_misses: tuple[str, ...] = ()
     sizes: dict[str, float] = {}
+    is_overloaded: bool = False
     executed: frozenset[Line] | None = None
 
     @property

@@ -7,6 +7,7 @@ from typing import assert_never
 
 from msgspec import structs
 
+from hearsay.base.units import Nanos
 from hearsay.driver.process_pool import ProcessPool
 from hearsay.driver.read_back import ReadBack
 from hearsay.driver.run_state import Phase, RunState
@@ -32,6 +33,9 @@ class Caller:
     A generator may be a user's code.  If it raises, the run is aborted and not crashed, because
     the faults must be healed all the same.
 
+    Args:
+        on_invocation: Gets the operation's number, the call and the time, for each of its calls.
+
     Attributes:
         is_exhausted: Whether ``generator`` has said that it has no more calls.
         repeats_reads: See ``Context``.
@@ -46,6 +50,7 @@ class Caller:
         processes: ProcessPool,
         read_back: ReadBack,
         make_context: Callable[[Sequence[ProcessId]], Context],
+        on_invocation: Callable[[int, Call, Nanos], None],
     ) -> None:
         self.generator = generator
         self.is_exhausted = False
@@ -55,6 +60,7 @@ class Caller:
         self._processes = processes
         self._read_back = read_back
         self._make_context = make_context
+        self._on_invocation = on_invocation
 
     def switch_to(self, generator: Generator, *, repeats_reads: bool = False) -> None:
         self.generator = generator
@@ -98,7 +104,7 @@ class Caller:
             self.generator = successor
             match step:
                 case Invoke():
-                    processes.dispatch(step, state.now, timeout_ns=timeout_ns)
+                    self._dispatch(step, timeout_ns=timeout_ns)
                 case Pending(until=until):
                     state.retry_at = until
                     return
@@ -120,7 +126,7 @@ class Caller:
             step, workload = self.peek(workload, idle)
             if not isinstance(step, Invoke):
                 break
-            processes.dispatch(step, self._state.now)
+            self._dispatch(step)
             idle = [process for process in idle if process != step.process]
         self.generator = structs.replace(paced, inner=workload)
 
@@ -131,6 +137,10 @@ class Caller:
             self.generator = self.generator.update(completion)
         except Exception as error:  # noqa: BLE001  # See the docstring of the class.
             self._state.abort_for_error("the generator", error)
+
+    def _dispatch(self, step: Invoke, *, timeout_ns: int = 0) -> None:
+        self._on_invocation(self._processes.next_op, step.call, self._state.now)
+        self._processes.dispatch(step, self._state.now, timeout_ns=timeout_ns)
 
     def _waits_for_read_back(self, call: Call) -> bool:
         """Return whether ``call`` could overwrite a key that must be read back first; read it."""

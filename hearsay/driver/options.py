@@ -7,11 +7,15 @@ from dataclasses import dataclass
 from typing import Final
 
 from hearsay.base.units import SECOND, Nanos
+from hearsay.checker.liveness.guarantee import Guarantee
+from hearsay.histories.cluster.roles import Roles
 from hearsay.histories.history import History
 from hearsay.system_under_test.interface.system import System
 
 RECOVERY_MAX: Final = Nanos(round(System.recovery_timeout_s * SECOND))
 FINAL_MAX: Final = Nanos(20 * SECOND)
+FAILOVER_TIME_NS: Final = 12 * SECOND
+"""The default of ``--failover-time``.  The planned lengths of random faults are meant for it."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -29,9 +33,8 @@ class DriverOptions:
         final_pause: If not 0, the pause without calls before the final reads.
         final_max: A round of final reads ends once it has shown nothing new for this long.
         reconnect_ops: A worker reconnects after this many ok or failed calls; 0 means never.
-        reaction_wait_ns: A paced fault waits at least this long for the system's reaction.
-        failover_max_ns: If not 0, it may wait this long for a failover, even beyond ``time_limit``.
-        awaits_failover: False if the system has no automatic failover.
+        stall_max_ns, automatic_failover, tolerates_partial_partitions: See ``Guarantee``.
+        failover_time_ns: A paced fault waits this long for a reaction that no rule demands.
         late_faults_keep_duration: True if a fault that begins late must still last as long as
             planned.
         serving_nodes_min: If not 0, no more nodes than this must serve after healing.
@@ -52,9 +55,10 @@ class DriverOptions:
     final_pause: Nanos = Nanos(0)  # noqa: RUF009  The default is an immutable int.
     final_max: Nanos = FINAL_MAX
     reconnect_ops: int = 0
-    reaction_wait_ns: int = 0
-    failover_max_ns: int = 0
-    awaits_failover: bool = True
+    stall_max_ns: int = RECOVERY_MAX
+    automatic_failover: bool = True
+    tolerates_partial_partitions: bool = False
+    failover_time_ns: int = FAILOVER_TIME_NS
     late_faults_keep_duration: bool = False
     serving_nodes_min: int = 0
     must_end_with_reads: bool = False
@@ -66,3 +70,13 @@ class DriverOptions:
         assert self.concurrency > 0, self
         assert self.node_count > 0, self
         assert self.operation_timeout > 0, self
+
+    @property
+    def guarantee(self) -> Guarantee:
+        nodes = [f"n{number}" for number in range(self.node_count)]
+        return Guarantee(
+            roles=Roles.of(nodes, self.role_sizes),
+            stall_max_ns=self.stall_max_ns,
+            automatic_failover=self.automatic_failover,
+            tolerates_partial_partitions=self.tolerates_partial_partitions,
+        )

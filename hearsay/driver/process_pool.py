@@ -101,11 +101,17 @@ class ProcessPool:
         self._retire(process)
         return self._successor(process)
 
-    def next_vacant_node(self, node: int) -> int | None:
-        """Return the first node after ``node`` that no worker contacts, if there is one."""
-        count = self._options.node_count
-        others = ((node + step) % count for step in range(1, count))
-        return next((other for other in others if other not in self._nodes), None)
+    def move_to_vacant_node(self, process: ProcessId) -> bool:
+        """Move the worker of ``process``, whose call has just ended, to the next node without one.
+
+        Return False if every node has a worker.
+        """
+        node, count = self.node_index(process), self._options.node_count
+        for other in ((node + step) % count for step in range(1, count)):
+            if other not in self._nodes:
+                self.reopen(self.free_process_of(process), other)
+                return True
+        return False
 
     def close_all(self) -> None:
         """Close all clients; no call may be in flight."""

@@ -234,25 +234,10 @@ class RunOptions(Struct, frozen=True, kw_only=True):
     failover_time_s: Annotated[
         float | None,
         RunOption(
-            help="How long a fault on the leader waits for another node to take over. If you set"
-            " this, the run is extended as needed. A shorter time than the default also shortens"
-            " the other faults.  [default: 12s; a campaign measures it]",
+            help="How long a failover usually takes at most. Less than the default shortens all"
+            " faults; more gives the standby of a pair longer to take over. A majority always"
+            " gets System.stall_max_s.  [default: 12s; a campaign measures it]",
             name="failover-time",
-            unit=" s",
-            metavar=DURATION,
-            only_live=True,
-            group=FAULTS,
-            parser=SECONDS,
-            allowed=AllowedRange(0, DAY_S, " seconds", exclusive_min=True),
-        ),
-    ] = None
-    hang_time_s: Annotated[
-        float | None,
-        RunOption(
-            help="It is a violation if the majority serves no read or no write for this long, after"
-            " only a minority was stopped or isolated. System.stall_max_s overrides it."
-            "  [default: no limit; in a campaign, ten failovers]",
-            name="hang-time",
             unit=" s",
             metavar=DURATION,
             only_live=True,
@@ -377,7 +362,7 @@ class RunOptions(Struct, frozen=True, kw_only=True):
     inspector: str = ""
     """The ``System.inspector`` of the system, so that the run can be checked again without it."""
     stall_max_s: float | None = None
-    """The ``System.stall_max_s`` of the system, for the same reason."""
+    """The ``System.stall_max_s`` of the system, or its default, for the same reason."""
     tolerates_partial_partitions: bool = False
     """The ``System.tolerates_partial_partitions`` of the system, for the same reason."""
     locks_end_with_holder: bool = False

@@ -15,6 +15,7 @@ from hearsay.base.seeds import derive_rng
 from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.checker.metrics.metrics import AVAILABILITY
 from hearsay.driver.faults.pacing import pace_scale
+from hearsay.driver.options import FAILOVER_TIME_NS
 from hearsay.nemesis.errors import ImpossiblePlan, MalformedSchedule, NemesisError
 from hearsay.nemesis.faults.fault import kind_of
 from hearsay.nemesis.kinds.catalogue import Catalogue
@@ -86,16 +87,21 @@ def plan_faults(
 
 
 def _lasting_ns(options: RunOptions) -> int:
-    """Return how long to hold a fault, so that a hang can begin; 0 if no stall would count."""
-    if options.overload or not (options.stall_max_s or options.hang_time_s):
+    """Return how long to hold a fault, so that a stall can begin; 0 if none would count."""
+    if options.overload:
         return 0
     # A campaign sets --failover-time to seven failovers, so that this is about ten.
     return round(1000 * min(1.5 * (options.failover_time_s or math.inf), options.time_s / 4)) * MS
 
 
+def failover_time_ns(options: RunOptions) -> int:
+    """Return the run's ``--failover-time``, or its default."""
+    return round(1e9 * options.failover_time_s) if options.failover_time_s else FAILOVER_TIME_NS
+
+
 def scale_of(options: RunOptions) -> float:
     """Return the factor, at most 1, by which ``--failover-time`` shortens faults and waits."""
-    return pace_scale(round(1e9 * (options.failover_time_s or 0)))
+    return pace_scale(failover_time_ns(options))
 
 
 def fault_kinds(options: RunOptions, catalogue: Catalogue) -> tuple[str, ...]:

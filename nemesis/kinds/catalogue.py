@@ -42,6 +42,7 @@ class Catalogue:
     Attributes:
         kinds: The stock kinds and variants, and the system's own kinds, by name.
         roles: The roles of its nodes.
+        reports_leader: True if it can say which node leads.
         unsupported_reason: Returns why the system does not support a fault, or ``None``.
         is_forbidden: Returns whether that reason lies with this machine, and not with the system.
         is_default: Returns whether a possible fault is planned by default. If not, it is planned
@@ -57,6 +58,7 @@ class Catalogue:
 
     kinds: Mapping[str, FaultKind] = field(default_factory=lambda: FAULT_KINDS)
     roles: Collection[str] = ()
+    reports_leader: bool = True
     unsupported_reason: Callable[[Fault], str | None] = lambda _: None
     is_forbidden: Callable[[Fault], bool] = lambda _: False
     is_default: Callable[[Fault], bool] = lambda _: True

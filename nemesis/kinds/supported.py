@@ -123,6 +123,7 @@ def catalogue_of(system: System) -> Catalogue:
         unsupported_reason=lambda fault: system_reason(fault) or probe(mechanism(fault)),
         is_forbidden=lambda fault: not system_reason(fault) and bool(probe(mechanism(fault))),
         is_default=is_default,
+        reports_leader=knows_leader(system),
         unsupported_triggers=_unsupported_triggers(system),
         log_events=tuple(system.logs.events),
         mechanism=lambda fault: mechanism(fault).name,

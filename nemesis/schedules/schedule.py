@@ -30,6 +30,7 @@ class TimedFault(Struct, frozen=True, kw_only=True, omit_defaults=True):
 
     A paced plan gives only the earliest times.  There a fault that ``waits`` begins when the system
     serves again, one that ``holds`` ends when the system has reacted, and all later ones move, too.
+    The run ends before its last faults, but it is extended for one that ``is_required``.
     """
 
     at_ns: Nanos
@@ -39,6 +40,7 @@ class TimedFault(Struct, frozen=True, kw_only=True, omit_defaults=True):
     burst: bool = False
     waits: bool = False
     holds: bool = False
+    is_required: bool = False
 
     @property
     def end_ns(self) -> int:

@@ -268,6 +268,11 @@ def recovery_timeout_s(system: System) -> float:
     return max(system.recovery_timeout_s, system.start_timeout_s, system.stall_max_s or 0)
 
 
+def stall_max_s(system: System) -> float:
+    """Return the seconds within which a healthy majority of ``system`` must serve."""
+    return system.stall_max_s or recovery_timeout_s(system)
+
+
 # --- roles -----------------------------------------------------------------------------
 
 

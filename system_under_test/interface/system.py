@@ -159,9 +159,9 @@ class System:
         start_timeout_s: The seconds that a node may take to listen, and half of those that it may
             then take to get ready for the run.
         stop_timeout_s: The seconds that a node may take to end after SIGTERM; then it is killed.
-        stall_max_s: The seconds for which no read, or no change, may succeed while a majority of
-            the nodes of each role is healthy and connected.  A longer stall is a violation; by
-            default it is only reported, unless a campaign finds it ten times as long as a failover.
+        stall_max_s: The seconds within which the system must serve reads and writes, while a
+            majority of the nodes of each role is healthy and connected.  A longer stall is a
+            violation.  By default it is ``recovery_timeout_s``.
         tolerates_partial_partitions: True if ``stall_max_s`` also holds while just one node can
             reach a majority in both directions.  Raft does not promise that.
         locks_end_with_holder: True if a lock may become free once the node through which it was
@@ -204,9 +204,10 @@ class System:
 
     @property
     def automatic_failover(self) -> bool:
-        """Return whether another node takes over by itself when the leader fails.
+        """Return whether a healthy majority goes on serving, whichever nodes fail.
 
-        An attribute, ``automatic_failover = False``, does the same.
+        If not, ``stall_max_s`` holds only while all nodes are healthy.  An attribute,
+        ``automatic_failover = False``, does the same.
         """
         return True
 

@@ -20,7 +20,13 @@ def row_of(cause: Cause) -> str:
         Tolerance.IN_RANDOM_RUNS: f"tolerated in a random run with faults; otherwise {code}",
         Tolerance.IN_ANY_RUN: "tolerated",
     }
-    return f"| {cause.value} | {rule.description} | {run} | {campaign[rule.tolerance]} |"
+    overload = "tolerated if the campaign chose the rate; else " if rule.is_overload else ""
+    return f"| {cause.value} | {rule.description} | {run} | {overload}{campaign[rule.tolerance]} |"
+
+
+def test_the_section_on_availability_is_short() -> None:
+    _, section, *_ = re.split(r"\n## (?:Availability|The longest stall)\n", PAGE.read_text("utf-8"))
+    assert len(section.split()) <= 500
 
 
 def test_the_page_has_every_cause(golden: GoldenFiles) -> None:

@@ -86,8 +86,8 @@ _EVENTUAL: Final = {"workload_options": {"consistency": "eventual"}}
         (Backlog, "total-queue", {}, "valid"),
         (Shards, "total-queue", {}, "valid"),
         (ShortPolls, "total-queue", {}, "valid"),
-        (LongBacklog, "set-full", _EVENTUAL, "incomplete evidence"),
-        (LongBacklog, "total-queue", {}, "incomplete evidence"),
+        (LongBacklog, "set-full", _EVENTUAL, "backlog"),
+        (LongBacklog, "total-queue", {}, "backlog"),
         (losing(Backlog), "set-full", _EVENTUAL, "set-full: lost-element"),
         (losing(QueuePerNode), "total-queue", {}, "total-queue: lost-element"),
         (losing(ShortPolls), "total-queue", {}, "incomplete evidence"),
@@ -100,7 +100,7 @@ def test_a_loss_is_declared_only_once_reading_has_come_to_rest(
 
 
 @pytest.mark.deep
-@pytest.mark.parametrize(("delay_ms", "result"), [(250, "valid"), (900, "incomplete evidence")])
+@pytest.mark.parametrize(("delay_ms", "result"), [(250, "valid"), (900, "backlog")])
 def test_slow_final_polls_go_on_while_they_deliver_and_prove_nothing_if_cut_short(
     delay_ms: int, result: str
 ) -> None:

@@ -29,7 +29,7 @@ TRIES: Final = 3
 MISSES_MAX: Final = 5
 """A failure is forgotten when this many campaigns in a row have not seen it."""
 
-_DURATIONS: Final = ("time_s", "failover_time_s", "hang_time_s")
+_DURATIONS: Final = ("time_s", "failover_time_s", "rate_hz")
 
 
 class EarlierFailure(Struct, frozen=True, kw_only=True):
@@ -38,7 +38,7 @@ class EarlierFailure(Struct, frozen=True, kw_only=True):
     Attributes:
         campaign: The name of that campaign.
         scope, settings, seed, sampled: Those of its ``Task``.
-        durations: The times that the campaign may have set; the plan of faults depends on them.
+        durations: The times and the rate, which the campaign may have adapted to the system.
         misses: The number of campaigns in a row that have not seen it since.
     """
 

@@ -153,6 +153,7 @@ class _ChoicesBuilder:
             tuning=self._tuning_settings(values),
             contended=tuple(filter(self._has_many_keys, workloads)),
             burst_clients=self._burst_clients(),
+            knows_leader=knows_leader(self._system),
             shares_nodes=overrides(self._system, "address"),
             left_out={reason: tuple(names) for reason, names in self._excluded.items()},
             forbidden=self._forbidden,
@@ -160,7 +161,11 @@ class _ChoicesBuilder:
 
     def _may_press_leader(self) -> bool:
         system = self._system
-        return knows_leader(system) and system.automatic_failover and not self._fault_pool
+        if self._fault_pool or not system.automatic_failover:
+            return False
+        # If the system does not name its leader, each node is hit in turn.  That tests a failover
+        # only if the others make a majority.
+        return knows_leader(system) or max(system.roles.values(), default=self._options.nodes) > 2
 
     def _prepare(self, sampled: Mapping[str, str] | None = None) -> tuple[System, RunOptions]:
         no_faults = {} if "schedule" in self._fixed else {FAULTS: NO_FAULTS}

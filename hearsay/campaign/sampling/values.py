@@ -53,6 +53,7 @@ class Choices(Struct, frozen=True, kw_only=True):
         tuning: The settings whose variants leave the system's guarantee as it is.
         contended: The workloads that can be told how many keys to use.
         burst_clients: The number of clients in runs with bursts; 0 for the usual one.
+        knows_leader: True if the system can say which node leads.
         shares_nodes: True if the nodes run elsewhere, so that two runs would interfere.
         left_out: What is never tried, by the reason for that.
         forbidden: The kinds of faults among that which this machine does not allow.
@@ -68,6 +69,7 @@ class Choices(Struct, frozen=True, kw_only=True):
     tuning: tuple[str, ...] = ()
     contended: tuple[str, ...] = ()
     burst_clients: int = 0
+    knows_leader: bool = False
     shares_nodes: bool = False
     left_out: dict[str, tuple[str, ...]] = {}
     forbidden: tuple[str, ...] = ()

@@ -12,7 +12,7 @@ from hearsay.campaign.records import (
 )
 from hearsay.campaign.sampling.applicability import inapplicable
 from hearsay.campaign.sampling.startup import StartupTracker
-from hearsay.campaign.sampling.values import FAULTS, WORKLOAD, Choices, pairs_in
+from hearsay.campaign.sampling.values import FAULTS, RATE, WORKLOAD, Choices, pairs_in
 from hearsay.campaign.task import Task
 from hearsay.checker.metrics.impact import Impact
 from hearsay.nemesis.kinds.kinds import is_default_variant, without_variant
@@ -72,6 +72,7 @@ def _coverage(
         for result in runs
         if result.is_conclusive
         for value in (*tasks[result.task].sampled.items(), (WORKLOAD, result.workload))
+        if not (value[0] == RATE and "rate_hz" in result.sizes)  # The run got a lower rate.
     }
     dropped = {
         value: result.cause for it in numbered for value, result in startup.dropped(it) if value

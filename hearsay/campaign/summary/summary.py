@@ -354,7 +354,11 @@ def _inconclusive_reasons(
     yield from _missing_failovers(record.choices, tasks, results)
     futile = (it for it in results.by_task.values() if it.verdict == NO_EFFECT)
     wasted = sum(is_wasted(tasks[it.task], record.choices, it.impact or Impact()) for it in futile)
-    gaps = _coverage_gaps(table, record.spec.no_effect_percent, wasted)
+    overloaded = [result for result in results.by_task.values() if result.is_overloaded]
+    wasted += sum(bool(tasks[result.task].options.faults) for result in overloaded)
+    gaps = [*_coverage_gaps(table, record.spec.no_effect_percent, wasted)]
+    if overloaded and not _has_live_verdict(tasks, results):
+        gaps.insert(0, "the campaign overloaded the system; give it more time, or a low --rate")
     yield from (InconclusiveReason(Cause.LITTLE_TESTED, gap) for gap in gaps)
     yield from _inapplicable_requests(record.choices, tasks, results)
     yield from _missed_goals(tasks, results)
@@ -363,6 +367,11 @@ def _inconclusive_reasons(
     if record.spec.canary != NO_CANARY and (canary is None or canary.seed is None):
         what = "was not made" if canary is None else "failed"
         yield InconclusiveReason(Cause.SELF_TEST_FAILED, f"the self-test {what}")
+
+
+def _has_live_verdict(tasks: Sequence[Task], results: CampaignResults) -> bool:
+    live = (result for result in results.by_task.values() if tasks[result.task].live)
+    return any(result.is_conclusive for result in live)
 
 
 def _missing_failovers(
@@ -407,7 +416,8 @@ def _coverage_gaps(
     """Say in which ways the runs have tested too little.
 
     Live runs count separately; otherwise the many simulated runs would hide the few live ones.
-    The ``wasted`` live runs count neither way: they have taught the campaign what to leave out.
+    The ``wasted`` live runs count neither way: they have taught the campaign which faults to leave
+    out, or which rate is too high.
     """
     for mode, counts in _counts_by_mode(row for row in table if not row.is_random).items():
         if 100 * counts[NO_EFFECT] > no_effect_percent * counts.total():
@@ -419,10 +429,10 @@ def _coverage_gaps(
         if not counts.total():
             yield f"no {mode} run was made"
     for mode, counts in _counts_by_mode(row for row in table if row.faults != "none").items():
-        counts[NO_EFFECT] -= wasted if mode == "live" else 0
+        uncounted = wasted if mode == "live" else 0
         if mode == "live" and not (counts["valid"] or counts["invalid"] or counts[KNOWN]):
             yield "no live run with faults reached a verdict"
-        elif 2 * (counts[NO_EFFECT] + counts[TOLERATED]) > counts.total():
+        elif 2 * (counts[NO_EFFECT] + counts[TOLERATED] - uncounted) > counts.total() - uncounted:
             yield f"most {mode} runs with faults tested too little"
 
 

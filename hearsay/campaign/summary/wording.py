@@ -2,16 +2,19 @@
 
 from __future__ import annotations
 
+import math
 import shlex
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final, NamedTuple, assert_never
 
 from hearsay.base.exit_codes import ExitCode
+from hearsay.base.units import MS
 from hearsay.campaign.code_changes.line_tracker import LinesSummary
 from hearsay.campaign.records import KNOWN, NO_EFFECT, TOLERATED
 from hearsay.campaign.sampling.applicability import inapplicable
 from hearsay.campaign.summary.summary import EndReason, FailureGroup, KnownSummary, Summary
+from hearsay.checker.liveness.stalls import STALL_MIN_NS
 from hearsay.checker.metrics.impact import Impact, no_failover_warning
 from hearsay.checker.raft.violations import Invariant
 from hearsay.histories.text.formatting import describe_elapsed, format_count, join_names
@@ -65,6 +68,8 @@ def overview_lines(summary: Summary) -> Iterator[str]:
     impact = summary.impact
     if summary.calls:
         yield f"{impact}; {format_count(summary.calls, 'call')} checked."
+    if stalls := _describe_stalls(summary):
+        yield stalls
     if vacuous := summary.counts[NO_EFFECT] + summary.counts[TOLERATED]:
         runs = format_count(vacuous, "run")
         yield f"{runs} tested too little, for example because no fault took effect."
@@ -82,6 +87,16 @@ def overview_lines(summary: Summary) -> Iterator[str]:
         yield f"Not injected yet: {_list_some(sorted(not_injected, key=lambda it: ':' in it))}."
     if summary.changed_lines is not None:
         yield from _describe_changed_lines(summary.changed_lines, summary.done)
+
+
+def _describe_stalls(summary: Summary) -> str:
+    """Say how long clients had to wait at most, so that the user can declare a tighter limit."""
+    live = summary.impacts.get("live")
+    longest = (live or summary.impact).describe_stalls()
+    if not (longest and live and summary.exit_code == ExitCode.VALID):
+        return longest
+    limit_s = math.ceil(max(live.majority_stall_ns, STALL_MIN_NS) / (100 * MS)) / 10
+    return f"{longest} All live runs would have kept stall_max_s = {limit_s:g}."
 
 
 def _describe_changed_lines(lines: LinesSummary, runs: int) -> Iterator[str]:
@@ -141,7 +156,7 @@ def detail_rows(summary: Summary) -> dict[str, str]:
     rows = {
         **{f"{mode} runs": format_counts(it) for mode, it in summary.verdicts_by_mode.items()},
         "workloads": _format_run_counts(dict((+workloads).most_common())),
-        "live service": "; ".join(filter(None, (service, live.describe_stalls()))),
+        "live service": service,
         "happened": ", ".join(
             f"{name}: {count:,}" for name, count in impact.exercised.items() if count
         ),

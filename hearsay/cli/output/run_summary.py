@@ -10,6 +10,7 @@ from rich.console import Console
 from rich.table import Table
 
 from hearsay.base.exit_codes import ExitCode
+from hearsay.checker.metrics.longest_stall import longest_stall
 from hearsay.checker.metrics.stats import stats
 from hearsay.checker.verdicts.reasons import reasons_of
 from hearsay.checker.verdicts.verdict import Inconclusive, Invalid, Valid
@@ -50,6 +51,9 @@ def print_run_summary(
     if has_details:
         for line in _statistics_lines(run, verbose=verbose):
             console.print(line)
+    stall = longest_stall(run.events, run.history)
+    if stall.duration_ns and not run.has_user_error:
+        console.print(f"  The longest stall was {stall}.")
     if verbose:
         console.print(_operation_table(run.history))
         if run.history.faults:
@@ -123,7 +127,7 @@ def _statistics_lines(run: RunResult, *, verbose: bool) -> Iterator[str]:
         yield f"  {format_count(len(run.history.effective_faults), 'fault')}."
     else:
         service = impact.describe_service() if verbose and impact.faults else ""
-        yield f"  {'; '.join(filter(None, (str(impact), service, impact.describe_stalls())))}."
+        yield f"  {'; '.join(filter(None, (str(impact), service)))}."
     yield from metric_lines(run.metrics)
 
 

@@ -106,10 +106,8 @@ class Prober:
             self._timed_out_nodes.add(node)
 
         # With fewer workers than nodes, the leader may have moved to a node that has none.
-        vacant = processes.next_vacant_node(node)
-        if vacant is not None:
-            processes.reopen(processes.free_process_of(process), vacant)
-        elif self._failures[process] == RECONNECT_FAILURES:
+        has_moved = processes.move_to_vacant_node(process)
+        if not has_moved and self._failures[process] == RECONNECT_FAILURES:
             processes.reopen(processes.free_process_of(process), node)
 
     def _is_quick(self) -> bool:

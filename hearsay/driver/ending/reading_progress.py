@@ -59,11 +59,15 @@ class ReadingProgress:
 
     def uncertainty(self) -> Uncertainty | None:
         """Return why what the reads lack may not be lost; ``None`` if it is lost."""
+        # This comes first, because a queue with a backlog is often empty until its next job.
+        if self.is_overdue:
+            return BACKLOG
+
         # Suppose that a poll at n1 finds nothing from offset 5 on, and that a later one there
         # delivers offset 7.  Then an empty answer of n1 does not mark the end of its log.
         if any(end <= self._delivered.get(source, -1) for source, end in self._ends.items()):
             return INCOMPLETE_READS
-        return BACKLOG if self.is_overdue else None
+        return None
 
     def record(self, node: str, call: Call, outcome: Ok, ops: range, now: Nanos) -> None:
         """Record an answer; ``ops`` are the operations that began meanwhile, its own the first."""

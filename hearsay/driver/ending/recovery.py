@@ -413,7 +413,7 @@ class RecoveryTracker:
         return max(count, 1 if self._some_node_must_serve(need) else 0)
 
     def _some_node_must_serve(self, need: Need) -> bool:
-        if self._last_death_op() >= 0 and not self._options.awaits_failover:
+        if self._last_death_op() >= 0 and not self._options.automatic_failover:
             return False  # The dead node may have been the leader, and nobody replaces it.
         if need.served:
             return True

@@ -16,8 +16,8 @@ class FaultTime:
     """The start of a scheduled fault, counted from the start of the run, and its duration.
 
     With a ``trigger``, the fault begins to wait at ``at``.  If it ``repeats_previous`` the fault
-    before it, it begins to wait only when that is over.  The last two fields are
-    ``TimedFault.waits`` and ``TimedFault.holds``.
+    before it, it begins to wait only when that is over.  The last three fields are
+    ``waits``, ``holds`` and ``is_required`` of ``TimedFault``.
     """
 
     at: Nanos
@@ -26,6 +26,7 @@ class FaultTime:
     repeats_previous: bool = False
     waits_for_recovery: bool = False
     holds_until_reaction: bool = False
+    is_required: bool = False
 
 
 class FaultQueue:

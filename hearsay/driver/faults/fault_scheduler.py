@@ -9,31 +9,34 @@ from typing import Final
 
 from msgspec import UNSET, structs
 
-from hearsay.base.units import Nanos
+from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.driver.effects import ExpediteUndo, Inject, Undo
+from hearsay.driver.faults.failover import FailoverTracker
 from hearsay.driver.faults.fault_queue import FaultQueue, FaultTime
-from hearsay.driver.faults.pacing import FailoverTracker, Pacer
+from hearsay.driver.faults.pacing import PacedStep, Pacer
+from hearsay.driver.faults.service import ProgressTracker, StallTracker
 from hearsay.driver.options import DriverOptions
 from hearsay.driver.outbox import Outbox
-from hearsay.histories.cluster.event import FaultBegan, FaultEnded, Note
-from hearsay.histories.cluster.roles import Roles
+from hearsay.histories.calls.call import Call, Ok, Outcome
+from hearsay.histories.cluster.event import FaultBegan, FaultEnded, NodeDied, Note
 from hearsay.histories.op import FOREVER
 
-LATENESS_MAX: Final = Nanos(2_000_000_000)
-"""An instantaneous fault is skipped if it is at least this many ns behind its schedule."""
+LATENESS_MAX: Final = Nanos(2 * SECOND)
+"""An instantaneous fault is skipped if it is at least this far behind its schedule."""
 
-SHIFT_MAX: Final = Nanos(1_500_000_000)
+SHIFT_MAX: Final = Nanos(1_500 * MS)
 """The most that a triggered fault ends late: the pause that a random schedule leaves after it."""
 
 
 class FaultScheduler:
-    """The faults of one run.  This class keeps the driver's laws 8 to 11.
+    """The faults of one run.  This class keeps the driver's guarantees 8 to 11.
 
     In the methods, ``next_op`` is the number that the next operation gets in the journal.
 
     Attributes:
-        start: The start of the run, from which ``queue``, ``failover`` and the pacer count.  All
-            other times are those of the driver's clock.
+        start: The start of the run, from which ``queue`` and the pacing count.  All other times are
+            those of the driver's clock.
+        begins_faults: False if the faults that have not begun are to be left out.
         injection_steps: How often an ``Inject`` has been issued or confirmed.
         undo_count: How often an ``Undo`` has been issued.
     """
@@ -41,17 +44,25 @@ class FaultScheduler:
     def __init__(self, faults: Sequence[FaultTime], options: DriverOptions, outbox: Outbox) -> None:
         self.start = Nanos(0)
         self.begins_faults = True
-        self.injection_steps = self.undo_count = 0
-        roles = Roles.of([f"n{number}" for number in range(options.node_count)], options.role_sizes)
-        self.failover = FailoverTracker(roles, awaits_failover=options.awaits_failover)
-        self._pacer: Pacer | None = None
-        if options.late_faults_keep_duration or any(
-            fault.waits_for_recovery or fault.holds_until_reaction for fault in faults
-        ):
-            self._pacer = Pacer(faults, self.failover, options)
-        self.queue = FaultQueue(() if self._pacer else faults)
+        self.injection_steps = 0
+        self.undo_count = 0
         self._faults = faults
         self._outbox = outbox
+
+        guarantee = options.guarantee
+        self.failover = FailoverTracker(
+            guarantee.roles, automatic_failover=guarantee.automatic_failover
+        )
+        self.progress = ProgressTracker()
+        self._stalls = StallTracker(guarantee)
+        self._pacer: Pacer | None = None
+        waits = any(fault.waits_for_recovery or fault.holds_until_reaction for fault in faults)
+        if waits or options.late_faults_keep_duration:
+            self._pacer = Pacer(
+                faults, options, failover=self.failover, stalls=self._stalls, progress=self.progress
+            )
+        self.queue = FaultQueue(() if self._pacer else faults)
+
         self._nemesis_step: Inject | Undo | ExpediteUndo | None = None
         """The step of the nemesis that is under way; ``ExpediteUndo`` is an expedited ``Undo``."""
         self._pending_undo_at = Nanos(0)
@@ -71,10 +82,15 @@ class FaultScheduler:
         """Return whether the main phase must go on beyond its time limit."""
         return self._pacer is not None and self._pacer.prolongs_run
 
+    @property
+    def is_stalled(self) -> bool:
+        """Return whether a paced run has tried reads or writes in vain for more than a moment."""
+        return self._stalls.is_stalled
+
     def next_due(self) -> Nanos:
         """Return when the next fault is due; ``FOREVER`` or later if that is not known."""
-        due = min(self.queue.next_due_ns(), self._pacer.next_due_ns() if self._pacer else FOREVER)
-        return Nanos(self.start + due)
+        paced_ns = self._pacer.next_due_ns() if self._pacer else FOREVER
+        return Nanos(self.start + min(self.queue.next_due_ns(), paced_ns))
 
     def next_times(self) -> list[Nanos]:
         """Return the times at which ``undo_and_inject`` may have something to do."""
@@ -90,24 +106,23 @@ class FaultScheduler:
         elapsed_ns = now - self.start
         for number, reason in self.queue.pop_expired(elapsed_ns):
             self._journal_miss(number, reason, now)
+
         while self._nemesis_step is None:
             if self._undo_due and self._undo_due[0][0] <= now:
-                number = heapq.heappop(self._undo_due)[1]
+                _, number = heapq.heappop(self._undo_due)
                 self.queue.arm_repetition(number, elapsed_ns)
-                self._start_nemesis_step(Undo(number))
+                self._undo(number)
             elif (due := self.queue.pop_due(elapsed_ns)) is not None:
                 self._inject(*due, now)
             elif self._pacer is not None and (step := self._pacer.pop_due(elapsed_ns)) is not None:
-                number, begins = step
-                if begins:
-                    self.queue.add(replace(self._faults[number], at=Nanos(elapsed_ns)))
-                else:
-                    self._stop_holding(number, now)
-                    self._start_nemesis_step(Undo(number))
+                self._take_paced_step(step, now)
             else:
                 return
+
+        # A fault that is to hit a node while it starts cannot wait until that start is over.
         if isinstance(self._nemesis_step, Undo) and self.queue.has_triggered_due(elapsed_ns):
-            self._start_nemesis_step(ExpediteUndo())
+            self._nemesis_step = ExpediteUndo()
+            self._outbox.add(self._nemesis_step)
 
     def finish_step(self) -> None:
         """Record that the nemesis is free for its next step."""
@@ -115,18 +130,20 @@ class FaultScheduler:
 
     def record_injection(self, began: FaultBegan, next_op: int, *, in_background: bool) -> None:
         self.injection_steps += 1
-        fault = began.fault
-        elapsed_ns = began.time - self.start
-        self.failover.reset(elapsed_ns, next_op)
+        number, elapsed_ns = began.fault, began.time - self.start
+        self.progress.record_step(next_op, elapsed_ns)
+
         if in_background:
-            self.queue.arm_repetition(fault, elapsed_ns)
+            self.queue.arm_repetition(number, elapsed_ns)
         else:
             self.failover.record_fault(began)
-            if not self._faults[fault].holds_until_reaction:
-                heapq.heappush(self._undo_due, (self._pending_undo_at, fault))
-        if (cause := self.queue.trigger_events.get(fault)) is not None:
-            event, time = cause
-            ago_ms = (elapsed_ns - time) / 1e6
+            self._stalls.record_event(began)
+            if not self._faults[number].holds_until_reaction:
+                heapq.heappush(self._undo_due, (self._pending_undo_at, number))
+
+        if (cause := self.queue.trigger_events.get(number)) is not None:
+            event, event_ns = cause
+            ago_ms = (elapsed_ns - event_ns) / MS
             details = (f"{ago_ms:.0f} ms after {event.describe()}", began.detail)
             began = structs.replace(began, detail="; ".join(filter(None, details)))
         self._outbox.journal(began)
@@ -138,12 +155,43 @@ class FaultScheduler:
     def record_end(
         self, fault_index: int, evidence: str, took_effect: bool | None, now: Nanos, next_op: int
     ) -> None:
-        del self.failover.active[fault_index]
-        self.failover.reset(now - self.start, next_op)
-        ended = FaultEnded(time=now, fault=fault_index, evidence=evidence, effect=took_effect)
-        successor = self.failover.successors.get(fault_index, UNSET)
-        failover_ns = self.failover.failovers_ns.get(fault_index, UNSET)
-        self._outbox.journal(structs.replace(ended, successor=successor, failover_ns=failover_ns))
+        ended = FaultEnded(
+            time=now,
+            fault=fault_index,
+            evidence=evidence,
+            effect=took_effect,
+            successor=self.failover.successors.get(fault_index, UNSET),
+            failover_ns=self.failover.failovers_ns.get(fault_index, UNSET),
+        )
+        self._outbox.journal(ended)
+
+        self.failover.record_end(fault_index)
+        self._stalls.record_event(ended)
+        self.progress.record_step(next_op, now - self.start)
+
+    def record_node_event(self, event: NodeDied | Note) -> None:
+        """Journal that a node has died, or which nodes are starting: neither counts as healthy."""
+        self._outbox.journal(event)
+        self._stalls.record_event(event)
+
+    def record_leader(self, leader: str, next_op: int, now: Nanos) -> None:
+        if self.failover.record_leader(leader, now):
+            # What the old leader served shows nothing about the new one.
+            self.progress.count_from(next_op, now - self.start)
+
+    def record_invocation(self, op: int, call: Call, now: Nanos) -> None:
+        if self._pacer is not None:
+            self._stalls.record_invocation(op, call, now - self.start)
+
+    def record_completion(
+        self, op: int, call: Call, outcome: Outcome, node: str, now: Nanos
+    ) -> None:
+        elapsed_ns = now - self.start
+        self.progress.record_call(
+            op, call, outcome, node=node, deposed=self.failover.cut_off, now_ns=elapsed_ns
+        )
+        if self._pacer is not None and isinstance(outcome, Ok):
+            self._stalls.record_success(op, call, outcome, node, elapsed_ns)
 
     def postpone(self, postponed: Callable[[Nanos], Nanos]) -> None:
         """Move each time of the schedule to ``postponed(time)``."""
@@ -153,36 +201,48 @@ class FaultScheduler:
 
     def end_main_phase(self, now: Nanos) -> None:
         """Fix the durations of the active faults, and journal why the rest never began."""
-        for fault in self.failover.active:
-            self._stop_holding(fault, now)
-        for fault, reason in self.queue.drain(now - self.start):
-            self._journal_miss(fault, reason, now)
+        for number in self.failover.active:
+            self._stop_holding(number, now)
+        for number, reason in self.queue.drain(now - self.start):
+            self._journal_miss(number, reason, now)
+
+    def _take_paced_step(self, step: PacedStep, now: Nanos) -> None:
+        if step.is_injection:
+            self.queue.add(replace(self._faults[step.fault_index], at=Nanos(now - self.start)))
+        else:
+            self._stop_holding(step.fault_index, now)
+            self._undo(step.fault_index)
 
     def _stop_holding(self, number: int, now: Nanos) -> None:
         """Give a fault that awaits a reaction the duration that it has had."""
-        if (fault := self.queue.faults[number]).holds_until_reaction:
+        fault = self.queue.faults[number]
+        if fault.holds_until_reaction:
             duration = Nanos(now - self.start - fault.at)
             self.queue.faults[number] = replace(
                 fault, duration=duration, holds_until_reaction=False
             )
 
     def _inject(self, at: Nanos, number: int, now: Nanos) -> None:
-        duration = self._faults[number].duration
-        if self._faults[number].trigger is not None:  # Events come just when the nemesis is busy.
-            at = Nanos(min(now - self.start, at + SHIFT_MAX))
         if not self.begins_faults:
             self.record_miss(number, "was skipped, because no new fault begins in a bisection", now)
-        elif now >= self.start + at + (duration or LATENESS_MAX):
-            self.record_miss(number, "was skipped, because the previous fault took too long", now)
-        else:
-            self._pending_undo_at = Nanos(self.start + at + duration)
-            self._start_nemesis_step(Inject(number))
+            return
 
-    def _start_nemesis_step(self, step: Inject | Undo | ExpediteUndo) -> None:
-        self._nemesis_step = step
-        self.injection_steps += isinstance(step, Inject)
-        self.undo_count += isinstance(step, Undo)
-        self._outbox.add(step)
+        fault = self._faults[number]
+        if fault.trigger is not None:  # Events come just when the nemesis is busy.
+            at = Nanos(min(now - self.start, at + SHIFT_MAX))
+        if now >= self.start + at + (fault.duration or LATENESS_MAX):
+            self.record_miss(number, "was skipped, because the previous fault took too long", now)
+            return
+
+        self._pending_undo_at = Nanos(self.start + at + fault.duration)
+        self.injection_steps += 1
+        self._nemesis_step = Inject(number)
+        self._outbox.add(self._nemesis_step)
+
+    def _undo(self, number: int) -> None:
+        self.undo_count += 1
+        self._nemesis_step = Undo(number)
+        self._outbox.add(self._nemesis_step)
 
     def _journal_miss(self, fault_index: int, reason: str, now: Nanos) -> None:
         self._outbox.journal(Note(time=now, text=reason, fault=fault_index))

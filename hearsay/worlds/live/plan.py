@@ -39,6 +39,7 @@ from hearsay.planning.system_file import (
     system_for,
 )
 from hearsay.system_under_test.interface.addresses import uses_hosts
+from hearsay.system_under_test.interface.definition import stall_max_s
 from hearsay.system_under_test.interface.system import System, overrides
 from hearsay.system_under_test.programs.images.cache import load_image
 from hearsay.system_under_test.programs.images.image import Image
@@ -181,7 +182,7 @@ def _with_declarations(options: RunOptions, system: System, workload: Workload) 
         options,
         network="hosts" if system.network == "hosts" else options.network,
         inspector=inspector_of(system),
-        stall_max_s=system.stall_max_s,
+        stall_max_s=stall_max_s(system),
         tolerates_partial_partitions=system.tolerates_partial_partitions,
         locks_end_with_holder=system.locks_end_with_holder,
         automatic_failover=system.automatic_failover,

@@ -105,6 +105,7 @@ async def run_live(
         options,
         schedule,
         is_live=True,
+        has_smart_clients=system.clients.smart,
         file_checks=("raft", "inspector") if system.inspector else ("raft",),
     )
     stopper: StopOnViolation | None = None

@@ -7,7 +7,7 @@ from functools import partial
 
 from hearsay.analysis.checks import run_guarded
 from hearsay.checker.interface.base import Budget
-from hearsay.checker.liveness.availability import check_availability
+from hearsay.checker.liveness.simulated_traces import check_simulated_traces
 from hearsay.checker.raft.invariants import check_traces
 from hearsay.checker.verdicts.verdict import Verdict
 from hearsay.histories.cluster.event import Event
@@ -34,7 +34,9 @@ def trace_checks(
     }
     guarantees = guarantees_of(simulation)
     if guarantees.time_limits is not None:
-        checks["availability"] = partial(check_availability, events, traces, guarantees.time_limits)
+        checks["availability"] = partial(
+            check_simulated_traces, events, traces, guarantees.time_limits
+        )
     if guarantees.backlog_max is not None:
         checks["backlog"] = partial(check_backlog, traces, guarantees.backlog_max)
     return {name: partial(run_guarded, check) for name, check in checks.items()}

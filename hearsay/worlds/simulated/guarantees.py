@@ -10,8 +10,8 @@ from dataclasses import dataclass
 from typing import Final
 
 from hearsay.base.units import SECOND
-from hearsay.checker.liveness.availability import AvailabilityLimits
-from hearsay.checker.liveness.fault_timeline import is_clock_jump
+from hearsay.checker.liveness.cluster_state import is_clock_jump
+from hearsay.checker.liveness.simulated_traces import StepLimits
 from hearsay.nemesis.faults.fault import kind_of
 from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
 from hearsay.system_under_test.gossip_raft.simulation.cluster import ClusterOptions
@@ -41,7 +41,7 @@ class Guarantees:
         backlog_max: The number of uncommitted entries of its own term that a leader may hold.
     """
 
-    time_limits: AvailabilityLimits | None = None
+    time_limits: StepLimits | None = None
     backlog_max: int | None = None
 
 
@@ -77,7 +77,7 @@ def stall_max_s(plan: SimulatedPlan) -> float | None:
     return round((limits.step_down_ns + limits.election_ns + limits.commit_ns) / SECOND, 1)
 
 
-def _time_limits(simulation: ClusterOptions, node: NodeConfig) -> AvailabilityLimits | None:
+def _time_limits(simulation: ClusterOptions, node: NodeConfig) -> StepLimits | None:
     network, disk = simulation.network, simulation.disk
     if simulation.rare or disk.hiccup or not network.link_noise.is_zero:
         return None  # Chance alone may delay nodes without any bound.
@@ -93,7 +93,7 @@ def _time_limits(simulation: ClusterOptions, node: NodeConfig) -> AvailabilityLi
         return None
     # Before it can commit, a node may have to fetch ``FOLLOWER_LAG_MAX`` entries: two steps per
     # batch.
-    return AvailabilityLimits(
+    return StepLimits(
         election_ns=rounds * timeout_ns,
         step_down_ns=2 * timeout_ns + node.heartbeat_interval_ns,
         commit_ns=timeout_ns

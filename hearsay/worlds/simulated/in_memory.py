@@ -35,7 +35,7 @@ class InMemory(PlanExecutor[SimulatedPlan]):
 def _impact_of(simulated: SimulationResult) -> Impact:
     roles = Roles.of(list(simulated.traces))
     return structs.replace(
-        impact_of(without_calls(simulated.events), simulated.history(), roles, stalls=()),
+        impact_of(without_calls(simulated.events), simulated.history(), roles),
         # Only the driver of a live run watches the leader, so the journal has no failovers.
         attempts=(),
         failovers=count_failovers(simulated.traces),

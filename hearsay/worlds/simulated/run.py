@@ -178,7 +178,9 @@ def simulate(
         driver=driver,
         cluster=cluster,
         workload=workload,
-        header=journal_header(declared, plan.schedule, file_checks=("raft", AUDITS)),
+        header=journal_header(
+            declared, plan.schedule, has_smart_clients=True, file_checks=("raft", AUDITS)
+        ),
         schedule=plan.schedule,
         rng=streams.get("injection"),
         timeouts=session_timeouts(options.operation_timeout_ms),

@@ -5,7 +5,8 @@ from dataclasses import replace
 import pytest
 
 from hearsay.base.units import SECOND, Nanos
-from hearsay.checker.inconclusive.answers import check_answers
+from hearsay.checker.inconclusive.answers import check_answers, check_user_code
+from hearsay.checker.verdicts.causes import Cause
 from hearsay.checker.verdicts.verdict import Inconclusive, Valid, Verdict
 from hearsay.histories.calls.call import Code, Failed, Indeterminate, Ok, Outcome, Write
 from hearsay.histories.cluster.event import (
@@ -15,7 +16,10 @@ from hearsay.histories.cluster.event import (
     FaultEnded,
     Invoked,
     JournalHeader,
+    Note,
+    Topic,
 )
+from hearsay.histories.history import History
 from hearsay.histories.journal.pairing import pair_events
 from hearsay.histories.op import ProcessId
 from hearsay.histories.text.notation_parser import parse_history
@@ -57,7 +61,7 @@ def test_last_reads_that_are_all_unanswered_leave_the_run_unknown(ended: str) ->
 
 
 def test_last_dequeues_that_are_all_unanswered_leave_the_run_unknown() -> None:
-    text = "0: enqueue q 1 [1, 2]\n0: dequeue q -> 1 [3, 4]\n0: dequeue q: failed (hangs) [8, 9]"
+    text = "0: enqueue q 1 [1, 2]\n0: dequeue q -> 1 [3, 4]\n0: dequeue q: failed (busy) [8, 9]"
     history = parse_history(text)
     assert isinstance(check_answers(replace(history, last_reads_from=Nanos(8))), Inconclusive)
     assert isinstance(check_answers(replace(history, last_reads_from=Nanos(3))), Valid)
@@ -68,11 +72,12 @@ OUTCOMES: dict[str, Outcome] = {
     "?": Indeterminate("timeout"),
     "f": Failed("aborted"),
     "u": Failed("not sent", code=Code.CLIENT_STARTING),
+    "c": Indeterminate("KeyError", code=Code.CLIENT_CRASHED),
 }
 
 
-def of_run(narrative: str, last_reads_from_s: int = 1000) -> Verdict:
-    """Check a run with one letter a second: an outcome, or a bracket around a fault."""
+def journal_of(narrative: str) -> list[Event]:
+    """Return a journal with one letter a second: an outcome, or a bracket around a fault."""
     events: list[Event] = [JournalHeader()]
     for second, letter in enumerate(narrative):
         time, op = Nanos(second * SECOND), sum(type(event) is Invoked for event in events)
@@ -84,6 +89,11 @@ def of_run(narrative: str, last_reads_from_s: int = 1000) -> Verdict:
             process, outcome = ProcessId(op), OUTCOMES[letter]
             events.append(Invoked(time=time, op=op, process=process, call=Write("x", op)))
             events.append(Completed(time=time, op=op, process=process, outcome=outcome, node="n0"))
+    return events
+
+
+def of_run(narrative: str, last_reads_from_s: int = 1000) -> Verdict:
+    events = journal_of(narrative)
     history = replace(pair_events(events), last_reads_from=Nanos(last_reads_from_s * SECOND))
     return check_answers(history, events)
 
@@ -114,10 +124,64 @@ def test_a_run_whose_calls_mostly_get_no_answer_without_a_fault_says_so() -> Non
         ("..[]" + ".??" * 6, False),
     ],
 )
-def test_faults_and_the_recovery_from_them_excuse_calls(steps: str, *, is_valid: bool) -> None:
+def test_faults_and_the_recovery_from_them_explain_missing_answers(
+    steps: str, *, is_valid: bool
+) -> None:
     assert isinstance(of_run(steps), Valid if is_valid else Inconclusive)
 
 
 def test_final_reads_do_not_outweigh_the_calls_before_them() -> None:
     assert isinstance(of_run(".??" * 4 + "." * 20), Valid)
     assert isinstance(of_run(".??" * 4 + "." * 20, last_reads_from_s=12), Inconclusive)
+
+
+def test_a_valid_verdict_counts_the_kinds_of_calls() -> None:
+    verdict = of_run("..")
+    assert isinstance(verdict, Valid)
+    assert verdict.note == "1 kind of call"
+
+
+def test_each_kind_of_call_that_never_succeeded_has_its_own_reason() -> None:
+    text = "0: write x 1: failed (full) [1, 2]\n0: read x: failed (busy) [3, 4]"
+    verdict = check_answers(parse_history(text))
+    assert verdict == Inconclusive(
+        Cause.NOTHING_TO_CHECK,
+        "no call of 'read' succeeded; most frequent reason: busy;"
+        " no call of 'write' succeeded; most frequent reason: full",
+    )
+
+
+def test_a_write_among_the_final_reads_does_not_show_which_data_survived() -> None:
+    history = parse_history(f"{ANSWERED}0: write x 2 [8, 9]\n1: read x: failed (busy) [10, 11]")
+    verdict = check_answers(replace(history, last_reads_from=Nanos(8)))
+    assert isinstance(verdict, Inconclusive)
+    assert verdict.cause is Cause.NOT_SERVING
+
+
+@pytest.mark.parametrize(
+    ("topic", "cause"),
+    [("incomplete-reads", Cause.INCOMPLETE_EVIDENCE), ("backlog", Cause.BACKLOG)],
+)
+def test_final_reads_that_did_not_finish_leave_the_run_unknown(topic: Topic, cause: Cause) -> None:
+    history = parse_history(ANSWERED)
+    assert isinstance(check_answers(history, [Note(time=Nanos(5), text="the end")]), Valid)
+
+    note = Note(time=Nanos(5), text="the reads kept changing", topic=topic)
+    assert check_answers(history, [note]) == Inconclusive(cause, note.text)
+
+
+def test_an_error_in_the_users_code_is_reported_as_such() -> None:
+    error = Note(time=Nanos(2), text="leader() raised KeyError", topic="user-error")
+    events: list[Event] = [JournalHeader(), Note(time=Nanos(1), text="ready"), error]
+    assert check_user_code(History(()), events) == Inconclusive(Cause.USER_ERROR, error.text)
+
+
+@pytest.mark.parametrize(
+    ("steps", "is_bug"), [(".ccc", True), (".cc", False), (".???", False), (".[ccc]", False)]
+)
+def test_a_client_has_a_bug_if_it_keeps_crashing_without_a_fault(
+    steps: str, *, is_bug: bool
+) -> None:
+    events = journal_of(steps)
+    verdict = check_user_code(pair_events(events), events)
+    assert (verdict is not None) == is_bug

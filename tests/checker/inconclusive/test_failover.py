@@ -5,53 +5,55 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 import pytest
+from msgspec import UNSET
 from msgspec.structs import replace
 
-from hearsay.analysis.checks import Evidence, run_checks
 from hearsay.checker.inconclusive.failover import (
     FailoverAttempt,
-    check_blind_attempts,
-    check_failover,
     check_leader_elected,
+    check_leader_named,
+    check_standby_took_over,
     explain_missing_failover,
     failover_attempts,
+    may_have_unseen_failover,
 )
-from hearsay.checker.interface.base import Budget
-from hearsay.checker.liveness.stalls import STALLS
-from hearsay.histories.calls.call import Failed, Ok
-from hearsay.histories.cluster.event import Event, JournalHeader, LagChecked, Note
+from hearsay.histories.cluster.event import Event, LagChecked, Note
 from hearsay.histories.cluster.roles import Roles
 from hearsay.histories.history import History
-from hearsay.histories.op import replace_fields
-from tests.checker.metrics.test_impact import NODES, at, fault, journal
+from tests.checker.liveness.journals import NODES, at, fault, journal
+
+NEVER_NAMED = Note(time=at(15), text="all follow", topic="leader")
 
 
 def attempts_in(events: Sequence[Event], size: int = 3) -> list[FailoverAttempt]:
-    return list(failover_attempts(events, History(()), Roles.of(NODES[:size])))
+    return list(failover_attempts(events, Roles.of(NODES[:size])))
 
 
-@pytest.mark.parametrize(
-    ("seconds", "times", "is_doubted"), [(12, 1, True), (2, 5, True), (2, 4, False)]
-)
-def test_a_single_run_must_have_tried_for_long_or_often(
-    seconds: int, times: int, is_doubted: bool
+@pytest.mark.parametrize(("size", "is_inconclusive"), [(2, True), (3, False)])
+def test_only_a_standby_that_never_takes_over_makes_a_run_inconclusive(
+    size: int, *, is_inconclusive: bool
 ) -> None:
-    attempts = attempts_in(fault("kill", "n0", span=(0, seconds))) * times
-    assert (check_failover(attempts) is not None) == is_doubted
-    assert explain_missing_failover(attempts)
+    attempts = attempts_in(fault("kill", "n0"), size)
+    assert (check_standby_took_over(attempts) is not None) == is_inconclusive
+    assert ("--failover-time" in explain_missing_failover(attempts)) == is_inconclusive
+
+
+def test_a_fault_without_effect_is_no_attempt() -> None:
+    began, ended = fault("partition:isolate", "n0", cuts="01 10 02 20")
+    assert not attempts_in([began, replace(ended, effect=False)])
 
 
 @pytest.mark.parametrize(("kind", "counts"), [("pause", True), ("kill:terminate", False)])
 def test_one_failover_is_enough_but_not_a_handover(kind: str, counts: bool) -> None:
     began, ended = fault(kind, "n0", span=(20, 21), number=1)
     events = [*fault("kill", "n0"), began, replace(ended, successor="n1")]
-    assert (check_failover(attempts_in(events)) is None) == counts
+    assert bool(explain_missing_failover(attempts_in(events))) != counts
 
 
 @pytest.mark.parametrize("leader", ["n0", "n1"])
 def test_an_election_may_outlast_a_brief_fault(leader: str) -> None:
-    settled = LagChecked(time=at(9), caught_up=True, detail="", leader=leader)
-    attempts = attempts_in([*fault("kill", "n0", span=(1, 2)), settled])
+    ending = LagChecked(time=at(9), caught_up=True, detail="", leader=leader)
+    attempts = attempts_in([*fault("kill", "n0", span=(1, 2)), ending])
     assert bool(explain_missing_failover(attempts)) == (leader == "n0")
 
 
@@ -67,44 +69,29 @@ def test_two_faults_on_one_leader_are_one_attempt() -> None:
     cut, healed = fault("partition:isolate", "n0", cuts="01 10 02 20")
     paused, resumed = fault("pause", "n0", span=(3, 11), number=1)
     attempts = attempts_in([cut, paused, replace(resumed, successor="n1"), healed])
-    assert [(it.kind, it.has_failed_over) for it in attempts] == [("pause", True)]
+    assert [(each.kind, each.has_failed_over) for each in attempts] == [("pause", True)]
 
 
 @pytest.mark.parametrize(
-    ("restarted", "end", "outage_s", "rejoin_s"),
-    [("n0", 12, 6, None), ("n2", 12, 6, 7), ("n2", 8, None, None)],
+    ("cut_ends_s", "first_successor", "pause_successor", "kinds"),
+    [
+        (5, UNSET, "n1", ["partition:isolate", "pause"]),
+        (12, UNSET, UNSET, ["partition:isolate", "pause"]),
+        (12, "n1", "n2", ["partition:isolate", "pause"]),
+    ],
+    ids=["the cut ends first", "no failover", "two failovers"],
 )
-def test_an_outage_lasts_until_a_write_succeeds_under_the_new_leader(
-    restarted: str, end: int, outage_s: int | None, rejoin_s: int | None
+def test_overlapping_faults_that_share_no_failover_are_two_attempts(
+    cut_ends_s: int, first_successor: object, pause_successor: object, kinds: list[str]
 ) -> None:
-    began, ended = fault("kill", "n0", span=(3, end), number=1)
-    ended = replace(ended, successor="n1", failover_ns=at(0.5))
-    events, history = journal([*fault("kill", restarted, span=(1, 2)), began, ended])
-    *_, attempt = failover_attempts(events, history, Roles.of(NODES))
-    measured = [it and round(it / 1e9) for it in (attempt.outage_ns, attempt.rejoin_ns)]
-    assert measured == [outage_s, rejoin_s]
-
-
-@pytest.mark.parametrize(("refuses_until", "is_doubted"), [(14, True), (13, False)])
-def test_a_new_leader_that_accepts_no_write_shows_no_failover(
-    refuses_until: int, is_doubted: bool
-) -> None:
-    began, ended = fault("kill", "n0", span=(2, 14))
-    events, history = journal([began, replace(ended, successor="n1", failover_ns=at(0.5))])
-    refused = range(at(2), at(refuses_until))
-    ops = (
-        replace_fields(op, outcome=Failed("no")) if op.invoked in refused else op
-        for op in history.ops
-    )
-    evidence = Evidence(
-        history=History(tuple(ops), faults=history.faults),
-        events=[JournalHeader(workload="register", live_nodes=3, is_paced=True), *events[1:]],
-    )
-    assert bool(run_checks(evidence, Budget(), STALLS)) == is_doubted
+    cut, healed = fault("partition:isolate", "n0", cuts="01 10 02 20", span=(2, cut_ends_s))
+    paused, resumed = fault("pause", "n0", span=(3, 11), number=1)
+    ends = replace(resumed, successor=pause_successor), replace(healed, successor=first_successor)
+    assert [attempt.kind for attempt in attempts_in([cut, paused, *ends])] == kinds
 
 
 def test_no_leader_was_elected_only_if_none_was_named_and_no_change_succeeded() -> None:
-    events, served = journal([Note(time=at(15), text="all follow", topic="leader")])
+    events, served = journal([NEVER_NAMED])
     refused = History(served.ops[30:90])
     assert "no leader was ever elected (all follow)" in str(check_leader_elected(events, refused))
     assert check_leader_elected(events, served) is None
@@ -112,29 +99,23 @@ def test_no_leader_was_elected_only_if_none_was_named_and_no_change_succeeded() 
     assert check_leader_elected([*fault("kill", "n0"), *events], refused) is None
 
 
+def test_a_system_that_should_name_its_leader_must_do_so() -> None:
+    assert "correct that method" in str(check_leader_named([NEVER_NAMED]))
+    assert check_leader_named([]) is None
+
+
 @pytest.mark.parametrize(
-    ("writers", "leader", "evidence"),
+    ("victims", "leader", "notes", "is_unseen"),
     [
-        pytest.param("000000000000011", None, "the majority accepted no write", id="late election"),
-        pytest.param("01-----------01", None, "the majority accepted no write", id="no election"),
-        pytest.param("11111111111111-", None, "only n1 ever accepted", id="leader never hit"),
-        pytest.param("00-----11111111", None, None, id="election"),
-        pytest.param("012012012012012", None, None, id="no leader"),
-        pytest.param("111111111111111", None, None, id="one node has all clients"),
-        pytest.param("11111111111111-", "n1", None, id="named leader"),
+        ("n0", None, [], True),
+        ("n0", "n0", [], False),
+        ("n0", None, [NEVER_NAMED], False),
+        ("n0 n1", None, [], False),
     ],
 )
-def test_answers_show_that_an_unnamed_leader_was_never_replaced(
-    writers: str, leader: str | None, evidence: str | None
+def test_a_failover_is_unseen_only_if_the_system_has_no_method_to_name_its_leader(
+    victims: str, leader: str | None, notes: list[Note], *, is_unseen: bool
 ) -> None:
-    """``writers`` has the node that accepts writes in each second; at a "-", n2 refuses them."""
-    began, ended = fault("partition", "n0", cuts="01 02")
-    events, history = journal([replace(began, leader=leader), ended])
-    ops = tuple(
-        replace_fields(op, node="n2", outcome=Failed("no"))
-        if writer == "-"
-        else replace_fields(op, node=f"n{writer}", outcome=Ok())
-        for op, writer in zip(history.ops[1::10], writers, strict=True)
-    )
-    verdict = check_blind_attempts(events, History(ops), Roles.of(NODES))
-    assert (verdict is None) if evidence is None else (evidence in str(verdict))
+    began, ended = fault("kill", *victims.split())
+    events = [replace(began, leader=leader), ended, *notes]
+    assert may_have_unseen_failover(events, Roles.of(NODES)) == is_unseen

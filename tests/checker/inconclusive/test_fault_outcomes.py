@@ -1,7 +1,9 @@
 from __future__ import annotations
 
+from msgspec.structs import replace
+
 from hearsay.base.units import Nanos
-from hearsay.checker.inconclusive.fault_outcomes import check_faults
+from hearsay.checker.inconclusive.fault_outcomes import check_faults, check_upgraded, fault_outcomes
 from hearsay.checker.verdicts.causes import Cause
 from hearsay.checker.verdicts.verdict import Inconclusive, Valid
 from hearsay.histories.cluster.event import Event, FaultBegan, FaultEnded, JournalHeader, Note
@@ -62,3 +64,22 @@ def test_a_run_that_reaches_none_of_its_faults_proves_nothing() -> None:
     verdict = check_faults([JournalHeader(faults=(KILL,) * 5), *[Note(time=Nanos(0), text=BEGAN)]])
     assert isinstance(verdict, Inconclusive)
     assert verdict.detail.endswith("none came due")
+
+
+def test_only_the_first_reasons_are_listed() -> None:
+    left_out = [missed(fault, "left out") for fault in range(5)]
+    verdict = check_faults([JournalHeader(faults=(KILL,) * 5), *left_out])
+    assert isinstance(verdict, Inconclusive)
+    assert verdict.detail.endswith("fault 2 (kill the leader) left out; and 2 more")
+
+
+def test_a_power_loss_that_dropped_nothing_was_still_a_kill() -> None:
+    power = replace(began(0), kind="power", detail="all was synced")
+    events: list[Event] = [JournalHeader(faults=("power",)), power, ended(0, False, evidence="")]
+    (outcome,) = fault_outcomes(events)
+    assert outcome.description.endswith("had no effect beyond that of a kill: all was synced")
+
+
+def test_a_run_that_must_test_the_next_version_needs_an_upgrade() -> None:
+    assert isinstance(check_upgraded([JournalHeader(), began(0)]), Inconclusive)
+    assert check_upgraded([JournalHeader(), replace(began(0), kind="upgrade")]) is None

@@ -8,7 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 from hearsay.base.units import MS, SECOND, Nanos
-from hearsay.checker.liveness.fault_timeline import TRANSFER
+from hearsay.checker.liveness.cluster_state import TRANSFER
 from hearsay.checker.liveness.leadership_transfers import check_transfers
 from hearsay.checker.verdicts.verdict import Invalid, Valid
 from hearsay.histories.cluster.event import Event, FaultBegan, FaultEnded, NodeDied
@@ -52,7 +52,7 @@ def test_three_failures_in_a_row_are_invalid(before: list[Event]) -> None:
     assert (anomaly.nodes, anomaly.since, len(anomaly.details)) == (("n0",), 11 * SECOND, 3)
 
 
-def test_a_fault_that_begins_while_a_transfer_waits_excuses_its_failure() -> None:
+def test_a_fault_that_begins_while_a_transfer_waits_explains_its_failure() -> None:
     *events, last = transfers(False, False, False)
     assert isinstance(last, FaultEnded)
     late = replace(last, time=Nanos(17 * SECOND))
@@ -79,7 +79,7 @@ def test_a_success_ends_the_row() -> None:
         [paused(9 * SECOND, 10 * SECOND)],
     ],
 )
-def test_other_trouble_excuses_a_failure(disturbance: list[Event]) -> None:
+def test_other_trouble_explains_a_failure(disturbance: list[Event]) -> None:
     assert check_transfers([*disturbance, *transfers(False, False, False)], traces()) is None
 
 
@@ -88,3 +88,19 @@ def test_a_transfer_needs_a_leader_and_another_node_that_has_kept_up(
     leader: str | None, lag_ms: int
 ) -> None:
     assert check_transfers(transfers(False, False, False, leader=leader), traces(lag_ms)) is None
+
+
+def test_a_transfer_that_the_end_of_the_run_cut_short_has_not_failed() -> None:
+    assert check_transfers(transfers(False, False, False)[:-1], traces()) is None
+
+
+def test_a_transfer_to_two_nodes_at_once_may_fail() -> None:
+    events = [
+        replace(event, nodes=("n1", "n2")) if isinstance(event, FaultBegan) else event
+        for event in transfers(False, False, False)
+    ]
+    assert check_transfers(events, traces()) is None
+
+
+def test_a_target_without_a_trace_may_have_been_behind() -> None:
+    assert check_transfers(transfers(False, False, False), {"n0": traces()["n0"]}) is None

@@ -1,4 +1,4 @@
-"""A hang is shown where it began, although it is certain only at the end of the run."""
+"""A lack of progress is shown where it began, although it is certain only at the end of a run."""
 
 from __future__ import annotations
 
@@ -7,10 +7,11 @@ from dataclasses import replace
 import pytest
 
 from hearsay.base.units import MS, SECOND, Nanos
-from hearsay.checker.liveness.onsets import with_onsets
+from hearsay.checker.liveness.onsets import fault_at_onset, with_onsets
 from hearsay.checker.verdicts.causes import Cause
 from hearsay.checker.verdicts.verdict import Anomaly, AnomalySpan, Inconclusive, Invalid
 from hearsay.histories.history import FaultWindow, History
+from hearsay.histories.op import replace_fields
 from hearsay.histories.text.notation_parser import parse_history
 from hearsay.report.data import span_of
 
@@ -20,12 +21,12 @@ def kill(node: str, began_ms: int) -> FaultWindow:
     return FaultWindow(kind="kill", nodes=(node,), detail="", began=began, ended=ended, evidence="")
 
 
-def run(*broken: str) -> History:
-    """Return 50 s of calls, in which those fail from 10 s on whose line has any of ``broken``."""
+def run(*broken: str, since_s: int = 10) -> History:
+    """Return 50 s of calls, of which those that match ``broken`` fail from ``since_s`` on."""
     lines = []
     for second in range(50):
         for process, call in enumerate(("n0: write x 1", "n0: read x", "n1: write x 1")):
-            has_failed = second >= 10 and any(part in call for part in broken)
+            has_failed = second >= since_s and any(part in call for part in broken)
             outcome = ": failed" if has_failed else " -> 1" if "read" in call else ""
             times = f"[{second}.{process} s, {second}.{process}5 s]"
             lines.append(f"{process} at {call}{outcome} {times}")
@@ -33,16 +34,27 @@ def run(*broken: str) -> History:
     return replace(parse_history("\n".join(lines)), faults=faults)
 
 
-def shown(kind: str, history: History) -> Anomaly:
+def shown(
+    kind: str, history: History, *, since_s: int = 47, at_s: int = 58, symptom: str = ""
+) -> Anomaly:
+    """Return an anomaly of n1 that its check dated from ``since_s`` to ``at_s``, with its onset."""
     evidence = (149,) if kind == "no-final-answer" else ()
-    late = Anomaly(kind, "e", evidence=evidence, since=47 * SECOND, at=58 * SECOND, nodes=("n1",))
+    late = Anomaly(
+        kind,
+        "e",
+        symptom=symptom,
+        evidence=evidence,
+        since=since_s * SECOND,
+        at=at_s * SECOND,
+        nodes=("n1",),
+    )
     verdict = with_onsets(Invalid((late,)), history)
     assert isinstance(verdict, Invalid)
     return verdict.anomalies[0]
 
 
 @pytest.mark.parametrize("kind", ["never settles", "never recovers", "no-final-answer", "stall"])
-def test_a_hang_is_shown_with_the_fault_that_struck_when_it_began(kind: str) -> None:
+def test_a_lack_of_progress_is_shown_with_the_fault_that_struck_when_it_began(kind: str) -> None:
     history = run("x")
     anomaly = shown(kind, history)
     assert anomaly.headline.startswith(
@@ -56,7 +68,7 @@ def test_a_hang_is_shown_with_the_fault_that_struck_when_it_began(kind: str) -> 
     ("broken", "beginning"),
     [("write", "writes began to fail at 10.0"), ("n1", "calls to n1 began to fail at 10.2")],
 )
-def test_a_hang_of_only_some_calls_is_found_too(broken: str, beginning: str) -> None:
+def test_the_onset_is_found_if_only_some_calls_fail(broken: str, beginning: str) -> None:
     assert shown("never settles", run(broken)).headline.startswith(beginning)
 
 
@@ -70,3 +82,82 @@ def test_an_inconclusive_run_says_since_when_the_system_did_not_serve() -> None:
     verdict = with_onsets(Inconclusive(Cause.NOT_SERVING, "no final read"), run("x"))
     assert isinstance(verdict, Inconclusive)
     assert "began to fail at 10.000 s" in verdict.detail
+
+
+def test_a_fault_that_had_no_effect_or_began_much_later_is_not_named() -> None:
+    onset_ns = 10 * SECOND
+    earlier, soon_after = kill("n0", began_ms=3_000), kill("n1", began_ms=10_400)
+    assert fault_at_onset([earlier, soon_after], onset_ns) == soon_after
+    assert fault_at_onset([earlier, replace(soon_after, effect=False)], onset_ns) == earlier
+    assert fault_at_onset([earlier, kill("n1", began_ms=11_000)], onset_ns) == earlier
+
+
+def test_a_stall_that_began_before_all_calls_failed_is_shown_from_its_own_start() -> None:
+    anomaly = shown("stall", run("x"), since_s=4)
+    assert anomaly.headline.startswith("some calls began to fail at 4.000 s")
+
+
+def test_successes_after_a_stall_do_not_hide_its_onset() -> None:
+    history = run("x")
+    recovered = replace(history, ops=(*history.ops[:90], *run().ops[90:]))  # From 30 s on.
+    anomaly = shown("stall", recovered, since_s=20, at_s=29)
+    assert anomaly.headline.startswith("calls began to fail at 10.000 s")
+    assert anomaly.headline.endswith("and the system stalled until 29.000 s")
+
+
+def test_a_failed_recovery_of_one_node_is_shown_from_its_first_failed_call() -> None:
+    headline = shown("never recovers", run("n1")).headline
+    assert headline.startswith("calls to n1 began to fail at 10.200 s")
+    assert headline.endswith("and n1 never recovered")
+
+
+@pytest.mark.parametrize("broken", [(), ("x",)])
+def test_a_few_failures_at_the_end_of_the_run_do_not_date_a_failed_recovery(
+    broken: tuple[str, ...],
+) -> None:
+    anomaly = shown("never recovers", run(*broken, since_s=48), since_s=20)
+    assert anomaly.headline.startswith("some calls began to fail at 20.000 s")
+
+
+def test_a_node_that_fell_silent_only_later_does_not_date_a_failed_recovery() -> None:
+    anomaly = shown("never recovers", run("n1", since_s=30), since_s=20)
+    assert anomaly.headline.startswith("some calls began to fail at 20.000 s")
+
+
+def test_a_silent_node_is_shown_from_its_first_failed_call() -> None:
+    headline = shown("no-final-answer", run("n1")).headline
+    assert headline.startswith("calls to n1 began to fail at 10.200 s")
+    assert headline.endswith("and n1 never answered again")
+
+
+def test_calls_that_reached_no_node_accuse_the_system() -> None:
+    history = run("x")
+    history = replace(history, ops=tuple(replace_fields(op, node="") for op in history.ops))
+    assert shown("no-final-answer", history).headline.endswith("the system never answered again")
+
+
+def test_a_node_that_never_answered_has_no_onset() -> None:
+    assert shown("no-final-answer", run("n1", since_s=0)).span is None
+
+
+def test_writes_that_failed_long_before_the_reads_date_the_onset() -> None:
+    history = run("write")
+    history = replace(history, ops=(*history.ops[:90], *run("x").ops[90:]))  # From 30 s on.
+    assert shown("stall", history).headline.startswith("writes began to fail at 10.000 s")
+
+
+@pytest.mark.parametrize("broken", [(), ("x",)])
+def test_a_member_may_fall_behind_before_any_call_fails(broken: tuple[str, ...]) -> None:
+    anomaly = shown("never settles", run(*broken), since_s=4, symptom="member lags")
+    assert anomaly.headline.startswith("n1 stopped making progress at 4.000 s")
+    assert anomaly.headline.endswith("and the nodes never caught up with each other")
+
+
+def test_a_lag_that_no_client_noticed_names_the_last_fault() -> None:
+    assert shown("never settles", run()).details == ("the last fault: kill of n0 at 44.000 s",)
+
+
+def test_an_anomaly_without_a_time_lasts_until_the_end_of_the_run() -> None:
+    verdict = with_onsets(Invalid((Anomaly("never settles", "e"),)), run("x"))
+    assert isinstance(verdict, Invalid)
+    assert verdict.anomalies[0].headline.startswith("calls began to fail at 10.000 s")

@@ -109,7 +109,7 @@ def live_verdict(seed: int, store: Path, bug: str | None = None) -> Verdict:
             store=store,
         )
     assert result.impact is not None
-    assert result.impact.partial_stall_ns
+    assert "partition:hub" in str(result.impact.longest_stall)
     return result.verdicts[STALLS]
 
 

@@ -17,9 +17,15 @@ from hearsay.campaign.coordinator import (
     delete_orphan_runs,
     open_campaign,
 )
-from hearsay.campaign.records import CampaignDirectory, CampaignRecord, CanaryResult, Record
+from hearsay.campaign.records import (
+    TOLERATED,
+    CampaignDirectory,
+    CampaignRecord,
+    CanaryResult,
+    Record,
+)
 from hearsay.campaign.spec import read_spec
-from hearsay.campaign.summary.summary import EndReason, planned_tasks
+from hearsay.campaign.summary.summary import EndReason, planned_tasks, summarize
 from hearsay.campaign.task import Task
 from hearsay.campaign.workers.jobs import (
     CampaignBudget,
@@ -401,3 +407,42 @@ def test_only_the_first_of_the_fresh_seeds_must_fit_into_the_time(
         coordinator = Coordinator(directory, record, PretendingWorkers(), Nobody())
         assert coordinator.run() is ending
     assert len(planned_tasks(coordinator.tasks, coordinator.results)) == runs
+
+
+@pytest.mark.cpu_allowance(2)
+@pytest.mark.parametrize(("overloads", "code"), [(1, 0), (9, 3)])
+def test_a_campaign_that_overloads_its_system_tries_a_lower_rate_however_late_it_is(
+    file: Path, overloads: int, code: int
+) -> None:
+    matrix = f'world = "live"\nsystem = "{STORE}"\nrandomize = true\nfaults = "none"'
+    text = f'canary = "none"\n[budget]\nseconds = 1\n[[matrix]]\n{matrix}\nseeds = {{fresh = 9}}'
+    file.write_text(text)
+    rates_hz: list[float] = []
+
+    class Overloading(PretendingWorkers):
+        def imap_unordered(self, items: Iterable[Job]) -> Iterator[tuple[Job, Record]]:
+            for item in items:
+                assert isinstance(item, RunJob)
+                rates_hz.append(item.task.options.rate_hz)
+                is_overloaded = len(rates_hz) <= overloads
+                result = task_result(item.task.number, TOLERATED if is_overloaded else "valid")
+                yield item, replace(result, is_overloaded=is_overloaded)
+
+    directory, record = opened(file)
+    with directory:
+        coordinator = Coordinator(directory, record, Overloading(), Nobody())
+        ending = coordinator.run()
+    summary = summarize(
+        "small/1",
+        record,
+        coordinator.tasks,
+        coordinator.results,
+        [],
+        end_reason=ending,
+        ended="",
+        seconds=1,
+    )
+
+    first_hz, second_hz = rates_hz
+    assert second_hz <= first_hz / 4
+    assert summary.exit_code == code

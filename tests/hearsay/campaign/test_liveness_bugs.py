@@ -77,12 +77,10 @@ def test_a_failover_that_outlasts_the_run_is_awaited(tmp_path: Path, flaw: str, 
 @pytest.mark.parametrize(
     ("flaw", "result"), [("none", (0,)), ("needs-n2", (1, "stalls: stall: changes"))]
 )
-def test_a_hang_is_seen_although_the_end_of_its_fault_cures_it(
+def test_a_stall_is_seen_although_the_end_of_its_fault_cures_it(
     tmp_path: Path, flaw: str, result: tuple[int | str, ...]
 ) -> None:
-    options = (
-        f"--faults kill --at-leader --time 25 --failover-time 4 --hang-time 3 --set flaw={flaw}"
-    )
+    options = f"--faults kill --at-leader --time 25 --failover-time 4 --set flaw={flaw}"
     assert result_of(campaign(tmp_path, f"{options} --set takeover_s=1 --rate 200")) == result
 
 

@@ -36,7 +36,6 @@ EVERY = RunOptions(
     at_leader=True,
     overload=True,
     failover_time_s=40.0,
-    hang_time_s=15.0,
     fault_time="2s..3s",
     schedule="faults.toml",
     time_s=12.5,

@@ -7,7 +7,8 @@ import random
 import pytest
 
 from hearsay.base.names import NodeId
-from hearsay.checker.liveness.stalls import stalls_of
+from hearsay.checker.liveness.cluster_state import ClusterState
+from hearsay.checker.liveness.guarantee import Guarantee
 from hearsay.histories.cluster.connectivity import forces_failover
 from hearsay.histories.cluster.event import FaultBegan
 from hearsay.histories.cluster.roles import Roles
@@ -17,7 +18,7 @@ from hearsay.nemesis.faults.damage import FlipBit
 from hearsay.nemesis.faults.process import Kill
 from hearsay.nemesis.faults.target import AnyNode, Minority, Named, Role
 from hearsay.nemesis.injection.outage import Outage
-from tests.checker.metrics.test_impact import fault, journal
+from tests.checker.liveness.journals import fault
 from tests.fake_system import node_names
 
 
@@ -96,5 +97,6 @@ def test_a_failover_needs_a_successor_of_the_same_role_and_all_other_roles(
 def test_a_stall_counts_only_while_each_role_has_its_majority(
     sizes: tuple[int, ...], victims: str, *, stalls: bool
 ) -> None:
-    events, history = journal(fault("kill", *victims.split()))
-    assert any(stalls_of(events, history, roles_of(*sizes))) == stalls
+    began, _ = fault("kill", *victims.split())
+    guarantee = Guarantee(roles=roles_of(*sizes), stall_max_ns=1)
+    assert guarantee.must_serve(ClusterState().after(began)) == stalls

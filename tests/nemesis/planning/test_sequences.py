@@ -165,7 +165,7 @@ def test_pressure_soon_holds_one_fault_for_long(seed: int) -> None:
     kinds = ("kill", "partition:isolate", "membership:transfer")
     steps = planned(seed, *kinds, at_leader=True, lasting_ns=5 * SECOND)
     lasting = [it for it in steps if it.duration_ns == 5 * SECOND]
-    assert lasting[0] in steps[:5]
+    assert lasting[0] in [step for step in steps if not step.is_required][:5]
     assert 0 < len(lasting) < len(steps) / 5
     assert not any(active_at(it, steps) for it in lasting)
 

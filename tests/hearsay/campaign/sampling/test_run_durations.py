@@ -3,23 +3,17 @@
 from __future__ import annotations
 
 import pytest
-from msgspec.structs import replace
 
 from hearsay.base.errors import BadOption
 from hearsay.base.units import MS, SECOND
-from hearsay.built_in_cluster.system import GossipRaft
-from hearsay.campaign.sampling.run_durations import durations_for, hang_time_for
+from hearsay.campaign.sampling.run_durations import durations_for
 from hearsay.campaign.spec import choices_of, default_spec, tasks_of
 from hearsay.campaign.task import Task
 from hearsay.checker.inconclusive.failover import FailoverAttempt
 from hearsay.options.options import RunOptions
-from hearsay.options.system_table import BUILT_IN
 from hearsay.worlds.live.plan import resolve
 
-UNKNOWN = {"failover_time_s": GossipRaft.recovery_timeout_s}
-QUICK = FailoverAttempt(
-    kind="kill", has_failed_over=True, duration_ns=300 * MS, outage_ns=400 * MS, rejoin_ns=SECOND
-)
+UNKNOWN = {"failover_time_s": 60}
 
 
 @pytest.mark.parametrize(
@@ -36,10 +30,10 @@ QUICK = FailoverAttempt(
         ("pause", [("pause", False, 60)], {}),
     ],
 )
-def test_runs_are_sized_by_the_failovers_of_their_failure_modes(
+def test_the_runs_of_a_pair_are_sized_by_the_failovers_of_their_failure_modes(
     faults: str, seen: list[tuple[str, bool, int]], sizes: dict[str, float]
 ) -> None:
-    task = Task.of(0, {"faults": (faults,), "time_s": 18}, live=True)
+    task = Task.of(0, {"system": "etcd", "nodes": 2, "faults": (faults,), "time_s": 18}, live=True)
     attempts = [
         FailoverAttempt(kind=kind, has_failed_over=has_failed_over, duration_ns=seconds * SECOND)
         for kind, has_failed_over, seconds in seen
@@ -68,47 +62,9 @@ def test_a_fast_system_gets_its_faults_faster(
     assert sizes.get("failover_time_s") == wait_s
 
 
-def test_a_quick_election_does_not_shorten_the_faults_if_writes_resume_late() -> None:
-    task = Task.of(0, {"faults": ("kill",)}, live=True, choices_index=0)
-    seen = [replace(QUICK, outage_ns=12 * SECOND)]
-    assert durations_for(task, seen, seconds_left=300, may_lengthen=False) == {
-        "failover_time_s": 24
-    }
-
-
-@pytest.mark.parametrize(
-    ("faults", "given", "seen_ms", "hang_s"),
-    [
-        (("kill", "membership:transfer"), {}, [300, 400], 11),
-        (("kill",), {}, [300, 400, 2_500], 26),
-        (("kill",), {}, [], None),
-        (("kill", "pause"), {}, [300], None),
-        (("kill",), {"hang_time_s": 60}, [300], None),
-        (("kill",), {"system": BUILT_IN}, [300], None),  # It declares stall_max_s.
-    ],
-)
-def test_a_hang_is_ten_of_the_slowest_failovers_once_each_failure_mode_is_measured(
-    faults: tuple[str, ...], given: dict[str, object], seen_ms: list[int], hang_s: int | None
-) -> None:
-    task = Task.of(0, {"system": "etcd", "faults": faults, **given}, live=True)
-    seen = [replace(QUICK, duration_ns=it * MS, outage_ns=it * MS) for it in seen_ms]
-    assert hang_time_for(task, seen).get("hang_time_s") == hang_s
-
-
-@pytest.mark.parametrize(
-    ("slow", "hang_s"),
-    [
-        ({"outage_ns": 12 * SECOND}, 121),  # A new leader waits for the old one's lease.
-        ({"rejoin_ns": 16 * SECOND}, 26),
-        ({"outage_ns": None}, None),
-        ({"rejoin_ns": None}, None),
-    ],
-)
-def test_a_hang_allows_for_the_time_until_writes_resume_and_restarted_nodes_count(
-    slow: dict[str, int | None], hang_s: int | None
-) -> None:
-    task = Task.of(0, {"system": "etcd", "faults": ("kill",)}, live=True)
-    assert hang_time_for(task, [replace(QUICK, **slow)]).get("hang_time_s") == hang_s
+def test_a_majority_is_awaited_by_its_limit_and_needs_no_longer_failover_time() -> None:
+    task = Task.of(0, {"system": "etcd", "faults": ("kill",), "nodes": 3}, live=True)
+    assert durations_for(task, [], seconds_left=300, may_lengthen=True) == {}
 
 
 @pytest.mark.parametrize("time_s", [31, 33.3, 36, 100])

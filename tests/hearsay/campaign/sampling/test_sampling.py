@@ -30,6 +30,7 @@ from hearsay.cli.web.campaign_page import render_campaign_page
 from hearsay.histories.cluster.event import FaultBegan, FaultEnded
 from hearsay.histories.text.notation_parser import parse_history
 from hearsay.nemesis.faults.custom import Custom
+from hearsay.nemesis.faults.fault import kind_of
 from hearsay.nemesis.faults.membership import RemoveNode
 from hearsay.nemesis.faults.network import Partition
 from hearsay.nemesis.faults.process import Kill
@@ -134,6 +135,7 @@ def first_runs(seed: int, count: int) -> list[dict[str, str]]:
         kinds={kind: (kind,) for kind in names},
         conflicts=tuple((("nodes", "3"), ("faults", f"partition:{it}")) for it in ("hub", "ring")),
         tuning=("set small",),
+        knows_leader=True,
     )
     return list(islice(sample(choices, random.Random(seed)), count))
 
@@ -193,12 +195,17 @@ def test_every_fourth_run_has_the_default_settings(seed: int) -> None:
     assert {run["set weak"] for run in runs} == {"yes", DEFAULT}
 
 
-@pytest.mark.parametrize("seed", range(3))
-def test_the_runs_that_can_see_a_hang_have_the_settings_that_were_measured(seed: int) -> None:
-    runs = [it for it in first_runs(seed, 60) if it["at_leader"] == "yes"]
-    settings = [(it["set small"], it["set weak"]) for it in runs if "remove" not in it["faults"]]
-    assert len(set(settings[:4])) == 1
-    assert len({it for it in settings if it[0] != DEFAULT}) == 2
+def test_the_first_run_loses_the_leader_in_every_way() -> None:
+    (run,) = first_runs(1, 1)
+    steps = [step for step in planned_steps(1, run) if step.is_required]
+    assert sorted(kind_of(step.fault) for step in steps) == [
+        "kill",
+        "membership:transfer",
+        "partition:isolate",
+        "partition:one-way",
+        "partition:one-way",
+        "pause",
+    ]
 
 
 @pytest.mark.deep

@@ -13,6 +13,7 @@ from markdown_it import MarkdownIt
 from msgspec.structs import replace
 from rich.console import Console
 
+from hearsay.base.units import MS, SECOND
 from hearsay.campaign.code_changes.code_under_test import CodeUnderTest
 from hearsay.campaign.failures.groups import group_findings
 from hearsay.campaign.failures.known_failures import KnownFailure
@@ -31,6 +32,7 @@ from hearsay.campaign.summary.wording import describe_results, overview_lines, w
 from hearsay.campaign.task import Task
 from hearsay.checker.inconclusive.failover import FailoverAttempt
 from hearsay.checker.metrics.impact import Impact
+from hearsay.checker.metrics.longest_stall import LongestStall
 from hearsay.cli.running.campaign_output import print_summary
 from hearsay.cli.web.campaign_page import render_campaign_page
 from hearsay.store.run_warnings import WarningKind
@@ -444,3 +446,16 @@ def test_markdown_stays_below_the_limit_of_github() -> None:
     assert len(made.encode()) < 1 << 20
     assert "19 more" in made
     assert "What was covered" in made
+
+
+@pytest.mark.parametrize(("verdict", "suggests_limit"), [("valid", True), ("inconclusive", False)])
+def test_only_a_valid_campaign_suggests_a_limit_for_stalls(
+    verdict: str, *, suggests_limit: bool
+) -> None:
+    longest = LongestStall(7 * SECOND, ("kill of n0, n1",))
+    impact = Impact(longest_stall=longest, majority_stall_ns=1_210 * MS)
+    made = summary(task_result(0), replace(task_result(1, verdict), impact=impact), CAUGHT)
+
+    text = " ".join(overview_lines(made))
+    assert "stall was 7.0 s without a successful write, during kill of n0, n1." in text
+    assert ("would have kept stall_max_s = 1.3." in text) == suggests_limit

@@ -58,7 +58,7 @@ OPEN_ENDED = {
     ),
     *("--out", "--rename", "--schedule", "--scheduler", "--seeds", "--set", "--since"),
     *("--text", "--then", "--until", "--who", "--concurrency", "--time", "--timeout"),
-    *("--base", "--exec", "--failover-time", "--fault-time", "--hang-time", "--machine"),
+    *("--base", "--exec", "--failover-time", "--fault-time", "--machine"),
 }
 """The options whose argument is free text, not one of a fixed set of names."""
 

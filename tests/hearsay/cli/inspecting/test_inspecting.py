@@ -127,14 +127,14 @@ def test_all_sources_are_merged_by_time(run: RunDirectory, history: History) -> 
     assert [line.at for line in begun] == [fault.time for fault in faults]
 
 
-@pytest.mark.parametrize(("settled", "word"), [(True, "settled"), (False, "not settled")])
-def test_the_log_says_whether_the_nodes_settled(
-    run: RunDirectory, tmp_path: Path, settled: bool, word: str
+@pytest.mark.parametrize(("caught_up", "word"), [(True, "caught up"), (False, "not caught up")])
+def test_the_log_says_whether_the_nodes_caught_up(
+    run: RunDirectory, tmp_path: Path, caught_up: bool, word: str
 ) -> None:
     copy = RunDirectory(tmp_path)
     copy.record.write_bytes(run.record.read_bytes())
     with JournalWriter(copy.journal) as journal:
-        journal.write(LagChecked(time=Nanos(1), caught_up=settled, detail="so it is"))
+        journal.write(LagChecked(time=Nanos(1), caught_up=caught_up, detail="so it is"))
     assert [line.text for line in read_run_log(copy)] == [f"{word}: so it is"]
 
 

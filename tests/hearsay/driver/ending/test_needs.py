@@ -409,13 +409,13 @@ def test_a_node_that_another_has_replaced_may_refuse_calls_but_not_ignore_them(
 
 
 @pytest.mark.parametrize(
-    ("awaits_failover", "is_dead", "is_required"),
+    ("automatic_failover", "is_dead", "is_required"),
     [(True, True, True), (False, True, False), (False, False, True)],
 )
 def test_the_only_serving_node_must_be_replaced_unless_it_died_and_there_is_no_failover(
-    *, awaits_failover: bool, is_dead: bool, is_required: bool
+    *, automatic_failover: bool, is_dead: bool, is_required: bool
 ) -> None:
-    story = Story(awaits_failover=awaits_failover)
+    story = Story(automatic_failover=automatic_failover)
     story.calls(WRITE, OK, at=(0,))
     story.tracker.record_absent(["n0"], lacks_quorum=False)
     if is_dead:

@@ -16,13 +16,13 @@ from hearsay.base.names import NodeId
 from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.driver.driver import Driver
 from hearsay.driver.effects import Effect, Inject, Undo
+from hearsay.driver.faults.failover import FailoverTracker
 from hearsay.driver.faults.fault_queue import FaultTime
-from hearsay.driver.faults.pacing import WAIT_MAX_NS, FailoverTracker, Pacer
-from hearsay.driver.in_flight import CallInFlight
+from hearsay.driver.faults.service import ProgressTracker
 from hearsay.histories.calls.call import Call, Failed, Ok, Outcome, Read, Write
 from hearsay.histories.cluster.event import FaultBegan, FaultEnded, Invoked, Note
 from hearsay.histories.cluster.roles import Roles
-from hearsay.histories.op import FOREVER, ProcessId
+from hearsay.histories.op import ProcessId
 from hearsay.nemesis.planning.plan import plan
 from hearsay.planning.driver_setup import actual_schedule, fault_times
 from hearsay.workloads.generators.base import Calls, Repeat, Stagger, once
@@ -117,46 +117,43 @@ def test_a_fault_holds_until_the_system_serves_again(
     assert len(run.lengths_s()) >= 27 // (election_s + 1)
     assert all(election_s < length < election_s + 0.5 for length in run.lengths_s())
     assert not any(isinstance(it, Note) and it.fault is not None for it in run.events)
-    if reports_leader:  # Then no fault begins that the end of the run would cut short.
+    if reports_leader:
         assert run.successors() == [f"n{(it + 1) % 3}" for it in range(len(run.times(Inject)))]
 
 
 @pytest.mark.deep
-@pytest.mark.parametrize(
-    ("refused", "until_s", "reaction_wait_ns", "waits"),
-    [(Write, 20, 0, True), (Read, 8, 0, False), (Read, 8, 9 * SECOND, True)],
-)
-def test_the_next_fault_waits_for_changes_and_also_for_reads_if_stalls_are_limited(
-    refused: type, until_s: int, reaction_wait_ns: int, *, waits: bool
-) -> None:
+@pytest.mark.parametrize("refused", [Read, Write])
+def test_the_next_fault_waits_for_both_reads_and_writes(refused: type) -> None:
+    until_s = 20
+
     def client(process: ProcessId, call: Call, now: Nanos) -> Iterable[tuple[int, Outcome]]:
         is_refused = isinstance(call, refused) and SECOND < now < until_s * SECOND
         return [(CALL_NS, Failed("not now"))] if is_refused else run.answer(process, call, now)
 
-    options = replace(some_options(time_limit=30 * SECOND), reaction_wait_ns=reaction_wait_ns)
+    options = some_options(time_limit=30 * SECOND)
     calls = Repeat(Calls((Read("k"), Write("k", 1))))
     run = Cluster(Driver(options, calls, final_reads, dense()), client, victims=("n1",))
     run.at(0, lambda: run.lead("n0"))
     run.run()
-    assert (run.times(Inject)[1] > until_s * SECOND) == waits
+    assert run.times(Inject)[1] > until_s * SECOND
 
 
 @pytest.mark.deep
-@pytest.mark.parametrize(("election_s", "length_s"), [(20, 20), (45, 45), (99, 60)])
+@pytest.mark.parametrize(("election_s", "length_s"), [(20, 20), (45, 45), (99, 63)])
 def test_a_slow_failover_is_awaited_even_beyond_the_time_limit(
     election_s: int, length_s: int
 ) -> None:
-    run = cluster(dense(), failover_max_ns=60 * SECOND)
+    run = cluster(dense())
     run.election = election_s * SECOND
     run.run()
-    assert list(map(round, run.lengths_s())) == [length_s]
-    assert run.successors() == ["n1" if election_s < 60 else UNSET]
+    assert round(run.lengths_s()[0]) == length_s
+    assert run.successors()[0] == ("n1" if election_s < 60 else UNSET)
 
 
 @pytest.mark.deep
 def test_a_failover_is_awaited_although_an_overlapping_fault_has_not_begun() -> None:
     faults = [replace(fault, duration=Nanos(5 * SECOND)) for fault in dense()[:2]]
-    run = cluster(faults, failover_max_ns=60 * SECOND)
+    run = cluster(faults)
     run.election = 40 * SECOND
     run.run()
     assert (list(map(round, run.lengths_s())), run.successors()) == ([40], ["n1"])
@@ -175,99 +172,13 @@ def test_a_failover_is_awaited_although_an_overlapping_fault_has_not_begun() -> 
 def test_a_leader_that_hands_over_before_its_fault_is_confirmed_has_a_successor(
     kind: str, victim: str, leader: str, successors: dict[int, str]
 ) -> None:
-    reactions = FailoverTracker(Roles.of(NODES), awaits_failover=True)
-    reactions.record_leader("n0", 0, 0)
-    reactions.record_leader(leader, 0, 1)
-    reactions.record_fault(
+    tracker = FailoverTracker(Roles.of(NODES), automatic_failover=True)
+    tracker.record_leader("n0", 0)
+    tracker.record_leader(leader, 1)
+    tracker.record_fault(
         FaultBegan(time=Nanos(2), fault=0, kind=kind, nodes=(victim,), detail="", leader="n0")
     )
-    assert reactions.successors == successors
-
-
-ISOLATED = "01 10 02 20"
-
-
-def partition_s(
-    cuts: str, leader: str | None, before: str, after: str, writes_until_ns: int = 0, **limits: Any
-) -> int:
-    """Return how long a partition lasts that is planned for 1 s, if n1 takes over after 5 s.
-
-    The cut "01" is from n0 to n1.  ``before`` and ``after`` have the answers of every 100 ms before
-    and after the election: "r0 w1" is a read at n0 and a write at n1.  Before all
-    that, n0 serves writes until ``writes_until_ns``.
-    """
-    options = replace(some_options(time_limit=30 * SECOND), **limits)
-    tracker = FailoverTracker(Roles.of(NODES), awaits_failover=options.awaits_failover)
-    pacer = Pacer([FaultTime(Nanos(0), Nanos(SECOND), holds_until_reaction=True)], tracker, options)
-
-    def serve(answers: str, now: int) -> None:
-        for function, node in map(tuple, answers.split()):
-            call = Read("k") if function == "r" else Write("k", 1)
-            tracker.record_call(CallInFlight(now, call, 0, FOREVER, FOREVER), Ok(), f"n{node}", now)
-
-    serve("w0", 0)
-    tracker.record_leader(leader or "", 0, 0)
-    assert pacer.pop_due(0) == (0, True)
-    links = tuple((f"n{it[0]}", f"n{it[1]}") for it in cuts.split())
-    tracker.reset(0, 1)
-    tracker.record_fault(
-        FaultBegan(
-            time=Nanos(0), fault=0, kind="partition", nodes=(), detail="", cuts=links, leader=leader
-        )
-    )
-    now = 0
-    while not pacer.pop_due(now):
-        now += 100 * MS
-        if leader and now == 5 * SECOND:
-            tracker.record_leader("n1", now, now)
-        serve("w0" if now < writes_until_ns else before if now < 5 * SECOND else after, now)
-    return round(now / SECOND)
-
-
-@pytest.mark.parametrize("leader", ["n0", None])
-@pytest.mark.parametrize("cuts", [ISOLATED, "01 02", "10 20"])
-@pytest.mark.parametrize(
-    ("before", "after", "length_s"),
-    [
-        pytest.param("", "w1", 6, id="correct"),
-        pytest.param("r1 r2", "w1", 6, id="followers read"),
-        pytest.param("r0", "r0 w1", 7, id="old leader reads"),
-        pytest.param("w0", "w0 w1", 7, id="old leader writes"),
-        pytest.param("r0", "w1", 7, id="old leader falls silent"),
-        pytest.param("w0", "w0 r1", 12, id="majority never writes"),
-    ],
-)
-def test_a_partition_lasts_until_the_majority_has_moved_on(
-    leader: str | None, cuts: str, before: str, after: str, length_s: int
-) -> None:
-    assert partition_s(cuts, leader, before, after) == length_s
-
-
-@pytest.mark.parametrize("leader", ["n0", None])
-@pytest.mark.parametrize("cuts", ["20 02 21 12", "01 10"], ids=["follower", "bridge"])
-def test_a_partition_ends_as_planned_if_the_leader_keeps_a_majority(
-    leader: str | None, cuts: str
-) -> None:
-    assert partition_s(cuts, leader, "w0", "w0") == 1
-
-
-@pytest.mark.parametrize(
-    ("after", "limit_s", "length_s"), [("w0", 15, 6), ("r0", 15, 15), ("r0", 0, 1)]
-)
-def test_a_follower_stays_cut_off_while_no_write_succeeds_if_stalls_have_a_limit(
-    after: str, limit_s: int, length_s: int
-) -> None:
-    limits = {"reaction_wait_ns": limit_s * SECOND, "writes_until_ns": SECOND // 2}
-    assert partition_s("20 02 21 12", "n0", "r0", after, **limits) == length_s
-
-
-def test_a_new_leader_that_never_serves_is_awaited_for_ten_failovers() -> None:
-    limits = {"failover_max_ns": 600 * SECOND}
-    assert partition_s(ISOLATED, "n0", "", "r1", **limits) == 50
-
-
-def test_the_majority_is_not_awaited_without_automatic_failover() -> None:
-    assert partition_s(ISOLATED, None, "r0", "r0", awaits_failover=False) == 1
+    assert tracker.successors == successors
 
 
 def test_a_fault_that_begins_late_keeps_its_duration() -> None:
@@ -305,19 +216,6 @@ def test_the_next_fault_waits_for_the_recovery() -> None:
 
 
 @pytest.mark.deep
-@pytest.mark.parametrize("reaction_wait_ns", [0, 14 * SECOND])
-def test_a_reaction_that_does_not_come_is_awaited_only_once(reaction_wait_ns: int) -> None:
-    run = cluster(dense(), reaction_wait_ns=reaction_wait_ns)
-    run.election = FOREVER // 2
-    for second in range(2, 30):  # It is restored by hand, and never another node leads.
-        run.at(second * SECOND + 700 * MS, lambda: run.lead("n0"))
-    run.run()
-    first, *later = run.lengths_s()
-    assert first == pytest.approx(max(WAIT_MAX_NS, reaction_wait_ns) / 1e9, abs=0.01)
-    assert set(later) == {0.5}
-
-
-@pytest.mark.deep
 @settings(max_examples=25, deadline=None)
 @given(st.integers(), st.integers(1, 3), st.booleans(), st.integers(1, 5_000))
 def test_the_times_that_were_used_make_the_same_faults_again(
@@ -340,19 +238,6 @@ def test_the_times_that_were_used_make_the_same_faults_again(
     )
     assert one.keys() == other.keys()
     assert all(abs(one[number].time - other[number].time) < 10 * MS for number in one)
-
-
-@pytest.mark.deep
-@pytest.mark.parametrize(("hangs_s", "goes_on"), [(40, True), (999, False)])
-def test_no_fault_begins_while_a_system_without_faults_answers_nothing(
-    hangs_s: int, *, goes_on: bool
-) -> None:
-    run = cluster(dense(), time_limit=60 * SECOND)
-    run.election = hangs_s * SECOND
-    run.run()
-    _, *later = run.times(Inject)
-    assert all(time > hangs_s * SECOND for time in later)
-    assert bool(later) == goes_on
 
 
 @pytest.mark.parametrize(("burst", "callers"), [(True, {1, 4, 7}), (False, set())])
@@ -383,8 +268,8 @@ def test_only_a_single_node_is_up_most_of_the_time(count: int) -> None:
 def test_a_node_is_taken_for_the_leader_if_only_it_accepts_writes(
     writes: str, writer: str | None
 ) -> None:
-    tracker = FailoverTracker(Roles.of(NODES), awaits_failover=True)
-    call = CallInFlight(0, Write("k", 1), 0, FOREVER, FOREVER)
+    tracker = ProgressTracker()
     for write in writes.split():
-        tracker.record_call(call, Ok() if write[0] == "+" else Failed("no"), f"n{write[1]}", 0)
+        outcome = Ok() if write[0] == "+" else Failed("no")
+        tracker.record_call(0, Write("k", 1), outcome, node=f"n{write[1]}", deposed=(), now_ns=0)
     assert tracker.sole_writer == writer

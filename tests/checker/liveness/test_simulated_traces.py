@@ -1,4 +1,4 @@
-"""The rules of availability during faults: one scenario breaks each rule, and another obeys it."""
+"""The rules for simulated traces: one scenario breaks each rule, and another obeys it."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ import pytest
 from msgspec.structs import replace
 
 from hearsay.base.units import Nanos
-from hearsay.checker.liveness.availability import AvailabilityLimits, check_availability
+from hearsay.checker.liveness.simulated_traces import StepLimits, check_simulated_traces
 from hearsay.checker.verdicts.anomalies import rule_broken_by
 from hearsay.checker.verdicts.verdict import Anomaly, Inconclusive, Invalid, Valid
 from hearsay.histories.cluster.event import Event, FaultBegan, FaultEnded, NodeDied, Note
@@ -26,7 +26,7 @@ from hearsay.histories.cluster.trace import (
 from tests.checker.raft.scripts import booted
 from tests.interferences import paused
 
-TIMEOUT: Final = AvailabilityLimits(election_ns=100, step_down_ns=20, commit_ns=30)
+TIMEOUT: Final = StepLimits(election_ns=100, step_down_ns=20, commit_ns=30)
 Scenario = dict[str, list[NodeEvent]]
 
 
@@ -54,12 +54,12 @@ def kinds(narrative: Scenario, events: Sequence[Event]) -> set[str]:
 
 
 def found(narrative: Scenario, events: Sequence[Event]) -> tuple[Anomaly, ...]:
-    """Check the availability of a run that ends at 1000 ns, and return the anomalies.
+    """Check the traces of a run that ends at 1000 ns, and return the anomalies.
 
     Assert that each anomaly names the broken rule, at least one node, and a time.
     """
     end = Note(time=Nanos(1000), text="the end")
-    verdict = check_availability([*events, end], narrative, TIMEOUT)
+    verdict = check_simulated_traces([*events, end], narrative, TIMEOUT)
     if isinstance(verdict, Valid):
         return ()
     assert isinstance(verdict, Invalid), verdict
@@ -312,4 +312,82 @@ def test_a_node_that_died_is_not_waited_for() -> None:
 
 def test_a_run_too_short_for_any_leader_says_nothing() -> None:
     silent = {node: [booted()] for node in ("n0", "n1", "n2")}
-    assert isinstance(check_availability([], silent, TIMEOUT), Inconclusive)
+    assert isinstance(check_simulated_traces([], silent, TIMEOUT), Inconclusive)
+
+
+def test_a_leader_that_is_cut_off_is_no_leader_for_the_majority() -> None:
+    assert "no leader" in kinds(quiet(), fault("partition:isolate", ("n0",), 200, 400))
+
+
+def test_a_term_that_began_only_after_a_step_down_did_not_cause_it() -> None:
+    narrative = quiet()
+    narrative["n0"].append(RoleChanged(at=300, role="follower", term=1))
+    narrative["n1"] += [TermAdopted(at=310, term=2), RoleChanged(at=320, role="leader", term=2)]
+    (anomaly,) = found(narrative, ())
+    assert anomaly.nodes == ("n0",)
+
+
+def test_a_single_node_that_is_isolated_may_lead_on() -> None:
+    assert kinds({"n0": quiet()["n0"]}, fault("partition:isolate", ("n0",), 200, 250)) == set()
+
+
+def test_a_leader_need_not_step_down_while_hearsay_does_not_run() -> None:
+    began, ended = fault("partition:isolate", ("n0",), 200, 250)
+    assert kinds(quiet(), [began, paused(205, 245), ended]) == set()
+
+
+def lost_campaign() -> Scenario:
+    """Return traces in which n1 campaigns at 405 without a pre-vote, and n2 wins the next term."""
+    narrative = quiet()
+    narrative["n0"].append(Stopped(at=410, reason="stopped"))
+    narrative["n1"].append(RoleChanged(at=405, role="candidate", term=2))
+    narrative["n2"].append(RoleChanged(at=450, role="leader", term=3))
+    return narrative
+
+
+TRANSFER_TO_N1: Final = fault("membership:transfer", ("n1",), 451, 451)
+
+
+def test_a_lost_campaign_is_no_failed_transfer_if_nobody_asked_for_one() -> None:
+    assert kinds(lost_campaign(), TRANSFER_TO_N1) == {"leadership transfer failed"}
+    assert kinds(lost_campaign(), ()) == set()
+
+
+def test_a_campaign_after_a_pre_vote_is_no_transfer() -> None:
+    narrative = lost_campaign()
+    narrative["n1"].insert(1, RoleChanged(at=400, role="pre_candidate", term=2))
+    assert kinds(narrative, TRANSFER_TO_N1) == set()
+
+
+def test_the_target_of_a_transfer_may_lose_if_a_fault_has_just_hit_it() -> None:
+    assert kinds(lost_campaign(), [*fault("pause", ("n1",), 380, 400), *TRANSFER_TO_N1]) == set()
+
+
+@pytest.mark.parametrize(("since", "term"), [(450, 2), (400, 4)])
+def test_a_leader_of_a_later_time_or_term_did_not_ask_for_the_transfer(
+    since: int, term: int
+) -> None:
+    narrative = lost_campaign()
+    narrative["n1"][-1] = RoleChanged(at=405, role="candidate", term=3)
+    narrative["n2"][-1] = RoleChanged(at=since, role="leader", term=term)
+    (anomaly,) = found(narrative, TRANSFER_TO_N1)
+    assert anomaly.nodes == ("n0",)
+
+
+def test_a_failed_transfer_says_that_its_target_lacked_entries() -> None:
+    narrative = lost_campaign()
+    narrative["n0"].insert(2, Appended(at=400, index=1, term=1, digest=0))
+    (anomaly,) = found(narrative, TRANSFER_TO_N1)
+    assert anomaly.explanation.endswith(": n1 had only 0 of the leader's 1 entries")
+
+
+def test_a_leader_that_stops_soon_after_an_append_need_not_commit_it() -> None:
+    narrative = quiet()
+    narrative["n0"] += [Appended(at=300, index=1, term=1, digest=0), Stopped(at=310, reason="done")]
+    assert kinds(narrative, ()) == set()
+
+
+def test_a_leader_that_is_paused_need_not_commit() -> None:
+    narrative = quiet()
+    narrative["n0"].append(Appended(at=300, index=1, term=1, digest=0))
+    assert kinds(narrative, fault("pause", ("n0",), 305, 340)) == set()

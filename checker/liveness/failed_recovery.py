@@ -1,0 +1,113 @@
+"""Describe a failed recovery: calls still failed after all faults had ended.
+
+The driver decides whether the system has recovered.  If not, it journals ``NotRecovered``.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Final, NamedTuple
+
+from hearsay.checker.verdicts.severity import Severity
+from hearsay.checker.verdicts.verdict import Anomaly
+from hearsay.histories.calls.call import Code, Ok
+from hearsay.histories.cluster.event import Completed, Event, NotRecovered
+from hearsay.histories.cluster.log_lines import normalize_line
+from hearsay.histories.text.formatting import format_seconds, join_names, natural_key
+
+SURVIVAL_SOURCE: Final = (
+    "Ongaro 2014, section 3.9 (availability); Jepsen: a system must survive its faults"
+)
+
+
+class _Reason(NamedTuple):
+    """Why some calls failed, and the nodes at which they did."""
+
+    text: str
+    nodes: tuple[str, ...]
+
+
+def failed_recovery_anomaly(failure: NotRecovered, events: Sequence[Event]) -> Anomaly:
+    """Return the anomaly that says which calls still failed, at which nodes, and why."""
+    calls = [event for event in events if type(event) is Completed and event.op in failure.ops]
+    return Anomaly(
+        kind="never recovers",
+        severity=Severity.OUTAGE,
+        symptom=_symptom(failure),
+        source=SURVIVAL_SOURCE,
+        explanation=_explain(failure, calls),
+        details=tuple(_details(failure, calls)),
+        at=failure.time,
+        since=failure.since,
+        nodes=_nodes_of(calls),
+    )
+
+
+def describe_recovery_timeout(timeout_ns: int) -> str:
+    """Return a phrase such as "in the 60 s allowed for recovery (recovery_timeout_s)"."""
+    return f"in the {timeout_ns / 1e9:g} s allowed for recovery (recovery_timeout_s)"
+
+
+def _symptom(failure: NotRecovered) -> str:
+    if failure.serving:
+        return "some nodes"
+    if failure.kind and failure.service:
+        return failure.service  # All reads failed, or all changes.
+    return "some keys"
+
+
+def _explain(failure: NotRecovered, calls: Sequence[Completed]) -> str:
+    nodes = _nodes_of(calls)
+    who = join_names(nodes) if nodes else "the system"
+    reason = next((reason.text for reason in _reasons(calls)), "")
+
+    if failure.out_of:
+        return (
+            f"{failure.calls} at {who} still failed when the time for recovery was up:"
+            f" {len(calls)} of {failure.out_of}, against {failure.share_before:.0%} before the"
+            f" faults. Fisher's exact test rules out chance. One reason: {reason}"
+        )
+    if not failure.had_served:
+        return f"{who} served no {failure.calls} in the whole run: {reason}"
+    if failure.timeout_ns:
+        return f"{who} served no {failure.calls} {describe_recovery_timeout(failure.timeout_ns)}"
+    return (
+        f"{who} served no {failure.calls} at the end of the run (they began to fail at"
+        f" {format_seconds(failure.since)}), but such calls could not be tried until the recovery"
+        " time-out"
+    )
+
+
+def _details(failure: NotRecovered, calls: Sequence[Completed]) -> Iterator[str]:
+    for reason in _reasons(calls):
+        where = f" at {join_names(reason.nodes)}" if reason.nodes else ""
+        yield f"the last calls{where} ended with: {reason.text}"
+
+    if failure.serving:
+        yield (
+            f"{failure.required} nodes must serve such calls again, but only {failure.serving} did;"
+            " if some nodes of your system stand by after a fault by design, set serving_nodes_min"
+        )
+    if any(isinstance(call.outcome, Ok) or call.outcome.code is Code.TIMED_OUT for call in calls):
+        yield "if such calls are only slow, give each more time with --timeout"
+
+
+def _reasons(calls: Sequence[Completed]) -> list[_Reason]:
+    """Return the reasons why ``calls`` failed, in the order in which they first occurred."""
+    # "no answer in 1.02 s" at n0 and "no answer in 1.05 s" at n1 differ only in a number, so they
+    # are listed as one reason.
+    groups: dict[str, list[Completed]] = {}
+    for call in calls:
+        groups.setdefault(normalize_line(_reason_of(call)), []).append(call)
+    return [_Reason(_reason_of(group[-1]), _nodes_of(group)) for group in groups.values()]
+
+
+def _reason_of(call: Completed) -> str:
+    if isinstance(call.outcome, Ok):
+        return "an answer that came after the time-out"
+    return call.outcome.reason
+
+
+def _nodes_of(calls: Sequence[Completed]) -> tuple[str, ...]:
+    """Return the nodes that ``calls`` went to, as far as they are known."""
+    return tuple(sorted({call.node for call in calls if call.node}, key=natural_key))

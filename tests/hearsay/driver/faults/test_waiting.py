@@ -1,0 +1,264 @@
+"""How long a paced step waits, for each thing that the system may do meanwhile."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field, replace
+from itertools import count
+from typing import Any
+
+import pytest
+
+from hearsay.base.units import MS, SECOND, Nanos
+from hearsay.driver.effects import Inject, Undo
+from hearsay.driver.faults.fault_queue import FaultTime
+from hearsay.driver.faults.fault_scheduler import FaultScheduler
+from hearsay.driver.outbox import Outbox
+from hearsay.histories.calls.call import Call, CompareAndSet, Failed, Ok, Outcome, Read, Write
+from hearsay.histories.cluster.event import FaultBegan, NodeDied
+from tests.hearsay.virtual_run import some_options
+
+ISOLATED = "01 10 02 20"
+LIMIT_S = 20
+GIVES_UP_S = LIMIT_S + 3
+"""A stall is held for one time-out and a margin beyond its limit."""
+
+
+def held(at_s: float, *, is_required: bool = False) -> FaultTime:
+    """Return a fault that is planned to last for a second."""
+    return FaultTime(
+        at=Nanos(round(at_s * SECOND)),
+        duration=Nanos(SECOND),
+        waits_for_recovery=at_s > 0,
+        holds_until_reaction=True,
+        is_required=is_required,
+    )
+
+
+@dataclass
+class Script:
+    """Faults of one ``kind`` hit n0, which leads, while the calls of ``answers`` are made.
+
+    Attributes:
+        answers: Returns the calls of a tenth of a second: "r0 w1 W2" is a read at n0, a write at
+            n1, and a write that n2 refuses.  A "c" is a compare-and-set that changes nothing.
+        cuts: The cut "01" is from n0 to n1.
+        leaders: The node that the system names as its leader, from each second on.
+    """
+
+    answers: Callable[[float], str]
+    kind: str = "partition"
+    cuts: str = ISOLATED
+    victims: tuple[str, ...] = ("n0",)
+    leaders: dict[float, str] = field(default_factory=lambda: {0: "n0", 5: "n1"})
+    faults: Sequence[FaultTime] = (held(0),)
+    dead: str = ""
+    options: dict[str, Any] = field(default_factory=dict)
+
+    def run(self) -> list[tuple[int, int]]:
+        """Return the seconds at which each fault began and ended, as the driver would pace them."""
+        options = replace(
+            some_options(time_limit=30 * SECOND),
+            **{"stall_max_ns": LIMIT_S * SECOND, **self.options},
+        )
+        self._outbox = Outbox()
+        self._scheduler = FaultScheduler(self.faults, options, self._outbox)
+        self._ops = count()
+        self._times: dict[int, list[int]] = {}
+        if self.dead:
+            death = NodeDied(time=Nanos(0), node=self.dead, status="", last_lines=())
+            self._scheduler.record_node_event(death)
+
+        self._make_calls("r0 w0", Nanos(0))
+        for tenths in count():
+            now = Nanos(tenths * 100 * MS)
+            if now > options.time_limit and not self._scheduler.prolongs_run:
+                break
+            if tenths / 10 in self.leaders:
+                self._scheduler.record_leader(self.leaders[tenths / 10], next(self._ops), now)
+            self._act(now)
+            self._make_calls(self.answers(tenths / 10), now)
+            if not self._scheduler.prolongs_run and len(self._times) == len(self.faults):
+                break
+        return [(began, ended) for began, ended in self._times.values()]
+
+    def length_s(self) -> int:
+        ((began, ended),) = self.run()
+        return ended - began
+
+    def _act(self, now: Nanos) -> None:
+        scheduler = self._scheduler
+        scheduler.undo_and_inject(now)
+        for effect in self._outbox.take():
+            if isinstance(effect, Inject):
+                began = FaultBegan(
+                    time=now,
+                    fault=effect.fault,
+                    kind=self.kind,
+                    nodes=self.victims,
+                    detail="",
+                    cuts=tuple((f"n{cut[0]}", f"n{cut[1]}") for cut in self.cuts.split()),
+                    leader=self.leaders.get(0),
+                )
+                scheduler.record_injection(began, next(self._ops), in_background=False)
+            elif isinstance(effect, Undo):
+                scheduler.record_end(effect.fault, "", None, now, next(self._ops))
+            else:
+                continue
+            scheduler.finish_step()
+            self._times.setdefault(effect.fault, []).append(round(now / SECOND))
+
+    def _make_calls(self, answers: str, now: Nanos) -> None:
+        calls: dict[str, Call] = {"r": Read("k"), "w": Write("k", 1), "c": CompareAndSet("k", 1, 2)}
+        for function, node in map(tuple, answers.split()):
+            op, call = next(self._ops), calls[function.lower()]
+            outcome: Outcome = Ok(None) if function.islower() else Failed("no")
+            self._scheduler.record_invocation(op, call, now)
+            self._scheduler.record_completion(op, call, outcome, f"n{node}", now)
+
+
+def switching(before: str, after: str, at_s: float = 5) -> Callable[[float], str]:
+    return lambda second: before if second < at_s else after
+
+
+@pytest.mark.parametrize("leaders", [{0: "n0", 5: "n1"}, {}], ids=["named", "unnamed"])
+@pytest.mark.parametrize("cuts", [ISOLATED, "10 20"])
+@pytest.mark.parametrize(
+    ("before", "after", "length_s"),
+    [
+        pytest.param("W1", "w1", 6, id="correct"),
+        pytest.param("W1 r1 r2", "w1", 6, id="followers read"),
+        pytest.param("W1 r0", "r0 w1", 7, id="old leader reads"),
+        pytest.param("W1 w0", "w0 w1", 7, id="old leader writes"),
+        pytest.param("W1 r0", "w1", 7, id="old leader falls silent"),
+        pytest.param("W1 w0", "W1 w0 r1", GIVES_UP_S, id="majority never writes"),
+        pytest.param("R1", "R1 w1", GIVES_UP_S, id="majority never reads"),
+        pytest.param("W1 c1", "W1 c1", GIVES_UP_S, id="nothing changes"),
+    ],
+)
+def test_a_partition_lasts_until_the_majority_has_served_or_its_limit_has_passed(
+    leaders: dict[float, str], cuts: str, before: str, after: str, length_s: int
+) -> None:
+    assert Script(switching(before, after), cuts=cuts, leaders=leaders).length_s() == length_s
+
+
+@pytest.mark.parametrize("cuts", ["20 02 21 12", "01 10"], ids=["follower", "bridge"])
+@pytest.mark.parametrize("answers", ["W1 w0", "w0 c0", "w0 R2"])
+def test_a_system_that_goes_on_serving_pays_nothing(cuts: str, answers: str) -> None:
+    script = Script(lambda _: f"{answers} r0", cuts=cuts, leaders={0: "n0"})
+    assert script.length_s() == 1
+
+
+def test_calls_that_change_nothing_do_not_wait_for_a_write() -> None:
+    assert Script(lambda _: "c0 r0", cuts="20 02 21 12", leaders={0: "n0"}).length_s() == 1
+
+
+@pytest.mark.parametrize("failover_time_s", [2, 12, 60])
+def test_a_new_leader_may_wait_for_a_lease_whatever_the_failover_time(failover_time_s: int) -> None:
+    options = {"failover_time_ns": failover_time_s * SECOND}
+    assert Script(switching("W1", "w1", at_s=18), options=options).length_s() == 19
+
+
+def test_a_stall_that_begins_while_a_follower_is_away_is_awaited() -> None:
+    answers = switching("w0 w0 w0", "W0 r0", at_s=0.6)
+    assert Script(answers, cuts="20 02 21 12", leaders={0: "n0"}).length_s() == GIVES_UP_S + 1
+
+
+def test_at_a_low_rate_the_fault_waits_for_a_call_after_the_limit() -> None:
+    script = Script(lambda second: "W1" if second % 9 == 0 else "")
+    assert script.length_s() == 27
+
+
+def test_a_late_answer_to_an_earlier_write_is_no_service() -> None:
+    class LateAnswer(Script):
+        def _make_calls(self, answers: str, now: Nanos) -> None:
+            if now == 2 * SECOND:
+                self._scheduler.record_completion(1, Write("k", 1), Ok(), "n1", now)
+            super()._make_calls(answers, now)
+
+    assert LateAnswer(lambda _: "W1").length_s() == GIVES_UP_S + 2
+
+
+@pytest.mark.parametrize(
+    ("changes", "length_s"),
+    [
+        pytest.param({"kind": "kill", "cuts": "", "victims": ("n0", "n1")}, 1, id="no majority"),
+        pytest.param({"kind": "slow", "cuts": ""}, 4, id="degraded"),
+        pytest.param({"dead": "n1"}, 12, id="another node is dead"),
+        pytest.param({"options": {"automatic_failover": False}}, 12, id="no failover"),
+        pytest.param({"options": {"node_count": 2}, "cuts": "01 10"}, 12, id="pair"),
+        pytest.param(
+            {"options": {"node_count": 2, "failover_time_ns": 40 * SECOND}, "cuts": "01 10"},
+            40,
+            id="slow pair",
+        ),
+        pytest.param(
+            {"options": {"failover_time_ns": 6 * SECOND}, "kind": "slow", "cuts": ""},
+            2,
+            id="degraded and fast",
+        ),
+    ],
+)
+def test_the_limit_is_not_awaited_if_the_rule_demands_nothing(
+    changes: dict[str, Any], length_s: int
+) -> None:
+    assert Script(lambda _: "W1", leaders={0: "n0"}, **changes).length_s() == length_s
+
+
+def test_without_automatic_failover_the_old_leader_may_go_on_serving() -> None:
+    script = Script(lambda _: "w0 W1", leaders={0: "n0"}, options={"automatic_failover": False})
+    assert script.length_s() == 1
+
+
+def test_a_pair_that_does_not_fail_over_is_awaited_only_once() -> None:
+    script = Script(
+        lambda _: "w0",
+        cuts="01 10",
+        leaders={0: "n0"},
+        faults=[held(0), held(2)],
+        options={"node_count": 2},
+    )
+    assert script.run() == [(0, 12), (13, 14)]
+
+
+def test_a_fault_waits_until_the_system_names_its_new_leader() -> None:
+    assert Script(lambda _: "w1").length_s() == 6
+    assert Script(lambda _: "w1", leaders={0: "n0", 1: "", 5: "n1"}).length_s() == 6
+
+
+def test_no_fault_begins_after_a_stall_beyond_the_limit() -> None:
+    script = Script(switching("W1", "w1", at_s=GIVES_UP_S + 1), faults=[held(0), held(2)])
+    assert script.run() == [(0, GIVES_UP_S)]
+
+
+@pytest.mark.parametrize(("kind", "next_s"), [("pause", []), ("membership:remove", [26])])
+def test_no_fault_begins_while_the_system_stalls_without_one(kind: str, next_s: list[int]) -> None:
+    script = Script(
+        lambda second: "W1 r1" if 1.5 < second < 26 else "w1 w1",
+        kind=kind,
+        cuts="",
+        leaders={},
+        faults=[held(0), held(2)],
+    )
+    assert [began for began, _ in script.run()[1:]] == next_s
+
+
+def test_the_next_fault_waits_for_enough_successes() -> None:
+    script = Script(
+        lambda second: "w1" if second < 1 or second % 1 == 0 else "",
+        leaders={},
+        faults=[held(0), held(2)],
+    )
+    assert script.run()[1][0] == 10
+
+
+@pytest.mark.parametrize(("is_required", "count"), [(False, 1), (True, 2)])
+def test_only_a_required_fault_begins_after_the_time_limit(
+    *, is_required: bool, count: int
+) -> None:
+    script = Script(
+        switching("W1", "w1"),
+        faults=[held(0), held(2, is_required=is_required)],
+        options={"time_limit": 4 * SECOND},
+    )
+    assert len(script.run()) == count
