@@ -1,13 +1,16 @@
 """Decide whether Hearsay itself, and not the system, may be to blame for a violation.
 
-The journal has an ``Interference`` for everything that Hearsay did besides the faults.  A violation
-of progress counts only if it remains without the calls that these spoiled; otherwise the verdict is
-inconclusive.  A wrong answer is never excused.
+Suppose that the machine is overloaded, and Hearsay does not run for 8 s.  Its proxies then pass no
+messages, and calls time out although the system is correct.
+
+So the journal has an ``Interference`` for everything that Hearsay did besides the faults.  A lack
+of progress counts only if it remains without the calls that these affected; otherwise the verdict
+is inconclusive.  A wrong answer always counts, because no delay can justify it.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Callable, Collection
 from dataclasses import replace
 from typing import Final, TypeVar
 
@@ -29,99 +32,138 @@ from hearsay.histories.op import FOREVER, replace_fields
 VerdictT = TypeVar("VerdictT", bound=Verdict | None)
 
 AFTERMATH_NS: Final = 10 * SECOND
-"""The nodes' own time-outs and elections may follow a pause of Hearsay for this long."""
+"""A pause of Hearsay may explain a failure for this long after the pause has ended.
+
+The nodes' own time-outs and elections may follow it.
+"""
 
 _ONLY_DELAYS: Final = (InterferenceKind.OVERLOAD, InterferenceKind.BURST, InterferenceKind.CLIENT)
 """These kinds explain that something is late, but not that a node dies or raises an alarm."""
 
 
 class Blame:
-    """The interferences in the journal of one run."""
+    """The interferences in the journal of one run, and the failures that they may explain."""
 
     def __init__(self, events: Collection[Event]) -> None:
         self._events = events
-        self._interferences = [it for it in events if type(it) is Interference]
+        self._interferences = [event for event in events if type(event) is Interference]
 
     def of_node(self, node: str, time: Nanos) -> Interference | None:
         """Return what may have made ``node`` die, log an alarm or violate an assertion then."""
-        found = self._during(time, time, node)
-        return next((it for it in found if it.kind not in _ONLY_DELAYS), None)
+        for interference in self._during(time, time, node):
+            if interference.kind not in _ONLY_DELAYS:
+                return interference
+        return None
 
     def of_delay(self, time: Nanos) -> Interference | None:
-        """Return what may have kept the nodes from agreeing by ``time``."""
+        """Return what may have kept the nodes from catching up by ``time``."""
         return next(iter(self._during(time, time)), None)
 
-    def of_failed_recovery(self, stuck: NotRecovered) -> Interference | None:
-        """Return what spoiled the last failed calls at some node, which may so have recovered."""
-        spoiled = self._spoiled_calls()
-        by_node: dict[str, list[int]] = {}
-        for event in self._events if spoiled else ():
-            if type(event) is Completed and event.op in stuck.ops:
-                by_node.setdefault(event.node, []).append(event.op)
-        doubts = [spoiled[ops[-1]] for ops in by_node.values() if spoiled.keys() >= set(ops)]
-        could_suffice = stuck.serving + len(doubts) >= stuck.required or len(doubts) == len(by_node)
-        return doubts[0] if doubts and could_suffice else None
+    def of_failed_recovery(self, failure: NotRecovered) -> Interference | None:
+        """Return the interference that makes a failed recovery inconclusive, if there is one.
 
-    def _spoiled_calls(self) -> dict[int, Interference]:
-        """Return, by the number of its operation, why each call may not have succeeded."""
-        spoiled = {it.op: it for it in self._interferences if it.op is not None}
-        if len(spoiled) < len(self._interferences):
-            began = {it.op: it.time for it in self._events if type(it) is Invoked}
-            for event in self._events:
-                if type(event) is Completed and type(event.outcome) is not Ok:
-                    for found in self._during(began[event.op], event.time, event.node):
-                        spoiled.setdefault(event.op, found)
-        return spoiled
+        Suppose that three nodes must accept writes, and only n0 does.  If Hearsay itself may have
+        made the last writes at both n1 and n2 fail, both may be healthy, so nothing is proved.  If
+        that is true only of n1, then n2 still proves the violation.
+        """
+        failed_ops: dict[str, list[int]] = {}
+        for event in self._events:
+            if type(event) is Completed and event.op in failure.ops:
+                failed_ops.setdefault(event.node, []).append(event.op)
+
+        # A node may be healthy only if we interfered with every one of its failed calls.
+        affected = self._affected_calls()
+        maybe_healthy = [ops for ops in failed_ops.values() if all(op in affected for op in ops)]
+        if not maybe_healthy:
+            return None
+
+        enough_may_serve = failure.serving + len(maybe_healthy) >= failure.required
+        no_failure_is_certain = len(maybe_healthy) == len(failed_ops)
+        if enough_may_serve or no_failure_is_certain:
+            last_op = maybe_healthy[0][-1]
+            return affected[last_op]
+        return None
 
     def check(
         self, check: Callable[[History], VerdictT], history: History, *, is_progress: bool
     ) -> VerdictT | Inconclusive:
         """Return ``check(history)``, unless it finds a violation only because Hearsay interfered.
 
-        Nobody knows whether the nodes ran while Hearsay did not, so a violation must also hold with
-        that time cut out.  This keeps the order of all calls, and so it can excuse only lateness.
+        ``is_progress`` says that the check demands answers, and does not look at what they say.
         """
         verdict = check(history)
         if not isinstance(verdict, Invalid):
             return verdict
-        pauses = [it for it in self._interferences if it.kind is InterferenceKind.PAUSE]
-        if is_progress and (spoiled := self._spoiled_calls()):
-            rest = history.only(op.index for op in history.ops if op.index not in spoiled)
-            if not isinstance(check(rest), Invalid):
-                return excused(verdict.anomalies[0], next(iter(spoiled.values())))
+
+        # A call that failed because its client was not ready shows no lack of progress.  But other
+        # checks keep every call: if a read sees a refused write, that is wrong whatever we did.
+        if is_progress and (affected := self._affected_calls()):
+            unaffected = history.only(op.index for op in history.ops if op.index not in affected)
+            if not isinstance(check(unaffected), Invalid):
+                return possible_side_effect(verdict.anomalies[0], next(iter(affected.values())))
+
+        # Suppose that a write must be visible within 2 s, and that Hearsay pauses for 5 s after it.
+        # Nobody knows whether the nodes ran meanwhile, so the violation must also hold with that
+        # time cut out.  The calls keep their order, so this removes only violations of time limits.
+        pauses = [found for found in self._interferences if found.kind is InterferenceKind.PAUSE]
         if pauses and not isinstance(check(_without_pauses(history, pauses)), Invalid):
-            return excused(verdict.anomalies[0], pauses[0])
+            return possible_side_effect(verdict.anomalies[0], pauses[0])
         return verdict
 
-    def _during(self, since: Nanos, until: Nanos, node: str = "") -> Iterable[Interference]:
-        return (
-            it
-            for it in self._interferences
-            if it.op is None and it.since <= until and since <= it.until
-            if not (node and it.node) or node == it.node
-        )
+    def _affected_calls(self) -> dict[int, Interference]:
+        """Return the calls that Hearsay may have kept from succeeding, by index, with the cause."""
+        affected = {found.op: found for found in self._interferences if found.op is not None}
+        if all(found.op is not None for found in self._interferences):
+            return affected  # This only saves time.
+
+        invoked = {event.op: event.time for event in self._events if type(event) is Invoked}
+        for event in self._events:
+            if type(event) is Completed and type(event.outcome) is not Ok:
+                for interference in self._during(invoked[event.op], event.time, event.node):
+                    affected.setdefault(event.op, interference)
+        return affected
+
+    def _during(self, since: Nanos, until: Nanos, node: str = "") -> list[Interference]:
+        """Return the interferences with ``node`` in [since, until]; "" stands for any node."""
+        found = []
+        for interference in self._interferences:
+            if interference.op is not None:
+                continue  # It concerns one call, and says nothing about others at the same time.
+            if node and interference.node not in ("", node):
+                continue  # A system call that we failed at n1 does not explain a death of n0.
+            if interference.since <= until and since <= interference.until:
+                found.append(interference)
+        return found
 
 
-def excused(anomaly: Anomaly, interference: Interference) -> Inconclusive:
+def possible_side_effect(anomaly: Anomaly, interference: Interference) -> Inconclusive:
     """Return the verdict on an ``anomaly`` that may be due to ``interference``."""
     reason = f"But the system may not be at fault: {interference.description}"
     return Inconclusive(Cause.SIDE_EFFECT, f"{anomaly.explanation}. {reason}")
 
 
 def _without_pauses(history: History, pauses: Collection[Interference]) -> History:
-    def shifted(time: Nanos) -> Nanos:
-        before = (max(0, min(time, pause.time) - pause.since) for pause in pauses)
-        return time if time == FOREVER else Nanos(time - sum(before))
+    """Return ``history`` as it would be if the clock had stood still during ``pauses``."""
 
+    def shifted(time: Nanos) -> Nanos:
+        if time == FOREVER:
+            return time
+        earlier = (pause for pause in pauses if pause.since < time)
+        paused_ns = sum(min(time, pause.time) - pause.since for pause in earlier)
+        return Nanos(time - paused_ns)
+
+    ops = tuple(
+        replace_fields(op, invoked=shifted(op.invoked), completed=shifted(op.completed))
+        for op in history.ops
+    )
+    faults = tuple(
+        replace(fault, began=shifted(fault.began), ended=shifted(fault.ended))
+        for fault in history.faults
+    )
     return replace(
         history,
-        ops=tuple(
-            replace_fields(op, invoked=shifted(op.invoked), completed=shifted(op.completed))
-            for op in history.ops
-        ),
-        faults=tuple(
-            replace(it, began=shifted(it.began), ended=shifted(it.ended)) for it in history.faults
-        ),
+        ops=ops,
+        faults=faults,
         last_reads_from=shifted(history.last_reads_from),
         last_reads_until=shifted(history.last_reads_until),
     )
