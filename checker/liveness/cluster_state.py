@@ -92,7 +92,7 @@ def periods_of(events: Iterable[Event]) -> Iterator[Period]:
         following = state.after(event)
         known_until_ns = max(since_ns, _unknown_since_ns(event))
         if following is state and known_until_ns == event.time:
-            continue
+            continue  # This only saves time.
 
         yield Period(since_ns, known_until_ns, state)
         if known_until_ns < event.time:
@@ -120,7 +120,4 @@ def is_clock_jump(kind: str) -> bool:
 
 def affects_only_targets(kind: str) -> bool:
     """Return whether a fault makes the nodes that it hits unavailable, and disturbs no others."""
-    if kind == ISOLATE:
-        return True
-    effects = effects_of(kind)
-    return bool(effects & _STOP_EFFECTS) and Effect.LOSES_DATA not in effects
+    return kind == ISOLATE or bool(effects_of(kind) & _STOP_EFFECTS)

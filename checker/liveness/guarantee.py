@@ -65,6 +65,7 @@ class Guarantee:
 
     def cut_off(self, state: ClusterState) -> frozenset[str]:
         """Return the nodes that partitions separate from every majority."""
+        # A node that was killed may be back, and serve, before the end of its fault is journaled.
         partitions = [fault for fault in state.faults if fault.cuts]
         return self.roles.nodes - quorum_nodes(partitions, self.roles.nodes, self.roles)
 

@@ -11,11 +11,11 @@ from __future__ import annotations
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
-from itertools import pairwise
+from itertools import filterfalse, pairwise
 from typing import Final, NamedTuple
 
 from hearsay.base.units import SECOND
-from hearsay.checker.liveness.cluster_state import ClusterState, Period, periods_of
+from hearsay.checker.liveness.cluster_state import ClusterState, periods_of
 from hearsay.checker.liveness.fault_timeline import AVAILABILITY_SOURCE, FAULT_ONSET_SLACK_NS
 from hearsay.checker.liveness.guarantee import Guarantee
 from hearsay.checker.verdicts.causes import Cause
@@ -148,11 +148,10 @@ class StallChecker:
 
         Return ``Inconclusive`` if clients saw one, but the calls do not prove it.
         """
-        too_long = [stall for stall in self.stalls() if self._is_too_long(stall)]
-        too_long = [stall for stall in too_long if not self._is_failed_recovery(stall)]
+        stalls = [stall for stall in self.stalls() if not self._is_failed_recovery(stall)]
 
         proven: list[Stall] = []
-        for stall in too_long:
+        for stall in stalls:
             certain = [call for call in stall.calls if not call.may_be_answer]
             parts = self._split_at_pauses(stall.service, certain, stall.began_ns, stall.ended_ns)
             if any(map(self._is_proven, parts)) and not _is_part_of_total(stall, proven):
@@ -163,7 +162,7 @@ class StallChecker:
             [self._anomaly(stall) for stall in proven],
             Observations(used=len(self._history.ops), what="operations"),
             f"no stall was longer than {limit_s:g} s",
-            undecided=self._explain_unproven(too_long),
+            undecided=self._check_ambiguous_failures(stalls) or self._check_nodes_not_asked(),
         )
 
     # --- finding stalls ------------------------------------------------------------
@@ -223,7 +222,7 @@ class StallChecker:
         for op in ops[: bisect_left(ops, until_ns, key=lambda op: op.invoked)]:
             ended_ns = self._ended_ns.get(op.index, op.invoked)
             if ended_ns <= since_ns:
-                continue
+                continue  # This only saves time.
             if is_call_of(RunFinalProgram, op.call):
                 continue  # The final program runs alone, and may take as long as recovery.
             if isinstance(op.outcome, Ok) and ended_ns - op.invoked <= STALL_MIN_NS:
@@ -280,7 +279,7 @@ class StallChecker:
         if self._successors(since_ns):
             return set()
         lasting = self._faults_at(min(until_ns, since_ns + self._guarantee.stall_max_ns) - 1)
-        return {fault.leader for fault in lasting if fault.leader}
+        return {fault.leader for fault in lasting if fault.leader is not None}
 
     # --- proving them --------------------------------------------------------------
 
@@ -315,37 +314,46 @@ class StallChecker:
         ):
             return False
         successes_ns = ok_completion_times(self._ops[stall.service])
-        return not successes_ns or successes_ns[-1] < stall.ended_ns
+        return max(successes_ns, default=0) < stall.ended_ns
 
-    def _explain_unproven(self, too_long: Sequence[Stall]) -> Inconclusive | None:
-        """Say why the run proves nothing, if the system may have stalled beyond its limit."""
-        for stall in filter(self._is_proven, too_long):
-            return Inconclusive(
-                Cause.NOT_SERVING,
-                f"{stall}, which is beyond stall_max_s, but the calls that failed may have found a"
-                " lock held or a value changed; use a higher --rate or another workload",
-            )
+    def _check_ambiguous_failures(self, stalls: Iterable[Stall]) -> Inconclusive | None:
+        """Return ``Inconclusive`` if only failures that may be proper answers show a violation."""
+        stall = next(filter(self._is_proven, stalls), None)
+        if stall is None:
+            return None
+        return Inconclusive(
+            Cause.NOT_SERVING,
+            f"{stall}, which is beyond stall_max_s, but the calls that failed may have found a"
+            " lock held or a value changed; use a higher --rate or another workload",
+        )
 
-        for stall in self._stalls_until_next_step():
-            if self._is_too_long(stall) and not self._is_failed_recovery(stall):
-                missing = sorted(self._nodes_not_asked(stall), key=natural_key)
-                advice = "use more clients, or a higher --rate"
-                if self._clients_choose_nodes:
-                    advice = "look at your client, or let leader() say whether a node took over"
-                return Inconclusive(
-                    Cause.NOT_SERVING,
-                    f"{stall}, which is beyond stall_max_s, but"
-                    f" {join_names(missing or ['the healthy nodes'])} got too few of the calls to"
-                    f" prove a violation; {advice}",
-                )
-        return None
+    def _check_nodes_not_asked(self) -> Inconclusive | None:
+        """Return ``Inconclusive`` if clients saw a stall beyond the limit, but at too few nodes."""
+        too_long = filter(self._is_too_long, self._stalls_until_next_step())
+        stall = next(filterfalse(self._is_failed_recovery, too_long), None)
+        if stall is None:
+            return None
+
+        missing = sorted(self._nodes_not_asked(stall), key=natural_key)
+        advice = "use more clients, or a higher --rate"
+        if self._clients_choose_nodes:
+            advice = "look at your client, or let leader() say whether a node took over"
+        return Inconclusive(
+            Cause.NOT_SERVING,
+            f"{stall}, which is beyond stall_max_s, but"
+            f" {join_names(missing or ['the healthy nodes'])} got too few of the calls to"
+            f" prove a violation; {advice}",
+        )
 
     def _stalls_until_next_step(self) -> Iterator[Stall]:
         """Yield the stalls that clients saw, at whichever nodes, until a fault began or ended."""
         *bounded, _ = self._periods
-        periods = [period for period in bounded if self._could_exceed_limit(period)]
+        limit_ns = self._guarantee.stall_max_ns  # Leaving out shorter periods only saves time.
+        long = (period for period in bounded if period.until_ns - period.since_ns > limit_ns)
+        periods = [period for period in long if self._guarantee.must_serve(period.state)]
+
         for service, ops in self._ops.items():
-            successes_ns = ok_completion_times(ops) if periods else []
+            successes_ns = ok_completion_times(ops)
             for period in periods:
                 # The old leader may answer again a moment before the end of its fault is journaled.
                 until_ns = period.until_ns - FAULT_ONSET_SLACK_NS
@@ -354,17 +362,15 @@ class StallChecker:
                 calls = self._calls_between(ops, since_ns, until_ns)
                 yield from self._split_at_pauses(service, calls, since_ns, until_ns)
 
-    def _could_exceed_limit(self, period: Period) -> bool:
-        is_long = period.until_ns - period.since_ns > self._guarantee.stall_max_ns
-        return is_long and self._guarantee.must_serve(period.state)
-
     def _anomaly(self, stall: Stall) -> Anomaly:
         state = self._periods[self._period_at(stall.began_ns)].state
+        # A fault that ended just before the stall may still be its cause.
+        relevant_from_ns = stall.began_ns - stall.duration_ns
         faults = (
             f"{fault.kind} of {join_names(fault.nodes)},"
             f" {format_seconds(fault.began)} to {format_seconds(fault.ended)}"
             for fault in self._history.faults
-            if fault.began <= stall.ended_ns and fault.ended >= stall.began_ns - stall.duration_ns
+            if fault.began <= stall.ended_ns and fault.ended >= relevant_from_ns
         )
         hint = (
             "if longer stalls are by design, raise stall_max_s in your system's class (by default"

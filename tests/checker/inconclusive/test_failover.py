@@ -17,6 +17,7 @@ from hearsay.checker.inconclusive.failover import (
     failover_attempts,
     may_have_unseen_failover,
 )
+from hearsay.histories.calls.call import Read
 from hearsay.histories.cluster.event import Event, LagChecked, Note
 from hearsay.histories.cluster.roles import Roles
 from hearsay.histories.history import History
@@ -119,3 +120,36 @@ def test_a_failover_is_unseen_only_if_the_system_has_no_method_to_name_its_leade
     began, ended = fault("kill", *victims.split())
     events = [replace(began, leader=leader), ended, *notes]
     assert may_have_unseen_failover(events, Roles.of(NODES)) == is_unseen
+
+
+def test_an_attempt_lasts_until_its_failover_or_else_as_long_as_its_fault() -> None:
+    began, ended = fault("kill", "n0", span=(2, 12))
+    failed_over = replace(ended, successor="n1", failover_ns=at(3))
+    assert attempts_in([began, ended])[0].duration_ns == at(10)
+    assert attempts_in([began, failed_over])[0].duration_ns == at(3)
+
+
+def test_a_handover_is_an_attempt_if_there_is_no_other() -> None:
+    assert explain_missing_failover(attempts_in(fault("kill:terminate", "n0")))
+
+
+@pytest.mark.parametrize(
+    ("calls", "is_missing"),
+    [
+        pytest.param("", False, id="no calls"),
+        pytest.param("R", True, id="only reads, which fail"),
+        pytest.param("r W", True, id="followers answer reads"),
+    ],
+)
+def test_a_missing_leader_shows_in_writes_or_else_in_reads(calls: str, *, is_missing: bool) -> None:
+    _, reads = journal([], call_at=lambda _: Read("k"))
+    _, writes = journal([])
+    ops = {"r": reads.ops[0], "R": reads.ops[40], "W": writes.ops[50]}
+    history = History(tuple(ops[call] for call in calls.split()))
+    assert (check_leader_elected([NEVER_NAMED], history) is not None) == is_missing
+
+
+def test_a_fault_without_effect_hides_no_failover() -> None:
+    began, ended = fault("kill", "n0")
+    events = [replace(began, leader=None), replace(ended, effect=False)]
+    assert not may_have_unseen_failover(events, Roles.of(NODES))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections.abc import Sequence
 from typing import Any
 
@@ -14,7 +15,7 @@ from hearsay.base.units import SECOND
 from hearsay.checker.interface.base import Budget
 from hearsay.checker.liveness.stalls import STALLS
 from hearsay.checker.verdicts.signature import signatures
-from hearsay.checker.verdicts.verdict import Inconclusive, Invalid, Valid, Verdict
+from hearsay.checker.verdicts.verdict import Anomaly, Inconclusive, Invalid, Valid, Verdict
 from hearsay.histories.calls.call import (
     Acquire,
     Call,
@@ -27,6 +28,7 @@ from hearsay.histories.calls.call import (
     Read,
     Write,
 )
+from hearsay.histories.calls.program_runs import RunFinalProgram
 from hearsay.histories.cluster.event import (
     Event,
     InterferenceKind,
@@ -235,8 +237,9 @@ def test_a_leader_that_is_cut_off_does_not_serve_for_the_majority(
         fault("partition:bridge", "n1", cuts="02 20"),
         fault("partition:isolate", "n2", cuts="20 02 21 12", span=(2, 4)),
         fault("crash", "n2"),
+        fault("kill", "n2"),
     ],
-    ids=["in another majority", "back again", "not crashed yet"],
+    ids=["in another majority", "back again", "not crashed yet", "restarted early"],
 )
 def test_any_node_that_reaches_a_majority_may_be_the_one_that_serves(
     others: list[ClusterEvent],
@@ -310,3 +313,133 @@ def test_a_stall_proves_nothing_if_hearsay_slowed_a_node_down_meanwhile(
 ) -> None:
     overload = interference(InterferenceKind.OVERLOAD, at(second - 1.5), at(second + 1.5))
     assert isinstance(verdict_of(journal([overload], all_refuse)), verdict)
+
+
+def test_a_run_is_never_checked_again_after_damage() -> None:
+    faults = [*fault("damage:wipe", "n0", span=(0.5, 1)), *fault("kill", "n0", number=1)]
+    assert longest_s(journal(faults, all_refuse)) == 0
+
+
+def test_only_a_partition_is_ignored_for_having_no_effect() -> None:
+    began, ended = fault("disk:full", "n0")
+    assert longest_s(journal([began, replace(ended, effect=False)], all_refuse)) == 0
+
+
+def test_the_final_program_may_take_longer_than_the_limit() -> None:
+    run = journal(
+        [],
+        lambda second: ("", 9, Ok()) if second == 3 else None,
+        lambda second: RunFinalProgram(1) if second == 3 else Write("k", 1),
+    )
+    assert longest_s(run) == 0
+
+
+def test_a_lock_that_is_granted_late_was_not_refused() -> None:
+    run = journal(
+        [],
+        lambda second: (in_turn(second), 9, Ok()) if second < 3.3 else None,
+        lambda second: Acquire(f"k{second}", 1),
+    )
+    assert isinstance(verdict_of(run), Invalid)
+
+
+def test_a_smart_client_that_stalls_within_the_limit_is_valid() -> None:
+    run = journal(fault("pause", "n0", span=(2, 9)), lambda _: ("n0", 0, REFUSED))
+    assert isinstance(verdict_of(run, clients_choose_nodes=True, stall_max_s=6.5), Valid)
+
+
+def test_a_stall_that_nothing_forbids_is_not_even_inconclusive() -> None:
+    run = journal(fault("kill", "n0", "n1", span=(2, 9)), lambda _: ("n0", 0, REFUSED))
+    assert isinstance(verdict_of(run), Valid)
+
+
+def test_a_failover_under_another_fault_does_not_excuse_a_smart_client_s_stall() -> None:
+    began, ended = fault("kill", "n0", span=(0.5, 1), number=1)
+    others = [began, replace(ended, successor="n2"), *fault("pause", "n0", span=(2, 9))]
+    run = journal(others, lambda _: ("n0", 0, REFUSED))
+    assert isinstance(verdict_of(run, clients_choose_nodes=True), Invalid)
+
+
+def test_calls_to_a_replaced_leader_are_no_stall_of_the_majority() -> None:
+    began, ended = fault("pause", "n0", span=(2, 9))
+    run = journal([began, replace(ended, successor="n2")], lambda _: ("n0", 0, REFUSED))
+    assert longest_s(run, clients_choose_nodes=True) == 0
+
+
+@pytest.mark.parametrize(
+    ("is_smart", "advice"),
+    [
+        (False, "but n1 and n2 got too few of the calls to prove a violation; use more clients"),
+        (True, "but the healthy nodes got too few of the calls to prove a violation; look at your"),
+    ],
+)
+def test_an_unproven_stall_says_who_was_not_asked(*, is_smart: bool, advice: str) -> None:
+    began, ended = fault("pause", "n0", span=(2, 9))
+    run = journal([replace(began, leader=None), ended], lambda _: ("n0", 0, REFUSED))
+    assert advice in str(verdict_of(run, clients_choose_nodes=is_smart))
+
+
+def test_an_unproven_stall_that_never_ends_is_left_to_a_failed_recovery_too() -> None:
+    failure = NotRecovered(time=at(15), since=at(3), ops=(), timeout_ns=5 * SECOND)
+    others = [*fault("pause", "n0", span=(2, 9)), failure]
+    events, history = journal(others, lambda _: ("n0", 0, REFUSED))
+    history = history.only(op.index for op in history.ops if op.invoked < at(9))
+    assert isinstance(verdict_of((events, history)), Valid)
+
+
+def anomalies_of(run: tuple[list[Event], History], **declared: Any) -> Sequence[Anomaly]:
+    verdict = verdict_of(run, **declared)
+    assert isinstance(verdict, Invalid)
+    return verdict.anomalies
+
+
+def test_a_violation_lists_only_the_faults_around_it() -> None:
+    faults = [
+        *fault("pause", "n0", span=(0.1, 0.5)),
+        *fault("kill", "n0", span=(2, 2.5), number=1),
+        *fault("pause", "n0", span=(12, 13), number=2),
+    ]
+    run = journal(faults, lambda second: all_refuse(second) if second < 5 else ("n1", 0, Ok()))
+    (anomaly,) = anomalies_of(run, stall_max_s=1)
+    assert anomaly.details == ("kill of n0, 2.000 s to 2.500 s",)
+
+
+@pytest.mark.parametrize(
+    ("during", "called"),
+    [(all_refuse, "n0, n1 and n2"), (lambda _: ("", 0, REFUSED), "the system")],
+)
+def test_a_violation_names_the_nodes_that_were_called(during: Answers, called: str) -> None:
+    (anomaly,) = anomalies_of(journal([], during), clients_choose_nodes=True)
+    assert f"; {called} received 60 calls" in anomaly.explanation
+
+
+def test_a_violation_under_a_partial_partition_names_the_declaration_behind_it() -> None:
+    run = journal(fault("partition:hub", "n1", cuts=HUB), lambda s: (in_turn(s, FIVE), 0, REFUSED))
+    (anomaly,) = anomalies_of(run, live_nodes=5, tolerates_partial_partitions=True)
+    assert "(tolerates_partial_partitions)" in anomaly.explanation
+
+
+@pytest.mark.parametrize(
+    ("reads_fail", "writes_fail", "symptoms"),
+    [
+        pytest.param((3, 5), (3, 9), {""}, id="writes stall for longer than all calls"),
+        pytest.param((3, 5), (4.5, 9), {"reads", "changes"}, id="only briefly both"),
+        pytest.param((3, 9), (3, 5, 7, 9), {""}, id="all calls stall twice"),
+        pytest.param((3, 5), (3, 5, 7, 9), {"", "changes"}, id="later only writes"),
+        pytest.param((7, 9), (3, 5, 7, 9), {"", "changes"}, id="earlier only writes"),
+    ],
+)
+def test_a_stall_of_one_class_is_left_out_only_if_it_overlaps_one_of_all_calls(
+    reads_fail: tuple[float, ...], writes_fail: tuple[float, ...], symptoms: set[str]
+) -> None:
+    def is_read(second: float) -> bool:
+        return round(10 * second) % 2 == 1
+
+    def during(second: float) -> tuple[str, float, Outcome]:
+        bounds = reads_fail if is_read(second) else writes_fail
+        is_failing = bisect_right(bounds, second) % 2 == 1
+        return "", 0, REFUSED if is_failing else Ok()
+
+    run = journal([], during, lambda second: Read("k") if is_read(second) else Write("k", 1))
+    anomalies = anomalies_of(run, stall_max_s=1, clients_choose_nodes=True)
+    assert {anomaly.symptom for anomaly in anomalies} == symptoms

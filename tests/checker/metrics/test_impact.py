@@ -37,6 +37,7 @@ def test_the_impact_counts_overlapping_faults_but_each_call_once() -> None:
         (fault("partition:slow", "n0"), "during partition:slow of n0"),
         (fault("kill", *NODES), "during kill of n0, n1, n2"),
         (fault("kill", "n0", span=(1, 2)), "while no fault was active"),
+        (fault("kill", "n0", span=(11, 12)), "while no fault was active"),
         (
             [*fault("disk:full", "n0", span=(1, 4)), *fault("lossy", span=(8, 12), number=1)],
             "during disk:full of n0 and lossy",

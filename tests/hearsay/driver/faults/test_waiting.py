@@ -42,6 +42,7 @@ class Script:
     Attributes:
         answers: Returns the calls of a tenth of a second: "r0 w1 W2" is a read at n0, a write at
             n1, and a write that n2 refuses.  A "c" is a compare-and-set that changes nothing.
+        first_victims: The nodes that the first fault hits, if these are not ``victims``.
         cuts: The cut "01" is from n0 to n1.
         leaders: The node that the system names as its leader, from each second on.
     """
@@ -50,6 +51,7 @@ class Script:
     kind: str = "partition"
     cuts: str = ISOLATED
     victims: tuple[str, ...] = ("n0",)
+    first_victims: tuple[str, ...] = ()
     leaders: dict[float, str] = field(default_factory=lambda: {0: "n0", 5: "n1"})
     faults: Sequence[FaultTime] = (held(0),)
     dead: str = ""
@@ -62,23 +64,24 @@ class Script:
             **{"stall_max_ns": LIMIT_S * SECOND, **self.options},
         )
         self._outbox = Outbox()
-        self._scheduler = FaultScheduler(self.faults, options, self._outbox)
+        self.scheduler = FaultScheduler(self.faults, options, self._outbox)
+        self.ended_s = 0.0
         self._ops = count()
         self._times: dict[int, list[int]] = {}
         if self.dead:
             death = NodeDied(time=Nanos(0), node=self.dead, status="", last_lines=())
-            self._scheduler.record_node_event(death)
+            self.scheduler.record_node_event(death)
 
         self._make_calls("r0 w0", Nanos(0))
         for tenths in count():
-            now = Nanos(tenths * 100 * MS)
-            if now > options.time_limit and not self._scheduler.prolongs_run:
+            now, self.ended_s = Nanos(tenths * 100 * MS), tenths / 10
+            if now > options.time_limit and not self.scheduler.prolongs_run:
                 break
             if tenths / 10 in self.leaders:
-                self._scheduler.record_leader(self.leaders[tenths / 10], next(self._ops), now)
+                self.scheduler.record_leader(self.leaders[tenths / 10], next(self._ops), now)
             self._act(now)
             self._make_calls(self.answers(tenths / 10), now)
-            if not self._scheduler.prolongs_run and len(self._times) == len(self.faults):
+            if not self.scheduler.prolongs_run and len(self._times) == len(self.faults):
                 break
         return [(began, ended) for began, ended in self._times.values()]
 
@@ -87,7 +90,7 @@ class Script:
         return ended - began
 
     def _act(self, now: Nanos) -> None:
-        scheduler = self._scheduler
+        scheduler = self.scheduler
         scheduler.undo_and_inject(now)
         for effect in self._outbox.take():
             if isinstance(effect, Inject):
@@ -95,7 +98,7 @@ class Script:
                     time=now,
                     fault=effect.fault,
                     kind=self.kind,
-                    nodes=self.victims,
+                    nodes=(effect.fault == 0 and self.first_victims) or self.victims,
                     detail="",
                     cuts=tuple((f"n{cut[0]}", f"n{cut[1]}") for cut in self.cuts.split()),
                     leader=self.leaders.get(0),
@@ -113,8 +116,8 @@ class Script:
         for function, node in map(tuple, answers.split()):
             op, call = next(self._ops), calls[function.lower()]
             outcome: Outcome = Ok(None) if function.islower() else Failed("no")
-            self._scheduler.record_invocation(op, call, now)
-            self._scheduler.record_completion(op, call, outcome, f"n{node}", now)
+            self.scheduler.record_invocation(op, call, now)
+            self.scheduler.record_completion(op, call, outcome, f"n{node}", now)
 
 
 def switching(before: str, after: str, at_s: float = 5) -> Callable[[float], str]:
@@ -173,7 +176,7 @@ def test_a_late_answer_to_an_earlier_write_is_no_service() -> None:
     class LateAnswer(Script):
         def _make_calls(self, answers: str, now: Nanos) -> None:
             if now == 2 * SECOND:
-                self._scheduler.record_completion(1, Write("k", 1), Ok(), "n1", now)
+                self.scheduler.record_completion(1, Write("k", 1), Ok(), "n1", now)
             super()._make_calls(answers, now)
 
     assert LateAnswer(lambda _: "W1").length_s() == GIVES_UP_S + 2
@@ -262,3 +265,88 @@ def test_only_a_required_fault_begins_after_the_time_limit(
         options={"time_limit": 4 * SECOND},
     )
     assert len(script.run()) == count
+
+
+def test_only_a_fault_that_is_active_or_required_prolongs_the_run() -> None:
+    options = {"time_limit": 3 * SECOND}
+    script = Script(lambda _: "w1 w1", leaders={}, faults=[held(0), held(9)], options=options)
+    assert script.run() == [(0, 1)]
+    assert script.ended_s < 4
+
+    scheduler = FaultScheduler([held(9)], some_options(), Outbox())
+    assert not scheduler.prolongs_run
+
+
+def overlapping(at_s: float, duration_s: int) -> FaultTime:
+    return replace(held(at_s), duration=Nanos(duration_s * SECOND), waits_for_recovery=False)
+
+
+def test_a_stall_beyond_the_limit_is_awaited_only_once() -> None:
+    script = Script(lambda _: "W1", faults=[overlapping(0, 2), overlapping(1, 2)])
+    assert [ended for _, ended in script.run()] == [GIVES_UP_S + 1, GIVES_UP_S + 2]
+
+
+def test_a_fault_that_can_no_longer_begin_makes_way_for_the_end_of_another() -> None:
+    faults = [overlapping(0, 3), held(1)]
+    script = Script(switching("W1", "w1", at_s=25), kind="slow", cuts="", faults=faults)
+    script.options = {"time_limit": 3 * SECOND}
+    assert script.run() == [(0, 4)]
+
+
+def test_a_long_stall_that_nothing_forbids_does_not_stop_the_faults() -> None:
+    script = Script(
+        switching("W1", "w1 w1", at_s=GIVES_UP_S + 0.5),
+        kind="slow",
+        cuts="",
+        leaders={},
+        faults=[overlapping(0, GIVES_UP_S), held(GIVES_UP_S + 1)],
+    )
+    assert len(script.run()) == 2
+
+
+def test_the_next_fault_waits_until_the_system_names_a_leader() -> None:
+    leaders = {0: "n0", 0.2: "n1", 1.5: "", 5: "n1"}
+    script = Script(lambda _: "w1 w1", leaders=leaders, faults=[held(0), held(2)])
+    assert script.run()[1][0] == 5
+
+
+@pytest.mark.parametrize(
+    "changes",
+    [
+        pytest.param({"first_victims": ("n0", "n1")}, id="no majority was left"),
+        pytest.param({"leaders": {0: "n0", 0.5: "n1", 13: "n0"}}, id="a failover without calls"),
+    ],
+)
+def test_a_fault_that_could_show_no_reaction_does_not_shorten_the_next(
+    changes: dict[str, Any],
+) -> None:
+    script = Script(
+        switching("", "w1 w1", at_s=13),
+        kind="kill",
+        cuts="",
+        faults=[held(0), held(2)],
+        **{"leaders": {0: "n0"}, **changes},
+    )
+    _, (began, ended) = script.run()
+    assert ended - began > 1
+
+
+def test_no_fault_begins_in_a_bisection() -> None:
+    outbox = Outbox()
+    scheduler = FaultScheduler([held(0)], some_options(), outbox)
+    scheduler.begins_faults = False
+    scheduler.undo_and_inject(Nanos(0))
+    assert not any(isinstance(effect, Inject) for effect in outbox.take())
+
+
+def test_the_next_fault_of_a_paced_run_is_due_at_its_planned_time() -> None:
+    scheduler = FaultScheduler([overlapping(2, 1)], some_options(), Outbox())
+    assert scheduler.next_due() == 2 * SECOND
+    assert 2 * SECOND in scheduler.next_times()
+
+
+def test_a_fault_that_was_held_gets_the_duration_that_it_had() -> None:
+    script = Script(switching("W1", "w1 w1"))
+    script.run()
+    (fault,) = script.scheduler.queue.faults
+    assert (round(fault.duration / SECOND), fault.holds_until_reaction) == (6, False)

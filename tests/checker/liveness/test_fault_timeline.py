@@ -1,0 +1,50 @@
+"""The times in which progress is expected, and those in which no fault disturbed the calls."""
+
+from __future__ import annotations
+
+import pytest
+
+from hearsay.checker.liveness.fault_timeline import FaultTimeline, UndisturbedPeriods
+from hearsay.histories.calls.call import Ok
+from hearsay.histories.cluster.event import Completed, Invoked
+from hearsay.histories.op import FOREVER
+from tests.checker.liveness.journals import NODES, REFUSED, at, fault, journal
+
+
+@pytest.mark.parametrize(
+    ("kind", "span", "is_checkable"),
+    [
+        ("kill", (1, 5), True),
+        ("membership:transfer", (1, 5), True),
+        ("slow", (1, 5), False),
+        pytest.param("kill", (-1, 5), False, id="before the run"),
+        pytest.param("kill", (1, 16), False, id="after the run"),
+    ],
+)
+def test_progress_is_expected_within_the_run_unless_a_fault_degrades_the_cluster(
+    kind: str, span: tuple[int, int], *, is_checkable: bool
+) -> None:
+    events, _ = journal(fault(kind, "n0"))
+    assert FaultTimeline(events, NODES).is_checkable(at(span[0]), at(span[1])) == is_checkable
+
+
+def test_nothing_is_undisturbed_before_a_fault_that_begins_with_the_run() -> None:
+    events, _ = journal(fault("kill", "n0", span=(0.2, 10)))
+    periods = UndisturbedPeriods(events)
+    assert periods.periods == [(at(12), FOREVER)]
+    assert not periods.cover(at(0), at(0.1))
+
+
+@pytest.mark.parametrize(("calls_until_s", "recovered_s"), [(15, 12), (9, 40)])
+def test_a_node_that_answers_no_more_is_a_standby_unless_all_are_silent(
+    calls_until_s: int, recovered_s: int
+) -> None:
+    events, _ = journal(
+        fault("kill", "n0", span=(8, 10)), lambda second: ("n0", 0, Ok() if second < 8 else REFUSED)
+    )
+    kept = [
+        event
+        for event in events
+        if not isinstance(event, Invoked | Completed) or event.time < at(calls_until_s)
+    ]
+    assert UndisturbedPeriods(kept).periods[-1] == (at(recovered_s), FOREVER)
