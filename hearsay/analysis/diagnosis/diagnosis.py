@@ -201,7 +201,7 @@ def _apply_diagnosis(diagnosis: Diagnosis, anomaly: Anomaly, *, is_leading: bool
     elif not is_leading:
         return replace(anomaly, diagnosis=description)
     if at_ns is not None:
-        # A hang that began even earlier than the diagnosis knows is still shown where it began.
+        # A stall that began even earlier than the diagnosis knows is still shown where it began.
         span = anomaly.span if anomaly.span and anomaly.span.at_ns < at_ns else None
         anomaly = replace(anomaly, at=at_ns, until=anomaly.at, span=span)
     return replace(
