@@ -335,7 +335,7 @@ class StallChecker:
             return None
 
         missing = sorted(self._nodes_not_asked(stall), key=natural_key)
-        advice = "use more clients, or a higher --rate"
+        advice = "use more clients, a shorter --timeout or a higher --rate"
         if self._clients_choose_nodes:
             advice = "look at your client, or let leader() say whether a node took over"
         return Inconclusive(
@@ -380,8 +380,8 @@ class StallChecker:
         return Anomaly(
             "stall",
             f"{stall}, although {self._describe_health(state)};"
-            f" {join_names(stall.nodes or ['the system'])} received"
-            f" {format_count(len(stall.calls), 'call')}",
+            f" {format_count(len(stall.calls), 'call')} went to"
+            f" {join_names(stall.nodes or ['the system'])}",
             symptom=stall.service or "",
             severity=Severity.DELAY,
             source=AVAILABILITY_SOURCE,

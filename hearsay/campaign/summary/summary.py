@@ -189,6 +189,7 @@ class Summary(Struct, frozen=True, kw_only=True):
         counts: The number of runs for each verdict.
         impacts: What the faults did, in the "live" and in the "simulated" runs.
         calls: The number of successful calls in the runs that were checked.
+        overloaded: The number of runs that are tolerated because their rate was too high.
         checked: The number of runs on which each checker came to a verdict.
         invariants: The invariants that were checked in any run.
         seed: The seed from which runs were generated, if any were.
@@ -212,6 +213,7 @@ class Summary(Struct, frozen=True, kw_only=True):
     counts: dict[str, int]
     impacts: dict[str, Impact] = {}
     calls: int = 0
+    overloaded: int = 0
     checked: dict[str, int]
     invariants: tuple[str, ...]
     doubts: tuple[InconclusiveReason, ...] = ()
@@ -291,6 +293,7 @@ def summarize(
         counts=counts,
         impacts=_impacts_by_mode(tasks, runs),
         calls=sum(result.calls for result in runs if result.is_conclusive),
+        overloaded=sum(result.is_overloaded for result in runs),
         checked=Counter(sorted(name for result in runs for name in result.checked)),
         invariants=tuple(sorted({name for result in runs for name in result.invariants})),
         doubts=reasons,

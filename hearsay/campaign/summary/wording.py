@@ -70,7 +70,10 @@ def overview_lines(summary: Summary) -> Iterator[str]:
         yield f"{impact}; {format_count(summary.calls, 'call')} checked."
     if stalls := _describe_stalls(summary):
         yield stalls
-    if vacuous := summary.counts[NO_EFFECT] + summary.counts[TOLERATED]:
+    if summary.overloaded:
+        runs = format_count(summary.overloaded, "run")
+        yield f"{runs} overloaded the system, so the campaign lowered its rate."
+    if vacuous := summary.counts[NO_EFFECT] + summary.counts[TOLERATED] - summary.overloaded:
         runs = format_count(vacuous, "run")
         yield f"{runs} tested too little, for example because no fault took effect."
     missing = [
@@ -96,7 +99,7 @@ def _describe_stalls(summary: Summary) -> str:
     if not (longest and live and summary.exit_code == ExitCode.VALID):
         return longest
     limit_s = math.ceil(max(live.majority_stall_ns, STALL_MIN_NS) / (100 * MS)) / 10
-    return f"{longest} All live runs would have kept stall_max_s = {limit_s:g}."
+    return f"{longest} A healthy majority always served within {limit_s:g} s (see stall_max_s)."
 
 
 def _describe_changed_lines(lines: LinesSummary, runs: int) -> Iterator[str]:

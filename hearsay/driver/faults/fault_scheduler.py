@@ -80,7 +80,10 @@ class FaultScheduler:
     @property
     def prolongs_run(self) -> bool:
         """Return whether the main phase must go on beyond its time limit."""
-        return self._pacer is not None and self._pacer.prolongs_run
+        if self._pacer is None:
+            return False
+        # The last fault is neither due nor active while it is injected, but it must be waited for.
+        return self._pacer.prolongs_run or self.is_injecting
 
     @property
     def is_stalled(self) -> bool:

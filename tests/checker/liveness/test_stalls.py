@@ -410,7 +410,7 @@ def test_a_violation_lists_only_the_faults_around_it() -> None:
 )
 def test_a_violation_names_the_nodes_that_were_called(during: Answers, called: str) -> None:
     (anomaly,) = anomalies_of(journal([], during), clients_choose_nodes=True)
-    assert f"; {called} received 60 calls" in anomaly.explanation
+    assert f"; 60 calls went to {called}" in anomaly.explanation
 
 
 def test_a_violation_under_a_partial_partition_names_the_declaration_behind_it() -> None:

@@ -17,7 +17,7 @@ from hearsay.base.units import MS, SECOND
 from hearsay.campaign.code_changes.code_under_test import CodeUnderTest
 from hearsay.campaign.failures.groups import group_findings
 from hearsay.campaign.failures.known_failures import KnownFailure
-from hearsay.campaign.records import CampaignRecord, CanaryResult, Record
+from hearsay.campaign.records import TOLERATED, CampaignRecord, CanaryResult, Record
 from hearsay.campaign.spec import Matrix, Spec
 from hearsay.campaign.summary.junit import junit
 from hearsay.campaign.summary.markdown import markdown
@@ -458,4 +458,11 @@ def test_only_a_valid_campaign_suggests_a_limit_for_stalls(
 
     text = " ".join(overview_lines(made))
     assert "stall was 7.0 s without a successful write, during kill of n0, n1." in text
-    assert ("would have kept stall_max_s = 1.3." in text) == suggests_limit
+    assert ("always served within 1.3 s (see stall_max_s)." in text) == suggests_limit
+
+
+def test_a_run_that_overloaded_the_system_is_named_as_such() -> None:
+    overloaded = replace(task_result(1, TOLERATED), is_overloaded=True)
+    text = " ".join(overview_lines(summary(task_result(0), overloaded, CAUGHT)))
+    assert "1 run overloaded the system, so the campaign lowered its rate." in text
+    assert "tested too little" not in text

@@ -350,3 +350,30 @@ def test_a_fault_that_was_held_gets_the_duration_that_it_had() -> None:
     script.run()
     (fault,) = script.scheduler.queue.faults
     assert (round(fault.duration / SECOND), fault.holds_until_reaction) == (6, False)
+
+
+@pytest.mark.parametrize("after", ["W1 w0", ""], ids=["refused", "blocked"])
+def test_a_stall_that_begins_while_the_fault_waits_for_something_else_is_awaited(
+    after: str,
+) -> None:
+    class Blocking(Script):
+        def _make_calls(self, answers: str, now: Nanos) -> None:
+            super()._make_calls(answers, now)
+            if now == 2 * SECOND:
+                self.scheduler.record_invocation(next(self._ops), Write("k", 1), now)
+
+    options = {"failover_time_ns": 4 * SECOND}
+    script = Blocking(switching("w1 w0", after, at_s=2), leaders={0: "n0"}, options=options)
+    assert script.length_s() > LIMIT_S // 2
+
+
+def test_the_run_goes_on_while_its_last_fault_is_injected() -> None:
+    scheduler = FaultScheduler([held(0, is_required=True)], some_options(), Outbox())
+    scheduler.undo_and_inject(Nanos(0))
+    assert scheduler.prolongs_run
+
+
+def test_a_required_fault_begins_however_slow_the_system_is() -> None:
+    faults = [held(0), held(2, is_required=True)]
+    script = Script(switching("W1", "w1", at_s=15), faults=faults, options={"time_limit": SECOND})
+    assert len(script.run()) == 2
