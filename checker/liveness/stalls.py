@@ -323,8 +323,9 @@ class StallChecker:
             return None
         return Inconclusive(
             Cause.NOT_SERVING,
-            f"{stall}, which is beyond stall_max_s, but the calls that failed may have found a"
-            " lock held or a value changed; use a higher --rate or another workload",
+            f"{stall}, which is beyond stall_max_s, but too few of the failed calls prove it,"
+            " since a lock or a compare-and-set may be refused anyway; use more clients, a higher"
+            " --rate or another workload",
         )
 
     def _check_nodes_not_asked(self) -> Inconclusive | None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import partial
@@ -49,6 +50,7 @@ from hearsay.planning.faults import node_names
 from hearsay.system_under_test.interface.addresses import uses_hosts
 from hearsay.system_under_test.interface.definition import (
     has_fixed_size,
+    stall_max_s,
     variants_of,
     with_settings,
 )
@@ -69,6 +71,8 @@ _BUILT_IN_FIRST_WORKLOADS: Final = ("register", "append", "queue", "counter", "s
 """These workloads come first for the built-in cluster: together, they use all of its commands."""
 _TIMEOUT_SENSITIVE_OPTIONS: Final = frozenset({AVAILABILITY, "unanswered"})
 """With these options of a workload, a call that times out counts against the system."""
+_CALLS_PER_STALL_LIMIT: Final = 4
+"""A client whose calls all time out still makes this many within ``stall_max_s``; a guess."""
 _STICKY_GUARANTEES: Final = (
     "sequential",
     "session",
@@ -260,13 +264,6 @@ class _ChoicesBuilder:
         return all(variant.allows(kind) or not baseline.allows(kind) for kind in kinds)
 
     def _client_choices(self) -> dict[str, tuple[str, ...]]:
-        default_ms = self._options.operation_timeout_ms
-        # With less time than its own default, a slow system would seem to hang.
-        timeouts_ms = [max(default_ms, LONG_TIMEOUT_MS), default_ms]
-        if self._fault_pool:  # Its runs are dense, and the next fault waits for calls that hang.
-            timeouts_ms = [default_ms, 2 * default_ms]
-        if _TIMEOUT_SENSITIVE_OPTIONS & self._options.workload_options.keys():
-            timeouts_ms = [default_ms]
         routings = ["pinned", "roaming", *(["leader"] if knows_leader(self._system) else [])]
         if self._system.locks_end_with_holder:
             routings = []
@@ -277,10 +274,26 @@ class _ChoicesBuilder:
             )
             routings = []
         return {
-            TIMEOUT: tuple(f"{ms}ms" for ms in dict.fromkeys(timeouts_ms)),
+            TIMEOUT: tuple(f"{ms}ms" for ms in dict.fromkeys(self._timeouts_ms())),
             RATE: _RATES_HZ[:1] if self._is_starved_by_floods() else _RATES_HZ,
             CLIENTS: tuple(routings),
         }
+
+    def _timeouts_ms(self) -> list[int]:
+        default_ms = self._options.operation_timeout_ms
+        if _TIMEOUT_SENSITIVE_OPTIONS & self._options.workload_options.keys():
+            return [default_ms]
+
+        wanted_ms = [LONG_TIMEOUT_MS, default_ms]
+        if self._fault_pool:  # Its runs are dense, and the next fault waits for calls that hang.
+            wanted_ms = [default_ms, 2 * default_ms]
+
+        # The limit for stalls is 4 s, and all clients wait 8 s for a paused leader.  Its successor
+        # then gets no call in time, and cannot show that it serves.
+        longest_ms = math.floor(1000 * stall_max_s(self._system) / _CALLS_PER_STALL_LIMIT)
+
+        # With less time than its own default, a slow system would seem to stall.
+        return [max(default_ms, min(ms, longest_ms)) for ms in wanted_ms]
 
     def _is_starved_by_floods(self) -> bool:
         """Return whether the nodes are mere exercises, or calls are as slow as test programs."""

@@ -18,8 +18,9 @@ from hearsay.base.errors import BadInput
 from hearsay.base.units import SECOND, Nanos
 from hearsay.campaign.coordinator import CannotRun, Coordinator, open_campaign
 from hearsay.campaign.records import TOLERATED, CampaignResults, Record, ShrinkJobResult, TaskResult
+from hearsay.campaign.sampling.choices import choices_for
 from hearsay.campaign.sampling.sampling import sample
-from hearsay.campaign.sampling.values import DEFAULT, Choices
+from hearsay.campaign.sampling.values import DEFAULT, TIMEOUT, Choices
 from hearsay.campaign.spec import check_task, choices_of, default_spec, read_spec, tasks_of
 from hearsay.campaign.summary.coverage import coverage_of
 from hearsay.campaign.summary.summary import Summary, summarize
@@ -291,6 +292,17 @@ def test_a_system_with_five_nodes_soon_meets_a_hub(
 def test_calls_never_get_less_time_than_the_system_asks_for(tmp_path: Path) -> None:
     tasks = random_tasks(system_in(tmp_path, "defaults = Defaults(timeout_ms=3000)"))
     assert values(tasks, "operation_timeout_ms") == {3000, 8000}
+
+
+@pytest.mark.parametrize(
+    ("limit_s", "timeouts"),
+    [(60, ("8000ms", "1000ms")), (10, ("2500ms", "1000ms")), (2, ("1000ms",))],
+)
+def test_clients_call_again_several_times_within_the_limit_for_stalls(
+    tmp_path: Path, limit_s: int, timeouts: tuple[str, ...]
+) -> None:
+    system = system_in(tmp_path, f"{PLAIN}; stall_max_s = {limit_s}")
+    assert choices_for({"system": system, "faults": "pause"}).values[TIMEOUT] == timeouts
 
 
 @pytest.mark.deep
