@@ -35,6 +35,7 @@ class DriverOptions:
         reconnect_ops: A worker reconnects after this many ok or failed calls; 0 means never.
         stall_max_ns, automatic_failover, tolerates_partial_partitions: See ``Guarantee``.
         failover_time_ns: A paced fault waits this long for a reaction that no rule demands.
+        acknowledged_min: A run in which fewer calls have succeeded is inconclusive.
         late_faults_keep_duration: True if a fault that begins late must still last as long as
             planned.
         serving_nodes_min: If not 0, no more nodes than this must serve after healing.
@@ -59,6 +60,7 @@ class DriverOptions:
     automatic_failover: bool = True
     tolerates_partial_partitions: bool = False
     failover_time_ns: int = FAILOVER_TIME_NS
+    acknowledged_min: int = 0
     late_faults_keep_duration: bool = False
     serving_nodes_min: int = 0
     must_end_with_reads: bool = False

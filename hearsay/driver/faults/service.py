@@ -113,11 +113,13 @@ class ProgressTracker:
         since_ns: The time of that step, or of the first success after it.
         stale_answer_ns: When a deposed node last answered.  It is 0 if none has, or if they have
             given enough answers since the others moved on.
+        acknowledged: The number of calls that have succeeded in the whole run.
     """
 
     def __init__(self) -> None:
         self.since_ns = 0
         self.stale_answer_ns = 0
+        self.acknowledged = 0
         self._first_op = 0
         self._successes = 0
         self._stale_answers = 0
@@ -166,6 +168,8 @@ class ProgressTracker:
         """Record the end of a call at ``node``; ``deposed`` is ``FailoverTracker.cut_off``."""
         is_ok = isinstance(outcome, Ok)
         is_write = class_of(call, outcome) == "changes"
+        if is_ok:
+            self.acknowledged += 1
         if is_write:
             self._accepts_writes[node] = is_ok
         if is_write and is_ok:

@@ -145,6 +145,23 @@ def test_a_partition_lasts_until_the_majority_has_served_or_its_limit_has_passed
     assert Script(switching(before, after), cuts=cuts, leaders=leaders).length_s() == length_s
 
 
+@pytest.mark.parametrize(
+    ("time_s", "acknowledged_min", "length_s"),
+    [
+        pytest.param(8, 50, 20, id="too few answers"),
+        pytest.param(8, 10, 16, id="enough answers"),
+        pytest.param(30, 50, 16, id="time is left"),
+        pytest.param(8, 5000, 27, id="never enough"),
+    ],
+)
+def test_a_run_that_a_stall_has_used_up_goes_on_until_it_has_enough_answers(
+    time_s: int, acknowledged_min: int, length_s: int
+) -> None:
+    options = {"time_limit": time_s * SECOND, "acknowledged_min": acknowledged_min}
+    script = Script(switching("W1", "w1", at_s=15), options=options)
+    assert script.length_s() == length_s
+
+
 @pytest.mark.parametrize("cuts", ["20 02 21 12", "01 10"], ids=["follower", "bridge"])
 @pytest.mark.parametrize("answers", ["W1 w0", "w0 c0", "w0 R2"])
 def test_a_system_that_goes_on_serving_pays_nothing(cuts: str, answers: str) -> None:
