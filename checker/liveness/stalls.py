@@ -37,6 +37,7 @@ from hearsay.histories.cluster.event import (
     Event,
     FaultBegan,
     FaultEnded,
+    Note,
     NotRecovered,
     without_calls,
 )
@@ -131,17 +132,23 @@ class StallChecker:
 
     def stalls(self) -> Iterator[Stall]:
         """Yield the stalls of the nodes that had to serve; those of all calls come first."""
-        windows = list(self._windows())
-        for service, ops in self._ops.items():
-            # A leader that is cut off may go on answering, but that is no service of the majority.
-            served = (op for op in ops if op.node not in self._cut_off[self._period_at(op.invoked)])
-            for since_ns, until_ns in self._gaps(ok_completion_times(served), windows):
-                calls = self._calls_to_majority(ops, since_ns, until_ns)
-                yield from self._split_at_pauses(service, calls, since_ns, until_ns)
+        for service, since_ns, until_ns in self._times_without_service():
+            calls = self._calls_to_majority(self._ops[service], since_ns, until_ns)
+            yield from self._split_at_pauses(service, calls, since_ns, until_ns)
 
     def longest_ns(self) -> int:
-        """Return the length of the longest stall; any limit above it would have been kept."""
-        return max((stall.duration_ns for stall in self.stalls()), default=0)
+        """Return the longest time that clients waited for a majority that had to serve.
+
+        Users derive their limit from this, so it counts the calls that prove nothing, too.  Smart
+        clients wait 3 s for a paused leader, for example, and its successor refuses no call.
+        """
+        longest_ns = 0
+        for service, since_ns, until_ns in self._times_without_service():
+            calls = self._calls_between(self._ops[service], since_ns, until_ns)
+            waits = (call._replace(unserved_ns=call.ended_ns) for call in calls)
+            for stall in self._split_at_pauses(service, waits, since_ns, until_ns):
+                longest_ns = max(longest_ns, stall.duration_ns)
+        return longest_ns
 
     def check(self) -> Verdict:
         """Return ``Invalid`` if the calls prove a stall beyond the limit.
@@ -157,15 +164,29 @@ class StallChecker:
             if any(map(self._is_proven, parts)) and not _is_part_of_total(stall, proven):
                 proven.append(stall)
 
+        undecided = (
+            self._check_ambiguous_failures(stalls)
+            or self._check_nodes_not_asked()
+            or self._check_untried_faults()
+        )
         limit_s = self._guarantee.stall_max_ns / 1e9
         return conclude(
             [self._anomaly(stall) for stall in proven],
             Observations(used=len(self._history.ops), what="operations"),
             f"no stall was longer than {limit_s:g} s",
-            undecided=self._check_ambiguous_failures(stalls) or self._check_nodes_not_asked(),
+            undecided=undecided,
         )
 
     # --- finding stalls ------------------------------------------------------------
+
+    def _times_without_service(self) -> Iterator[tuple[OpClass | None, int, int]]:
+        """Yield (service, since, until) for each long time in which the majority did not serve."""
+        windows = list(self._windows())
+        for service, ops in self._ops.items():
+            # A leader that is cut off may go on answering, but that is no service of the majority.
+            served = (op for op in ops if op.node not in self._cut_off[self._period_at(op.invoked)])
+            for since_ns, until_ns in self._gaps(ok_completion_times(served), windows):
+                yield service, since_ns, until_ns
 
     def _windows(self) -> Iterator[tuple[int, int]]:
         """Yield (since, until) for each time in which the system had one limit to keep."""
@@ -336,8 +357,11 @@ class StallChecker:
             return None
 
         missing = sorted(self._nodes_not_asked(stall), key=natural_key)
-        advice = "use more clients, a shorter --timeout or a higher --rate"
-        if self._clients_choose_nodes:
+        if not self._clients_choose_nodes:
+            advice = "use more clients, a shorter --timeout or a higher --rate"
+        elif self._successors(stall.began_ns):
+            advice = "use a shorter --timeout, or look how your client finds a new leader"
+        else:
             advice = "look at your client, or let leader() say whether a node took over"
         return Inconclusive(
             Cause.NOT_SERVING,
@@ -345,6 +369,21 @@ class StallChecker:
             f" {join_names(missing or ['the healthy nodes'])} got too few of the calls to"
             f" prove a violation; {advice}",
         )
+
+    def _check_untried_faults(self) -> Inconclusive | None:
+        """Return ``Inconclusive`` if the run has left out required faults because of a stall.
+
+        The first of five ways of losing the leader seems to cause a stall, so the run tries no
+        other.  If the calls then do not prove that stall, the run must not pass for complete.
+        """
+        for event in self._cluster_events:
+            if isinstance(event, Note) and event.topic == "untried-faults":
+                return Inconclusive(
+                    Cause.NOT_SERVING,
+                    f"{event.text}, but they do not prove a violation; use more clients, a shorter"
+                    " --timeout or a higher --rate",
+                )
+        return None
 
     def _stalls_until_next_step(self) -> Iterator[Stall]:
         """Yield the stalls that clients saw, at whichever nodes, until a fault began or ended."""

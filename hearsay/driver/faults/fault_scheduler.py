@@ -172,6 +172,10 @@ class FaultScheduler:
         self._stalls.record_event(ended)
         self.progress.record_step(next_op, now - self.start)
 
+        # The nodes share a database, so the isolated leader went on serving: that was no stall.
+        if self._pacer is not None and took_effect is False:
+            self._pacer.forget_stall()
+
     def record_node_event(self, event: NodeDied | Note) -> None:
         """Journal that a node has died, or which nodes are starting: neither counts as healthy."""
         self._outbox.journal(event)
@@ -208,6 +212,10 @@ class FaultScheduler:
             self._stop_holding(number, now)
         for number, reason in self.queue.drain(now - self.start):
             self._journal_miss(number, reason, now)
+
+        if self._pacer is not None and self._pacer.has_dropped_required:
+            text = "some ways of losing the leader were left out, because the calls had stalled"
+            self._outbox.journal(Note(time=now, text=text, topic="untried-faults"))
 
     def _take_paced_step(self, step: PacedStep, now: Nanos) -> None:
         if step.is_injection:

@@ -11,7 +11,6 @@ from hearsay.checker.liveness.stalls import STALL_MIN_NS
 from hearsay.histories.calls.call import Call, Ok, Outcome
 from hearsay.histories.calls.op_classes import OpClass, class_of
 from hearsay.histories.cluster.event import Event
-from hearsay.histories.op import FOREVER
 
 SUCCESSES_MIN: Final = 10
 """A fault waits for this many successes, so that the history has something to check under it."""
@@ -47,8 +46,8 @@ class StallTracker:
     @property
     def is_beyond_limit(self) -> bool:
         """Return whether reads or writes have been tried in vain for longer than the limit."""
-        spans = self._stalled_calls_ns(FOREVER)
-        return any(last - first > self._guarantee.stall_max_ns for first, last in spans)
+        limit_ns = self._guarantee.stall_max_ns
+        return any(last - first > limit_ns for _, first, last in self._unserved_spans_ns())
 
     def record_event(self, event: Event) -> None:
         """Record a change of the cluster's state, from which on the system has its full time."""
@@ -80,25 +79,25 @@ class StallTracker:
         """Return until when a stall is worth waiting for; ``None`` if there is no stall.
 
         Reads or writes stall if calls wait for them, and none has succeeded from ``since_ns`` on.
+        A stall beyond the limit always counts, since it ends the run's faults unless it is over.
         """
         limit_ns = self._guarantee.stall_max_ns
         deadlines_ns = []
-        for first_ns, last_ns in self._stalled_calls_ns(since_ns):
+        for served_ns, first_ns, last_ns in self._unserved_spans_ns():
             if last_ns - first_ns > limit_ns:
                 deadlines_ns.append(first_ns + limit_ns)
-            else:
+            elif served_ns < since_ns:
                 # It takes a call after the limit to prove the stall.  That call may never come, if
                 # the workload has gone on to reads only, and after this pause it proves nothing.
                 deadlines_ns.append(last_ns + limit_ns // 2)
         return max(deadlines_ns, default=None)
 
-    def _stalled_calls_ns(self, since_ns: int) -> Iterator[tuple[int, int]]:
-        """Yield when the first and the last call began, of the reads or writes that stall."""
+    def _unserved_spans_ns(self) -> Iterator[tuple[int, int, int]]:
+        """Yield when reads or writes last succeeded, and when the first and last since began."""
         # A class of calls that has never succeeded may just not be supported.
         for service, served_ns in self._served_ns.items():
-            calls = self._unserved[service]
-            if calls and served_ns < since_ns:
-                yield _span_ns(calls)
+            if calls := self._unserved[service]:
+                yield served_ns, *_span_ns(calls)
 
 
 def _span_ns(began_ns: dict[int, int]) -> tuple[int, int]:

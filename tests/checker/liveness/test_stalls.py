@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from hearsay.analysis.checks import Evidence, run_checks
 from hearsay.base.units import SECOND
 from hearsay.checker.interface.base import Budget
-from hearsay.checker.liveness.stalls import STALLS
+from hearsay.checker.liveness.stalls import STALLS, StallChecker
 from hearsay.checker.verdicts.signature import signatures
 from hearsay.checker.verdicts.verdict import Anomaly, Inconclusive, Invalid, Valid, Verdict
 from hearsay.histories.calls.call import (
@@ -70,11 +70,16 @@ def verdict_of(run: tuple[list[Event], History], **declared: Any) -> Verdict:
     return run_checks(evidence_of(run, **declared), Budget(), STALLS)[STALLS]
 
 
-def longest_s(run: tuple[list[Event], History], **declared: Any) -> int:
+def checker_of(run: tuple[list[Event], History], **declared: Any) -> StallChecker:
     evidence = evidence_of(run, **declared)
     checker = evidence.stall_checker(evidence.history)
     assert checker is not None
-    return round(checker.longest_ns() / SECOND)
+    return checker
+
+
+def longest_s(run: tuple[list[Event], History], **declared: Any) -> int:
+    stalls = checker_of(run, **declared).stalls()
+    return round(max((stall.duration_ns for stall in stalls), default=0) / SECOND)
 
 
 def slow_injection(kind: str) -> Sequence[ClusterEvent]:
@@ -367,16 +372,46 @@ def test_calls_to_a_replaced_leader_are_no_stall_of_the_majority() -> None:
 
 
 @pytest.mark.parametrize(
-    ("is_smart", "advice"),
+    ("victims", "during", "seconds"),
     [
-        (False, "but n1 and n2 got too few of the calls to prove a violation; use more clients"),
-        (True, "but the healthy nodes got too few of the calls to prove a violation; look at your"),
+        pytest.param(["n0"], lambda _: ("n0", 0, REFUSED), 6, id="calls at the lost leader"),
+        pytest.param(["n0"], lambda s: ("n1", 9, LATE) if s < 3.2 else None, 6, id="lost calls"),
+        pytest.param(["n0"], lambda _: None, 0, id="no calls"),
+        pytest.param(["n0", "n1"], all_refuse, 0, id="no majority"),
     ],
 )
-def test_an_unproven_stall_says_who_was_not_asked(*, is_smart: bool, advice: str) -> None:
+def test_the_figure_for_a_tighter_limit_covers_all_that_clients_waited_for_a_majority(
+    victims: list[str], during: Answers, seconds: int
+) -> None:
+    checker = checker_of(journal(fault("pause", *victims), during))
+    assert round(checker.longest_ns() / SECOND) == seconds
+
+
+@pytest.mark.parametrize(
+    ("is_smart", "successor", "missing", "advice"),
+    [
+        (False, UNSET, "n1 and n2", "use more clients"),
+        (True, UNSET, "the healthy nodes", "look at your client, or let leader()"),
+        (True, "n2", "n2", "use a shorter --timeout, or look how"),
+    ],
+)
+def test_an_unproven_stall_says_who_was_not_asked(
+    *, is_smart: bool, successor: str | UnsetType, missing: str, advice: str
+) -> None:
     began, ended = fault("pause", "n0", span=(2, 9))
-    run = journal([replace(began, leader=None), ended], lambda _: ("n0", 0, REFUSED))
-    assert advice in str(verdict_of(run, clients_choose_nodes=is_smart))
+    others = [replace(began, leader=None), replace(ended, successor=successor)]
+    run = journal(others, lambda _: ("n0", 0, REFUSED))
+    sentence = f"but {missing} got too few of the calls to prove a violation; {advice}"
+    assert sentence in str(verdict_of(run, clients_choose_nodes=is_smart))
+
+
+@pytest.mark.parametrize(("stall_max_s", "verdict"), [(5, Invalid), (7, Inconclusive)])
+def test_a_run_that_left_out_faults_for_a_stall_is_never_valid(
+    stall_max_s: int, verdict: type
+) -> None:
+    note = Note(time=at(14), text="faults were left out", topic="untried-faults")
+    run = journal([*fault("pause", "n0"), note], all_refuse)
+    assert isinstance(verdict_of(run, stall_max_s=stall_max_s), verdict)
 
 
 def test_an_unproven_stall_that_never_ends_is_left_to_a_failed_recovery_too() -> None:

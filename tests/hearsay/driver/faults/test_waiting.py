@@ -10,12 +10,12 @@ from typing import Any
 import pytest
 
 from hearsay.base.units import MS, SECOND, Nanos
-from hearsay.driver.effects import Inject, Undo
+from hearsay.driver.effects import Inject, Undo, WriteEvent
 from hearsay.driver.faults.fault_queue import FaultTime
 from hearsay.driver.faults.fault_scheduler import FaultScheduler
 from hearsay.driver.outbox import Outbox
 from hearsay.histories.calls.call import Call, CompareAndSet, Failed, Ok, Outcome, Read, Write
-from hearsay.histories.cluster.event import FaultBegan, NodeDied
+from hearsay.histories.cluster.event import FaultBegan, NodeDied, Note
 from tests.hearsay.virtual_run import some_options
 
 ISOLATED = "01 10 02 20"
@@ -55,6 +55,7 @@ class Script:
     leaders: dict[float, str] = field(default_factory=lambda: {0: "n0", 5: "n1"})
     faults: Sequence[FaultTime] = (held(0),)
     dead: str = ""
+    took_effect: bool | None = None
     options: dict[str, Any] = field(default_factory=dict)
 
     def run(self) -> list[tuple[int, int]]:
@@ -89,6 +90,12 @@ class Script:
         ((began, ended),) = self.run()
         return ended - began
 
+    def closing_topics(self) -> list[str]:
+        """Return the topics of the notes that are journaled when the main phase ends."""
+        self.scheduler.end_main_phase(Nanos(round(self.ended_s * SECOND)))
+        events = (effect.event for effect in self._outbox.take() if isinstance(effect, WriteEvent))
+        return [event.topic for event in events if isinstance(event, Note)]
+
     def _act(self, now: Nanos) -> None:
         scheduler = self.scheduler
         scheduler.undo_and_inject(now)
@@ -105,7 +112,7 @@ class Script:
                 )
                 scheduler.record_injection(began, next(self._ops), in_background=False)
             elif isinstance(effect, Undo):
-                scheduler.record_end(effect.fault, "", None, now, next(self._ops))
+                scheduler.record_end(effect.fault, "", self.took_effect, now, next(self._ops))
             else:
                 continue
             scheduler.finish_step()
@@ -393,4 +400,37 @@ def test_the_run_goes_on_while_its_last_fault_is_injected() -> None:
 def test_a_required_fault_begins_however_slow_the_system_is() -> None:
     faults = [held(0), held(2, is_required=True)]
     script = Script(switching("W1", "w1", at_s=15), faults=faults, options={"time_limit": SECOND})
+    assert len(script.run()) == 2
+
+
+@pytest.mark.parametrize(
+    ("is_required", "took_effect", "count", "topics"),
+    [
+        pytest.param(True, True, 1, ["untried-faults"], id="required"),
+        pytest.param(False, True, 1, [], id="optional"),
+        pytest.param(True, False, 2, [], id="the partition cut nothing"),
+    ],
+)
+def test_the_journal_says_if_a_stall_has_kept_a_required_fault_from_beginning(
+    *, is_required: bool, took_effect: bool, count: int, topics: list[str]
+) -> None:
+    faults = [held(0), held(2, is_required=is_required)]
+    script = Script(lambda _: "W1 w0", faults=faults, took_effect=took_effect)
+    assert len(script.run()) == count
+    assert script.closing_topics() == topics
+
+
+def test_reads_that_stall_beyond_the_limit_are_waited_for_although_they_once_succeeded() -> None:
+    def answers(second: float) -> str:
+        if second <= 2:
+            return "r1"
+        if second < 23:
+            return "R0"
+        return "R0 w1" if second < 24.5 else "r1 w1"
+
+    script = Script(
+        answers,
+        faults=[held(0), held(2, is_required=True)],
+        options={"failover_time_ns": 30 * SECOND},
+    )
     assert len(script.run()) == 2
