@@ -30,11 +30,15 @@ class FailoverTracker:
         self._automatic_failover = automatic_failover
 
     @property
+    def has_majority(self) -> bool:
+        return bool(quorum_nodes(self.active.values(), self._roles.nodes, self._roles))
+
+    @property
     def can_serve(self) -> bool:
         """Return whether the active faults leave enough nodes for the system to serve at all."""
         if len(self.active) == 1 and self._deposes_leader(*self.active.values()):
             return True  # In a pair, the standby takes over without a majority.
-        return bool(quorum_nodes(self.active.values(), self._roles.nodes, self._roles))
+        return self.has_majority
 
     def awaits_successor(self, fault_index: int) -> bool:
         """Return whether this active fault has deposed the leader, and no other has taken over."""

@@ -42,6 +42,7 @@ class Script:
     Attributes:
         answers: Returns the calls of a tenth of a second: "r0 w1 W2" is a read at n0, a write at
             n1, and a write that n2 refuses.  A "c" is a compare-and-set that changes nothing.
+        other_kinds: The kinds of the faults that are not of ``kind``, by their numbers.
         first_victims: The nodes that the first fault hits, if these are not ``victims``.
         cuts: The cut "01" is from n0 to n1.
         leaders: The node that the system names as its leader, from each second on.
@@ -49,6 +50,7 @@ class Script:
 
     answers: Callable[[float], str]
     kind: str = "partition"
+    other_kinds: dict[int, str] = field(default_factory=dict)
     cuts: str = ISOLATED
     victims: tuple[str, ...] = ("n0",)
     first_victims: tuple[str, ...] = ()
@@ -104,7 +106,7 @@ class Script:
                 began = FaultBegan(
                     time=now,
                     fault=effect.fault,
-                    kind=self.kind,
+                    kind=self.other_kinds.get(effect.fault, self.kind),
                     nodes=(effect.fault == 0 and self.first_victims) or self.victims,
                     detail="",
                     cuts=tuple((f"n{cut[0]}", f"n{cut[1]}") for cut in self.cuts.split()),
@@ -246,6 +248,30 @@ def test_a_pair_that_does_not_fail_over_is_awaited_only_once() -> None:
         options={"node_count": 2},
     )
     assert script.run() == [(0, 12), (13, 14)]
+
+
+@pytest.mark.parametrize(
+    ("node_count", "leaders", "is_awaited"),
+    [
+        pytest.param(2, {0: "n0", 1: "n1"}, False, id="the pair has failed over"),
+        pytest.param(2, {0: "n0"}, True, id="the standby is still there"),
+        pytest.param(3, {0: "n0", 1: "n1"}, True, id="no pair"),
+    ],
+)
+def test_a_pair_that_has_used_up_its_standby_is_awaited_for_no_further_kind(
+    *, node_count: int, leaders: dict[float, str], is_awaited: bool
+) -> None:
+    script = Script(
+        switching("w1", "", at_s=4),
+        kind="kill",
+        other_kinds={2: "pause"},
+        cuts="",
+        leaders=leaders,
+        faults=[held(0), held(3), held(5)],
+        options={"node_count": node_count, "time_limit": 90 * SECOND},
+    )
+    *_, (began, ended) = script.run()
+    assert (ended - began > 1) == is_awaited
 
 
 def test_a_fault_waits_until_the_system_names_its_new_leader() -> None:
