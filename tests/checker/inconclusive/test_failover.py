@@ -21,7 +21,7 @@ from hearsay.histories.calls.call import Read
 from hearsay.histories.cluster.event import Event, LagChecked, Note
 from hearsay.histories.cluster.roles import Roles
 from hearsay.histories.history import History
-from tests.checker.liveness.journals import NODES, at, fault, journal
+from tests.checker.journals import NODES, at, fault, journal
 
 NEVER_NAMED = Note(time=at(15), text="all follow", topic="leader")
 

@@ -9,7 +9,7 @@ from hearsay.base.units import SECOND, Nanos
 from hearsay.checker.liveness.failed_recovery import failed_recovery_anomaly
 from hearsay.histories.calls.call import Code, Indeterminate, Ok, Outcome
 from hearsay.histories.cluster.event import NotRecovered
-from tests.checker.liveness.journals import failed_call
+from tests.checker.journals import failed_call
 
 WRITES_FAIL = NotRecovered(
     time=Nanos(90 * SECOND),

@@ -8,7 +8,7 @@ from hearsay.checker.liveness.fault_timeline import FaultTimeline, UndisturbedPe
 from hearsay.histories.calls.call import Ok
 from hearsay.histories.cluster.event import Completed, Invoked
 from hearsay.histories.op import FOREVER
-from tests.checker.liveness.journals import NODES, REFUSED, at, fault, journal
+from tests.checker.journals import NODES, REFUSED, at, fault, journal
 
 
 @pytest.mark.parametrize(

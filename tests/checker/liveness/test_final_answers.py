@@ -10,7 +10,7 @@ import pytest
 from hearsay.checker.liveness.final_answers import FinalAnswersChecker
 from hearsay.checker.verdicts.verdict import Inconclusive, Invalid, Valid
 from hearsay.histories.calls.call import Failed
-from tests.checker.liveness.journals import at, journal
+from tests.checker.journals import at, journal
 
 
 @pytest.mark.parametrize(

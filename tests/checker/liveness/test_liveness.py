@@ -19,7 +19,7 @@ from hearsay.histories.cluster.event import (
     NotRecovered,
     Wait,
 )
-from tests.checker.liveness.journals import failed_call
+from tests.checker.journals import failed_call
 from tests.interferences import interference
 
 CAUGHT_UP = LagChecked(time=Nanos(9), caught_up=True, detail="")

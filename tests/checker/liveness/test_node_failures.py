@@ -12,7 +12,7 @@ from hearsay.checker.verdicts.blame import Blame
 from hearsay.checker.verdicts.verdict import Anomaly, Inconclusive
 from hearsay.histories.cluster.event import AssertionFailed, Event, NodeDied, Note, Program
 from hearsay.histories.cluster.trace import NodeEvent, Stopped
-from tests.checker.liveness.journals import at, fault
+from tests.checker.journals import at, fault
 from tests.checker.raft.scripts import booted
 from tests.interferences import paused
 

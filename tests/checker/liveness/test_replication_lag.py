@@ -7,7 +7,7 @@ from hearsay.checker.liveness.replication_lag import lag_anomaly
 from hearsay.checker.verdicts.verdict import Anomaly
 from hearsay.histories.cluster.event import LagChecked, Wait
 from hearsay.histories.cluster.trace import NodeEvent, RoleChanged, Voted
-from tests.checker.liveness.journals import at, fault
+from tests.checker.journals import at, fault
 
 
 def failed_check(*waits: Wait) -> LagChecked:

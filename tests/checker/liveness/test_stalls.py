@@ -38,7 +38,7 @@ from hearsay.histories.cluster.event import (
     NotRecovered,
 )
 from hearsay.histories.history import History
-from tests.checker.liveness.journals import (
+from tests.checker.journals import (
     REFUSED,
     Answers,
     ClusterEvent,

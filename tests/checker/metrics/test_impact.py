@@ -10,7 +10,7 @@ from hearsay.checker.metrics.longest_stall import longest_stall
 from hearsay.histories.calls.call import Ok, Read, Write
 from hearsay.histories.cluster.event import Note
 from hearsay.histories.cluster.roles import Roles
-from tests.checker.liveness.journals import NODES, REFUSED, ClusterEvent, at, fault, journal
+from tests.checker.journals import NODES, REFUSED, ClusterEvent, at, fault, journal
 
 
 def test_the_impact_counts_overlapping_faults_but_each_call_once() -> None:

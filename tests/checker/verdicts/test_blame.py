@@ -23,7 +23,7 @@ from hearsay.histories.history import History
 from hearsay.histories.journal.pairing import pair_events
 from hearsay.histories.op import FOREVER
 from hearsay.histories.text.notation_parser import parse_history
-from tests.checker.liveness.journals import failed_call
+from tests.checker.journals import failed_call
 from tests.interferences import interference, paused
 
 VIOLATION = Invalid((Anomaly("too-slow", "a call was too slow"),))

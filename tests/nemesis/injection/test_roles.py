@@ -18,7 +18,7 @@ from hearsay.nemesis.faults.damage import FlipBit
 from hearsay.nemesis.faults.process import Kill
 from hearsay.nemesis.faults.target import AnyNode, Minority, Named, Role
 from hearsay.nemesis.injection.outage import Outage
-from tests.checker.liveness.journals import fault
+from tests.checker.journals import fault
 from tests.fake_system import node_names
 
 

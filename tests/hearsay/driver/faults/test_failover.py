@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from hearsay.driver.faults.failover import FailoverTracker
 from hearsay.histories.cluster.event import FaultBegan
 from hearsay.histories.cluster.roles import Roles
-from tests.checker.liveness.journals import NODES, at, fault
+from tests.checker.journals import NODES, at, fault
 
 
 def began(kind: str, node: str, *, number: int = 0, leader: str | None = "n0") -> FaultBegan:
