@@ -100,7 +100,7 @@ class GuardedClient(OperationClient):
         self._start_job: Callable[[Job], None] | None = None
         self._in_flight: Job | asyncio.Task[None] | None = None
         self._attributes: Mapping[str, object] = {}
-        """The latest client's attributes; ``last_node`` needs them even after it was closed."""
+        """The latest client's attributes; once it is closed, only what ``last_node`` needs."""
         self._class_last_node: object = None
         self._is_call_sent = False
         self._function = ""
@@ -170,6 +170,11 @@ class GuardedClient(OperationClient):
         client, self._client = self._client, None
         if client is None:
             return
+
+        # A client closes its socket, but not the file from ``makefile``, so the connection lasts as
+        # long as its attributes.  Ninety of those would occupy all the workers of a node.
+        self._attributes = {"asked": self._attributes.get("asked", self._class_last_node)}
+
         try:
             async with asyncio.timeout(CLOSE_TIMEOUT_S):
                 await self._system.run_client(client.close, thread=self._thread)

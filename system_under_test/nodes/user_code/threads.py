@@ -208,6 +208,10 @@ class UserLoop:
             if not waiting:
                 self._answers.wake()
 
+        # An exception refers to this frame.  In that cycle, a closed client and whatever it has not
+        # closed itself would last until the next collection of garbage, which may take minutes.
+        del answer
+
     def _begin(self, job: Job) -> None:
         if self._is_closed:  # The loop might end before a new task has taken its first step.
             job.close_coroutine()

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import asyncio
+import gc
 import logging
 import sys
 import threading
+import weakref
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager, suppress
 from dataclasses import replace
@@ -43,7 +45,7 @@ from hearsay.system_under_test.nodes.user_code.client import (
 from hearsay.system_under_test.nodes.user_code.guarded import GuardedSystem
 from hearsay.workloads.catalogue import WORKLOADS
 from hearsay.workloads.shapes import shapes_of
-from tests.processes import python
+from tests.processes import TIMEOUT_S, python
 
 NODE = Node(name="n0", ports={"client": 1}, directory=Path())
 HERE = Path(__file__).name
@@ -601,3 +603,36 @@ def test_warnings_of_drivers_stay_off_the_console(
     driver.warning("afterwards")
     assert (tmp_path / "drivers.log").read_text().endswith(" driver: connection dropped\n")
     assert capsys.readouterr().err == "a task failed\nafterwards\n"
+
+
+class Forgetful:
+    """A plain client whose calls raise, and which leaves its connection to the end of its life."""
+
+    def __init__(self, freed: Callable[[], object]) -> None:
+        self.connection = threading.Event()
+        weakref.finalize(self.connection, freed)
+
+    def call(self, call: Call) -> Outcome:
+        raise TimeoutError(call)
+
+    def close(self) -> None:
+        pass
+
+
+def test_a_closed_client_is_freed_without_a_collection_of_garbage() -> None:
+    async def scenario() -> None:
+        is_freed, loop = asyncio.Event(), asyncio.get_running_loop()
+        stand_in = StandIn(
+            connect=lambda: Forgetful(lambda: loop.call_soon_threadsafe(is_freed.set))
+        )
+        async with guarded(stand_in) as system, asyncio.timeout(TIMEOUT_S):
+            client = GuardedClient(system, NODE, ())
+            assert isinstance(await client.call(Read("k")), Indeterminate)
+            await client.close()
+            await is_freed.wait()
+
+    gc.disable()
+    try:
+        asyncio.run(scenario())
+    finally:
+        gc.enable()
