@@ -123,32 +123,48 @@ def impact_of(events: Sequence[Event], history: History, roles: Roles) -> Impact
     """Return what the faults did in the run with this journal."""
     windows = history.effective_faults
     counted = {window.number for window in windows}
-    began = {it.fault: it for it in events if isinstance(it, FaultBegan) and it.fault in counted}
-    ends = (it for it in events if isinstance(it, FaultEnded) and it.fault in began)
-    failovers = [began[it.fault].kind for it in ends if it.successor is not UNSET]
-    answers = ok_completion_times(history.ops)
-    during = 0
-    covered = 0
-    for window in sorted(windows, key=lambda it: it.confirmed):
-        first = max(covered, bisect_left(answers, window.confirmed))
-        covered = max(first, bisect_right(answers, window.ended))
-        during += covered - first
-    phase_times = [it.time for it in events if isinstance(it, Note) and it.topic == "main-phase"]
-    served = max(
-        covered, bisect_right(answers, phase_times[1] if len(phase_times) > 1 else FOREVER)
-    )
+    kinds = {
+        event.fault: event.kind
+        for event in events
+        if isinstance(event, FaultBegan) and event.fault in counted
+    }
+    ends = (event for event in events if isinstance(event, FaultEnded) and event.fault in kinds)
+    failovers = [kinds[end.fault] for end in ends if end.successor is not UNSET]
+
+    restarting = (window for window in windows if effects_of(window.kind) & RESTART_EFFECTS)
+    notes = [event for event in events if isinstance(event, Note)]
+    served_during, served_between = _count_answers(history, notes)
+
     return Impact(
-        injected=Counter(it.kind for it in history.faults),
-        ineffective=Counter(it.kind for it in history.faults if it.effect is False),
+        injected=Counter(fault.kind for fault in history.faults),
+        ineffective=Counter(fault.kind for fault in history.faults if fault.effect is False),
         failovers=len(failovers),
-        restarts=sum(len(it.nodes) for it in windows if effects_of(it.kind) & RESTART_EFFECTS),
-        served_during=during,
-        served_between=served - during,
+        restarts=sum(len(window.nodes) for window in restarting),
+        served_during=served_during,
+        served_between=served_between,
         attempts=tuple(failover_attempts(events, roles)),
         failed_over=frozenset(failovers),
         longest_stall=longest_stall(events, history),
-        used=next((it.used for it in events if isinstance(it, Note) and it.used), {}),
+        used=next((note.used for note in notes if note.used), {}),
     )
+
+
+def _count_answers(history: History, notes: Iterable[Note]) -> tuple[int, int]:
+    """Return how many calls succeeded under a fault, and how many in the rest of the main phase."""
+    answers_ns = ok_completion_times(history.ops)
+
+    # Faults may overlap, so each one counts only the answers after those of the faults before it.
+    during = 0
+    covered = 0
+    for window in sorted(history.effective_faults, key=lambda window: window.confirmed):
+        first = max(covered, bisect_left(answers_ns, window.confirmed))
+        covered = max(first, bisect_right(answers_ns, window.ended))
+        during += covered - first
+
+    phase_times = [note.time for note in notes if note.topic == "main-phase"]
+    main_end_ns = phase_times[1] if len(phase_times) > 1 else FOREVER
+    served = max(covered, bisect_right(answers_ns, main_end_ns))
+    return during, served - during
 
 
 def no_failover_warning(kinds: Iterable[str]) -> str:
