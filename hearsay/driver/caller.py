@@ -37,7 +37,7 @@ class Caller:
         on_invocation: Gets the operation's number, the call and the time, for each of its calls.
 
     Attributes:
-        is_exhausted: Whether ``generator`` has said that it has no more calls.
+        is_exhausted: Whether ``generator`` has run out of calls.
         repeats_reads: See ``Context``.
     """
 

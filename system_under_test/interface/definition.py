@@ -163,8 +163,25 @@ def _check_attributes(system: System) -> None:
         raise ValueError(
             f'{name}.messages is {messages!r}, not "lines", "grpc" or a MaelstromNetwork'
         )
+
+    _check_guarantees(system)
+
+    if not require_tuple(f"{name}.ports", ports):
+        raise ValueError(f"{name}.ports is {ports!r}, not a tuple of port names")
+    if isinstance(ports, Mapping) and not all(port in range(1, 1 << 16) for port in ports.values()):
+        raise ValueError(f"{name}.ports is {ports!r}; ports go from 1 to 65535")
+    if system.network not in NETWORKS:
+        raise ValueError(f"{name}.network: {not_one_of(str(system.network), NETWORKS)}")
+
+
+def _check_guarantees(system: System) -> None:
+    """Validate the time limits and the flags by which ``system`` declares what it guarantees."""
+    name = type(system).__name__
     for limit in ("start_timeout_s", "stop_timeout_s", "recovery_timeout_s"):
         require_positive(f"{name}.{limit}", getattr(system, limit))
+    if system.stall_max_s is not None:
+        require_positive(f"{name}.stall_max_s", system.stall_max_s)
+
     for flag in (
         "automatic_failover",
         "allows_downgrade",
@@ -178,17 +195,10 @@ def _check_attributes(system: System) -> None:
             f"{name} has locks_end_with_holder, so each client must stay at the node that holds its"
             " lock; leave out Clients(smart=True)"
         )
-    if system.stall_max_s is not None:
-        require_positive(f"{name}.stall_max_s", system.stall_max_s)
+
     serving: object = system.serving_nodes_min
     if serving is not None and not (type(serving) is int and serving > 0):
         raise ValueError(f"{name}.serving_nodes_min is {serving!r}, not a number of nodes")
-    if not require_tuple(f"{name}.ports", ports):
-        raise ValueError(f"{name}.ports is {ports!r}, not a tuple of port names")
-    if isinstance(ports, Mapping) and not all(port in range(1, 1 << 16) for port in ports.values()):
-        raise ValueError(f"{name}.ports is {ports!r}; ports go from 1 to 65535")
-    if system.network not in NETWORKS:
-        raise ValueError(f"{name}.network: {not_one_of(str(system.network), NETWORKS)}")
 
 
 def _check_programs(system: System) -> None:

@@ -428,14 +428,18 @@ def _coverage_gaps(
                 f"no fault took effect in {format_count(counts[NO_EFFECT], 'run')}, which is"
                 f" more than the permitted {no_effect_percent:g}% of the {mode} runs"
             )
+
     for mode, counts in _counts_by_mode(table).items():
         if not counts.total():
             yield f"no {mode} run was made"
+
     for mode, counts in _counts_by_mode(row for row in table if row.faults != "none").items():
+        conclusive = counts["valid"] + counts["invalid"] + counts[KNOWN]
         uncounted = wasted if mode == "live" else 0
-        if mode == "live" and not (counts["valid"] or counts["invalid"] or counts[KNOWN]):
+        tested_too_little = counts[NO_EFFECT] + counts[TOLERATED] - uncounted
+        if mode == "live" and not conclusive:
             yield "no live run with faults reached a verdict"
-        elif 2 * (counts[NO_EFFECT] + counts[TOLERATED] - uncounted) > counts.total() - uncounted:
+        elif 2 * tested_too_little > counts.total() - uncounted:
             yield f"most {mode} runs with faults tested too little"
 
 
