@@ -159,6 +159,8 @@ class StallChecker:
 
         proven: list[Stall] = []
         for stall in stalls:
+            # A lock that is held for a minute is rightly refused for a minute.  So the stall must
+            # still exceed the limit when the failures that may be proper answers are left out.
             certain = [call for call in stall.calls if not call.may_be_answer]
             parts = self._split_at_pauses(stall.service, certain, stall.began_ns, stall.ended_ns)
             if any(map(self._is_proven, parts)) and not _is_part_of_total(stall, proven):

@@ -97,7 +97,7 @@ class Impact(Struct, frozen=True, kw_only=True):
     @property
     def attempt_kinds(self) -> frozenset[str]:
         """Return the kinds of the ``attempts``."""
-        return frozenset(it.kind for it in self.attempts)
+        return frozenset(attempt.kind for attempt in self.attempts)
 
     def describe_service(self) -> str:
         """Return a phrase that says how many calls succeeded during the faults and between them."""
@@ -121,17 +121,7 @@ def _true_in_either(first: Mapping[_Key, bool], second: Mapping[_Key, bool]) -> 
 
 def impact_of(events: Sequence[Event], history: History, roles: Roles) -> Impact:
     """Return what the faults did in the run with this journal."""
-    windows = history.effective_faults
-    counted = {window.number for window in windows}
-    kinds = {
-        event.fault: event.kind
-        for event in events
-        if isinstance(event, FaultBegan) and event.fault in counted
-    }
-    ends = (event for event in events if isinstance(event, FaultEnded) and event.fault in kinds)
-    failovers = [kinds[end.fault] for end in ends if end.successor is not UNSET]
-
-    restarting = (window for window in windows if effects_of(window.kind) & RESTART_EFFECTS)
+    failovers = _failover_kinds(events, history)
     notes = [event for event in events if isinstance(event, Note)]
     served_during, served_between = _count_answers(history, notes)
 
@@ -139,7 +129,7 @@ def impact_of(events: Sequence[Event], history: History, roles: Roles) -> Impact
         injected=Counter(fault.kind for fault in history.faults),
         ineffective=Counter(fault.kind for fault in history.faults if fault.effect is False),
         failovers=len(failovers),
-        restarts=sum(len(window.nodes) for window in restarting),
+        restarts=_count_restarts(history),
         served_during=served_during,
         served_between=served_between,
         attempts=tuple(failover_attempts(events, roles)),
@@ -147,6 +137,26 @@ def impact_of(events: Sequence[Event], history: History, roles: Roles) -> Impact
         longest_stall=longest_stall(events, history),
         used=next((note.used for note in notes if note.used), {}),
     )
+
+
+def _failover_kinds(events: Iterable[Event], history: History) -> list[str]:
+    """Return the kind of each effective fault under which another node took over."""
+    effective = {window.number for window in history.effective_faults}
+    kinds: dict[int, str] = {}
+    failovers = []
+    for event in events:
+        if isinstance(event, FaultBegan) and event.fault in effective:
+            kinds[event.fault] = event.kind
+        elif isinstance(event, FaultEnded) and event.fault in kinds:
+            has_failed_over = event.successor is not UNSET
+            if has_failed_over:
+                failovers.append(kinds[event.fault])
+    return failovers
+
+
+def _count_restarts(history: History) -> int:
+    faults = history.effective_faults
+    return sum(len(fault.nodes) for fault in faults if effects_of(fault.kind) & RESTART_EFFECTS)
 
 
 def _count_answers(history: History, notes: Iterable[Note]) -> tuple[int, int]:

@@ -269,14 +269,16 @@ def summarize(
 
     ``tests`` is the result of ``write_tests``.
     """
-    canary = results.canary
     table = _table(planned_tasks(tasks, results), results)
     reasons = tuple(_inconclusive_reasons(record, tasks, results, end_reason, table))
     code = _campaign_exit_code(results, reasons)
     runs = results.by_task.values()
     counts = _verdict_counts(runs)
+
+    # If the campaign has used its whole budget, a failure that is not shrunk was found too late.
     has_stopped_early = end_reason in (EndReason.INTERRUPTED, EndReason.ENOUGH_FAILURES)
     late = [] if has_stopped_early else pending_shrinks(groups, record.spec.budget.groups)
+
     return Summary(
         campaign=campaign,
         file=record.file,
@@ -298,17 +300,10 @@ def summarize(
         invariants=tuple(sorted({name for result in runs for name in result.invariants})),
         doubts=reasons,
         warnings=tuple(_warning_summaries(runs)),
-        canary=None
-        if canary is None
-        else CanarySummary(
-            bug=canary.bug,
-            caught=canary.seed is not None,
-            found=canary.found,
-            runs=canary.runs,
-        ),
+        canary=_summarize_canary(results),
         groups=tuple(
-            _summarize_group(it, groups, tasks, tests or {}, is_late=it.first in late)
-            for it in groups
+            _summarize_group(group, groups, tasks, tests or {}, is_late=group.first in late)
+            for group in groups
         ),
         table=table,
         seed=first_seed(record.spec, record.first_fresh),
@@ -318,6 +313,14 @@ def summarize(
         known=tuple(_known_summaries(record, results)),
         earlier=tuple(_retried_failures(record, tasks, results)),
     )
+
+
+def _summarize_canary(results: CampaignResults) -> CanarySummary | None:
+    canary = results.canary
+    if canary is None:
+        return None
+    is_caught = canary.seed is not None
+    return CanarySummary(bug=canary.bug, caught=is_caught, found=canary.found, runs=canary.runs)
 
 
 def planned_tasks(tasks: Sequence[Task], results: CampaignResults) -> list[Task]:
@@ -355,14 +358,14 @@ def _inconclusive_reasons(
     if end_reason is EndReason.ENOUGH_FAILURES and record.spec.fail_fast:
         return  # It has found a violation, and was not meant to cover more.
     yield from _missing_failovers(record.choices, tasks, results)
-    futile = (it for it in results.by_task.values() if it.verdict == NO_EFFECT)
-    wasted = sum(is_wasted(tasks[it.task], record.choices, it.impact or Impact()) for it in futile)
-    overloaded = [result for result in results.by_task.values() if result.is_overloaded]
-    wasted += sum(bool(tasks[result.task].options.faults) for result in overloaded)
+
+    wasted = _count_wasted_runs(record.choices, tasks, results)
     gaps = [*_coverage_gaps(table, record.spec.no_effect_percent, wasted)]
-    if overloaded and not _has_live_verdict(tasks, results):
+    has_overloaded = any(result.is_overloaded for result in results.by_task.values())
+    if has_overloaded and not _has_live_verdict(tasks, results):
         gaps.insert(0, "the campaign overloaded the system; give it more time, or a low --rate")
     yield from (InconclusiveReason(Cause.LITTLE_TESTED, gap) for gap in gaps)
+
     yield from _inapplicable_requests(record.choices, tasks, results)
     yield from _missed_goals(tasks, results)
     yield from _too_few_answers(tasks, results)
@@ -370,6 +373,21 @@ def _inconclusive_reasons(
     if record.spec.canary != NO_CANARY and (canary is None or canary.seed is None):
         what = "was not made" if canary is None else "failed"
         yield InconclusiveReason(Cause.SELF_TEST_FAILED, f"the self-test {what}")
+
+
+def _count_wasted_runs(
+    choices: Sequence[Choices], tasks: Sequence[Task], results: CampaignResults
+) -> int:
+    """Count the runs with faults that only taught the campaign a rate or a fault to avoid."""
+    wasted = 0
+    for result in results.by_task.values():
+        task = tasks[result.task]
+        impact = result.impact or Impact()
+        had_useless_faults = result.verdict == NO_EFFECT and is_wasted(task, choices, impact)
+        had_too_high_rate = result.is_overloaded and bool(task.options.faults)
+        if had_useless_faults or had_too_high_rate:
+            wasted += 1
+    return wasted
 
 
 def _has_live_verdict(tasks: Sequence[Task], results: CampaignResults) -> bool:
@@ -419,8 +437,6 @@ def _coverage_gaps(
     """Say in which ways the runs have tested too little.
 
     Live runs count separately; otherwise the many simulated runs would hide the few live ones.
-    The ``wasted`` live runs count neither way: they have taught the campaign which faults to leave
-    out, or which rate is too high.
     """
     for mode, counts in _counts_by_mode(row for row in table if not row.is_random).items():
         if 100 * counts[NO_EFFECT] > no_effect_percent * counts.total():
@@ -435,6 +451,8 @@ def _coverage_gaps(
 
     for mode, counts in _counts_by_mode(row for row in table if row.faults != "none").items():
         conclusive = counts["valid"] + counts["invalid"] + counts[KNOWN]
+        # Two of three live runs overload a job queue, and the third is valid at a lower rate.  The
+        # campaign itself chose badly in those two, so they count neither for nor against it.
         uncounted = wasted if mode == "live" else 0
         tested_too_little = counts[NO_EFFECT] + counts[TOLERATED] - uncounted
         if mode == "live" and not conclusive:

@@ -31,6 +31,12 @@ def test_the_impact_counts_overlapping_faults_but_each_call_once() -> None:
     assert ((impact + impact).faults, (impact + impact).longest_stall) == (6, impact.longest_stall)
 
 
+def test_a_fault_without_effect_has_caused_no_failover() -> None:
+    began, ended = fault("partition", "n0")
+    events, history = journal([began, replace(ended, successor="n1", effect=False)])
+    assert impact_of(events, history, Roles.of(NODES)).failovers == 0
+
+
 @pytest.mark.parametrize(
     ("faults", "during"),
     [

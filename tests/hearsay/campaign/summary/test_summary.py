@@ -17,7 +17,15 @@ from hearsay.base.units import MS, SECOND
 from hearsay.campaign.code_changes.code_under_test import CodeUnderTest
 from hearsay.campaign.failures.groups import group_findings
 from hearsay.campaign.failures.known_failures import KnownFailure
-from hearsay.campaign.records import TOLERATED, CampaignRecord, CanaryResult, Record
+from hearsay.campaign.records import (
+    NO_EFFECT,
+    TOLERATED,
+    CampaignRecord,
+    CanaryResult,
+    Record,
+    TaskResult,
+)
+from hearsay.campaign.sampling.values import FAULTS, Choices
 from hearsay.campaign.spec import Matrix, Spec
 from hearsay.campaign.summary.junit import junit
 from hearsay.campaign.summary.markdown import markdown
@@ -35,6 +43,7 @@ from hearsay.checker.metrics.impact import Impact
 from hearsay.checker.metrics.longest_stall import LongestStall
 from hearsay.cli.running.campaign_output import print_summary
 from hearsay.cli.web.campaign_page import render_campaign_page
+from hearsay.histories.cluster.resources import Resource
 from hearsay.store.run_warnings import WarningKind
 from tests.hearsay.campaign.findings import again, failing, findings, shrunk, task, task_result
 
@@ -51,6 +60,7 @@ def summary(
     entries: tuple[KnownFailure, ...] = (),
     subject: CodeUnderTest | None = None,
     more_tasks: Sequence[Task] = (),
+    choices: tuple[Choices, ...] = (),
 ) -> Summary:
     known = findings(*records)
     record = CampaignRecord(
@@ -61,6 +71,7 @@ def summary(
         started="2026-01-02T03:04:05Z",
         commit=None,
         known=entries,
+        choices=choices,
         subject=subject or CodeUnderTest(),
     )
     return summarize(
@@ -466,3 +477,66 @@ def test_a_run_that_overloaded_the_system_is_named_as_such() -> None:
     text = " ".join(overview_lines(summary(task_result(0), overloaded, CAUGHT)))
     assert "1 run overloaded the system, so the campaign lowered its rate." in text
     assert "tested too little" not in text
+
+
+def sampled_task(number: int, faults: tuple[str, ...]) -> Task:
+    """Return a live run whose ``faults`` the campaign has chosen."""
+    made = Task.of(number, {"workload": "register", "faults": faults}, number=number, live=True)
+    return replace(made, choices_index=0, sampled={FAULTS: ",".join(faults)})
+
+
+def exit_code_with(*later_runs: tuple[Task, TaskResult]) -> int:
+    """Return the exit code of a campaign with a valid run in each world, and ``later_runs``."""
+    made = summary(
+        task_result(0),
+        task_result(1),
+        *(result for _, result in later_runs),
+        CAUGHT,
+        tasks=2,
+        more_tasks=[later for later, _ in later_runs],
+        choices=(Choices(fixed={}, values={}, kinds={}),),
+    )
+    return made.exit_code
+
+
+@pytest.mark.parametrize(
+    ("verdict", "uses_files", "is_overloaded", "code"),
+    [
+        pytest.param(TOLERATED, True, False, 3, id="tested too little"),
+        pytest.param(TOLERATED, True, True, 0, id="overloaded"),
+        pytest.param(NO_EFFECT, True, False, 3, id="the fault missed"),
+        pytest.param(NO_EFFECT, False, False, 0, id="the fault cannot apply"),
+        pytest.param(TOLERATED, False, False, 3, id="tested too little for another reason"),
+    ],
+)
+def test_only_runs_that_the_campaign_itself_has_wasted_do_not_count_against_it(
+    *, verdict: str, uses_files: bool, is_overloaded: bool, code: int
+) -> None:
+    impact = Impact(used={Resource.FILES: uses_files})
+    runs = []
+    for number in (2, 3):
+        result = replace(task_result(number, verdict), impact=impact, is_overloaded=is_overloaded)
+        runs.append((sampled_task(number, ("power",)), result))
+    assert exit_code_with(*runs) == code
+
+
+def test_an_overload_without_faults_excuses_no_run_with_faults() -> None:
+    runs = [(sampled_task(number, ("kill",)), task_result(number, TOLERATED)) for number in (2, 3)]
+    overloaded = replace(task_result(4, TOLERATED), is_overloaded=True)
+    assert exit_code_with(*runs, (sampled_task(4, ()), overloaded)) == 3
+
+
+@pytest.mark.parametrize(("last_verdict", "is_explained"), [(TOLERATED, True), ("valid", False)])
+def test_a_campaign_says_so_if_overloads_have_left_it_without_a_live_verdict(
+    *, last_verdict: str, is_explained: bool
+) -> None:
+    overloaded = replace(task_result(1, TOLERATED), is_overloaded=True)
+    made = summary(
+        task_result(0),
+        overloaded,
+        task_result(2, last_verdict),
+        CAUGHT,
+        tasks=2,
+        more_tasks=[task(2, live=True)],
+    )
+    assert ("the campaign overloaded the system" in str(made.doubts)) == is_explained

@@ -178,6 +178,11 @@ def test_a_system_that_goes_on_serving_pays_nothing(cuts: str, answers: str) -> 
     assert script.length_s() == 1
 
 
+def test_a_refusal_just_after_each_success_is_no_stall() -> None:
+    answers = switching("r0 w0 W1", "r0 w0")
+    assert Script(answers, cuts="20 02 21 12", leaders={0: "n0"}).length_s() == 1
+
+
 def test_calls_that_change_nothing_do_not_wait_for_a_write() -> None:
     assert Script(lambda _: "c0 r0", cuts="20 02 21 12", leaders={0: "n0"}).length_s() == 1
 
@@ -272,6 +277,29 @@ def test_a_pair_that_has_used_up_its_standby_is_awaited_for_no_further_kind(
     )
     *_, (began, ended) = script.run()
     assert (ended - began > 1) == is_awaited
+
+
+@pytest.mark.parametrize(
+    "other_kinds",
+    [
+        pytest.param({2: "slow"}, id="slow links need no standby"),
+        pytest.param({1: "slow", 2: "pause"}, id="slow links say nothing about the standby"),
+    ],
+)
+def test_only_faults_that_leave_no_majority_depend_on_the_standby(
+    other_kinds: dict[int, str],
+) -> None:
+    script = Script(
+        switching("w1", "", at_s=4),
+        kind="kill",
+        other_kinds=other_kinds,
+        cuts="",
+        leaders={0: "n0", 1: "n1"},
+        faults=[held(0), held(3), held(5)],
+        options={"node_count": 2, "time_limit": 90 * SECOND},
+    )
+    *_, (began, ended) = script.run()
+    assert ended - began > 1
 
 
 def test_a_fault_waits_until_the_system_names_its_new_leader() -> None:
