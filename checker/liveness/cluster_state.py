@@ -73,6 +73,13 @@ class ClusterState:
         targets = (fault.nodes for fault in self.faults if affects_only_targets(fault.kind))
         return self.dead.union(self.starting, *targets)
 
+    @property
+    def degraded(self) -> frozenset[str]:
+        """Return the nodes whose disks, or all of whose links, work badly."""
+        # A fault that lists its links may spare all other links of the nodes that it was aimed at.
+        faults = (fault for fault in self.faults if is_degradation(fault.kind) and not fault.cuts)
+        return frozenset[str]().union(*(fault.nodes for fault in faults))
+
 
 @dataclass(frozen=True, slots=True)
 class Period:
@@ -116,6 +123,14 @@ def _unknown_since_ns(event: FaultBegan | FaultEnded | NodeDied | Note | Interfe
 
 def is_clock_jump(kind: str) -> bool:
     return Effect.TURNS_CLOCK_BACK in effects_of(kind)
+
+
+def is_degradation(kind: str) -> bool:
+    """Return whether a fault makes links or disks work badly, in a way that nodes can notice."""
+    # A node may have lost its connections with clients only, and no other node can tell.
+    if kind.startswith("connections"):
+        return False
+    return bool(effects_of(kind) & (Effect.DEGRADES_LINKS | Effect.DEGRADES_DISK))
 
 
 def affects_only_targets(kind: str) -> bool:

@@ -24,6 +24,7 @@ from hearsay.histories.cluster.trace import (
     Booted,
     Committed,
     NodeEvent,
+    Resigned,
     RoleChanged,
     SnapshotInstalled,
     Stopped,
@@ -48,11 +49,14 @@ class StepLimits:
         step_down_ns: The time for a leader that hears no other node to step down.
         commit_ns: The time for an undisturbed leader to commit an entry, and for all nodes that
             were never disturbed to learn of the commit.
+        may_resign: True if the links or disks differ so much, even without a fault, that a leader
+            may hand over to a faster node.
     """
 
     election_ns: int
     step_down_ns: int
     commit_ns: int
+    may_resign: bool = False
 
 
 def check_simulated_traces(
@@ -101,7 +105,8 @@ class _Leadership:
     A trace does not record when its node died.  So a leader that died did so between ``until_ns``
     (its last event) and ``latest_end_ns`` (its restart).  For any other leader, ``latest_end_ns``
     equals ``until_ns``.  Both are infinite if the node still led when its trace ended.
-    ``stepped_down`` is true if it stepped down, rather than stopped or died.
+    ``stepped_down`` is true if it stepped down, rather than stopped or died, and
+    ``has_resigned`` if that was its own decision.
     """
 
     node: str
@@ -110,6 +115,7 @@ class _Leadership:
     until_ns: float
     latest_end_ns: float
     stepped_down: bool
+    has_resigned: bool
 
 
 class _ElectionTimeout(NamedTuple):
@@ -146,6 +152,7 @@ class _NodeTimeline:
         self._commits: list[Committed | SnapshotInstalled] = []
         self._elected: RoleChanged | None = None
         """During the scan, the event that made the node the leader, as long as it leads."""
+        self._has_resigned = False
         self._scan_leaderships(events)
         self._scan_election_timeouts(events)
         self._scan_transfer_campaigns(events)
@@ -160,7 +167,9 @@ class _NodeTimeline:
         for event in events:
             match event:
                 case RoleChanged(role="leader"):
-                    self._elected = event
+                    self._elected, self._has_resigned = event, False
+                case Resigned():
+                    self._has_resigned = True
                 case RoleChanged() | TermAdopted():
                     self._end_leadership(event.at, latest_end_ns=event.at, stepped_down=True)
                 case Stopped():
@@ -186,6 +195,7 @@ class _NodeTimeline:
             until_ns=until_ns,
             latest_end_ns=latest_end_ns,
             stepped_down=stepped_down,
+            has_resigned=self._has_resigned,
         )
         self.leaderships.append(leadership)
         self._elected = None
@@ -266,6 +276,8 @@ def _needless_elections(
     for leader in leaderships:
         if not leader.stepped_down:
             continue  # It stopped, died or still leads, so nobody deposed it.
+        if leader.has_resigned and limits.may_resign:
+            continue
         deposed_ns = int(leader.until_ns)
         if leader.node not in faults.undisturbed_nodes(deposed_ns - limits.election_ns, deposed_ns):
             continue

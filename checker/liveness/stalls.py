@@ -15,7 +15,7 @@ from itertools import filterfalse, pairwise
 from typing import Final, NamedTuple
 
 from hearsay.base.units import SECOND
-from hearsay.checker.liveness.cluster_state import ClusterState, periods_of
+from hearsay.checker.liveness.cluster_state import ClusterState, is_degradation, periods_of
 from hearsay.checker.liveness.fault_timeline import AVAILABILITY_SOURCE, FAULT_ONSET_SLACK_NS
 from hearsay.checker.liveness.guarantee import Guarantee
 from hearsay.checker.verdicts.causes import Cause
@@ -237,9 +237,15 @@ class StallChecker:
         return [
             call
             for call in self._calls_between(ops, since_ns, until_ns)
-            if call.node in others
-            or call.node in self._could_serve[self._period_at(max(call.began_ns, since_ns))]
+            if call.node in others or self._should_serve(call.node, max(call.began_ns, since_ns))
         ]
+
+    def _should_serve(self, node: str, time_ns: int) -> bool:
+        index = self._period_at(time_ns)
+        # A smart client that stays with a slow follower shows nothing about the healthy nodes.
+        if self._clients_choose_nodes and node in self._periods[index].state.degraded:
+            return False
+        return node in self._could_serve[index]
 
     def _calls_between(self, ops: Sequence[Op], since_ns: int, until_ns: int) -> Iterator[_Call]:
         for op in ops[: bisect_left(ops, until_ns, key=lambda op: op.invoked)]:
@@ -439,6 +445,8 @@ class StallChecker:
     def _describe_health(self, state: ClusterState) -> str:
         if self._guarantee.is_partial_partition(state):
             return "a node could reach a majority in both directions (tolerates_partial_partitions)"
+        if any(is_degradation(fault.kind) for fault in state.faults):
+            return "the degraded nodes left a healthy majority (tolerates_partial_partitions)"
         return "a majority of the nodes was healthy and connected"
 
 

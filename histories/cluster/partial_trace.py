@@ -64,6 +64,7 @@ class PartialEvent(Struct, frozen=True, kw_only=True, omit_defaults=True):
     image_digest: Digest | None = None
     candidate: str | int | None = None
     vote: str | int | None = None
+    successor: str | int | None = None
     members: tuple[str | int, ...] | None = None
     voters: tuple[str | int, ...] | None = None
     client: str | int | None = None

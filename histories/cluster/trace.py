@@ -245,6 +245,19 @@ class PullFailed(TraceEvent, frozen=True, tag="pull_failed"):
     answered: bool
 
 
+ResignationReason: TypeAlias = Literal["disk_full", "slow", "no_progress"]
+
+
+class Resigned(TraceEvent, frozen=True, tag="resigned"):
+    """The leader has found that it leads badly, and begins to hand over to ``successor``.
+
+    It steps down even if that fails.  No invariant depends on the event.
+    """
+
+    reason: ResignationReason
+    successor: str
+
+
 NodeEvent: TypeAlias = (
     Booted
     | TermAdopted
@@ -265,6 +278,7 @@ NodeEvent: TypeAlias = (
     | MembershipChanged
     | SourceChosen
     | PullFailed
+    | Resigned
 )
 
 

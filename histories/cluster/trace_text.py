@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import assert_never
+from typing import Final, assert_never
 
 from hearsay.histories.cluster.trace import (
     Answered,
@@ -16,6 +16,7 @@ from hearsay.histories.cluster.trace import (
     PositionSent,
     PullFailed,
     ReadServed,
+    Resigned,
     RoleChanged,
     SnapshotInstalled,
     SnapshotTaken,
@@ -26,6 +27,12 @@ from hearsay.histories.cluster.trace import (
     Voted,
     VoteSent,
 )
+
+_RESIGNATION_REASONS: Final = {
+    "disk_full": "its disk is full",
+    "slow": "its links or its disk are slow",
+    "no_progress": "it commits nothing",
+}
 
 
 def describe_event(event: NodeEvent) -> str:
@@ -82,6 +89,8 @@ def describe_event(event: NodeEvent) -> str:
         case PullFailed(source=source, answered=answered):
             cause = "the logs do not match" if answered else "no answer"
             return f"gave up a pull from {source}: {cause}"
+        case Resigned(reason=reason, successor=successor):
+            return f"resigns in favor of {successor}, because {_RESIGNATION_REASONS[reason]}"
         case MembershipChanged(voters=voters):
             return f"now regards {', '.join(voters)} as the voters"
         case _:

@@ -630,6 +630,7 @@ class GossipRecord(_message.Message):
     SOURCE_FIELD_NUMBER: _builtins.int
     RECOVERING_FIELD_NUMBER: _builtins.int
     UNREACHABLE_FIELD_NUMBER: _builtins.int
+    COMMIT_DELAY_NS_FIELD_NUMBER: _builtins.int
     node: _builtins.str
     incarnation: _builtins.int
     counter: _builtins.int
@@ -637,6 +638,8 @@ class GossipRecord(_message.Message):
     leader: _builtins.str
     source: _builtins.str
     recovering: _builtins.bool
+    commit_delay_ns: _builtins.int
+    """The time that a commit would take if this node led. Absent while it cannot lead."""
     @_builtins.property
     def last(self) -> Global___Position: ...
     @_builtins.property
@@ -656,15 +659,20 @@ class GossipRecord(_message.Message):
         source: _builtins.str | None = ...,
         recovering: _builtins.bool = ...,
         unreachable: _abc.Iterable[_builtins.str] | None = ...,
+        commit_delay_ns: _builtins.int | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["_leader", b"_leader", "_source", b"_source", "commit", b"commit", "last", b"last", "leader", b"leader", "source", b"source"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_commit_delay_ns", b"_commit_delay_ns", "_leader", b"_leader", "_source", b"_source", "commit", b"commit", "commit_delay_ns", b"commit_delay_ns", "last", b"last", "leader", b"leader", "source", b"source"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_leader", b"_leader", "_source", b"_source", "commit", b"commit", "counter", b"counter", "incarnation", b"incarnation", "last", b"last", "leader", b"leader", "node", b"node", "recovering", b"recovering", "source", b"source", "term", b"term", "unreachable", b"unreachable"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_commit_delay_ns", b"_commit_delay_ns", "_leader", b"_leader", "_source", b"_source", "commit", b"commit", "commit_delay_ns", b"commit_delay_ns", "counter", b"counter", "incarnation", b"incarnation", "last", b"last", "leader", b"leader", "node", b"node", "recovering", b"recovering", "source", b"source", "term", b"term", "unreachable", b"unreachable"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType__commit_delay_ns: _TypeAlias = _typing.Literal["commit_delay_ns"]  # noqa: Y015
+    _WhichOneofArgType__commit_delay_ns: _TypeAlias = _typing.Literal["_commit_delay_ns", b"_commit_delay_ns"]  # noqa: Y015
     _WhichOneofReturnType__leader: _TypeAlias = _typing.Literal["leader"]  # noqa: Y015
     _WhichOneofArgType__leader: _TypeAlias = _typing.Literal["_leader", b"_leader"]  # noqa: Y015
     _WhichOneofReturnType__source: _TypeAlias = _typing.Literal["source"]  # noqa: Y015
     _WhichOneofArgType__source: _TypeAlias = _typing.Literal["_source", b"_source"]  # noqa: Y015
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__commit_delay_ns) -> _WhichOneofReturnType__commit_delay_ns | None: ...
     @_typing.overload
     def WhichOneof(self, oneof_group: _WhichOneofArgType__leader) -> _WhichOneofReturnType__leader | None: ...
     @_typing.overload
@@ -880,8 +888,12 @@ class PullEntriesRequest(_message.Message):
     COMMIT_FIELD_NUMBER: _builtins.int
     ENTRIES_MAX_FIELD_NUMBER: _builtins.int
     WAIT_NS_FIELD_NUMBER: _builtins.int
+    BYTES_MAX_FIELD_NUMBER: _builtins.int
+    TIMEOUT_NS_FIELD_NUMBER: _builtins.int
     entries_max: _builtins.int
     wait_ns: _builtins.int
+    bytes_max: _builtins.int
+    timeout_ns: _builtins.int
     @_builtins.property
     def envelope(self) -> Global___Envelope: ...
     @_builtins.property
@@ -896,10 +908,12 @@ class PullEntriesRequest(_message.Message):
         commit: Global___Position | None = ...,
         entries_max: _builtins.int = ...,
         wait_ns: _builtins.int = ...,
+        bytes_max: _builtins.int = ...,
+        timeout_ns: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["commit", b"commit", "envelope", b"envelope", "last", b"last"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["commit", b"commit", "entries_max", b"entries_max", "envelope", b"envelope", "last", b"last", "wait_ns", b"wait_ns"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["bytes_max", b"bytes_max", "commit", b"commit", "entries_max", b"entries_max", "envelope", b"envelope", "last", b"last", "timeout_ns", b"timeout_ns", "wait_ns", b"wait_ns"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -1031,8 +1045,10 @@ class PullSnapshotRequest(_message.Message):
     POSITION_FIELD_NUMBER: _builtins.int
     OFFSET_FIELD_NUMBER: _builtins.int
     BYTES_MAX_FIELD_NUMBER: _builtins.int
+    TIMEOUT_NS_FIELD_NUMBER: _builtins.int
     offset: _builtins.int
     bytes_max: _builtins.int
+    timeout_ns: _builtins.int
     @_builtins.property
     def envelope(self) -> Global___Envelope: ...
     @_builtins.property
@@ -1044,10 +1060,11 @@ class PullSnapshotRequest(_message.Message):
         position: Global___Position | None = ...,
         offset: _builtins.int = ...,
         bytes_max: _builtins.int = ...,
+        timeout_ns: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["envelope", b"envelope", "position", b"position"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["bytes_max", b"bytes_max", "envelope", b"envelope", "offset", b"offset", "position", b"position"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["bytes_max", b"bytes_max", "envelope", b"envelope", "offset", b"offset", "position", b"position", "timeout_ns", b"timeout_ns"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -1484,6 +1501,7 @@ class Status(_message.Message):
     SUSPECTED_FIELD_NUMBER: _builtins.int
     REACHABLE_FIELD_NUMBER: _builtins.int
     MEMBERSHIP_FIELD_NUMBER: _builtins.int
+    NOT_ANSWERING_FIELD_NUMBER: _builtins.int
     role: _builtins.str
     term: _builtins.int
     leader: _builtins.str
@@ -1501,6 +1519,8 @@ class Status(_message.Message):
     def reachable(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]: ...
     @_builtins.property
     def membership(self) -> Global___Membership: ...
+    @_builtins.property
+    def not_answering(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]: ...
     def __init__(
         self,
         *,
@@ -1515,10 +1535,11 @@ class Status(_message.Message):
         suspected: _abc.Iterable[_builtins.str] | None = ...,
         reachable: _abc.Iterable[_builtins.str] | None = ...,
         membership: Global___Membership | None = ...,
+        not_answering: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["_leader", b"_leader", "_source", b"_source", "commit", b"commit", "last", b"last", "leader", b"leader", "membership", b"membership", "records", b"records", "source", b"source"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_leader", b"_leader", "_source", b"_source", "applied", b"applied", "commit", b"commit", "last", b"last", "leader", b"leader", "membership", b"membership", "reachable", b"reachable", "records", b"records", "role", b"role", "source", b"source", "suspected", b"suspected", "term", b"term"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_leader", b"_leader", "_source", b"_source", "applied", b"applied", "commit", b"commit", "last", b"last", "leader", b"leader", "membership", b"membership", "not_answering", b"not_answering", "reachable", b"reachable", "records", b"records", "role", b"role", "source", b"source", "suspected", b"suspected", "term", b"term"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__leader: _TypeAlias = _typing.Literal["leader"]  # noqa: Y015
     _WhichOneofArgType__leader: _TypeAlias = _typing.Literal["_leader", b"_leader"]  # noqa: Y015

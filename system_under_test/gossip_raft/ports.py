@@ -11,7 +11,7 @@ from typing import Protocol
 from hearsay.base.units import Nanos
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.system_under_test.gossip_raft.core.messages import Message
-from hearsay.system_under_test.gossip_raft.core.ready import Persist
+from hearsay.system_under_test.gossip_raft.core.ready import Persist, StageSnapshot
 from hearsay.system_under_test.gossip_raft.core.types import DurableState
 
 
@@ -50,6 +50,12 @@ class Storage(Protocol):
         The host does not call this again before ``on_durable`` was called. After an error
         ``on_durable`` is never called and the node stops, because a failed fsync must not be
         retried. The implementation reports the error, for example to a callback.
+        """
+
+    def stage(self, stage: StageSnapshot, on_staged: Callable[[], None]) -> None:
+        """Write a snapshot in the background, without holding up ``persist``; then call back.
+
+        A ``persist`` of another snapshot cancels this, and ``on_staged`` is then never called.
         """
 
 

@@ -47,6 +47,8 @@ def _unreachable_waits(
     unreachable = tuple(peer for peer in nodes if peer != node and peer not in reachable)
     if unreachable:
         yield Wait(node, unreachable, "it has not heard from these nodes recently")
+    if deaf := tuple(peer for peer in statuses[node].not_answering if peer in reachable):
+        yield Wait(node, deaf, "it hears these nodes, but its own calls to them get no answer")
 
 
 # --- nobody leads ----------------------------------------------------------------------
@@ -235,6 +237,7 @@ def unsettled_reason(nodes: tuple[NodeId, ...], statuses: Mapping[NodeId, Status
     """Return why the cluster is not at rest; ``None`` if it is.
 
     At rest there is one leader, and all nodes vote and have the same log, committed and applied.
+    Every node answers the calls of every other.
     """
     silent = [node for node in nodes if node not in statuses]
     if silent:
@@ -257,6 +260,10 @@ def unsettled_reason(nodes: tuple[NodeId, ...], statuses: Mapping[NodeId, Status
         # Recovery needs an answer from every member, so it cannot end while one is gone for good.
         if is_recovering(node, status) and set(status.membership.members) <= set(nodes):
             return f"{node} {_STILL_RECOVERING}"
+        # Say that n0 can no longer call n2, which has come back.  Both still hear each other, in
+        # the calls of n2.  Nobody notices anything until n0 needs the vote of n2.
+        if deaf := [peer for peer in status.not_answering if peer in nodes]:
+            return f"{node} gets no answers from {', '.join(deaf)}"
     return None
 
 

@@ -24,7 +24,7 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
     UpdatePositionReply,
 )
 from hearsay.system_under_test.gossip_raft.core.node import Node
-from hearsay.system_under_test.gossip_raft.core.ready import Persist
+from hearsay.system_under_test.gossip_raft.core.ready import Persist, StageSnapshot
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
 from hearsay.system_under_test.gossip_raft.core.types import (
     DurableState,
@@ -195,6 +195,10 @@ class Actor:
             self._writing = (persist, on_durable)
         else:
             self._write(persist, on_durable)
+
+    def stage(self, stage: StageSnapshot, on_staged: Callable[[], None]) -> None:
+        del stage
+        on_staged()
 
     def _write(self, persist: Persist, durable: Callable[[], None]) -> None:
         self.env.print_line(f"  {describe.effect(persist)}")

@@ -9,6 +9,7 @@ claim up NODE                NODE has neither stopped nor failed to start
 claim converged              all nodes that are up follow one leader, and have committed
                              and applied its whole log
 claim waiting NODE N         at most N requests of clients wait at NODE for an answer
+claim kept NODE N            at most N entries of NODE's log are not compacted
 """
 
 from __future__ import annotations
@@ -16,19 +17,21 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 
 from hearsay.system_under_test.gossip_raft.core.messages import Status
+from hearsay.system_under_test.gossip_raft.core.node import Node
 from tests.directed.transcript import TranscriptError
 
 
 def broken_claim(
-    args: list[str], up: Mapping[str, Status], waiting_at: Callable[[str], int]
+    args: list[str], nodes: Mapping[str, Node], waiting_at: Callable[[str], int]
 ) -> str | None:
     """Return why the claim does not hold, or ``None`` if it does.
 
-    ``up`` has the status of each running node; ``waiting_at`` counts a node's open requests.
+    ``nodes`` are those that are up; ``waiting_at`` counts a node's open requests.
 
     Raises:
         TranscriptError: There is no such claim.
     """
+    up = {name: node.status for name, node in nodes.items()}
     leaders = [node for node, status in up.items() if status.role == "leader"]
     match args:
         case ["leader", node]:
@@ -50,6 +53,9 @@ def broken_claim(
         case ["waiting", node, number]:
             waiting = waiting_at(node)
             return f"{waiting} requests wait at {node}" if waiting > int(number) else None
+        case ["kept", node, number]:
+            kept = len(nodes[node].log)
+            return f"{node} keeps {kept} entries" if kept > int(number) else None
         case _:
             raise TranscriptError(f"unknown claim: {' '.join(args)}")
 

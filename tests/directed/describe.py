@@ -10,7 +10,12 @@ from typing import assert_never
 from hearsay.histories.cluster import trace
 from hearsay.system_under_test.gossip_raft.core.describe import body, entries, entry, position
 from hearsay.system_under_test.gossip_raft.core.messages import GossipRecord, Message
-from hearsay.system_under_test.gossip_raft.core.ready import Effect, Persist, RecordEvents
+from hearsay.system_under_test.gossip_raft.core.ready import (
+    Effect,
+    Persist,
+    RecordEvents,
+    StageSnapshot,
+)
 from hearsay.system_under_test.gossip_raft.core.types import Entry, HardState, Snapshot
 
 
@@ -60,6 +65,8 @@ def effect(e: Effect) -> str:
             return f"send {message(e)}"
         case Entry():
             return f"apply {entry(e)}"
+        case StageSnapshot():
+            return f"stage {snapshot(e.snapshot)}"
         case _:
             assert_never(e)
 
@@ -104,6 +111,8 @@ def event(e: trace.NodeEvent) -> str:
             return f"pulls from {source}"
         case trace.PullFailed(source=source):
             return f"gives up its pull from {source}"
+        case trace.Resigned(reason=reason, successor=successor):
+            return f"resigns ({reason}) in favor of {successor}"
         case trace.Stopped(reason=reason):
             return f"STOPPED: {reason}"
         case trace.SnapshotTaken(index=index, term=term):

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import cache
 
-from hearsay.system_under_test.gossip_raft.core.ready import Persist
+from hearsay.system_under_test.gossip_raft.core.ready import Persist, StageSnapshot
 from hearsay.system_under_test.gossip_raft.core.types import DurableState
 from hearsay.system_under_test.gossip_raft.ports import Storage
 from hearsay.system_under_test.gossip_raft.runtime.disk.storage import FileStorage
@@ -41,6 +41,9 @@ class _ScriptedStorage(FileStorage):
 
     def persist(self, persist: Persist, on_durable: Callable[[], None]) -> None:
         self._disk.persist(persist, on_durable)
+
+    def stage(self, stage: StageSnapshot, on_staged: Callable[[], None]) -> None:
+        self._disk.stage(stage, on_staged)
 
 
 @cache

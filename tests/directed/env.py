@@ -29,6 +29,7 @@ Commands (nodes are n0, n1 ...; times are in milliseconds; every node has its ow
     finish NODE                   ask it to stop; it first finishes what it has begun
     wipe NODE                     lose its disk; the node knows that when it is restarted
     damage NODE INDEX             let that entry on its disk fail its checksum
+    fill NODE                     tell it that its disk is full
     fail NODE                     sync nothing that it writes from now on, until it crashes
     slow NODE / sync NODE         hold each write until the next ``sync``; a crash ends this
     limit BYTES                   limit the entries in one message; a larger one cannot be sent
@@ -446,6 +447,11 @@ class InteractionEnv:
     def _do_fail(self, args: list[str]) -> None:
         self.actors[args[0]].sync_fails = True
 
+    def _do_fill(self, args: list[str]) -> None:
+        host = self.actors[args[0]].host
+        assert host is not None, f"{args[0]} is down"
+        host.node.set_disk_full(True)
+
     def _do_slow(self, args: list[str]) -> None:
         self.actors[args[0]].slow = True
 
@@ -482,7 +488,7 @@ class InteractionEnv:
         return sum((message.source, message.request) not in answered for message in requested)
 
     def _do_claim(self, args: list[str]) -> None:
-        up = {str(name): one.host.node.status for name, one in self.actors.items() if one.host}
+        up = {str(name): one.host.node for name, one in self.actors.items() if one.host}
         broken = broken_claim(args, up, self._waiting_at)
         if broken is not None:
             self.complaints.append(broken)

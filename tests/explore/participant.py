@@ -24,7 +24,7 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
     Vote,
 )
 from hearsay.system_under_test.gossip_raft.core.node import Node
-from hearsay.system_under_test.gossip_raft.core.ready import Persist
+from hearsay.system_under_test.gossip_raft.core.ready import Persist, StageSnapshot
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
 from hearsay.system_under_test.gossip_raft.core.state import Role
 from hearsay.system_under_test.gossip_raft.core.types import (
@@ -280,6 +280,10 @@ class Participant:
         else:
             self._storage.persist(persist, on_durable)
 
+    def stage(self, stage: StageSnapshot, on_staged: Callable[[], None]) -> None:
+        del stage
+        on_staged()
+
     def record(self, events: tuple[trace.NodeEvent, ...]) -> None:
         for event in events:
             if type(event) is trace.RoleChanged:
@@ -304,3 +308,7 @@ class _Disk:
     def persist(self, persist: Persist, on_durable: Callable[[], None]) -> None:
         self._state = persist.applied_to(self._state)
         on_durable()
+
+    def stage(self, stage: StageSnapshot, on_staged: Callable[[], None]) -> None:
+        del stage
+        on_staged()

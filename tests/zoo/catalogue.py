@@ -12,6 +12,7 @@ from hearsay.system_under_test.gossip_raft.runtime.planted_bugs import BUGS
 from tests.zoo.mutant import Mutant
 from tests.zoo.mutants import (
     commitment,
+    degradation,
     durability,
     elections,
     membership,
@@ -36,6 +37,7 @@ CATALOGUE: Final[Mapping[str, Mutant]] = MappingProxyType(
             *membership.MUTANTS,
             *requests.MUTANTS,
             *transactions.MUTANTS,
+            *degradation.MUTANTS,
         )
     }
 )

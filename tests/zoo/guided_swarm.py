@@ -31,8 +31,10 @@ from hearsay.worlds.simulated.exploration.draft import (
     sample_byte_limits,
     sample_compaction,
     with_large_drift_bound,
+    with_large_entries,
 )
 from hearsay.worlds.simulated.exploration.explorers import Explorer
+from hearsay.worlds.simulated.exploration.ordered import degraded
 from hearsay.worlds.simulated.exploration.swarm import sample_plan
 from hearsay.worlds.simulated.plan import SimulatedPlan
 from tests.zoo.catalogue import CATALOGUE
@@ -102,6 +104,8 @@ def plan_for_mutant(
     if guided and suspected.needs:
         nodes = None if suspected.nodes_min <= 3 else suspected.nodes_min
         given = {"bug": bug, "nodes": nodes}
+        if Need.SICK_NODE in suspected.needs:
+            return degraded(seed, {"bug": bug})
         return (
             guided_plan(seed, given, suspected.needs)
             if explorer is sample_plan
@@ -151,6 +155,8 @@ def bias_toward_triggers(
     if Need.CHAINS in needs:
         node = node | {"children_max": 1}
     draft = replace(draft, options=options, node=node)
+    if Need.LARGE_ENTRIES in needs:
+        draft = with_large_entries(draft, 5_000)
     if Need.GATEWAY in needs:
         draft = replace(draft, forwarding=True)
     if Need.FULL_DISK in needs:

@@ -49,6 +49,8 @@ class Need(Enum):
     FAULT_FREE_PERIOD = "a calm run"
     LOW_LOAD = "few requests"
     OVERLAPPING_FAULTS = "several faults at once"
+    SICK_NODE = "a node that is degraded for a long time"
+    LARGE_ENTRIES = "large entries"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -26,6 +26,7 @@ from hearsay.histories.cluster.trace import (
     PositionSent,
     PullFailed,
     ReadServed,
+    Resigned,
     RoleChanged,
     SnapshotInstalled,
     SnapshotTaken,
@@ -291,7 +292,7 @@ class _NodeMonitor:
             case Stopped():
                 replica.become_follower()
                 self._is_running = False
-            case SourceChosen() | PullFailed():
+            case SourceChosen() | PullFailed() | Resigned():
                 pass  # No invariant depends on where a node pulls from (PROTOCOL D3).
             case SnapshotTaken():
                 replica.record_snapshot_taken(event, ref)

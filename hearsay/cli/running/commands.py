@@ -430,9 +430,9 @@ def simulate(
     explore: Annotated[
         str,
         typer.Option(
-            help="How to choose the runs: random; alone, pairs or long, which try the faults"
-            " systematically; or aged, branches or resizes, for long logs, diverged logs and"
-            " changing voters.",
+            help="How to choose the runs: random; alone, pairs, long or workloads, which try the"
+            " faults or workloads in turn; or aged, branches, resizes or degraded, for long logs,"
+            " diverged logs, changing voters and sick nodes.",
             autocompletion=complete_explorer,
             metavar="STRATEGY",
         ),

@@ -18,8 +18,8 @@ from hearsay.nemesis.kinds.kinds import SAMPLE_NODES, FaultKind, Simultaneous, f
 from hearsay.nemesis.kinds.simulator_catalogue import SIMULATOR_CATALOGUE
 from hearsay.nemesis.links.conditions import RpcFault, RpcFaultKind
 
-_DROP_HEARTBEATS: Final = RpcFault(RpcFaultKind.DROP_REQUEST, methods=("HeartbeatRPC",))
-_DROP_PULLS: Final = RpcFault(
+DROP_HEARTBEATS: Final = RpcFault(RpcFaultKind.DROP_REQUEST, methods=("HeartbeatRPC",))
+DROP_PULLS: Final = RpcFault(
     RpcFaultKind.DROP_REQUEST, methods=("PullEntriesRPC", "PullSnapshotRPC", "UpdatePositionRPC")
 )
 _DROP_TIMEOUT_NOW: Final = RpcFault(RpcFaultKind.DROP_REQUEST, methods=("TimeoutNowRPC",))
@@ -27,17 +27,17 @@ _DROP_TIMEOUT_NOW: Final = RpcFault(RpcFaultKind.DROP_REQUEST, methods=("Timeout
 GOSSIP_CUT: Final = FaultKind(
     "heartbeats are lost, but all other messages arrive",
     fixed_templates(
-        Isolate(Leader(), how=_DROP_HEARTBEATS),
-        OneWay(All(), Leader(), how=_DROP_HEARTBEATS),
-        Isolate(All(), how=_DROP_HEARTBEATS),
+        Isolate(Leader(), how=DROP_HEARTBEATS),
+        OneWay(All(), Leader(), how=DROP_HEARTBEATS),
+        Isolate(All(), how=DROP_HEARTBEATS),
     ),
 )
 PULL_CUT: Final = FaultKind(
     "pulls are lost, but all other messages arrive",
     fixed_templates(
-        Isolate(Leader(), how=_DROP_PULLS),
-        OneWay(Follower(), All(), how=_DROP_PULLS),
-        Isolate(Follower(), how=_DROP_PULLS),
+        Isolate(Leader(), how=DROP_PULLS),
+        OneWay(Follower(), All(), how=DROP_PULLS),
+        Isolate(Follower(), how=DROP_PULLS),
     ),
 )
 TRANSFER_CUT: Final = FaultKind(
@@ -47,7 +47,7 @@ TRANSFER_CUT: Final = FaultKind(
             Simultaneous((cut, TransferLeadership(Follower())))
             for cut in (
                 Isolate(Leader(), how=_DROP_TIMEOUT_NOW),
-                Isolate(Leader(), how=_DROP_PULLS),  # The successor cannot catch up.
+                Isolate(Leader(), how=DROP_PULLS),  # The successor cannot catch up.
                 OneWay(All(), Leader()),  # The leader does not learn that it has a successor.
             )
         )

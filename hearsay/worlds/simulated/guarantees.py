@@ -14,6 +14,7 @@ from hearsay.checker.liveness.cluster_state import is_clock_jump
 from hearsay.checker.liveness.simulated_traces import StepLimits
 from hearsay.nemesis.faults.fault import kind_of
 from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
+from hearsay.system_under_test.gossip_raft.core.rules import DELAY_GAIN_MIN
 from hearsay.system_under_test.gossip_raft.simulation.cluster import ClusterOptions
 from hearsay.worlds.simulated.plan import SimulatedPlan
 
@@ -85,6 +86,8 @@ def _time_limits(simulation: ClusterOptions, node: NodeConfig) -> StepLimits | N
         return None  # Leaders change, and refuse writes, without any fault.
     # A step is the longest time to deliver a message and sync it to the receiver's disk.
     step_ns = int(network.latency_max_ns * (1 + network.jitter)) + disk.sync_max_ns
+    for bytes_per_s in (network.bytes_per_s, disk.bytes_per_s):
+        step_ns += simulation.padding_bytes * SECOND // bytes_per_s
     timeout_ns = node.election_timeout_max_ns
     if timeout_ns < 10 * step_ns:
         return None  # Raft needs timeouts much longer than messages take (its paper, section 5.6).
@@ -100,6 +103,7 @@ def _time_limits(simulation: ClusterOptions, node: NodeConfig) -> StepLimits | N
         + node.request_timeout_ns
         + node.pull_wait_ns
         + (20 + 2 * FOLLOWER_LAG_MAX // node.entries_max) * step_ns,
+        may_resign=2 * step_ns >= DELAY_GAIN_MIN,
     )
 
 

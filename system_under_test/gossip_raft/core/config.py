@@ -68,9 +68,10 @@ class NodeConfig:
             new commit point, in case new entries can be sent in the same answer.
         entries_max: Maximum number of entries in one answer to a pull.
         batch_bytes_max: Approximate limit on the size of the entries in one answer to a pull, so
-            that they fit in a message. A single entry is sent whatever its size.
-        request_timeout_ns: Time after which an unanswered request counts as lost. If the source may
-            keep a pull waiting, ``pull_wait_ns`` is added.
+            that they fit in a message. A single entry is sent whatever its size. A larger snapshot
+            is written to disk in pieces of this size.
+        request_timeout_ns: Time after which an unanswered request counts as lost. For a pull, the
+            measured round trip is added, and ``pull_wait_ns`` if the source may keep it waiting.
         clock_drift_max_ppm: The most that one node's clock may run faster than another's, in parts
             per million. Only lease reads depend on it.
         suspicion_intervals: A node is suspected to be down after this many heartbeat intervals
@@ -92,7 +93,7 @@ class NodeConfig:
         snapshot_entries_max: A snapshot is taken after this many applied entries.
         snapshot_bytes_max: A snapshot is also taken after about this many bytes of applied entries.
         log_keep: Number of entries before a snapshot that stay in the log, for followers that are
-            slightly behind.
+            slightly behind. Fewer stay if they exceed a quarter of ``snapshot_bytes_max``.
         snapshot_chunk_bytes: Size of the chunks in which a snapshot is sent to another node.
 
     Raises:
@@ -196,6 +197,19 @@ class NodeConfig:
                 f"{self.children_max} with depth_max {self.depth_max} allows only"
                 f" {capacity} nodes besides the leader, but there are {len(self.members) - 1}",
             )
+
+    @property
+    def call_timeout_ns(self) -> Nanos:
+        """Return for how long a call stays open; a late answer is as good as any other.
+
+        Every link that is fast enough for an election can answer within this time.
+        """
+        return max(self.request_timeout_ns, self.election_timeout_min_ns)
+
+    @property
+    def log_keep_bytes(self) -> int:
+        """Return the size limit of the entries that stay in the log, which a snapshot rewrites."""
+        return self.snapshot_bytes_max // 4
 
     @property
     def has_chain_limits(self) -> bool:

@@ -16,6 +16,7 @@ from msgspec import Struct
 
 from hearsay.base.names import NodeId
 from hearsay.base.units import Nanos
+from hearsay.system_under_test.gossip_raft.core.config import PAYLOAD_BYTES_MAX
 from hearsay.system_under_test.gossip_raft.core.types import (
     NOTHING_COMPACTED,
     ORIGIN,
@@ -43,6 +44,8 @@ class GossipRecord(Struct, frozen=True):
     3. ``term`` is the node's term when it wrote the record. A leader counts the log position
        ``last`` towards a commit only if ``term`` is the leader's own (PROTOCOL rule 6).
     4. ``unreachable`` lists the members that answered neither direct nor indirect probes.
+    5. ``commit_delay`` is the time that a commit would take if the node led, or ``None`` while it
+       cannot lead (PROTOCOL D14).
     """
 
     node: NodeId
@@ -55,6 +58,7 @@ class GossipRecord(Struct, frozen=True):
     source: NodeId | None
     unreachable: tuple[NodeId, ...]
     recovering: bool = False
+    commit_delay: Nanos | None = None
 
 
 class Digest(Struct, frozen=True, order=True):
@@ -113,13 +117,17 @@ class PullEntries(Struct, frozen=True):
     """PullEntriesRPC: asks for the entries that follow ``last``.
 
     ``commit`` is the puller's commit point. The source may hold back its answer for up to ``wait``
-    nanoseconds until it has entries or a newer commit point.
+    nanoseconds until it has entries or a newer commit point. The answer has at most
+    ``entries_max`` entries, and at most about ``bytes_max`` bytes unless it has only one. The call
+    stays open for ``timeout`` nanoseconds.
     """
 
     last: Position
     commit: Position
     entries_max: int
     wait: Nanos
+    bytes_max: int = PAYLOAD_BYTES_MAX
+    timeout: Nanos = Nanos(0)
 
 
 class PulledEntries(Struct, frozen=True):
@@ -163,12 +171,14 @@ class PullTooOld(Struct, frozen=True):
 class PullSnapshot(Struct, frozen=True):
     """PullSnapshotRPC: asks for a part of the snapshot at ``position``, from byte ``offset`` on.
 
-    If ``position`` is ``ORIGIN``, the source sends its newest snapshot.
+    If ``position`` is ``ORIGIN``, the source sends its newest snapshot. The call stays open for
+    ``timeout`` nanoseconds.
     """
 
     position: Position
     offset: int
     bytes_max: int
+    timeout: Nanos = Nanos(0)
 
 
 class SnapshotChunk(Struct, frozen=True, kw_only=True):
@@ -361,6 +371,8 @@ class Status(Struct, frozen=True, kw_only=True):
     suspected: tuple[NodeId, ...] = ()
     reachable: tuple[NodeId, ...] = ()
     """The peers from which this node has recently received a message."""
+    not_answering: tuple[NodeId, ...] = ()
+    """The peers that have not answered its own calls for a while."""
 
 
 class AckEntries(Struct, frozen=True):

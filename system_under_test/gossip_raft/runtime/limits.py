@@ -23,14 +23,17 @@ class Limits:
         ballast_bytes: The size of the *ballast*, a file that reserves disk space. It is deleted
             when the disk is full, so that the node can still write its term and vote.
         retention: How much of the raw log stays readable. It must be the same on all nodes.
-        gateway_operations_max: The most operations in the writes that a gateway has under way.
+        gateway_writes_max: The most writes that a gateway has under way. Each answer may need
+            a call of the leader, so this must stay below ``calls_in_flight_max``.
+        gateway_operations_max: The most operations in these writes.
         log_page_entries: The most entries that a gateway reads from a node at once.
     """
 
-    calls_in_flight_max: int = 64
+    calls_in_flight_max: int = 160
     inbox_bytes_max: int = INBOX_BYTES_MAX
     quick_sync_max_ns: int = MS
     ballast_bytes: int = 4 * 1024 * 1024
     retention: Retention = RETENTION
+    gateway_writes_max: int = 128
     gateway_operations_max: int = OPERATIONS_IN_FLIGHT_MAX
     log_page_entries: int = 1000

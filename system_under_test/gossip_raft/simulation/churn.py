@@ -2,8 +2,8 @@
 
 The nemesis makes one change at a time and waits for it, so its changes are few, and hardly ever
 meet a rollback, a snapshot or a restart. These changes are so frequent that they meet everything.
-By default they are harmless: a learner that never runs joins and leaves again, and leadership is
-handed over.
+By default they are harmless: a learner that never runs joins and leaves again, each time at another
+address, and leadership is handed over.
 """
 
 from __future__ import annotations
@@ -93,5 +93,5 @@ class Churn:
             if node in members:
                 return RemoveServer(node)
             if node == SPARE or self._options.changes_voters:  # Else the nemesis has removed it.
-                return AddServer(node, address_of(node))
+                return AddServer(node, address_of(node, moves=self._last_request))
         return None

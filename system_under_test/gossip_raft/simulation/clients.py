@@ -15,6 +15,7 @@ from hearsay.system_under_test.gossip_raft.core.client_session import (
     CallOutcome,
     CallRefused,
     ClientPolicy,
+    Execute,
     Request,
     Retries,
     SessionTimeouts,
@@ -32,6 +33,7 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     Compacted,
     Entry,
     LogIndex,
+    Put,
     Raw,
     Term,
 )
@@ -56,6 +58,11 @@ GATEWAY_LATENCY: Final = Nanos(MS)
 """The time of HTTP. Without it, a client could be refused again and again at the same instant."""
 GATEWAY_RESTART_PROBABILITY: Final = 0.05
 """The probability that the gateway is restarted when it falls idle."""
+
+PADDED_SHARE: Final = 0.1
+"""The share of the writes that are padded, if the run has large entries."""
+PADDING_KEYS: Final = 3
+"""The padding is stored under so many keys, which makes snapshots large, too."""
 
 _Result = TypeVar("_Result")
 
@@ -118,6 +125,13 @@ class Clients:
         result: _Result = task.result()
         return result
 
+    def sample_padding(self) -> Put | None:
+        """Return a large command to add to a write, now and then; no workload reads its key."""
+        size_bytes = self._world.padding_bytes
+        if not size_bytes or self._rng.random() >= PADDED_SHARE:
+            return None
+        return Put(f"padding-{self._rng.randrange(PADDING_KEYS)}", "x" * size_bytes)
+
     def disconnect(self, name: ClientId) -> None:
         self.names.remove(name)
         self._world.switchboard.network.forget(name)
@@ -175,6 +189,15 @@ class SimulatedClient:
         """Return nothing: a simulated run is repeated to learn where its requests went."""
 
     async def call(self, request: Request) -> CallOutcome:
+        if not isinstance(request, Execute) or (padding := self._clients.sample_padding()) is None:
+            return await self._send(request)
+
+        outcome = await self._send(Execute((*request.commands, padding)))
+        if isinstance(outcome, CallAnswered) and isinstance(reply := outcome.reply, Results):
+            return CallAnswered(Results(reply.position, reply.results[:-1]))
+        return outcome
+
+    async def _send(self, request: Request) -> CallOutcome:
         if self._carrier is not None:
             return await self._call(self._carrier, request)
         await sleep_for(GATEWAY_LATENCY)

@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Final
 
-from hearsay.base.units import MS
+from hearsay.base.units import MS, SECOND
 from hearsay.nemesis.conditions import (
     CrashMoment,
     DiskCondition,
@@ -42,11 +42,13 @@ class DiskOptions:
     Attributes:
         sync_min_ns, sync_max_ns: The shortest and longest time that a write and its sync take in a
             thread. In the event loop they take no time.
+        bytes_per_s: The speed of writes in a thread, on top of that.
         hiccup, hiccup_max_ns: The probability that a sync takes longer, and by how much at most.
     """
 
     sync_min_ns: int = 200_000
     sync_max_ns: int = 3 * MS
+    bytes_per_s: int = 200_000_000
     hiccup: float = 0.0
     hiccup_max_ns: int = 4_000 * MS
 
@@ -57,6 +59,7 @@ class SimulatedDisk:
     Attributes:
         is_damaged: True from a fault that destroyed durable data until the node has started again.
         room_bytes: The free space; ``None`` if there is plenty.
+        written_bytes: The bytes that were written since the last ``take_write_ns``.
     """
 
     def __init__(self, rng: random.Random, options: DiskOptions) -> None:
@@ -70,6 +73,7 @@ class SimulatedDisk:
         self._affected = 0
         """The number of operations that were slowed or failed so far."""
         self._fails_a_sync = False
+        self.written_bytes = 0
 
     def sample_sync_ns(self) -> int:
         options, sample = self._options, self.rng.random
@@ -81,6 +85,11 @@ class SimulatedDisk:
                 self._affected += 1
                 latency_ns += condition.latency_ns
         return int(latency_ns)
+
+    def take_write_ns(self) -> int:
+        """Return the time that the bytes take which were written since the last call."""
+        size_bytes, self.written_bytes = self.written_bytes, 0
+        return size_bytes * SECOND // self._options.bytes_per_s
 
     # --- conditions --------------------------------------------------------------------
 
@@ -226,6 +235,7 @@ class FaultyFiles(MemoryFiles):
         if opened.flags & os.O_APPEND or offset + size_bytes > len(opened.file.data):
             size_bytes = self._allocate(1, size_bytes)
         super().pwrite(fd, data[:size_bytes], offset)
+        self._disk.written_bytes += size_bytes
         self._on_change(self._names[opened.file], False)
         self._reach(CrashMoment.AFTER_WRITE)
         return size_bytes

@@ -6,6 +6,7 @@ import asyncio
 from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass
+from functools import partial
 from typing import Final, Protocol
 
 import grpc
@@ -35,7 +36,7 @@ class CallObserver(Protocol):
     def on_encode(self, message: Message, round_trip: Callable[[Message], Message]) -> Message:
         """Return ``message`` as its target gets it; ``round_trip`` encodes and decodes it."""
 
-    def on_call(self, request: Message, timeout_s: float) -> None: ...
+    def on_call(self, request: Message, address: str, timeout_s: float) -> None: ...
 
     def on_call_end(self, request: Message, reply: Message | None) -> None: ...
 
@@ -211,12 +212,12 @@ class SimulatedTransport:
             self._name == ADMIN_CLIENT_ID or switchboard.network.admits(self._name, node)
         )
 
-    async def call(self, request: Message, timeout_s: float) -> Message | None:
+    async def call(self, address: str, request: Message, timeout_s: float) -> Message | None:
         call = _Call(request, self.loop, self.loop.create_future())
         deadline = self.loop.call_later(
             timeout_s, _fail, call.reply, grpc.StatusCode.DEADLINE_EXCEEDED
         )
-        self._observer.on_call(request, timeout_s)
+        self._observer.on_call(request, address, timeout_s)
         reply = None
         try:
             if self._may_send():
@@ -235,7 +236,7 @@ class _Channel:
     """Implements ``Channel``. Only a connection that is refused is known to be down."""
 
     def __init__(self, transport: SimulatedTransport, address: str) -> None:
-        self.call: Final = transport.call
+        self.call: Final = partial(transport.call, address)
         self._transport = transport
         self._address = address
 
@@ -275,16 +276,22 @@ class RoundTrips:
         return self._codecs[name]
 
 
-_FIRST_PORT: Final = 7000
+_FIRST_PORT: Final = 17_000
+_PORTS_PER_MOVE: Final = 1_000
+_MOVES_MAX: Final = 40
 
 
-def address_of(node: str) -> str:
-    """Return the address of a simulated node, such as "127.0.0.1:7002" for n2."""
-    return f"127.0.0.1:{_FIRST_PORT + int(node.removeprefix('n'))}"
+def address_of(node: str, *, moves: int = 0) -> str:
+    """Return the address of a simulated node, such as "127.0.0.1:17002" for n2.
+
+    A node that is added again may have moved, as to "127.0.0.1:18002".
+    """
+    port = _FIRST_PORT + moves % _MOVES_MAX * _PORTS_PER_MOVE + int(node.removeprefix("n"))
+    return f"127.0.0.1:{port}"
 
 
 def node_at(address: str) -> str:
-    return f"n{int(address.rpartition(':')[2]) - _FIRST_PORT}"
+    return f"n{(int(address.rpartition(':')[2]) - _FIRST_PORT) % _PORTS_PER_MOVE}"
 
 
 def _complete(reply: asyncio.Future[Message | None], message: Message | None) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from hearsay.base.names import NodeId
+from hearsay.base.units import Nanos
 from hearsay.system_under_test.gossip_raft.core.messages import GossipRecord
 from hearsay.system_under_test.gossip_raft.core.node import Node
 from hearsay.system_under_test.gossip_raft.core.ready import Ready
@@ -49,7 +50,7 @@ def drain(node: Node) -> list[Ready]:
     while ready := node.take_ready():
         readys.append(ready)
         if ready.persist is not None:
-            node.on_persisted()
+            node.on_persisted(Nanos(0))
         for entry in ready.committed:
             node.apply(entry)
     return readys

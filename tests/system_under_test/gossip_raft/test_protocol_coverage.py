@@ -73,7 +73,7 @@ GUARDS: Final[dict[str, dict[str, tuple[str, ...]]]] = {
         ),
         "the puller takes entries only where its log ends": (
             "test_entries_are_taken_only_where_the_log_ends",
-            "test_entries_nobody_asked_for_are_not_taken",
+            "test_late_entries_are_taken_if_they_extend_the_log",
             "golden/delayed_and_repeated_messages",
         ),
     },
@@ -299,10 +299,7 @@ GUARDS: Final[dict[str, dict[str, tuple[str, ...]]]] = {
             "test_d6_an_answer_to_an_earlier_round_counts_no_more",
             "golden/delayed_and_repeated_messages",
         ),
-        "pull before campaigning again": (
-            "test_losing_candidate_pulls_from_a_longer_log_before_it_campaigns_again",
-            "golden/pulls_before_it_campaigns_again",
-        ),
+        "pull before campaigning again": ("golden/pulls_before_it_campaigns_again",),
         "check quorum, in both directions": (
             "golden/check_quorum",
             "golden/check_quorum_needs_both_directions",

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import random
-from collections.abc import Iterable
 
 from hearsay.base.names import NodeId
 from hearsay.base.units import Nanos
@@ -15,6 +14,7 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
     Vote,
 )
 from hearsay.system_under_test.gossip_raft.core.node import Node
+from hearsay.system_under_test.gossip_raft.core.replication.puller import Puller
 from hearsay.system_under_test.gossip_raft.core.requests.reads import Reads
 from hearsay.system_under_test.gossip_raft.core.requests.writes import Writes
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
@@ -161,19 +161,17 @@ class NeverElectsAgain(Patched):
     )
 
 
-class CampaignsWithoutPulling(Rules):
-    """A node that has lost a pre-vote campaigns again, even if a neighbor has a longer log.
+class CampaignsWithoutPulling(Patched):
+    """A node that keeps losing pre-votes does not pull, even if a neighbor has a longer log.
 
-    Mechanism: candidates do not pull, so the node stays behind and is refused every time. That does
+    Mechanism: only followers pull, so the node stays behind and is refused every time. That does
         no harm while another node can win.
     Seen: plain Raft behaves like this (Ng, Haridi and Carbone, EuroSys 2023).
     Needs: a partition in which only a node that is behind reaches a majority.
     Revealed by: a stall that lasts as long as the partition.
     """
 
-    def campaigns_again(self, own_last: Position, others: Iterable[Position]) -> bool:
-        del own_last, others
-        return True
+    patches = (Patch(Puller, "_may_pull", "in _PULLING_ROLES", "is Role.FOLLOWER"),)
 
 
 class WaitsForAll(Rules):

@@ -27,6 +27,7 @@ from hearsay.system_under_test.gossip_raft.core.types import (
 )
 from hearsay.system_under_test.gossip_raft.runtime.planted_bugs import BUGS, PullsUnchecked
 from tests.zoo.mutant import Mutant, Need
+from tests.zoo.mutants.degradation import KeepsStuckSource
 from tests.zoo.patch import Patch, Patched
 
 
@@ -81,7 +82,7 @@ class LeaderRollsBack(TruncatesOnMismatch, Patched):
         "leader append-only").
     """
 
-    patches = (Patch(Puller, "_may_pull", "self._state.role is Role.FOLLOWER", "True"),)
+    patches = (Patch(Puller, "_may_pull", "self._state.role in _PULLING_ROLES", "True"),)
 
 
 class IgnoresIncarnation(Rules):
@@ -192,7 +193,7 @@ class UnlimitedBatches(Patched):
         Patch(
             PullServer,
             "_build_answer",
-            "request.entries_max, self._state.config.batch_bytes_max",
+            "request.entries_max, bytes_max",
             "2**40, 2**60",
         ),
     )
@@ -252,7 +253,7 @@ class TakesNothingForMatch(Rules):
         return found is None or super().log_matches(puller_last, found)
 
 
-class WaitsForEver(Patched):
+class WaitsForEver(KeepsStuckSource, Patched):
     """The follower waits for the answer to its pull for as long as it takes.
 
     Mechanism: the pull has no deadline, and no other pull begins before it ends. So the node stops
@@ -269,7 +270,7 @@ class WaitsForEver(Patched):
         return maximum
 
 
-class PullsInCircles(Patched):
+class PullsInCircles(KeepsStuckSource, Patched):
     """The node pulls from nodes that are not ahead of it, even from those that pull from it.
 
     Mechanism: nodes that lost the leader choose each other, and see no reason to change.

@@ -18,7 +18,9 @@ from tests.zoo.patch import Patch, Patched
 def _snapshot_at(index: str) -> tuple[Patch, ...]:
     """Return patches that label snapshots with ``index``, in which {0} is the node's state."""
     return (
-        Patch(Node, "_advance", "state.applied_index != self._last_snapshot_check", "True"),
+        Patch(
+            Node, "_snapshot_if_due", "state.applied_index == self._last_snapshot_check", "False"
+        ),
         Patch(Node, "_snapshot_is_due", "state.applied_index", index.format("state")),
         Patch(
             NodeState,

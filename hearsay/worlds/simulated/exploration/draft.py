@@ -6,7 +6,9 @@ import random
 from dataclasses import dataclass, replace
 from typing import Final, TypeAlias
 
-from hearsay.base.units import PPM
+from msgspec import structs
+
+from hearsay.base.units import PPM, SECOND
 from hearsay.nemesis.planning.plan import FaultTiming
 from hearsay.options.options import RunOptions
 from hearsay.system_under_test.gossip_raft.runtime.limits import Limits
@@ -34,7 +36,7 @@ class PlanDraft:
         rare_event_probability: The probability of something unusual, such as a long delay, for each
             message and each start of a node.
         forwarding: True if clients let any node forward their writes to the leader.
-        encodes, limits, churn, settle_max_ns: See ``ClusterOptions``.
+        encodes, padding_bytes, limits, churn, settle_max_ns: See ``ClusterOptions``.
         concurrent_faults: The number of faults that may be active at the same time.
     """
 
@@ -48,6 +50,7 @@ class PlanDraft:
     forwarding: bool
     concurrent_faults: int
     encodes: bool
+    padding_bytes: int = 0
     limits: Limits = SIMULATED_LIMITS
     churn: ChurnOptions | None = None
     settle_max_ns: int = SETTLE_MAX_NS
@@ -66,6 +69,27 @@ def with_large_drift_bound(draft: PlanDraft) -> PlanDraft:
         draft,
         node=draft.node | {"clock_drift_max_ppm": bound_ppm},
         clock=ClockOptions(drift_max_ppm=drift_ppm),
+    )
+
+
+def with_large_entries(draft: PlanDraft, size_bytes: int) -> PlanDraft:
+    """Make some entries so large that a link needs 2 % of an election time-out for each."""
+    election_ns = int(draft.node["election_timeout_min_ns"] or 0)
+    bytes_per_s = 50 * size_bytes * SECOND // election_ns
+    node = {name: value for name, value in draft.node.items() if name != "request_bytes_max"}
+    node |= {
+        "batch_bytes_max": 2 * size_bytes,
+        "snapshot_bytes_max": 8 * size_bytes,
+        "snapshot_chunk_bytes": size_bytes // 2,
+    }
+    # A snapshot holds several such entries, so no link or disk could keep up with one for each.
+    node["snapshot_entries_max"] = max(int(node.get("snapshot_entries_max") or 10_000), 20)
+    return replace(
+        draft,
+        node=node,
+        network=structs.replace(draft.network, bytes_per_s=bytes_per_s),
+        disk=replace(draft.disk, bytes_per_s=2 * bytes_per_s),
+        padding_bytes=size_bytes,
     )
 
 

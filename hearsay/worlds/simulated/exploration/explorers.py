@@ -12,9 +12,11 @@ from hearsay.worlds.simulated.exploration.ordered import (
     aged,
     alone,
     branches,
+    degraded,
     long_faults,
     pairs,
     resizes,
+    workloads,
 )
 from hearsay.worlds.simulated.exploration.swarm import sample_plan
 from hearsay.worlds.simulated.plan import SimulatedPlan
@@ -31,6 +33,8 @@ EXPLORERS: Final[dict[str, Explorer]] = {
     "aged": aged,
     "branches": branches,
     "resizes": resizes,
+    "degraded": degraded,
+    "workloads": workloads,
 }
 
 

@@ -8,8 +8,9 @@ of a cluster with small limits, in which only the eighth of the ``CASES`` strike
 
 from __future__ import annotations
 
+import math
 import random
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from functools import partial
 from typing import Any, Final
@@ -26,15 +27,20 @@ from hearsay.options.options import GivenOptions
 from hearsay.system_under_test.gossip_raft.core.raw_log import Retention
 from hearsay.system_under_test.gossip_raft.runtime.limits import Limits
 from hearsay.system_under_test.gossip_raft.simulation.churn import ChurnOptions
-from hearsay.system_under_test.gossip_raft.simulation.cluster import SIMULATED_LIMITS
+from hearsay.system_under_test.gossip_raft.simulation.cluster import SIMULATED_LIMITS, ClockOptions
 from hearsay.system_under_test.gossip_raft.simulation.disk import DiskOptions
 from hearsay.system_under_test.gossip_raft.simulation.network import NetworkOptions
 from hearsay.system_under_test.gossip_raft.simulation.route import NO_NOISE, LinkNoise
+from hearsay.workloads.catalogue import WORKLOADS
+from hearsay.workloads.catalogue import options as options_of
+from hearsay.workloads.options import Setting
 from hearsay.workloads.stock.register import DELETES_PERCENT
 from hearsay.worlds.simulated.exploration.dead_branches import dead_branch_faults
-from hearsay.worlds.simulated.exploration.draft import NodeSettings, PlanDraft
+from hearsay.worlds.simulated.exploration.degradations import SCENARIOS, Degradations
+from hearsay.worlds.simulated.exploration.draft import NodeSettings, PlanDraft, with_large_entries
 from hearsay.worlds.simulated.exploration.swarm import sample_plan
 from hearsay.worlds.simulated.faults import NODES_MIN
+from hearsay.worlds.simulated.guarantees import stall_max_s
 from hearsay.worlds.simulated.plan import SimulatedPlan
 
 _VARIANTS: Final = [kind for kind in NODES_MIN if not variants_of(kind)]
@@ -109,6 +115,7 @@ _SMALL_LIMITS: Final[dict[str, tuple[Any, ...]]] = {
     "calls_in_flight_max": (6, 12),
     "inbox_bytes_max": (30, 100),
     "retention": (Retention(commands_max=100, bytes_max=10_000), Retention(1_000, 2_500)),
+    "gateway_writes_max": (4,),
     "gateway_operations_max": (12,),
     "log_page_entries": (15, 40),
 }
@@ -129,6 +136,46 @@ _TOPOLOGIES: Final[tuple[NodeSettings, ...]] = (*_CHAINS, *_STARS, {}, {}, {"chi
 
 _WRITING_WORKLOADS: Final = ("unique-ids", "total-queue")
 """Nearly every call of these workloads adds a small entry to the log."""
+
+_OPTION_VALUES: Final[dict[str, tuple[Setting, ...]]] = {
+    "batch-max": (8,),
+    "decrements-percent": (50,),
+    "deletes-percent": (30,),
+    "empty-percent": (30,),
+    "micro-max": (8,),
+    "payloads": ("texts",),
+    "refused-percent": (20,),
+    "updates-percent": (50,),
+    "offsets": ("committed",),
+    "expected": ("present",),
+    "value-min": (0,),
+    "increment-min": (0,),
+}
+"""The values of workloads' options with which the cluster gets requests of another shape."""
+_FAULTS_FOR_READS: Final = {
+    "lease": ("pause-cut", "membership:storm", "transfer-cut"),
+    "mixed": ("clock-cut",),
+}
+"""The faults that end a lease early; linearizable reads must hold even beside a broken one."""
+
+
+def _workload_cases() -> Iterator[tuple[str, dict[str, Setting]]]:
+    for name, workload in WORKLOADS.items():
+        yield name, {}
+        for option in options_of(workload):
+            for value in _OPTION_VALUES.get(option.name, ()):
+                yield name, {option.name: value}
+    for reads in 3 * tuple(_FAULTS_FOR_READS):  # A lease is seldom read just as it ends.
+        yield "register", {"reads": reads}
+
+
+WORKLOAD_CASES: Final = tuple(_workload_cases())
+"""Each workload by itself and with each of its options, and each way to read."""
+
+_DEGRADED_ELECTION_NS: Final = 400 * MS
+"""With less, a leader that is slow by a tenth of the time-out would not be worth replacing."""
+_PROOF_S: Final = 2
+"""A fault must outlast the limit for stalls by this much, or no call could prove one."""
 
 _ELECTION_NS: Final = 200 * MS
 """The shortest election time-out of a run, unless its faults are long."""
@@ -257,6 +304,86 @@ def resizes(seed: int, given: GivenOptions) -> SimulatedPlan:
         adjust,
         topologies=(*_CHAINS[:2], *_STARS),
     )
+
+
+def degraded(seed: int, given: GivenOptions) -> SimulatedPlan:
+    """Return the plan of a calm run in which sick nodes must not stop the others."""
+    rng = derive_rng(seed, "degraded")
+    scenario, sizes = SCENARIOS[seed % len(SCENARIOS)]
+
+    def adjust(draft: PlanDraft) -> PlanDraft:
+        node = {name: value for name, value in draft.node.items() if name not in _SMALL_SETTINGS}
+        node |= {
+            "election_timeout_max_ns": 2 * _DEGRADED_ELECTION_NS,
+            "request_timeout_ns": _DEGRADED_ELECTION_NS // 2,
+            "entries_max": 256,
+            "snapshot_entries_max": 20,
+            "log_keep": rng.choice((0, 1_000)),
+        }
+        calm = replace(
+            draft,
+            options=structs.replace(draft.options, time_s=8.0, rate_hz=12.0, concurrency=10),
+            node=node,
+            network=NetworkOptions(),
+            disk=DiskOptions(),
+            clock=ClockOptions(),
+            limits=SIMULATED_LIMITS,
+            churn=None,
+        )
+        if scenario is Degradations.distant_hub:
+            return _with_slow_snapshots(calm)
+        return with_large_entries(calm, 5_000) if rng.random() < _SMALL_SHARE else calm
+
+    options = {"nodes": rng.choice(sizes), "workload": rng.choice(("register", "unique-ids"))}
+    faults = ("slow", "disk")
+    plan = _dense_plan(
+        seed, faults, options, given, adjust, election_ns=_DEGRADED_ELECTION_NS, topologies=_CHAINS
+    )
+    limit_s = stall_max_s(plan)
+    if plan.options.faults != faults or plan.options.schedule is not None or limit_s is None:
+        return plan  # The user's options rule these faults out.
+    if plan.options.nodes < min(sizes) or given.get("time_s") is not None:
+        return plan
+
+    sampler = Degradations(
+        rng=rng,
+        nodes=plan.simulation.node_names,
+        election_ns=_DEGRADED_ELECTION_NS,
+        lasting_ns=math.ceil(limit_s + _PROOF_S) * SECOND,
+    )
+    steps = scenario(sampler)
+    time_s = math.ceil(steps[-1].end_ns / SECOND) + 1
+    return replace(
+        plan,
+        options=structs.replace(plan.options, time_s=float(time_s)),
+        schedule=Schedule(steps=(*steps, heal_at(time_s * SECOND))),
+    )
+
+
+def _with_slow_snapshots(draft: PlanDraft) -> PlanDraft:
+    """Make the transfer of a snapshot take several election time-outs, of a hundred chunks."""
+    draft = with_large_entries(draft, 5_000)
+    one_way_ns = _DEGRADED_ELECTION_NS // 40
+    return replace(
+        draft,
+        node=draft.node | {"snapshot_entries_max": 5, "log_keep": 10, "snapshot_chunk_bytes": 150},
+        network=structs.replace(
+            draft.network, latency_min_ns=one_way_ns, latency_max_ns=one_way_ns, jitter=0.2
+        ),
+    )
+
+
+def workloads(seed: int, given: GivenOptions) -> SimulatedPlan:
+    """Return the plan of a run with the next of the ``WORKLOAD_CASES``, and changes of leader."""
+    rounds, position = divmod(seed, len(WORKLOAD_CASES))
+    workload, settings = WORKLOAD_CASES[position]
+    options: dict[str, Any] = {"workload": workload, "at_once": 1}
+    faults: tuple[str, ...] = (PAIRED[seed % len(PAIRED)], COMPANIONS[rounds % len(COMPANIONS)])
+    if (reads := settings.get("reads")) is not None:
+        options["reads"], faults = reads, _FAULTS_FOR_READS[str(reads)]
+    elif given.get("workload") is None:
+        options["workload_options"] = settings
+    return _dense_plan(seed, faults, options, given, lambda draft: replace(draft, encodes=True))
 
 
 def _dense_plan(

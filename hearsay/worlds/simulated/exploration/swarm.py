@@ -48,6 +48,7 @@ from hearsay.worlds.simulated.exploration.draft import (
     sample_byte_limits,
     sample_compaction,
     with_large_drift_bound,
+    with_large_entries,
 )
 from hearsay.worlds.simulated.faults import NODES_MIN, SIMULATED_FAULTS
 from hearsay.worlds.simulated.guarantees import stall_max_s
@@ -97,6 +98,9 @@ FAULT_GROUPS: Final = (
 """The faults that a seed switches on or off together.  Any change here gives seeds other runs."""
 ENCODING_SHARE: Final = 0.1
 """The share of the runs in which all messages pass the codec, which makes a run slower."""
+
+LARGE_ENTRIES_SHARE: Final = 0.1
+DISTANT_SHARE: Final = 0.1
 
 HUB_EXTENSION_MAX_S: Final = 30
 """A longer stall would cost several ordinary runs; ``--explore long`` has time for those."""
@@ -172,6 +176,7 @@ def sample_plan(
         draft = replace(
             draft, node=draft.node | _sample_queue_limits(derive_rng(seed, "swarm", "queues"))
         )
+        draft = _sample_size_and_distance(derive_rng(seed, "swarm", "scale"), draft)
     draft = _fit_to_load(draft)
     fixed = {name: value for name, value in given.items() if value is not None}
     is_unsuitable = needs_plain_reads(fixed) and draft.options.workload not in PLAIN_READ_WORKLOADS
@@ -210,6 +215,7 @@ def _simulation_options(options: RunOptions, draft: PlanDraft) -> ClusterOptions
         rare=draft.rare_event_probability,
         forwarding=draft.forwarding,
         encodes=draft.encodes,
+        padding_bytes=draft.padding_bytes,
         limits=draft.limits,
         churn=draft.churn,
         settle_max_ns=draft.settle_max_ns,
@@ -310,6 +316,22 @@ def _sample_queue_limits(rng: random.Random) -> NodeSettings:
     return {name: sample_setting(rng, name) for name in names if rng.random() < 0.15}
 
 
+def _sample_size_and_distance(rng: random.Random, draft: PlanDraft) -> PlanDraft:
+    """Give some runs large entries, and some a round trip near the election time-out."""
+    election_ns = int(draft.node["election_timeout_min_ns"] or 0)
+    if rng.random() < LARGE_ENTRIES_SHARE:
+        draft = with_large_entries(draft, rng.choice((5_000, 100_000)))
+    if rng.random() < DISTANT_SHARE:
+        one_way_ns = int(election_ns * rng.uniform(0.2, 0.42))
+        network = structs.replace(
+            draft.network, latency_min_ns=one_way_ns * 3 // 4, latency_max_ns=one_way_ns, jitter=0.1
+        )
+        # Votes are split all the time unless the time-outs differ by more than a message takes.
+        node = draft.node | {"election_timeout_max_ns": 2 * election_ns}
+        draft = replace(draft, network=network, node=node)
+    return draft
+
+
 def _sample_network(rng: random.Random, election_ms: int, *, reliable: bool) -> NetworkOptions:
     link_noise = LinkNoise(
         loss=rng.choice((0.0, 0.0, 0.01, 0.05)),
@@ -347,7 +369,8 @@ def _fit_to_load(draft: PlanDraft) -> PlanDraft:
     entries_max = max(int(node["entries_max"] or 0), entries_min)
     # An answer must be possible within one attempt, which gets half of the call's time-out.
     timeout_ms = max(options.operation_timeout_ms, 2 * _call_latency_ns(network, disk) // MS)
-    limit_bytes = 3 * ENTRIES_BYTES_MAX // 2 if "batch_bytes_max" in node else None
+    has_small_batches = "batch_bytes_max" in node and not draft.padding_bytes
+    limit_bytes = 3 * ENTRIES_BYTES_MAX // 2 if has_small_batches else None
     return replace(
         draft,
         options=structs.replace(options, operation_timeout_ms=timeout_ms),

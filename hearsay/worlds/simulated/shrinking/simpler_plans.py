@@ -322,6 +322,7 @@ def less_random_variants(plan: SimulatedPlan) -> Iterator[SimulatedPlan]:
         {"churn": None},
         {"forwarding": False},
         {"encodes": False},
+        {"padding_bytes": 0},
         {"limits": SIMULATED_LIMITS},
     )
     settings: tuple[Mapping[str, Any], ...] = (

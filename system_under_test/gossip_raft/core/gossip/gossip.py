@@ -10,7 +10,7 @@ from hearsay.base.units import Nanos
 from hearsay.system_under_test.gossip_raft.core.config import HeartbeatMode
 from hearsay.system_under_test.gossip_raft.core.gossip.failure_detector import FailureDetector
 from hearsay.system_under_test.gossip_raft.core.gossip.peer_versions import PeerVersions
-from hearsay.system_under_test.gossip_raft.core.gossip.rtt import RttEstimator
+from hearsay.system_under_test.gossip_raft.core.gossip.response_times import ResponseTimes
 from hearsay.system_under_test.gossip_raft.core.messages import (
     HEARTBEAT,
     PEER_MESSAGES,
@@ -23,7 +23,7 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
     Message,
 )
 from hearsay.system_under_test.gossip_raft.core.state import NodeState
-from hearsay.system_under_test.gossip_raft.core.types import Position, RequestId, Term
+from hearsay.system_under_test.gossip_raft.core.types import RequestId, Term
 
 NON_MEMBERS_MAX: Final = 32
 """The maximum number of non-members that a node remembers."""
@@ -44,7 +44,7 @@ class Gossip:
         self._state = state
         self.records: dict[NodeId, GossipRecord] = {}
         self.failure_detector = FailureDetector(state)
-        self.round_trips = RttEstimator()
+        self.response_times = ResponseTimes()
         self.peers = frozenset(state.peers)
         self.wake_at = state.now
         self._peer_versions = PeerVersions(self.records)
@@ -167,11 +167,8 @@ class Gossip:
             self.send_heartbeats((probe,))
 
     def on_heartbeat_reply(self, message: Message) -> None:
-        for first, sent_at, _ in reversed(self._rounds):
-            if first <= message.request:
-                self.round_trips.add(NodeId(message.source), Nanos(self._state.now - sent_at))
-                self.update_count += 1
-                return
+        self.response_times.on_reply(NodeId(message.source), message.request, self._state.now)
+        self.update_count += 1
 
     # --- sending ---------------------------------------------------------------
 
@@ -211,7 +208,8 @@ class Gossip:
         while rounds[0][1] < state.now - self._timeout:
             rounds.popleft()
         for peer in peers:
-            state.outbox.request(peer, heartbeat)
+            request = state.outbox.request(peer, heartbeat)
+            self.response_times.on_heartbeat_sent(peer, request, state.now)
         return first
 
     def sent_at(self, request: RequestId) -> Nanos | None:
@@ -243,7 +241,7 @@ class Gossip:
                 chosen.append(peer)
         return tuple(chosen)
 
-    def refresh_own_record(self, source: NodeId | None) -> None:
+    def refresh_own_record(self, source: NodeId | None, commit_delay: Nanos | None) -> None:
         """Update our gossip record right before messages leave; ``source`` is our sync source.
 
         The record reports our whole log as durable. That will be true when others see it, because
@@ -260,6 +258,7 @@ class Gossip:
             source,
             self.failure_detector.unreachable,
             state.recovering,
+            commit_delay,
         )
         if fields != self._own_fields or self.records[state.id].incarnation != state.incarnation:
             self._own_fields = fields
@@ -321,24 +320,26 @@ class Gossip:
 
     @property
     def reachable(self) -> tuple[NodeId, ...]:
-        """Return the peers that we heard from recently.
+        """Return the peers that we heard from recently."""
+        since = self._recent_since()
+        heard = ((peer, self._last_heard_at.get(peer)) for peer in self._state.peers)
+        return tuple(peer for peer, at in heard if at is not None and at >= since)
 
-        Recently means within an election timeout or, if that is longer, within twice the time that
-        it takes to send every peer a heartbeat.
-        """
+    @property
+    def not_answering(self) -> tuple[NodeId, ...]:
+        """Return the peers that we keep calling, but that have not answered recently."""
+        since = self._recent_since()
+        spans = ((peer, self.response_times.unanswered_span(peer)) for peer in self._state.peers)
+        return tuple(peer for peer, span in spans if span and span[0] < since <= span[1])
+
+    def _recent_since(self) -> int:
+        """Return the time an election timeout ago, or two rounds of heartbeats if that is more."""
         state, config = self._state, self._state.config
         rounds = 2 * -(-len(state.peers) // config.fanout)
-        since = state.now - max(self._timeout, rounds * config.heartbeat_interval_ns)
-        heard = ((peer, self._last_heard_at.get(peer)) for peer in state.peers)
-        return tuple(peer for peer, at in heard if at is not None and at >= since)
+        return state.now - max(self._timeout, rounds * config.heartbeat_interval_ns)
 
     def is_unreachable(self, peer: NodeId) -> bool:
         return peer in self.failure_detector.unreachable
-
-    @property
-    def connected_log_ends(self) -> tuple[Position, ...]:
-        """Return the last log position of each node that we recently exchanged messages with."""
-        return tuple(r.last for node, r in self.records.items() if self.is_connected(node))
 
     def pulls_from_us(self, peer: NodeId) -> bool:
         """Return whether ``peer`` pulls from us, directly or through others, as far as known."""
@@ -352,10 +353,26 @@ class Gossip:
                 return True
         return False  # The chain of sync sources is a cycle that does not include us.
 
+    def voters_that_can_lead(self) -> list[GossipRecord]:
+        """Return the records of the other voters that are alive, in our term, and able to lead."""
+        state = self._state
+        records = (
+            self.records.get(voter) for voter in state.membership.voters if voter != state.id
+        )
+        return [
+            record
+            for record in records
+            if record is not None
+            and record.term == state.term
+            and record.commit_delay is not None
+            and not self.failure_detector.suspects(record.node)
+        ]
+
     def most_up_to_date_voter(self) -> NodeId | None:
         """Return the other voter with the most up-to-date log, or ``None`` if there is none.
 
-        Only voters with which we recently exchanged messages are considered.
+        Only voters with which we recently exchanged messages are considered, and those that can
+        lead come first.
         """
         state = self._state
         eligible = [
@@ -366,7 +383,14 @@ class Gossip:
             and not state.rules.is_out_of_quorums(self.records[voter])
         ]
         best = max(
-            eligible, key=lambda record: (record.term, record.last, record.node), default=None
+            eligible,
+            key=lambda record: (
+                record.commit_delay is not None,
+                record.term,
+                record.last,
+                record.node,
+            ),
+            default=None,
         )
         return None if best is None else best.node
 

@@ -27,11 +27,6 @@ class RttEstimator:
         deviation += (abs(rtt - smoothed) - deviation) // 4
         self._estimates_ns[peer] = smoothed + (rtt - smoothed) // 8, deviation
 
-    def smoothed(self, peer: NodeId) -> Nanos | None:
-        """Return the smoothed round-trip time to ``peer``, or ``None`` if there is no sample."""
-        estimate = self._estimates_ns.get(peer)
-        return None if estimate is None else Nanos(estimate[0])
-
     def timeout(self, peer: NodeId) -> Nanos | None:
         """Return the longest round trip to expect from ``peer``, or ``None`` without a sample.
 

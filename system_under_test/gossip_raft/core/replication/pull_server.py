@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from typing import Final
 
 from hearsay.base.names import NodeId
 from hearsay.base.units import Nanos
+from hearsay.system_under_test.gossip_raft.core.log.log import bytes_of_commands
 from hearsay.system_under_test.gossip_raft.core.messages import (
     Message,
     PulledEntries,
@@ -25,6 +27,9 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     RequestId,
     Term,
 )
+
+LARGE_ANSWER_BYTES: Final = 64 * 1024
+"""An answer of this size is more likely to be slow than to be lost."""
 
 
 @dataclass(slots=True)
@@ -55,6 +60,8 @@ class PullServer:
         self._state = state
         self._snapshots = SnapshotSource(state)
         self._pending: dict[NodeId, PendingPull] = {}
+        self._large_answers: dict[NodeId, tuple[Position, Nanos]] = {}
+        """The position that each puller's last large answer follows, and the end of its call."""
         self._last_checked: tuple[Position, LogIndex, Term] | None = None
         """Our log end, commit index and term when we last checked the unanswered pulls."""
         self.wake_at = NEVER
@@ -102,10 +109,21 @@ class PullServer:
                 pull.deadline = commit_deadline
             if self._is_due(pull):
                 del self._pending[puller]
-                state.outbox.answer(puller, pull.request, self._build_answer(pull))
+                self._answer(puller, pull)
         self.wake_at = NEVER
         for pull in self._pending.values():
             self.wake_at = min(self.wake_at, pull.deadline)
+
+    def _answer(self, puller: NodeId, pull: PendingPull) -> None:
+        state, answer = self._state, self._build_answer(pull)
+        if type(answer) is PulledEntries and _is_large(answer):
+            # An entry of 4 MB takes 400 ms on its way, and the puller asks three more times
+            # meanwhile. Four copies would block the link for long enough to cause an election.
+            previous, open_until = self._large_answers.get(puller, (None, state.now))
+            if previous == answer.previous and state.now < open_until:
+                return
+            self._large_answers[puller] = (answer.previous, Nanos(state.now + pull.body.timeout))
+        state.outbox.answer(puller, pull.request, answer)
 
     def _is_due(self, pull: PendingPull) -> bool:
         state = self._state
@@ -122,7 +140,10 @@ class PullServer:
         found = log.find_position(request.last.index)
         if not rules.log_matches(request.last, found):
             return PullMismatch(log.last, log.term_ends, log.base)
-        entries = log.batch_after(
-            request.last.index, request.entries_max, self._state.config.batch_bytes_max
-        )
+        bytes_max = min(request.bytes_max, self._state.config.batch_bytes_max)
+        entries = log.batch_after(request.last.index, request.entries_max, bytes_max)
         return PulledEntries(request.last, entries, log.last, self._state.advertised_commit)
+
+
+def _is_large(answer: PulledEntries) -> bool:
+    return sum(bytes_of_commands(entry.commands) for entry in answer.entries) >= LARGE_ANSWER_BYTES

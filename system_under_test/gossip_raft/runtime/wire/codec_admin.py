@@ -53,6 +53,7 @@ def encode_status(body: Status) -> wire.Status:
         records=encode_gossip(body.records),
         suspected=body.suspected,
         reachable=body.reachable,
+        not_answering=body.not_answering,
         membership=encode_membership(body.membership),
     )
 
@@ -85,5 +86,6 @@ def decode_status(status: wire.Status) -> Status:
         records=decode_gossip(status.records),
         suspected=tuple(map(NodeId, status.suspected)),
         reachable=tuple(map(NodeId, status.reachable)),
+        not_answering=tuple(map(NodeId, status.not_answering)),
         membership=decode_membership(status.membership),
     )

@@ -65,7 +65,7 @@ class Audit(Enum):
         "a campaign is justified",
         "D6, D9, D13",
         "only a voter without news of a leader may campaign, after a pre-vote or at the"
-        " leader's request",
+        " leader's request, and not with a full disk",
         "needless elections depose a healthy leader, and clients must wait",
     )
     ELECTED = (
@@ -84,14 +84,14 @@ class Audit(Enum):
     ELECTION_TIMER = (
         "a silent leader is replaced",
         "D6",
-        "a voter must campaign when it has had no news of a leader for the longest election"
-        " time-out",
+        "a voter that can lead must campaign when it has had no news of a leader for the longest"
+        " election time-out",
         "the cluster can stay without a leader, and serve nobody",
     )
     CHECK_QUORUM = (
         "a leader needs contact with a majority",
         "D6",
-        "a leader must step down if, and only if, it has lost contact with a majority",
+        "a leader must step down if it has lost contact with a majority, and else only to resign",
         "clients can wait in vain at a leader that commits nothing, or lose a healthy one",
     )
     PULLS = (
@@ -134,6 +134,12 @@ class Audit(Enum):
         "a snapshot must hold the state and membership at a committed position, and sending"
         " and installing it must lose nothing",
         "a node that starts from it can lose writes, apply them twice, or miscount majorities",
+    )
+    COMPACTION = (
+        "a snapshot shortens the log",
+        "D11",
+        "only a limited number and size of the entries that a snapshot covers may stay in the log",
+        "the node fills its memory, and falls silent whenever it rewrites its log",
     )
     SAME_STATE = (
         "same index, same state",
@@ -243,8 +249,8 @@ class Audit(Enum):
     CALLS = (
         "a message is passed on",
         "RPCs, D2",
-        "each message of a node must be sent in order, with a fresh ID and enough time, unless"
-        " too many are under way",
+        "each message of a node must be sent in order, to its target's present address, with a"
+        " fresh ID and enough time, unless too many are under way",
         "answers can go missing or be mixed up, which can stall the cluster or lose writes",
     )
     TIMERS = (

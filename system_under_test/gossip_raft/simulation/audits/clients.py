@@ -32,7 +32,7 @@ class _Write:
 
     Attributes:
         has_time: False if its time-out is too short for any transmission.
-        is_overload: True if the gateway had too much under way to take it.
+        is_overload: True if the gateway had too much under way to take it at once.
         session: The session of its transmissions; ``None`` before the first.
         in_doubt: The transmissions that have left and were not refused, by (sender, request ID).
     """
@@ -61,14 +61,16 @@ class ClientAuditor:
 
     def on_begin(self, client: str, request: Request, *, may_resend: bool, has_time: bool) -> None:
         if isinstance(request, Execute):
-            under_way = (write.commands for write in self._writes.values() if not write.is_overload)
+            limits = self._auditor.limits
+            under_way = [write.commands for write in self._writes.values()]
             operations = sum(map(count_operations, (request.commands, *under_way)))
             self._writes[id(request.commands)] = _Write(
                 client=client,
                 commands=request.commands,
                 may_resend=may_resend,
                 has_time=has_time,
-                is_overload=operations > self._auditor.limits.gateway_operations_max,
+                is_overload=operations > limits.gateway_operations_max
+                or len(under_way) >= limits.gateway_writes_max,
             )
 
     def on_encode(self, message: Message, round_trip: Callable[[Message], Message]) -> Message:
@@ -78,8 +80,8 @@ class ClientAuditor:
             self._auditor.run(write.client, self._check_session, write, body.session)
         return self._auditor.transmit(message, round_trip)
 
-    def on_call(self, request: Message, timeout_s: float) -> None:
-        del timeout_s
+    def on_call(self, request: Message, address: str, timeout_s: float) -> None:
+        del address, timeout_s
         key = (request.source, request.request)
         if (write := self._transmissions.get(key)) is not None:
             self._auditor.run(write.client, self._check_resend, write)

@@ -80,7 +80,7 @@ class ElectionAudit(NodeAudit):
 
     def on_tick(self) -> None:
         state, news = self.state, self._gossip.leader_news
-        if state.is_leader or state.recovering or state.id not in state.membership.voters:
+        if state.is_leader or state.has_resigned or state.disk_is_full or self._reason_to_abstain():
             self._postponed_at = state.now
         waited_ns = state.now - max(self._postponed_at, 0 if news is None else news[1])
         if waited_ns > self.config.election_timeout_max_ns:
@@ -155,6 +155,8 @@ class ElectionAudit(NodeAudit):
                 f"it is in term {state.term}, and its log ends with {entry_at(state.log.last)} and"
                 f" not with {entry_at(request.last)}"
             )
+        elif state.disk_is_full:
+            problem = "its disk is full"
         elif request.transfer != is_transfer:
             problem = (
                 f"its request says wrongly that this is {'not ' if is_transfer else ''}a transfer"

@@ -12,6 +12,7 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
     AckEntries,
     Message,
     PullEntries,
+    PullSnapshot,
     PutEntries,
     Unavailable,
 )
@@ -41,6 +42,8 @@ class HostAudit:
         """The true time at which a call last ended, and the calls that ended then, by target."""
         self._owed: dict[int, tuple[int, Message]] = {}
         """The requests that must become calls, with the true time at which they were sent."""
+        self._addresses: dict[int, str] = {}
+        """The address that the log gave for the target of each request to an added node."""
 
     # --- the host --------------------------------------------------------------------------
 
@@ -103,7 +106,7 @@ class HostAudit:
             if type(message.body) is AckEntries or (
                 has_address and type(message.body) not in REPLIES
             ):
-                self._expect_call(message)
+                self._expect_call(message, membership)
             return True
         is_full = (
             self._queued_count > self._config.inbox_max
@@ -120,7 +123,7 @@ class HostAudit:
 
     # --- the transport ---------------------------------------------------------------------
 
-    def _expect_call(self, request: Message) -> None:
+    def _expect_call(self, request: Message, membership: Membership) -> None:
         now, target = self._auditor.scheduler.now, request.target
         if request.request <= self._last_request:
             raise Broken(Audit.CALLS, f"gave {_name(request)} an ID that it has used before")
@@ -130,14 +133,23 @@ class HostAudit:
         unstarted = sum(owed.target == target for _, owed in self._owed.values())
         if self._open_calls[target] + ended + unstarted < self._auditor.limits.calls_in_flight_max:
             self._owed[request.request] = (now, request)
+            if target not in self._config.members:  # Else the configuration has its address.
+                added = (address for node, address in membership.addresses if node == target)
+                self._addresses.update((request.request, address) for address in added)
 
-    def on_call(self, request: Message, timeout_s: float) -> None:
+    def on_call(self, request: Message, address: str, timeout_s: float) -> None:
         self._owed.pop(request.request, None)
+        if (expected := self._addresses.pop(request.request, address)) != address:
+            raise Broken(
+                Audit.CALLS, f"sent {_name(request)} to {address}, but that node is at {expected}"
+            )
         self._open_calls[request.target] += 1
         if self._open_calls[request.target] > self._auditor.limits.calls_in_flight_max:
             raise Broken(Audit.CALLS, f"has too many calls to {request.target} under way")
-        wait_ns = request.body.wait if type(request.body) is PullEntries else 0
-        if round(timeout_s * 1e9) < wait_ns + self._config.request_timeout_ns:
+        needed_ns = max(self._config.request_timeout_ns, self._config.election_timeout_min_ns)
+        if isinstance(request.body, PullEntries | PullSnapshot):
+            needed_ns = max(needed_ns, request.body.timeout)
+        if round(timeout_s * 1e9) < needed_ns:
             raise Broken(Audit.CALLS, f"gives up {_name(request)} before its answer is overdue")
 
     def on_call_end(self, request: Message) -> None:

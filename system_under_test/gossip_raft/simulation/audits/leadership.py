@@ -152,6 +152,8 @@ class LeadershipAudit(NodeAudit):
         change_index = self.auditor.logs[state.log.last].change_index
         if state.id not in state.membership.voters and state.known_commit_index >= change_index:
             return
+        if state.has_resigned:
+            return  # The check of the traces tells whether it had a reason.
         contacts = self._contacts(state.now - self.config.election_timeout_min_ns)
         if is_majority(contacts, state.membership):
             raise Broken(

@@ -20,7 +20,7 @@ from hearsay.system_under_test.gossip_raft.simulation.audits.auditor import Audi
 
 
 class Summary(NamedTuple):
-    """The variables of a node whose changes need a reason."""
+    """The variables of a node whose changes need a reason; ``snapshot`` is its newest one."""
 
     term: int
     role: Role
@@ -41,7 +41,7 @@ def summarize(state: NodeState) -> tuple[Any, ...]:
         state.log.last,
         state.known_commit_index,
         state.membership,
-        state.snapshot,
+        state.staged_snapshot or state.snapshot,
         state.recovering,
     )
 

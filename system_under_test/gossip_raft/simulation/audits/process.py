@@ -91,8 +91,8 @@ class ProcessAuditor:
     def on_encode(self, message: Message, round_trip: Callable[[Message], Message]) -> Message:
         return self._auditor.transmit(message, round_trip)
 
-    def on_call(self, request: Message, timeout_s: float) -> None:
-        self.audit(self._host.on_call, request, timeout_s)
+    def on_call(self, request: Message, address: str, timeout_s: float) -> None:
+        self.audit(self._host.on_call, request, address, timeout_s)
 
     def on_call_end(self, request: Message, reply: Message | None) -> None:
         del reply
@@ -204,8 +204,8 @@ class _ObservedNode(Node):
         super().tick(now)
         self._auditor.audit_step(self._auditor.after_tick, self._state.outbox, now)
 
-    def on_persisted(self) -> None:
-        super().on_persisted()
+    def on_persisted(self, duration: Nanos) -> None:
+        super().on_persisted(duration)
         self._auditor.audit_step(self._auditor.after_persisted, self._state.outbox)
 
     def apply(self, entry: Entry) -> None:

@@ -95,6 +95,18 @@ class ReplicationAudit(NodeAudit):
         elif type(body) is PullMismatch and body.last != log.last:
             raise Broken(Audit.PULLS, f"told {target} that its log ends with {entry_at(body.last)}")
 
+    def on_ready(self) -> None:
+        snapshot, log, config = self.state.snapshot, self.state.log, self.config
+        if snapshot is None:
+            return
+        kept = snapshot.position.index - log.base.index
+        kept_bytes = log.bytes_between(log.base.index, snapshot.position.index)
+        if kept > config.log_keep or kept_bytes > config.log_keep_bytes:
+            raise Broken(
+                Audit.COMPACTION,
+                f"keeps {kept:,} entries of {kept_bytes:,} bytes that its snapshot covers",
+            )
+
     def on_applied(self, entry: Entry) -> None:
         auditor = self.auditor
         if entry.index > auditor.applied_index:
@@ -241,7 +253,7 @@ class ReplicationAudit(NodeAudit):
             )
 
     def _check_snapshot(self) -> None:
-        snapshot, auditor = self.state.snapshot, self.auditor
+        snapshot, auditor = self.state.staged_snapshot or self.state.snapshot, self.auditor
         assert snapshot is not None
         position = snapshot.position
         has = f"has a snapshot up to {entry_at(position)}"

@@ -135,11 +135,13 @@ class RequestAudit(NodeAudit):
                 raise Broken(Audit.REFUSALS, f"lets more than {limit} of {kind.__name__} wait")
 
     def _pop_write(self, session: Session, answer: Body) -> _Request:
-        """Remove a waiting write of ``session``; a refusal is meant for the one that just came."""
+        """Remove a write of ``session`` that may be forwarded; prefer one that has just come."""
         writes = [
             key
             for key, waiting in self._waiting.items()
-            if type(body := waiting.message.body) is PutEntries and body.session == session
+            if type(body := waiting.message.body) is PutEntries
+            and body.session == session
+            and body.acknowledge_to is not None
         ]
         if not writes:
             raise Broken(Audit.ANSWERS, f"sent {answer} for {session}, of which no write waits")
@@ -247,6 +249,8 @@ class RequestAudit(NodeAudit):
             )
 
     def _is_transferring(self) -> bool:
+        if self.state.is_leader and self.state.is_transferring and self.state.has_resigned:
+            return True
         return any(
             type(waiting.message.body) is TransferLeadership and waiting.term == self.state.term
             for waiting in self._waiting.values()

@@ -92,7 +92,8 @@ def test_seeds_form_a_campaign_whose_failures_can_be_repeated(tmp_path: Path) ->
         (("--seeds", "0..1000000"), "--seeds: '0..1000000' holds more than 1,000,000 seeds"),
         (
             ("--explore", "luck"),
-            "--explore: 'luck' is not one of random, alone, pairs, long, aged, branches, resizes",
+            "--explore: 'luck' is not one of random, alone, pairs, long, aged, branches, resizes,"
+            " degraded, workloads",
         ),
     ],
 )

@@ -98,7 +98,6 @@ WRONG: dict[str, tuple[Rule, ...]] = {
 
 UNSEEN: dict[tuple[str, Rule], str] = {
     ("keeps_sync_source", yes): "a source that fell behind answers with a mismatch",
-    ("accepts_pulled_entries", yes): "only the pull under way is answered",
     ("may_commit", yes): "counts_toward_commit passes no position of an older term",
     ("is_current_election", yes): "counts_vote compares the term",
     ("is_confirmation", yes): "an answer of a later term deposes the leader first",

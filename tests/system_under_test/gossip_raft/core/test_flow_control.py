@@ -102,7 +102,7 @@ class Leader:
             while ready := self.node.take_ready():
                 requests += [m for m in ready.messages if isinstance(m.body, RequestVote)]
                 if ready.persist is not None:
-                    self.node.on_persisted()
+                    self.node.on_persisted(Nanos(0))
             for request in requests:
                 assert isinstance(request.body, RequestVote)
                 vote = Vote(request.body.term, granted=True, pre_vote=pre_vote)

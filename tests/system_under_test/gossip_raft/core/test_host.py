@@ -15,7 +15,7 @@ from hearsay.histories.cluster.trace import UNSTAMPED
 from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
 from hearsay.system_under_test.gossip_raft.core.messages import Heartbeat, Message, PutEntries
 from hearsay.system_under_test.gossip_raft.core.node import Node
-from hearsay.system_under_test.gossip_raft.core.ready import Persist
+from hearsay.system_under_test.gossip_raft.core.ready import Persist, StageSnapshot
 from hearsay.system_under_test.gossip_raft.core.requests.admission import payload_bytes
 from hearsay.system_under_test.gossip_raft.core.types import (
     ClientId,
@@ -64,6 +64,10 @@ class Ports:
         self.persists.append(persist)
         self.syncs.append(on_durable)
         self.done.append("persist")
+
+    def stage(self, stage: StageSnapshot, on_staged: Callable[[], None]) -> None:
+        del stage
+        on_staged()
 
     def sync(self) -> None:
         self.syncs.pop(0)()

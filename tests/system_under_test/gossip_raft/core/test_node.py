@@ -186,11 +186,16 @@ def test_nobody_but_the_owner_speaks_for_a_node() -> None:
     assert own.last == ORIGIN
 
 
-def test_entries_nobody_asked_for_are_not_taken() -> None:
+@pytest.mark.parametrize(("previous_index", "log_length"), [(0, 1), (1, 0)])
+def test_late_entries_are_taken_if_they_extend_the_log(
+    previous_index: int, log_length: int
+) -> None:
     node = booted()
-    pulled = PulledEntries(ORIGIN, (entry(1, 1),), Position(Term(1), LogIndex(1)), ORIGIN)
+    previous = Position(Term(min(1, previous_index)), LogIndex(previous_index))
+    late = entry(1, previous_index + 1)
+    pulled = PulledEntries(previous, (late,), Position(late.term, late.index), ORIGIN)
     node.step(message("n1", pulled, term=1), NOW)
-    assert node.log == ()
+    assert len(node.log) == log_length
 
 
 def test_a_node_that_would_drop_committed_entries_stops() -> None:

@@ -181,7 +181,7 @@ def test_rule_1_a_leader_counts_its_own_entry_only_when_it_is_on_disk() -> None:
     reported = record(N1, counter=5, term=1, last=at(1, 2))
     driven.hear(sent_by(N1, UpdatePosition(), reported, term=1))
     assert driven.node.status.commit == at(1, 1)
-    driven.node.on_persisted()
+    driven.node.on_persisted(Nanos(0))
     assert driven.node.status.commit == at(1, 2)
 
 

@@ -82,7 +82,7 @@ def state(node: NodeInProcess) -> Status:
     The node's only peer is down, so the other fields change only if it accepts a test's message.
     """
     status = node.status
-    return structs.replace(status, role="", leader=None, records=(), suspected=())
+    return structs.replace(status, role="", leader=None, records=(), suspected=(), not_answering=())
 
 
 async def send(node: NodeInProcess, path: str, data: bytes, *, timeout_s: float = 5) -> None:

@@ -30,6 +30,7 @@ CONSTANTS = {
     "BUSY_GAP_MAX": "runs with fast disks have gaps on both sides of it",
     "SHUTDOWN_TIMEOUT_MAX_S": "runs with long election time-outs reach it",
     "TRACED_CHARACTERS_MAX": "it only shortens the trace",
+    "_UNANSWERED_MAX": "long faults reach it",
     "BODY_BYTES_MAX": "it refuses bad input, which campaigns do not send",
     "INTEGER_MAX": "the same",
     "NON_MEMBERS_MAX": "the same",

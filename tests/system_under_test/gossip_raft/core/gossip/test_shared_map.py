@@ -62,7 +62,7 @@ class Side:
         return known
 
     def send(self, target: NodeId, body: Body, request: int = 1) -> Message:
-        self.gossip.refresh_own_record(None)
+        self.gossip.refresh_own_record(None, None)
         return self.gossip.envelope(target, RequestId(request), body)
 
     def versions(self) -> dict[NodeId, tuple[int, int]]:

@@ -21,7 +21,6 @@ from hearsay.system_under_test.gossip_raft.core.log.membership import (
 from hearsay.system_under_test.gossip_raft.core.messages import Status
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
 from hearsay.system_under_test.gossip_raft.core.types import (
-    ORIGIN,
     Entry,
     LogIndex,
     Membership,
@@ -101,13 +100,6 @@ def test_a_non_members_term_is_accepted_only_without_a_live_leader_and_with_a_lo
             Term(seen), Term(1), message, own, has_live_leader=recent
         )
         assert accepted_by_rule is accepted, (seen, message, recent)
-
-
-def test_losing_candidate_pulls_from_a_longer_log_before_it_campaigns_again() -> None:
-    own, longer = Position(Term(1), LogIndex(5)), Position(Term(2), LogIndex(1))
-    assert RULES.campaigns_again(own, ())
-    assert RULES.campaigns_again(own, (own, ORIGIN))
-    assert not RULES.campaigns_again(own, (ORIGIN, longer))
 
 
 def test_leadership_goes_only_to_a_log_as_long_as_the_leaders() -> None:

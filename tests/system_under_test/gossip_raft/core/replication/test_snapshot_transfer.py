@@ -42,7 +42,7 @@ def source_with(held: Snapshot) -> tuple[NodeState, SnapshotSource]:
 
 
 def request(source: SnapshotSource, transfer: SnapshotReceiver, bytes_max: int) -> SnapshotChunk:
-    chunk = source.chunk_for(N1, transfer.next_pull(bytes_max))
+    chunk = source.chunk_for(N1, transfer.next_pull(bytes_max, Nanos(0)))
     assert chunk is not None
     return chunk
 
@@ -108,4 +108,4 @@ def test_chunks_that_make_no_sense_end_the_transfer() -> None:
     assert not transfer.add(structs.replace(chunk, offset=1))
     assert not transfer.add(structs.replace(chunk, chunk=b""))
     assert not transfer.add(structs.replace(chunk, chunk=b"imagery"))
-    assert transfer.next_pull(2).offset == 0
+    assert transfer.next_pull(2, Nanos(0)).offset == 0

@@ -45,6 +45,7 @@ EVENTS: tuple[trace.NodeEvent, ...] = (
     trace.MembershipChanged(UNSTAMPED, LogIndex(3), (NodeId("n0"), NodeId("n1"))),
     trace.SourceChosen(UNSTAMPED, NodeId("n1")),
     trace.ReadServed(UNSTAMPED, index=3, leader_term=4),
+    trace.Resigned(UNSTAMPED, "slow", NodeId("n1")),
     trace.PullFailed(UNSTAMPED, NodeId("n1"), answered=False),
 )
 

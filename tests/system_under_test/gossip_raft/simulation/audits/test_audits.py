@@ -112,6 +112,7 @@ MISTAKES: Final = {
     Audit.SNAPSHOTS: Mistake(
         NodeState.take_snapshot, "self.memberships.at(position.index)", "Membership()"
     ),
+    Audit.COMPACTION: Mistake(NodeState._replace_snapshot, "if base >", "if 0 >"),
     Audit.SAME_STATE: Mistake(
         StateMachine.apply, "self._raw.add(entry)", "self._values['own'] = id(self)"
     ),

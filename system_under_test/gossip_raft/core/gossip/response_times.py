@@ -1,0 +1,63 @@
+"""How long the peers of a node take to answer its heartbeats."""
+
+from __future__ import annotations
+
+from collections import deque
+from typing import Final
+
+from hearsay.base.names import NodeId
+from hearsay.base.units import Nanos
+from hearsay.system_under_test.gossip_raft.core.types import RequestId
+
+SAMPLES_KEPT: Final = 3
+"""The number of measurements that describe a link or a disk; with more, a change shows later."""
+_UNANSWERED_MAX: Final = 64
+
+
+class ResponseTimes:
+    """The latest response times of each peer, in nanoseconds of our own clock.
+
+    A response time includes losses. If we send heartbeats at 0 and 100 ms, and only the second is
+    answered, at 102 ms, then the peer has taken 102 ms to respond.
+    """
+
+    def __init__(self) -> None:
+        self._unanswered: dict[NodeId, deque[tuple[RequestId, Nanos]]] = {}
+        """The heartbeats since the last one that each peer answered, with their times."""
+        self._samples: dict[NodeId, deque[int]] = {}
+
+    def on_heartbeat_sent(self, peer: NodeId, request: RequestId, now: Nanos) -> None:
+        if peer not in self._unanswered:
+            self._unanswered[peer] = deque(maxlen=_UNANSWERED_MAX)
+            self._samples[peer] = deque(maxlen=SAMPLES_KEPT)
+        self._unanswered[peer].append((request, now))
+
+    def on_reply(self, peer: NodeId, request: RequestId, now: Nanos) -> None:
+        unanswered = self._unanswered.get(peer)
+        if not unanswered or request < unanswered[0][0]:
+            return  # The reply is a copy, or the reply to a later heartbeat has overtaken it.
+        self._samples[peer].append(now - unanswered[0][1])
+        while unanswered and unanswered[0][0] <= request:
+            unanswered.popleft()
+
+    def round_trip(self, peer: NodeId) -> Nanos | None:
+        """Return the shortest of the latest response times of ``peer``; ``None`` if it has none."""
+        samples = self._samples.get(peer)
+        return Nanos(min(samples)) if samples else None
+
+    def unanswered_span(self, peer: NodeId) -> tuple[Nanos, Nanos] | None:
+        """Return the times of the first and the last heartbeat that ``peer`` has not answered."""
+        unanswered = self._unanswered.get(peer)
+        return (unanswered[0][1], unanswered[-1][1]) if unanswered else None
+
+    def range_of(self, peer: NodeId, now: Nanos) -> tuple[int, int] | None:
+        """Return the (best, worst) response time to expect of ``peer``; ``None`` if unknown.
+
+        A peer that has owed us an answer for 5 s takes at least 5 s, however fast it was before.
+        """
+        samples = self._samples.get(peer)
+        if not samples:
+            return None
+        unanswered = self._unanswered[peer]
+        waited_ns = now - unanswered[0][1] if unanswered else 0
+        return max(min(samples), waited_ns), max(*samples, waited_ns)
