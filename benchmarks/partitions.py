@@ -1,8 +1,9 @@
-"""Compare how clusters serve in partial partitions: ``nox -s bench -- partitions --help``.
+"""Compare how clusters serve in partial failures: ``nox -s bench -- partitions --help``.
 
-Each run has five nodes with election time-outs of 1 to 2 s, and goes through the three scenarios
-of Ng, Haridi and Carbone (EuroSys 2023). The systems take turns, seed by seed. The etcd on ``PATH``
-runs with pre-vote; like the built-in cluster, it also has check quorum.
+Each run has five nodes with election time-outs of 1 to 2 s. One goes through the three partitions
+of Ng, Haridi and Carbone (EuroSys 2023), and another through three cases with a degraded node. The
+systems take turns, seed by seed. The etcd on ``PATH`` runs with pre-vote; like the built-in
+cluster, it also has check quorum.
 """
 
 from __future__ import annotations
@@ -12,15 +13,16 @@ import statistics
 import tempfile
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
-from itertools import pairwise
+from itertools import pairwise, product
 from pathlib import Path
-from typing import Any, Final, TypeAlias
+from typing import Any, Final, NamedTuple, TypeAlias
 
 from rich.console import Console
 from rich.table import Table
 
 import hearsay
 from hearsay.analysis.stored_run import analyze
+from hearsay.base.names import NodeId
 from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.built_in_cluster.system import GossipRaft
 from hearsay.checker.interface.base import Budget
@@ -29,9 +31,12 @@ from hearsay.histories.cluster.poll import StatusPoll
 from hearsay.histories.cluster.trace import Committed
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.journal.journal import read_polls
+from hearsay.nemesis.faults.disk import DiskFull
 from hearsay.nemesis.faults.fault import Fault
+from hearsay.nemesis.faults.membership import TransferLeadership
 from hearsay.nemesis.faults.network import Hub, Isolate, Shun
-from hearsay.nemesis.faults.target import Follower, Held
+from hearsay.nemesis.faults.target import Follower, Held, Leader, Named
+from hearsay.nemesis.links.conditions import Slow
 from hearsay.nemesis.schedules.schedule import Schedule, TimedFault, heal_at
 from hearsay.store.store import RunDirectory
 from hearsay.system_under_test.databases.etcd import Etcd
@@ -40,35 +45,62 @@ Outages: TypeAlias = Mapping[tuple[str, str], Sequence[float]]
 """The longest time without a write in each run, in seconds, by scenario and system."""
 
 PARTITION_S: Final = 8
-LOAD: Final[Mapping[str, Any]] = {
-    "nodes": 5,
-    "time": 31,
-    "concurrency": 25,
-    "timeout": "500ms",
-    "rate": 100,
-}
-"""Many clients with a short time-out keep trying every node."""
-SCENARIOS: Final = {
-    0: "The leader and one follower cannot reach each other",
-    1: "Only the links of one follower work",
-    3: "The same, but that follower is behind and the leader is lost",
-}
-"""The scenarios, by the number of their fault in ``SCHEDULE``."""
+LOAD: Final[Mapping[str, Any]] = {"nodes": 5, "concurrency": 25, "rate": 100}
+"""Many clients keep trying every node."""
+
+
+class Series(NamedTuple):
+    """The faults of one run; ``scenarios`` names those that are measured, by their numbers."""
+
+    schedule: Schedule
+    timeout: str
+    scenarios: Mapping[int, str]
 
 
 def _step(at_ms: int, duration_ms: int, fault: Fault) -> TimedFault:
     return TimedFault(at_ns=Nanos(at_ms * MS), duration_ns=Nanos(duration_ms * MS), fault=fault)
 
 
-SCHEDULE: Final = Schedule(
-    steps=(
-        _step(1_000, 4_000, Shun(Follower())),
-        _step(7_000, 1_000 * PARTITION_S, Hub(Follower())),
-        _step(19_000, 2_600, Isolate(Follower())),
-        _step(21_500, 1_000 * PARTITION_S, Hub(Held(), isolates_leader=True)),
-        heal_at(30 * SECOND),
-    )
+def _named(*nodes: str) -> Named:
+    return Named(tuple(map(NodeId, nodes)))
+
+
+PARTITIONS: Final = Series(
+    Schedule(
+        steps=(
+            _step(1_000, 4_000, Shun(Follower())),
+            _step(7_000, 1_000 * PARTITION_S, Hub(Follower())),
+            _step(19_000, 2_600, Isolate(Follower())),
+            _step(21_500, 1_000 * PARTITION_S, Hub(Held(), isolates_leader=True)),
+            heal_at(30 * SECOND),
+        )
+    ),
+    timeout="500ms",
+    scenarios={
+        0: "The leader and one follower cannot reach each other",
+        1: "Only the links of one follower work",
+        3: "The same, but that follower is behind and the leader is lost",
+    },
 )
+DEGRADATIONS: Final = Series(
+    Schedule(
+        steps=(
+            _step(1_000, 1_000 * PARTITION_S, Isolate(Leader(), how=Slow(Nanos(300 * MS)))),
+            _step(11_000, 1_000 * PARTITION_S, DiskFull(Leader())),
+            _step(25_000, 1_000, TransferLeadership(_named("n0"))),
+            _step(27_000, 3_000 + 1_000 * PARTITION_S, Shun(_named("n3", "n4"))),
+            _step(30_000, 1_000 * PARTITION_S, DiskFull(_named("n1"))),
+            heal_at(38 * SECOND),
+        )
+    ),
+    timeout="2s",  # A write through a slow leader is slow, but counts.
+    scenarios={
+        0: "The leader's links are 300 ms slower",
+        1: "The leader's disk is full",
+        4: "The leader reaches two followers, and one of them has a full disk",
+    },
+)
+SCENARIOS: Final = (*PARTITIONS.scenarios.values(), *DEGRADATIONS.scenarios.values())
 
 
 class WithoutGossip(GossipRaft):
@@ -89,12 +121,14 @@ def lag_entries(run: RunDirectory, fault: FaultWindow) -> int:
     """Return the most committed entries that one node had and another lacked during ``fault``."""
     commits: list[tuple[int, str, int]]
     if run.polls.exists():
-        polls = (it for it in read_polls(run.polls) if isinstance(it, StatusPoll))
-        commits = [(it.answered, it.node, it.status.commit_index or 0) for it in polls]
+        polls = (poll for poll in read_polls(run.polls) if isinstance(poll, StatusPoll))
+        commits = [(poll.answered, poll.node, poll.status.commit_index or 0) for poll in polls]
     else:
         traces = analyze(run, Budget(), with_workload=False).traces
-        events = ((node, it) for node in traces for it in traces[node])
-        commits = [(it.at, node, it.index) for node, it in events if isinstance(it, Committed)]
+        events = ((node, event) for node in traces for event in traces[node])
+        commits = [
+            (event.at, node, event.index) for node, event in events if isinstance(event, Committed)
+        ]
     latest, lag = dict[str, int](), 0
     for at_ns, node, index in sorted(commits):
         latest[node] = index
@@ -112,7 +146,7 @@ def picture(outages: Outages, systems: Sequence[str]) -> Iterator[str]:
     height = len(SCENARIOS) * (36 + 22 * len(systems)) + 8
     yield f'<svg xmlns="http://www.w3.org/2000/svg" width="780" height="{height}"'
     yield '  font-family="system-ui, sans-serif" font-size="14" fill="#768390">'
-    for scenario in SCENARIOS.values():
+    for scenario in SCENARIOS:
         y += 36
         yield f'<text y="{y - 12}" font-weight="bold">{scenario}</text>'
         for system, color in zip(systems, ("#2f81f7", "#a371f7", "#db6d28"), strict=True):
@@ -122,7 +156,7 @@ def picture(outages: Outages, systems: Sequence[str]) -> Iterator[str]:
             yield f'<text x="{left - 10}" y="{y + 12}" text-anchor="end">{system}</text>'
             yield f'<g fill="{color}" fill-opacity="0.5" transform="translate({left} {y})">'
             yield f'<rect width="{median_s * per_s:.0f}" height="15"/>'
-            yield "".join(f'<circle cx="{it * per_s:.0f}" cy="7.5" r="3"/>' for it in seconds)
+            yield "".join(f'<circle cx="{run_s * per_s:.0f}" cy="7.5" r="3"/>' for run_s in seconds)
             yield "</g>"
             yield f'<text x="{left + max(seconds) * per_s + 10:.0f}" y="{y + 12}">{label}</text>'
             y += 22
@@ -131,7 +165,7 @@ def picture(outages: Outages, systems: Sequence[str]) -> Iterator[str]:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--seeds", type=int, default=10, help="number of runs of each system")
+    parser.add_argument("--seeds", type=int, default=5, help="number of runs of each system")
     parser.add_argument("--picture", type=Path, help="write the results to this SVG file")
     arguments = parser.parse_args()
     etcd_version = Etcd().describe_version().split()[2]
@@ -142,29 +176,39 @@ def main() -> None:
     }
     outages, lags = defaultdict(list), defaultdict(list)
     console = Console()
-    for seed in range(arguments.seeds):
-        for name, options in systems.items():
+    for seed, (name, options) in product(range(arguments.seeds), systems.items()):
+        for series in (PARTITIONS, DEGRADATIONS):
             with tempfile.TemporaryDirectory(prefix="hearsay-benchmark-") as store:
-                run = hearsay.run(**options, **LOAD, seed=seed, schedule=SCHEDULE, store=store)
+                run = hearsay.run(
+                    **options,
+                    **LOAD,
+                    time=series.schedule.steps[-1].at_ns / SECOND + 1,
+                    timeout=series.timeout,
+                    seed=seed,
+                    schedule=series.schedule,
+                    store=store,
+                )
                 faults = {fault.number: fault for fault in run.history.faults}
                 assert run.directory is not None, run
-                assert not run.anomalies, run
-                for number, scenario in SCENARIOS.items():
+                for number, scenario in series.scenarios.items():
                     outages[scenario, name].append(outage_s(run.history, faults[number]))
-                lags[name].append(lag_entries(run.directory, faults[0]))
-            console.print(f"seed {seed}, {name}: done")
+                if series is PARTITIONS:
+                    lags[name].append(lag_entries(run.directory, faults[0]))
+                assert not run.anomalies, run
+        console.print(f"seed {seed}, {name}: done")
+
     table = Table("median (least to most)", *systems, title="Most seconds without a write")
-    for scenario in SCENARIOS.values():
-        table.add_row(scenario, *(_spread(outages[scenario, it], 1) for it in systems))
+    for scenario in SCENARIOS:
+        table.add_row(scenario, *(spread(outages[scenario, name], digits=1) for name in systems))
     lag = "Most entries that a node lacks in the first scenario"
-    table.add_row(lag, *(_spread(lags[it], 0) for it in systems))
+    table.add_row(lag, *(spread(lags[name], digits=0) for name in systems))
     console.print(table)
     if arguments.picture:
         arguments.picture.write_text("\n".join((*picture(outages, [*systems]), "")))
 
 
-def _spread(values: Sequence[float], digits: int) -> str:
-    least, median, most = (f"{it(values):.{digits}f}" for it in (min, statistics.median, max))
+def spread(values: Sequence[float], *, digits: int) -> str:
+    least, median, most = (f"{pick(values):.{digits}f}" for pick in (min, statistics.median, max))
     return f"{median} ({least} to {most})"
 
 

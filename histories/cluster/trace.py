@@ -249,9 +249,9 @@ ResignationReason: TypeAlias = Literal["disk_full", "slow", "no_progress"]
 
 
 class Resigned(TraceEvent, frozen=True, tag="resigned"):
-    """The leader has found that it leads badly, and begins to hand over to ``successor``.
+    """The leader has found that it leads badly, steps down, and asks ``successor`` to campaign.
 
-    It steps down even if that fails.  No invariant depends on the event.
+    No invariant depends on the event.
     """
 
     reason: ResignationReason

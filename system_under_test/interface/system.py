@@ -162,8 +162,9 @@ class System:
         stall_max_s: The seconds within which the system must serve reads and writes, while a
             majority of the nodes of each role is healthy and connected.  A longer stall is a
             violation.  By default it is ``recovery_timeout_s``.
-        tolerates_partial_partitions: True if ``stall_max_s`` also holds while just one node can
-            reach a majority in both directions.  Raft does not promise that.
+        tolerates_partial_partitions: True if ``stall_max_s`` also holds while the nodes outside
+            that majority have degraded links or disks, and while just one node can reach a majority
+            in both directions.  Raft promises neither.
         locks_end_with_holder: True if a lock may become free once the node through which it was
             taken is killed, as with ``flock`` or a lease.  Each client then stays at its node.
         recovery_timeout_s: The seconds after healing within which the system must serve what it

@@ -478,3 +478,36 @@ def test_a_stall_of_one_class_is_left_out_only_if_it_overlaps_one_of_all_calls(
     run = journal([], during, lambda second: Read("k") if is_read(second) else Write("k", 1))
     anomalies = anomalies_of(run, stall_max_s=1, clients_choose_nodes=True)
     assert {anomaly.symptom for anomaly in anomalies} == symptoms
+
+
+@pytest.mark.parametrize(
+    ("others", "verdict"),
+    [
+        (fault("slow", "n0"), Invalid),
+        (fault("lossy", "n0"), Invalid),
+        (fault("disk:full", "n0"), Invalid),
+        (fault("partition:slow", "n0", cuts=ISOLATED), Invalid),
+        (fault("partition:slow", "n0", "n2", cuts="02 20"), Invalid),  # All other links are good.
+        (fault("partition:slow", cuts="01 12 20"), Valid),
+        (fault("slow", "n0", "n1"), Valid),
+        ([*fault("disk:slow", "n0"), *fault("kill", "n1", number=1)], Valid),
+        (fault("connections:limit", "n0"), Valid),
+        (fault("clock:rate", "n0"), Valid),
+        (fault("my-own", "n0"), Valid),
+    ],
+)
+def test_a_system_that_tolerates_it_must_serve_while_a_minority_is_degraded(
+    others: list[ClusterEvent], verdict: type
+) -> None:
+    run = journal(others, all_refuse)
+    assert isinstance(verdict_of(run), Valid)
+    assert isinstance(verdict_of(run, tolerates_partial_partitions=True), verdict)
+
+
+@pytest.mark.parametrize(("slow", "verdict"), [("n0", Invalid), ("n1", Inconclusive)])
+def test_a_smart_client_at_a_slow_node_proves_a_stall_only_if_that_node_still_leads(
+    slow: str, verdict: type
+) -> None:
+    run = journal(fault("slow", slow, span=(2, 9)), lambda _: (slow, 0, REFUSED))
+    declared = {"clients_choose_nodes": True, "tolerates_partial_partitions": True}
+    assert isinstance(verdict_of(run, **declared), verdict)

@@ -240,6 +240,10 @@ GUARDS: Final[dict[str, dict[str, tuple[str, ...]]]] = {
             "test_an_answer_that_is_due_is_waited_for_as_long_as_such_answers_took",
             "golden/lost_answer_is_asked_for_again",
         ),
+        "sizes and time-outs follow the link": (
+            "test_the_timeout_doubles_whenever_a_call_has_expired_until_an_answer_comes",
+            "test_batches_shrink_while_answers_are_slow_and_grow_again",
+        ),
         "three causes of a mismatch": (
             "golden/rollback_to_common_point",
             "golden/source_behind_never_truncates",
@@ -260,7 +264,7 @@ GUARDS: Final[dict[str, dict[str, tuple[str, ...]]]] = {
         ),
         "fresh, then near, then few children": (
             "test_among_fresh_sources_the_nearest_is_chosen_then_the_one_with_fewer_children",
-            "test_the_typical_time_lies_among_the_measured_ones",
+            "test_a_response_time_includes_the_heartbeats_that_were_lost",
         ),
         "a place is left only for a much nearer one": (
             "test_a_sync_source_is_left_for_a_much_nearer_one_and_not_left_again_when_times_waver",
@@ -272,6 +276,7 @@ GUARDS: Final[dict[str, dict[str, tuple[str, ...]]]] = {
             "golden/lost_messages_stall_nothing",
             "golden/suspicion_frees_a_place",
         ),
+        "left if it gets nothing": ("mutants/keeps-stuck-source",),
         "depth and children are limited": (
             "test_nodes_that_reach_each_other_settle_within_the_limits",
             "test_chains_settle_within_their_limits_and_carry_writes",
@@ -422,6 +427,11 @@ GUARDS: Final[dict[str, dict[str, tuple[str, ...]]]] = {
             "golden/snapshot_within_the_log",
             "mutants/keeps-conflicting-log",
         ),
+        "the log is limited by bytes": ("mutants/keeps-large-log",),
+        "chunks survive a pre-vote": ("mutants/pre-vote-drops-chunks",),
+        "a large snapshot is written in the background": (
+            "test_writes_overtake_a_staged_snapshot_which_is_then_only_renamed",
+        ),
         "the raw log is a window": (
             "test_the_window_holds_the_newest_entries_that_fit_and_counts_the_others",
             "test_the_window_does_not_depend_on_whether_the_node_was_restored_from_a_snapshot",
@@ -448,6 +458,13 @@ GUARDS: Final[dict[str, dict[str, tuple[str, ...]]]] = {
         "finishing what was begun": (
             "test_a_node_that_is_asked_to_end_finishes_what_it_has_begun_and_begins_nothing",
             "mutants/skips-while-stopping",
+        ),
+    },
+    "D14": {
+        "a leader resigns if it is slow, stuck or full, and only then": (
+            "golden/leader_resigns",
+            "mutants/slow-leader-stays",
+            "mutants/full-leader-stays",
         ),
     },
 }

@@ -13,6 +13,8 @@ from hearsay.base.units import SECOND, Nanos
 from hearsay.checker.liveness.liveness import check_liveness
 from hearsay.checker.verdicts.verdict import Invalid
 from hearsay.histories.cluster.event import LagChecked, Wait
+from hearsay.nemesis.conditions import Link
+from hearsay.nemesis.links.conditions import RpcFault, RpcFaultKind
 from hearsay.system_under_test.gossip_raft.core.messages import GossipRecord, Status
 from hearsay.system_under_test.gossip_raft.core.types import (
     LogIndex,
@@ -24,6 +26,7 @@ from hearsay.system_under_test.gossip_raft_adapter.settling import pending_waits
 from hearsay.worlds.simulated.exploration.swarm import sample_plan
 from hearsay.worlds.simulated.run import simulate
 from tests.system_under_test.gossip_raft.records import at, record
+from tests.system_under_test.gossip_raft.watched import WatchedCluster
 from tests.tiers import full_after
 from tests.zoo.catalogue import CATALOGUE
 from tests.zoo.guided_swarm import plan_for_mutant
@@ -234,3 +237,26 @@ def test_a_cluster_without_a_leader_names_the_one_that_some_still_obey() -> None
     assert unsettled_reason(NODES, lost) == "no node leads"
     obeying = {node: status(node, "follower", last, leader=A) for node in (B, C)}
     assert unsettled_reason(NODES, lost | obeying) == "no node leads, but b, c believe that a leads"
+
+
+def test_a_cluster_is_not_at_rest_while_the_calls_of_one_node_to_another_fail() -> None:
+    statuses = {node: status(node, "follower", at(2, 5), leader=A) for node in NODES}
+    statuses[A] = status(A, "leader", at(2, 5), leader=A)
+    assert unsettled_reason(NODES, statuses) is None
+
+    statuses[B] = structs.replace(statuses[B], not_answering=(C,))
+    assert unsettled_reason(NODES, statuses) == "b gets no answers from c"
+    assert [(wait.node, wait.awaits) for wait in pending_waits(NODES, statuses)] == [(B, (C,))]
+    assert unsettled_reason((A, B), statuses) is None  # c is gone for good.
+
+
+def test_a_node_notices_that_its_calls_fail_although_it_hears_the_peer() -> None:
+    cluster = WatchedCluster(3)
+    cluster.run(1_000)
+    caller, callee = (node for node in cluster.nodes if node != cluster.leading())
+    assert unsettled_reason(cluster.nodes, cluster.statuses()) is None
+
+    cluster.network.impose([Link(caller, callee)], RpcFault(RpcFaultKind.DROP_REQUEST))
+    cluster.run(1_000)
+    problem = unsettled_reason(cluster.nodes, cluster.statuses())
+    assert problem == f"{caller} gets no answers from {callee}"

@@ -311,15 +311,17 @@ class AnyRequestPostpones(Patched):
     )
 
 
-class SameTimeout(Rules):
+class SameTimeout(Patched):
     """All nodes wait equally long before they campaign.
 
-    Mechanism: the election timeout is not random, so nodes that start together split the votes
-        again and again.
+    Mechanism: the election timeout is not random, and no pre-vote gives way to another. So nodes
+        that start together split the votes again and again.
     Seen: the Raft paper (5.2) explains why election time-outs must be random.
     Needs: nodes that start at the same time.
     Revealed by: a cluster that stays without a leader.
     """
+
+    patches = (Patch(Elections, "on_request_vote", "self._gives_way_to(candidate)", "False"),)
 
     def election_timeout(self, shortest: Nanos, longest: Nanos, rng: random.Random) -> Nanos:
         del longest, rng

@@ -60,13 +60,13 @@ class Degradations:
         """Degrade the leader in any way, and up to a minority of nodes with it."""
         count = self.rng.randint(1, minority_size(len(self.nodes)))
         # Those that are hit at once cannot take over; those hit later may just have done so.
-        others = [self.rng.choice((Leader(), Follower())) for _ in range(count - 1)]
+        others = [self.rng.choice((Leader(), Follower(), Relay())) for _ in range(count - 1)]
         gap_ns = self._elections(0.1, 6)
         return self._in_turn(*map(self._sickness, (Leader(), *others)), gap_ns=gap_ns)
 
     def sick_relay(self) -> list[TimedFault]:
-        """Let a follower pull from another one, and then degrade that."""
-        source_fails = self.rng.choice((DiskFull(Relay(), reclaims=True), self._sickness(Relay())))
+        """Let a follower pull from another one, which then gets no more entries."""
+        source_fails = DiskFull(Relay(), reclaims=True)
         return self._in_turn(Shun(Follower()), source_fails, gap_ns=self._elections(4, 5))
 
     def distant_hub(self) -> list[TimedFault]:

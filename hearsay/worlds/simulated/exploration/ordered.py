@@ -336,8 +336,15 @@ def degraded(seed: int, given: GivenOptions) -> SimulatedPlan:
 
     options = {"nodes": rng.choice(sizes), "workload": rng.choice(("register", "unique-ids"))}
     faults = ("slow", "disk")
+    topologies = _CHAINS if scenario is Degradations.sick_minority else _CHAINS[:1]
     plan = _dense_plan(
-        seed, faults, options, given, adjust, election_ns=_DEGRADED_ELECTION_NS, topologies=_CHAINS
+        seed,
+        faults,
+        options,
+        given,
+        adjust,
+        election_ns=_DEGRADED_ELECTION_NS,
+        topologies=topologies,
     )
     limit_s = stall_max_s(plan)
     if plan.options.faults != faults or plan.options.schedule is not None or limit_s is None:

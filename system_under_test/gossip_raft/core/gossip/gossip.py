@@ -353,21 +353,6 @@ class Gossip:
                 return True
         return False  # The chain of sync sources is a cycle that does not include us.
 
-    def voters_that_can_lead(self) -> list[GossipRecord]:
-        """Return the records of the other voters that are alive, in our term, and able to lead."""
-        state = self._state
-        records = (
-            self.records.get(voter) for voter in state.membership.voters if voter != state.id
-        )
-        return [
-            record
-            for record in records
-            if record is not None
-            and record.term == state.term
-            and record.commit_delay is not None
-            and not self.failure_detector.suspects(record.node)
-        ]
-
     def most_up_to_date_voter(self) -> NodeId | None:
         """Return the other voter with the most up-to-date log, or ``None`` if there is none.
 

@@ -63,7 +63,7 @@ class Audit(Enum):
     )
     CAMPAIGNS = (
         "a campaign is justified",
-        "D6, D9, D13",
+        "D6, D9, D13, D14",
         "only a voter without news of a leader may campaign, after a pre-vote or at the"
         " leader's request, and not with a full disk",
         "needless elections depose a healthy leader, and clients must wait",
@@ -90,7 +90,7 @@ class Audit(Enum):
     )
     CHECK_QUORUM = (
         "a leader needs contact with a majority",
-        "D6",
+        "D6, D14",
         "a leader must step down if it has lost contact with a majority, and else only to resign",
         "clients can wait in vain at a leader that commits nothing, or lose a healthy one",
     )

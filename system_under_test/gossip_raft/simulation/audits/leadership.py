@@ -110,7 +110,7 @@ class LeadershipAudit(NodeAudit):
             is_ready = record and (record.term, record.last) == (state.term, state.log.last)
             if self.view.before.role is not Role.LEADER or body.term != state.term:
                 raise Broken(Audit.TRANSFER, f"does not lead, but asked {target} to take over")
-            # A leader that was removed steps down at once, and picks the best successor there is.
+            # A leader that resigns or was removed steps down at once, whatever its successor has.
             if state.is_leader and (not is_ready or target not in state.membership.voters):
                 raise Broken(
                     Audit.TRANSFER,

@@ -249,8 +249,6 @@ class RequestAudit(NodeAudit):
             )
 
     def _is_transferring(self) -> bool:
-        if self.state.is_leader and self.state.is_transferring and self.state.has_resigned:
-            return True
         return any(
             type(waiting.message.body) is TransferLeadership and waiting.term == self.state.term
             for waiting in self._waiting.values()

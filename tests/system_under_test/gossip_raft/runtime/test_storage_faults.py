@@ -13,7 +13,7 @@ import pytest
 
 from hearsay.base.names import NodeId
 from hearsay.system_under_test.gossip_raft.core.log.durable_log import Owner
-from hearsay.system_under_test.gossip_raft.core.ready import Persist
+from hearsay.system_under_test.gossip_raft.core.ready import Persist, StageSnapshot
 from hearsay.system_under_test.gossip_raft.core.types import (
     DurableState,
     Entry,
@@ -418,3 +418,62 @@ async def test_a_disk_that_is_really_full_recovers_when_space_returns(
     assert not heard.errors
     state = loaded(tiny_disk / "n0")
     assert (len(state.log), state.hard) == (index, hard(2))
+
+
+LARGE = Snapshot(at(1), 1, Membership((NodeId("n0"),)), b"image " * 100)
+
+
+async def staging(path: Path, files: FileOps) -> tuple[Heard, asyncio.Event]:
+    """Append two entries, and begin to stage ``LARGE``; the event is set when that has ended."""
+    heard, staged = Heard(path, files), asyncio.Event()
+    heard.storage.load()
+    await heard.persist(Persist(hard(1), None, (entry(1), entry(2))))
+    heard.storage.stage(StageSnapshot(LARGE, piece_bytes=20), staged.set)
+    return heard, staged
+
+
+async def test_writes_overtake_a_staged_snapshot_which_is_then_only_renamed(tmp_path: Path) -> None:
+    heard, staged = await staging(tmp_path, FileOps())
+    await heard.persist(Persist(hard(2), None, (entry(3),)))
+    assert not staged.is_set()
+
+    await asyncio.wait_for(staged.wait(), 10)
+    (temporary,) = unfinished(tmp_path)
+    inode = temporary.stat().st_ino
+    os.link(temporary, tmp_path / "keeps-the-inode-in-use")
+    await heard.persist(Persist(hard(2), None, (), LARGE, at(1)))
+    close(heard.storage)
+
+    assert temporary.with_suffix("").stat().st_ino == inode
+    assert loaded(tmp_path) == DurableState(hard(2), (entry(2), entry(3)), LARGE, at(1))
+
+
+async def test_another_snapshot_cancels_the_staged_one(tmp_path: Path) -> None:
+    heard, staged = await staging(tmp_path, FileOps())
+    await heard.persist(Persist(hard(2), None, (), snapshot(2), at(2)))
+    await heard.persist(Persist(hard(3), None, (), snapshot(2), None))
+    assert unfinished(tmp_path) == []
+    close(heard.storage)
+
+    assert not staged.is_set()
+    assert loaded(tmp_path).snapshot == snapshot(2)
+
+
+async def test_a_staged_snapshot_that_finds_the_disk_full_is_written_later(tmp_path: Path) -> None:
+    heard, staged = await staging(tmp_path, SmallDisk(1_400))
+    await asyncio.wait_for(staged.wait(), 10)
+    assert unfinished(tmp_path) == []
+
+    await heard.persist(Persist(hard(2), None, (), LARGE, at(1)))
+    close(heard.storage)
+    assert (heard.full, heard.errors) == ([True], [])
+    assert loaded(tmp_path).snapshot == LARGE
+
+
+async def test_a_failed_sync_of_a_staged_snapshot_stops_the_node(tmp_path: Path) -> None:
+    disk = SmallDisk(10_000)
+    heard, staged = await staging(tmp_path, disk)
+    disk.sync_error = errno.EIO
+    await heard.error()
+    close(heard.storage)
+    assert not staged.is_set()

@@ -413,3 +413,17 @@ def test_rare_messages_of_nodes_are_echoed_but_no_request_of_a_client() -> None:
     reads = [env.send("p0", B, READ), env.send(A, B, READ)]
     assert sorted(env.run()) == sorted(pulls + pulls[:ECHOES_MAX] + reads)
     assert max(env.times) > 1_000 * MS
+
+
+@pytest.mark.parametrize("condition", [None, Lossy(straggling=0.001)])
+def test_a_large_message_takes_time_and_holds_up_the_next(condition: Condition | None) -> None:
+    env = NetworkEnv(options=NetworkOptions(bytes_per_s=100_000))
+    if condition is not None:
+        env.network.impose([AB], condition)
+    large = Entry(Term(1), LogIndex(1), None, (Put("k", "x" * 100_000),))
+    env.send("a", "b", PulledEntries(ORIGIN, (large,), ORIGIN, ORIGIN))
+    env.send("a", "b", HEARTBEAT)
+    answer = env.send("b", "a", HEARTBEAT_REPLY)
+
+    assert env.run(1_000) == [answer]
+    assert len(env.run(20)) == 2

@@ -283,3 +283,16 @@ def test_a_leader_that_begins_a_change_after_its_own_removal_is_reported() -> No
     violation = cluster.auditor.report.violation
     assert violation is not None
     assert violation.explanation.endswith("although its own removal is committed")
+
+
+@pytest.mark.deep
+def test_a_call_to_the_old_address_of_a_node_that_was_added_again_is_reported() -> None:
+    mistake = Mistake(
+        GrpcNetwork._start_call,
+        "self._resolve(target)",
+        "(self._resolve(target) and self._addresses.setdefault(target, self._resolve(target)))",
+    )
+    plans = (alone(seed, {}) for seed in range(20))
+    violations = (simulate(plan, audit_until_ns=END_NS).audits.violation for plan in plans)
+    with mistake.planted():
+        assert any(found and "but that node is at" in found.explanation for found in violations)

@@ -1,0 +1,251 @@
+"""The cluster serves while a minority is degraded, and its transfers finish on bad links."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from itertools import count
+
+import pytest
+
+from hearsay.base.names import NodeId
+from hearsay.base.seeds import derive_rng
+from hearsay.base.units import MS, SECOND, Nanos
+from hearsay.histories.cluster.trace import SnapshotTaken
+from hearsay.nemesis.conditions import Full, Link, SlowToSync
+from hearsay.nemesis.links.conditions import (
+    CUT,
+    Condition,
+    Distribution,
+    Lossy,
+    RpcFault,
+    RpcFaultKind,
+    Slow,
+    Throttled,
+)
+from hearsay.system_under_test.gossip_raft.core.client_session import (
+    CallAnswered,
+    ClientPolicy,
+    Execute,
+    SessionTimeouts,
+)
+from hearsay.system_under_test.gossip_raft.core.types import ClientId, Put
+from hearsay.system_under_test.gossip_raft.runtime.clock import sleep_for
+from hearsay.system_under_test.gossip_raft.simulation.cluster import (
+    ClusterOptions,
+    SimulatedCluster,
+)
+from hearsay.system_under_test.gossip_raft.simulation.disk import DiskOptions
+from hearsay.system_under_test.gossip_raft.simulation.network import NetworkOptions
+from tests.system_under_test.gossip_raft.watched import done
+
+pytestmark = pytest.mark.deep
+
+
+def lost(method: str) -> RpcFault:
+    return RpcFault(RpcFaultKind.DROP_REQUEST, methods=(method,))
+
+
+class Scene:
+    """A simulated cluster with default time-outs, in which ``leader`` has just been elected."""
+
+    def __init__(self, options: ClusterOptions) -> None:
+        self.cluster = SimulatedCluster(options, lambda name: derive_rng(1, name))
+        self._names = count()
+        self.wait(4)
+        leader = done(self.cluster.leader())
+        assert leader is not None
+        self.leader = leader
+        self.followers = [node for node in self.cluster.nodes if node != leader]
+        self._first_term = self._term()
+
+    @property
+    def elections(self) -> int:
+        assert self.cluster.auditor.report.violation is None
+        return self._term() - self._first_term
+
+    def wait(self, seconds: int) -> None:
+        self.cluster.scheduler.run_for(seconds * SECOND)
+
+    def impose(
+        self, ones: Iterable[NodeId], others: Iterable[NodeId], condition: Condition
+    ) -> None:
+        """Impose ``condition`` on the links between two groups of nodes, in both directions."""
+        pairs = [(one, other) for other in others for one in ones if one != other]
+        links = {Link(*ends) for pair in pairs for ends in (pair, pair[::-1])}
+        self.cluster.network.impose(links, condition)
+
+    def writes_within(self, seconds: int, *, size_bytes: int = 1, pause_ms: int = 0) -> int:
+        """Let one client write to ten keys in turn; return the number of its successes."""
+        cluster = self.cluster
+        until_ns = cluster.scheduler.now + seconds * SECOND
+
+        async def write_until_timeout() -> int:
+            name, policy = ClientId(f"c{next(self._names)}"), ClientPolicy(follows_leader=True)
+            client = cluster.client(name, 0, SessionTimeouts(), policy)
+            written = 0
+            while cluster.scheduler.now < until_ns:
+                write = Execute((Put(f"k{written % 10}", "x" * size_bytes),))
+                if not isinstance(await client.call(write), CallAnswered):
+                    break
+                written += 1
+                await sleep_for(Nanos(pause_ms * MS))  # This is virtual time.
+            await client.close()
+            return written
+
+        total = 0
+        while cluster.scheduler.now < until_ns:
+            total += cluster.clients.run(write_until_timeout())
+        return total
+
+    def lag_of(self, node: NodeId) -> int:
+        commits = self.cluster.indexes()
+        return max(commits.values()) - commits[node]
+
+    def _term(self) -> int:
+        return max(status.term for status in self.cluster.statuses().values())
+
+
+@pytest.mark.parametrize("delay_ms", [50, 200, 450, 700, 950])
+@pytest.mark.parametrize("slow_part", ["links", "disk"])
+def test_a_slow_leader_is_replaced_however_slow_it_is(slow_part: str, delay_ms: int) -> None:
+    scene = Scene(ClusterOptions(nodes=3))
+    healthy = scene.writes_within(1)
+
+    if slow_part == "links":
+        scene.impose([scene.leader], scene.followers, Slow(Nanos(delay_ms * MS)))
+    else:
+        scene.cluster.disks[scene.leader].impose(SlowToSync(Nanos(delay_ms * MS)))
+    scene.writes_within(9, pause_ms=200)
+    assert 3 * scene.writes_within(1) > healthy
+
+
+@pytest.mark.parametrize(
+    "condition",
+    [
+        Slow(Nanos(50 * MS), Nanos(50 * MS)),
+        Slow(Nanos(100 * MS), Nanos(100 * MS), Distribution.EXPONENTIAL),
+        Slow(Nanos(450 * MS)),
+        Lossy(loss=0.2),
+    ],
+    ids=repr,
+)
+def test_the_leader_stays_if_all_links_are_equally_bad(condition: Condition) -> None:
+    scene = Scene(ClusterOptions(nodes=5))
+    scene.impose(scene.cluster.nodes, scene.cluster.nodes, condition)
+    assert scene.writes_within(30, pause_ms=500) >= 10
+    assert scene.elections == 0
+
+
+def test_a_stuck_leader_hands_over_to_the_side_that_its_entries_do_not_reach() -> None:
+    scene = Scene(ClusterOptions(nodes=9))
+    sick, healthy = [scene.leader, *scene.followers[-3:]], scene.followers[:-3]
+    links = [Link(puller, source) for puller in healthy for source in sick]
+    scene.cluster.network.impose(links, lost("PullEntriesRPC"))
+
+    scene.writes_within(4, pause_ms=500)
+    assert done(scene.cluster.leader()) in healthy
+    assert scene.elections == 1
+
+
+def test_a_stuck_leader_resigns_although_its_own_membership_would_need_it() -> None:
+    scene = Scene(ClusterOptions(nodes=3))
+    pulls = [Link(follower, scene.leader) for follower in scene.followers]
+    scene.cluster.network.impose(pulls, lost("PullEntriesRPC"))
+    scene.wait(1)
+
+    done(scene.cluster.remove(scene.followers[0]))  # Only the leader gets this entry.
+    assert scene.writes_within(5, pause_ms=500) > 0
+
+
+def test_a_leader_whose_heartbeats_are_lost_resigns_even_if_the_others_are_slow() -> None:
+    scene = Scene(ClusterOptions(nodes=3))
+    scene.impose(scene.cluster.nodes, scene.cluster.nodes, Slow(Nanos(300 * MS)))
+    heartbeats = [Link(scene.leader, follower) for follower in scene.followers]
+    scene.cluster.network.impose(heartbeats, lost("HeartbeatRPC"))
+    scene.wait(10)
+    assert done(scene.cluster.leader()) in scene.followers
+
+
+@pytest.mark.parametrize(
+    ("method", "elections_max"), [("PullEntriesRPC", 0), ("RequestVoteRPC", 6)]
+)
+def test_leaders_do_not_keep_resigning_for_a_fast_node_that_cannot_win(
+    method: str, elections_max: int
+) -> None:
+    scene = Scene(ClusterOptions(nodes=5))
+    *others, fast = (scene.leader, *scene.followers)
+    scene.cluster.network.impose([Link(fast, other) for other in others], lost(method))
+    scene.writes_within(2, pause_ms=500)
+
+    scene.impose(others, others, Slow(Nanos(30 * MS)))
+    scene.writes_within(40, pause_ms=500)
+    assert scene.elections <= elections_max
+
+
+@pytest.mark.parametrize("nodes", [4, 5, 6, 7])
+def test_votes_are_not_split_on_long_links(nodes: int) -> None:
+    scene = Scene(ClusterOptions(nodes=nodes))
+    scene.impose(scene.cluster.nodes, scene.cluster.nodes, Slow(Nanos(450 * MS)))
+    scene.wait(2)
+
+    done(scene.cluster.kill(scene.leader))
+    scene.wait(6)
+    assert done(scene.cluster.leader()) is not None
+    assert scene.elections == 1
+
+
+def test_a_leader_with_a_full_disk_stays_if_no_other_node_has_room() -> None:
+    scene = Scene(ClusterOptions(nodes=3))
+    for node in (*scene.followers, scene.leader):
+        scene.cluster.disks[node].impose(Full(reclaims=True))
+        scene.writes_within(1, pause_ms=100)
+    scene.wait(5)
+    assert done(scene.cluster.leader()) == scene.leader
+
+
+def test_a_slow_follower_loses_its_place_in_a_chain() -> None:
+    scene = Scene(ClusterOptions(nodes=5, node={"children_max": 1}))
+    healthy = scene.writes_within(1)
+
+    sources = done(scene.cluster.sources())
+    (first,) = (node for node, source in sources.items() if source == scene.leader)
+    scene.impose([first], scene.cluster.nodes, Slow(Nanos(100 * MS)))
+    scene.writes_within(3, pause_ms=200)
+    assert 3 * scene.writes_within(1) > healthy
+
+
+def test_an_entry_gets_through_a_link_that_needs_many_timeouts_for_it() -> None:
+    scene = Scene(ClusterOptions(nodes=3))
+    follower = scene.followers[0]
+    narrow = [Link(source, follower) for source in scene.cluster.nodes if source != follower]
+    scene.cluster.network.impose(narrow, Throttled(20_000))
+
+    assert scene.writes_within(1, size_bytes=200_000, pause_ms=1_000) == 1
+    scene.wait(40)
+    assert scene.lag_of(follower) == 0
+
+
+def test_a_follower_catches_up_over_narrow_links_without_an_election() -> None:
+    scene = Scene(ClusterOptions(nodes=3, network=NetworkOptions(bytes_per_s=200_000)))
+    needed, other = scene.followers
+    scene.impose([needed], scene.cluster.nodes, CUT)
+    scene.writes_within(30, size_bytes=20_000)
+
+    # The first batch is as large as ever, and blocks the link.  The later ones must not.
+    scene.cluster.network.heal()
+    scene.wait(8)
+    assert scene.lag_of(needed) > 0
+    done(scene.cluster.kill(other))
+    scene.wait(20)
+    assert (scene.lag_of(needed), scene.elections) == (0, 0)
+
+
+def test_a_large_snapshot_does_not_silence_a_node() -> None:
+    # The snapshot has ten values of 100 kB, and takes two election time-outs to write.
+    settings = {"batch_bytes_max": 100_000, "snapshot_bytes_max": 400_000}
+    scene = Scene(ClusterOptions(nodes=3, node=settings, disk=DiskOptions(bytes_per_s=400_000)))
+
+    assert scene.writes_within(30, size_bytes=100_000) > 20
+    taken = [event for event in scene.cluster.traces[scene.leader] if type(event) is SnapshotTaken]
+    assert taken[-1].index > 15
+    assert scene.elections == 0
