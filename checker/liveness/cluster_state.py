@@ -77,7 +77,7 @@ class ClusterState:
     def degraded(self) -> frozenset[str]:
         """Return the nodes whose disks, or all of whose links, work badly."""
         # A fault that lists its links may spare all other links of the nodes that it was aimed at.
-        faults = (fault for fault in self.faults if is_degradation(fault.kind) and not fault.cuts)
+        faults = (fault for fault in self.faults if is_degradation(fault) and not fault.cuts)
         return frozenset[str]().union(*(fault.nodes for fault in faults))
 
 
@@ -125,12 +125,16 @@ def is_clock_jump(kind: str) -> bool:
     return Effect.TURNS_CLOCK_BACK in effects_of(kind)
 
 
-def is_degradation(kind: str) -> bool:
-    """Return whether a fault makes links or disks work badly, in a way that nodes can notice."""
-    # A node may have lost its connections with clients only, and no other node can tell.
-    if kind.startswith("connections"):
+def is_degradation(fault: FaultBegan) -> bool:
+    """Return whether ``fault`` makes links or disks work badly, in a way that nodes can notice."""
+    if not effects_of(fault.kind) & (Effect.DEGRADES_LINKS | Effect.DEGRADES_DISK):
         return False
-    return bool(effects_of(kind) & (Effect.DEGRADES_LINKS | Effect.DEGRADES_DISK))
+    if fault.cuts:
+        return True  # It names the links between nodes that it hits.
+
+    # A fault on all links of a node may hurt only its clients: it may drop only their calls, or
+    # only their link may carry more than a throttle lets through.  No other node can tell.
+    return not fault.kind.startswith(("connections", "calls", "slow:throttle"))
 
 
 def affects_only_targets(kind: str) -> bool:

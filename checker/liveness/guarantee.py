@@ -100,12 +100,12 @@ class Guarantee:
 
         # Plain Raft promises nothing if the leader's links are slow or its disk is full, since such
         # a leader still sends heartbeats.  What a system's own fault does, Hearsay cannot know.
-        return self.tolerates_partial_partitions and is_degradation(fault.kind)
+        return self.tolerates_partial_partitions and is_degradation(fault)
 
 
 def _as_outages(state: ClusterState) -> list[FaultBegan]:
     """Return the active faults, as if the links that a partition only degrades were cut."""
     return [
-        replace(fault, kind="partition") if fault.cuts and is_degradation(fault.kind) else fault
+        replace(fault, kind="partition") if fault.cuts and is_degradation(fault) else fault
         for fault in state.faults
     ]

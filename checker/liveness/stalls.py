@@ -445,7 +445,7 @@ class StallChecker:
     def _describe_health(self, state: ClusterState) -> str:
         if self._guarantee.is_partial_partition(state):
             return "a node could reach a majority in both directions (tolerates_partial_partitions)"
-        if any(is_degradation(fault.kind) for fault in state.faults):
+        if any(map(is_degradation, state.faults)):
             return "the degraded nodes left a healthy majority (tolerates_partial_partitions)"
         return "a majority of the nodes was healthy and connected"
 

@@ -491,6 +491,9 @@ def test_a_stall_of_one_class_is_left_out_only_if_it_overlaps_one_of_all_calls(
         (fault("partition:slow", cuts="01 12 20"), Valid),
         (fault("slow", "n0", "n1"), Valid),
         ([*fault("disk:slow", "n0"), *fault("kill", "n1", number=1)], Valid),
+        (fault("calls:drop-request", "n0", cuts=ISOLATED), Invalid),
+        (fault("calls:drop-request", "n0"), Valid),  # It may hit only the calls of clients.
+        (fault("slow:throttle", "n0"), Valid),
         (fault("connections:limit", "n0"), Valid),
         (fault("clock:rate", "n0"), Valid),
         (fault("my-own", "n0"), Valid),

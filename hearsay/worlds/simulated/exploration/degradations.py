@@ -17,20 +17,18 @@ from hearsay.base.units import MS, Nanos
 from hearsay.nemesis.faults.disk import DiskFailSync, DiskFull, DiskReadOnly, DiskSlow
 from hearsay.nemesis.faults.fault import Fault
 from hearsay.nemesis.faults.network import (
-    DelayCalls,
     Direction,
-    DropReplies,
     Hub,
     Isolate,
     LossyLinks,
+    OneWay,
     Shun,
     SlowLinks,
     SlowRandom,
-    Throttle,
 )
 from hearsay.nemesis.faults.process import Kill
-from hearsay.nemesis.faults.target import Follower, Leader, Named, Relay, Target, minority_size
-from hearsay.nemesis.links.conditions import Slow
+from hearsay.nemesis.faults.target import All, Follower, Leader, Named, Relay, Target, minority_size
+from hearsay.nemesis.links.conditions import RpcFault, RpcFaultKind, Slow, Throttled
 from hearsay.nemesis.schedules.schedule import TimedFault
 from hearsay.worlds.simulated.faults import DROP_HEARTBEATS, DROP_PULLS
 
@@ -100,14 +98,18 @@ class Degradations:
         delay_ns = self._elections(0.1, 3)
         direction = rng.choice(tuple(Direction))
         share = round(rng.uniform(0.2, 0.95), 2)
+        narrow = Throttled(rng.choice((1_000, 3_000, 10_000, 30_000)))
         choices: tuple[Fault, ...] = (
             SlowLinks(target, delay_ns, direction=direction),
             SlowRandom(target, delay_ns, delay_ns, direction=direction),
-            Isolate(target, how=Slow(delay_ns)),
-            Throttle(target, rng.choice((1_000, 3_000, 10_000, 30_000)), direction=direction),
             LossyLinks(target, loss=share),
-            DelayCalls(target, probability=share, latency_ns=delay_ns),
-            DropReplies(target, probability=share),
+            Isolate(target, how=Slow(delay_ns)),
+            Isolate(target, how=narrow),
+            rng.choice((OneWay(target, All(), how=narrow), OneWay(All(), target, how=narrow))),
+            Isolate(
+                target, how=RpcFault(RpcFaultKind.DELAY, probability=share, latency_ns=delay_ns)
+            ),
+            Isolate(target, how=RpcFault(RpcFaultKind.DROP_REPLY, probability=share)),
             Isolate(target, how=DROP_PULLS),
             Isolate(target, how=DROP_HEARTBEATS),
             DiskSlow(target, delay_ns),
