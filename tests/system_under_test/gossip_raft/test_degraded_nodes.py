@@ -240,6 +240,49 @@ def test_a_follower_catches_up_over_narrow_links_without_an_election() -> None:
     assert (scene.lag_of(needed), scene.elections) == (0, 0)
 
 
+@pytest.mark.parametrize(
+    ("condition", "bad_links", "seconds"),
+    [
+        (Throttled(100_000), "from the leader", 8),
+        (Slow(Nanos(300 * MS)), "from the leader", 8),
+        (lost("PullSnapshotRPC"), "to the leader", 8),
+        (Throttled(100_000), "all", 60),
+        (Lossy(loss=0.1), "all", 60),
+    ],
+    ids=repr,
+)
+def test_a_snapshot_comes_from_a_good_source_and_gets_through_if_there_is_none(
+    condition: Condition, bad_links: str, seconds: int
+) -> None:
+    settings = {"snapshot_entries_max": 10, "log_keep": 0, "snapshot_chunk_bytes": 20_000}
+    scene = Scene(ClusterOptions(nodes=3, node=settings))
+    behind, other = scene.followers
+    done(scene.cluster.kill(behind))
+    scene.writes_within(2, size_bytes=200_000, pause_ms=100)
+
+    links = {
+        "from the leader": [Link(scene.leader, behind)],
+        "to the leader": [Link(behind, scene.leader)],
+        "all": [Link(scene.leader, behind), Link(other, behind)],
+    }
+    scene.cluster.network.impose(links[bad_links], condition)
+    done(scene.cluster.start(behind))
+    scene.wait(seconds)
+    assert scene.lag_of(behind) == 0
+
+
+def test_a_follower_finds_the_only_node_that_answers_its_pulls() -> None:
+    scene = Scene(ClusterOptions(nodes=7))
+    *deaf, good, puller = scene.leader, *scene.followers
+    scene.cluster.network.impose([Link(puller, good)], Slow(Nanos(20 * MS)))
+    scene.wait(1)
+    scene.cluster.network.impose([Link(puller, node) for node in deaf], lost("PullEntriesRPC"))
+
+    scene.writes_within(3, pause_ms=100)
+    scene.wait(10)
+    assert scene.lag_of(puller) == 0
+
+
 def test_a_large_snapshot_does_not_silence_a_node() -> None:
     # The snapshot has ten values of 100 kB, and takes two election time-outs to write.
     settings = {"batch_bytes_max": 100_000, "snapshot_bytes_max": 400_000}

@@ -35,7 +35,7 @@ def test_the_timeout_doubles_whenever_a_call_has_expired_until_an_answer_comes()
 def test_batches_shrink_while_answers_are_slow_and_grow_again() -> None:
     limits = PullLimits(CONFIG)
     for _ in range(10):
-        exchange(limits, takes_ms=400)
+        exchange(limits, takes_ms=600)
     assert limits.bytes_max == PULL_BYTES_MIN
 
     for _ in range(10):
