@@ -293,7 +293,7 @@ class _NodeMonitor:
                 replica.become_follower()
                 self._is_running = False
             case SourceChosen() | PullFailed() | Resigned():
-                pass  # No invariant depends on where a node pulls from (PROTOCOL D3).
+                pass  # No invariant depends on where a node pulls from, or why it steps down.
             case SnapshotTaken():
                 replica.record_snapshot_taken(event, ref)
             case SnapshotInstalled():
