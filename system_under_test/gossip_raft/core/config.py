@@ -92,6 +92,7 @@ class NodeConfig:
         inbox_max: Limit on the incoming messages that are queued while the disk is busy.
         snapshot_entries_max: A snapshot is taken after this many applied entries.
         snapshot_bytes_max: A snapshot is also taken after about this many bytes of applied entries.
+            Both limits are multiplied by the size of the last snapshot, in units of 4 MiB.
         log_keep: Number of entries before a snapshot that stay in the log, for followers that are
             slightly behind. Fewer stay if they exceed a quarter of ``snapshot_bytes_max``.
         snapshot_chunk_bytes: Size of the chunks in which a snapshot is sent to another node.
@@ -127,7 +128,7 @@ class NodeConfig:
     snapshot_entries_max: int = 10_000
     snapshot_bytes_max: int = 16 * 1024 * 1024
     log_keep: int = 1_000
-    snapshot_chunk_bytes: int = 256 * 1024
+    snapshot_chunk_bytes: int = 1024 * 1024
 
     def __post_init__(self) -> None:
         if not self.members:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Iterable
 from itertools import count
 
@@ -22,6 +23,7 @@ from hearsay.nemesis.links.conditions import (
     Slow,
     Throttled,
 )
+from hearsay.system_under_test.gossip_raft.core import node as raft_node
 from hearsay.system_under_test.gossip_raft.core.client_session import (
     CallAnswered,
     ClientPolicy,
@@ -74,8 +76,10 @@ class Scene:
         links = {Link(*ends) for pair in pairs for ends in (pair, pair[::-1])}
         self.cluster.network.impose(links, condition)
 
-    def writes_within(self, seconds: int, *, size_bytes: int = 1, pause_ms: int = 0) -> int:
-        """Let one client write to ten keys in turn; return the number of its successes."""
+    def writes_within(
+        self, seconds: int, *, size_bytes: int = 1, pause_ms: int = 0, clients: int = 1
+    ) -> int:
+        """Let clients write to ten keys in turn; return the number of their successes."""
         cluster = self.cluster
         until_ns = cluster.scheduler.now + seconds * SECOND
 
@@ -92,9 +96,12 @@ class Scene:
             await client.close()
             return written
 
+        async def write_at_once() -> int:
+            return sum(await asyncio.gather(*(write_until_timeout() for _ in range(clients))))
+
         total = 0
         while cluster.scheduler.now < until_ns:
-            total += cluster.clients.run(write_until_timeout())
+            total += cluster.clients.run(write_at_once())
         return total
 
     def lag_of(self, node: NodeId) -> int:
@@ -133,6 +140,14 @@ def test_the_leader_stays_if_all_links_are_equally_bad(condition: Condition) -> 
     scene = Scene(ClusterOptions(nodes=5))
     scene.impose(scene.cluster.nodes, scene.cluster.nodes, condition)
     assert scene.writes_within(30, pause_ms=500) >= 10
+    assert scene.elections == 0
+
+
+def test_the_leader_stays_if_all_disks_are_equally_slow() -> None:
+    scene = Scene(ClusterOptions(nodes=3))
+    for disk in scene.cluster.disks.values():
+        disk.impose(SlowToSync(Nanos(300 * MS)))
+    assert scene.writes_within(80, clients=3) > 80
     assert scene.elections == 0
 
 
@@ -180,6 +195,30 @@ def test_leaders_do_not_keep_resigning_for_a_fast_node_that_cannot_win(
     scene.impose(others, others, Slow(Nanos(30 * MS)))
     scene.writes_within(40, pause_ms=500)
     assert scene.elections <= elections_max
+
+
+def test_leaders_do_not_keep_resigning_for_a_fast_node_that_cannot_commit() -> None:
+    scene = Scene(ClusterOptions(nodes=5))
+    *others, fast = (scene.leader, *scene.followers)
+    scene.cluster.network.impose([Link(other, fast) for other in others], lost("PullEntriesRPC"))
+    scene.impose(others, others, Slow(Nanos(30 * MS)))
+
+    scene.writes_within(70, pause_ms=500)
+    assert scene.elections <= 8
+
+
+def test_a_rival_that_cannot_win_does_not_hold_up_an_election() -> None:
+    scene = Scene(ClusterOptions(nodes=9))
+    scene.impose(scene.cluster.nodes, scene.cluster.nodes, Slow(Nanos(400 * MS)))
+    scene.wait(2)
+
+    deaf = sorted(scene.followers)[-3:]
+    links = [Link(rival, voter) for rival in deaf for voter in scene.followers if voter != rival]
+    lost_votes = RpcFault(RpcFaultKind.DROP_REPLY, methods=("RequestVoteRPC",))
+    scene.cluster.network.impose(links, lost_votes)
+    done(scene.cluster.kill(scene.leader))
+    scene.wait(10)
+    assert done(scene.cluster.leader()) is not None
 
 
 @pytest.mark.parametrize("nodes", [4, 5, 6, 7])
@@ -271,16 +310,36 @@ def test_a_snapshot_comes_from_a_good_source_and_gets_through_if_there_is_none(
     assert scene.lag_of(behind) == 0
 
 
-def test_a_follower_finds_the_only_node_that_answers_its_pulls() -> None:
-    scene = Scene(ClusterOptions(nodes=7))
+@pytest.mark.parametrize("method", ["PullEntriesRPC", "PullSnapshotRPC"])
+def test_a_follower_finds_the_only_node_that_answers_its_pulls(method: str) -> None:
+    settings = {"snapshot_entries_max": 10, "log_keep": 0} if method == "PullSnapshotRPC" else {}
+    scene = Scene(ClusterOptions(nodes=7, node=settings))
     *deaf, good, puller = scene.leader, *scene.followers
     scene.cluster.network.impose([Link(puller, good)], Slow(Nanos(20 * MS)))
     scene.wait(1)
-    scene.cluster.network.impose([Link(puller, node) for node in deaf], lost("PullEntriesRPC"))
+    scene.cluster.network.impose([Link(puller, node) for node in deaf], lost(method))
 
+    done(scene.cluster.kill(puller))
     scene.writes_within(3, pause_ms=100)
-    scene.wait(10)
+    done(scene.cluster.start(puller))
+    scene.wait(30)
     assert scene.lag_of(puller) == 0
+
+
+def test_a_follower_does_not_chase_snapshots(monkeypatch: pytest.MonkeyPatch) -> None:
+    # All sizes are a hundredth of the usual ones.
+    monkeypatch.setattr(raft_node, "SNAPSHOT_UNIT_BYTES", raft_node.SNAPSHOT_UNIT_BYTES // 100)
+    settings = {"snapshot_bytes_max": 160_000, "snapshot_chunk_bytes": 10_000}
+    scene = Scene(ClusterOptions(nodes=3, node=settings))
+    behind = scene.followers[0]
+    done(scene.cluster.kill(behind))
+    assert scene.writes_within(2, size_bytes=20_000, pause_ms=100) >= 10
+
+    # The transfer of a snapshot takes 3 s, and writes of ``snapshot_bytes_max`` less than 2 s.
+    scene.impose([behind], scene.cluster.nodes, Slow(Nanos(70 * MS)))
+    done(scene.cluster.start(behind))
+    scene.writes_within(15, size_bytes=20_000, pause_ms=200)
+    assert scene.lag_of(behind) <= 1
 
 
 def test_a_large_snapshot_does_not_silence_a_node() -> None:

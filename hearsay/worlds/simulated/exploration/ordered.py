@@ -19,6 +19,7 @@ from msgspec import structs
 
 from hearsay.base.seeds import derive_rng
 from hearsay.base.units import MS, SECOND
+from hearsay.nemesis.faults.target import minority_size
 from hearsay.nemesis.kinds.kinds import variants_of, without_variant
 from hearsay.nemesis.planning.plan import FaultTiming
 from hearsay.nemesis.schedules.schedule import Schedule, heal_at
@@ -310,6 +311,8 @@ def degraded(seed: int, given: GivenOptions) -> SimulatedPlan:
     """Return the plan of a calm run in which sick nodes must not stop the others."""
     rng = derive_rng(seed, "degraded")
     scenario, sizes = SCENARIOS[seed % len(SCENARIOS)]
+    if (given.get("nodes") or max(sizes)) < min(sizes):
+        scenario = Degradations.sick_minority
 
     def adjust(draft: PlanDraft) -> PlanDraft:
         node = {name: value for name, value in draft.node.items() if name not in _SMALL_SETTINGS}
@@ -347,10 +350,9 @@ def degraded(seed: int, given: GivenOptions) -> SimulatedPlan:
         topologies=topologies,
     )
     limit_s = stall_max_s(plan)
-    if plan.options.faults != faults or plan.options.schedule is not None or limit_s is None:
-        return plan  # The user's options rule these faults out.
-    if plan.options.nodes < min(sizes) or given.get("time_s") is not None:
-        return plan
+    has_other_faults = plan.options.faults != faults or plan.options.schedule is not None
+    if has_other_faults or limit_s is None or minority_size(plan.options.nodes) == 0:
+        return plan  # The user's options rule these scenarios out.
 
     sampler = Degradations(
         rng=rng,
@@ -359,11 +361,17 @@ def degraded(seed: int, given: GivenOptions) -> SimulatedPlan:
         lasting_ns=math.ceil(limit_s + _PROOF_S) * SECOND,
     )
     steps = scenario(sampler)
-    time_s = math.ceil(steps[-1].end_ns / SECOND) + 1
+    time_s = float(given.get("time_s") or math.ceil(steps[-1].end_ns / SECOND) + 1)
+    end_ns = round(time_s * SECOND)
+    within_time = (
+        structs.replace(step, duration_ns=min(step.end_ns, end_ns) - step.at_ns)
+        for step in steps
+        if step.at_ns < end_ns
+    )
     return replace(
         plan,
-        options=structs.replace(plan.options, time_s=float(time_s)),
-        schedule=Schedule(steps=(*steps, heal_at(time_s * SECOND))),
+        options=structs.replace(plan.options, time_s=time_s),
+        schedule=Schedule(steps=(*within_time, heal_at(end_ns))),
     )
 
 

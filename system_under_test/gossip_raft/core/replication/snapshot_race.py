@@ -35,7 +35,10 @@ class SnapshotRace:
         self.source = source
         self._rules = rules
         self._speeds: dict[NodeId, int] = {}
-        """The bytes that each source has sent in its last interval with any; at least 1."""
+        """The bytes that each source has sent in its last interval with any; at least 1.
+
+        The source that we tried longest ago comes first.
+        """
         self._interval: _Interval | None = None
         self._silent_intervals = 0
 
@@ -59,13 +62,17 @@ class SnapshotRace:
         # One lost chunk must not undo a long transfer. So silence does not make a source slow, but
         # is expected to last as long again.
         self._silent_intervals = 0 if ended.chunks else self._silent_intervals + 1
-        speed = self._speeds[self.source] = ended.size_bytes or self._speeds.get(self.source, 1)
+        earlier_speed = self._speeds.pop(self.source, 1)
+        speed = self._speeds[self.source] = ended.size_bytes or earlier_speed
         intervals_left = max(missing_bytes // speed, self._silent_intervals)
         if intervals_left <= _TRIAL_INTERVALS:
             return
 
         chunk_time = Nanos(length // ended.chunks) if ended.chunks else None
-        for rival in sorted(rivals, key=lambda node: rivals[node]):
+        # If the two nearest nodes are both silent, we must not go back and forth between them.
+        untried = sorted(rivals.keys() - self._speeds, key=lambda node: (rivals[node], node))
+        tried = [node for node in self._speeds if node in rivals]
+        for rival in (*untried, *tried):
             if rival in self._speeds:
                 is_better = 2 * total_bytes // self._speeds[rival] < intervals_left
             else:

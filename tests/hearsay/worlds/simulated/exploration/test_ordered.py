@@ -63,6 +63,14 @@ def test_a_scenario_with_sick_nodes_shows_its_bug(bug: str, first_seed: int) -> 
 
 
 @pytest.mark.deep
+@pytest.mark.usefixtures("zoo")
+@pytest.mark.parametrize("given", [{"time_s": 20.0}, {"nodes": 5}], ids=str)
+def test_a_scenario_with_sick_nodes_survives_the_users_options(given: dict[str, float]) -> None:
+    plan = explorer_of("degraded")(3, {"bug": "full-leader-stays", **given})
+    assert isinstance(simulate(plan).verdict(Budget()), Invalid)
+
+
+@pytest.mark.deep
 def test_consecutive_seeds_go_through_all_workloads_and_their_options() -> None:
     runs = [explorer_of("workloads")(seed, {}).options for seed in range(len(WORKLOAD_CASES))]
     assert {run.workload for run in runs} == set(WORKLOADS)
