@@ -6,7 +6,6 @@ import asyncio
 from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass
-from functools import partial
 from typing import Final, Protocol
 
 import grpc
@@ -61,6 +60,7 @@ class Switchboard:
        is being served is cancelled.
     3. gRPC drops a reply that comes late or twice, but the protocol must tolerate those (PROTOCOL
        rule 14). So a node gets them all the same.
+    4. Closing a channel cancels its calls, and their replies never arrive.
     """
 
     def __init__(self, scheduler: Scheduler, network: SimulatedNetwork) -> None:
@@ -68,14 +68,24 @@ class Switchboard:
         self.servers: Final[dict[str, SimulatedTransport]] = {}
         self._scheduler = scheduler
         self._calls: dict[tuple[str, int], _Call] = {}
+        self._cut_off: set[tuple[str, int]] = set()
+        """The calls whose channels were closed."""
 
     def begin(self, call: _Call) -> None:
-        self._calls[call.request.source, call.request.request] = call
+        key = (call.request.source, call.request.request)
+        self._calls[key] = call
+        self._cut_off.discard(key)  # Each administrator counts its requests from the start.
 
     def end(self, call: _Call) -> None:
         self._calls.pop((call.request.source, call.request.request), None)
         if call.handler is not None and call.server is not None and not call.is_answered:
             self._submit(call.server, call.handler.cancel)
+
+    def cut_off(self, request: Message) -> None:
+        """Cancel the call that carries ``request``, because its caller has closed the channel."""
+        self._cut_off.add((request.source, request.request))
+        if (call := self.call_of(request)) is not None:
+            call.reply.cancel()
 
     def send(self, message: Message) -> None:
         if ADMIN_CLIENT_ID in (message.source, message.target):
@@ -91,6 +101,8 @@ class Switchboard:
                 self.fail(message)
             else:
                 server.loop.submit(server.serve, message)
+        elif (message.target, message.request) in self._cut_off:
+            return
         elif (call := self._calls.pop((message.target, message.request), None)) is not None:
             call.caller.submit(_complete, call.reply, message)
         elif server is not None and type(message.body) in PEER_REPLIES:
@@ -144,13 +156,14 @@ class SimulatedTransport:
         self._round_trip = round_trip
         self._may_send = may_send
         self._handler: RequestHandler | None = None
+        self._serving: set[asyncio.Task[None]] = set()
 
     def codec(self, cluster: str) -> SimulatedTransport:
         del cluster
         return self
 
     def connect(self, address: str) -> _Channel:
-        return _Channel(self, address)
+        return _Channel(self, self._switchboard, address)
 
     async def listen(
         self, service: str, serve: RequestHandler, address: str
@@ -176,11 +189,15 @@ class SimulatedTransport:
     def serve(self, request: Message) -> None:
         call = self._switchboard.call_of(request)
         handler = self.loop.create_task(self._handle(request, call))
+        self._serving.add(handler)
+        handler.add_done_callback(self._serving.discard)
         if call is not None:
             call.handler, call.server = handler, self.loop
 
     async def stop(self, grace: float | None) -> None:
-        del grace  # The process ends next, which breaks all its connections.
+        """Let the handlers answer. The process ends next, which breaks all its connections."""
+        if grace and self._serving:
+            await asyncio.wait(self._serving, timeout=grace)
 
     async def _handle(self, request: Message, call: _Call | None) -> None:
         assert self._handler is not None
@@ -235,17 +252,30 @@ class SimulatedTransport:
 class _Channel:
     """Implements ``Channel``. Only a connection that is refused is known to be down."""
 
-    def __init__(self, transport: SimulatedTransport, address: str) -> None:
-        self.call: Final = partial(transport.call, address)
+    def __init__(
+        self, transport: SimulatedTransport, switchboard: Switchboard, address: str
+    ) -> None:
         self._transport = transport
+        self._switchboard = switchboard
         self._address = address
+        self._requests: dict[tuple[str, int], Message] = {}
+        """The requests of the calls under way, by their senders and IDs."""
+
+    async def call(self, request: Message, timeout_s: float) -> Message | None:
+        key = (request.source, request.request)
+        self._requests[key] = request
+        try:
+            return await self._transport.call(self._address, request, timeout_s)
+        finally:
+            self._requests.pop(key, None)
 
     async def wait_connected(self, timeout_s: float) -> bool:
         del timeout_s
         return self._transport.reaches(self._address)
 
     async def close(self) -> None:
-        pass
+        for request in self._requests.values():
+            self._switchboard.cut_off(request)
 
 
 class RoundTrips:

@@ -249,8 +249,8 @@ class Audit(Enum):
     CALLS = (
         "a message is passed on",
         "RPCs, D2",
-        "each message of a node must be sent in order, to its target's present address, with a"
-        " fresh ID and enough time, unless too many are under way",
+        "each message of a node, and no other, must be sent in order, to its target's present"
+        " address, with a fresh ID and enough time, unless too many are under way",
         "answers can go missing or be mixed up, which can stall the cluster or lose writes",
     )
     TIMERS = (

@@ -31,6 +31,8 @@ class HostAudit:
         self._clock = clock
         self._unsent: deque[Message] = deque()
         """The messages that the node has handed over, and its host has not yet sent."""
+        self._leaving: Message | None = None
+        """The message that the host has sent last."""
         self._queued_count = self._queued_bytes = 0
         """The messages that have arrived since the node last handled any, and their commands."""
         self._refused: set[tuple[str, int]] = set()
@@ -97,6 +99,7 @@ class HostAudit:
 
     def on_leave(self, message: Message, membership: Membership) -> bool:
         """Audit a message that the host sends; return whether it is the node's and not its own."""
+        self._leaving = message
         if self._unsent and message is self._unsent[0]:
             self._unsent.popleft()
             # The address of a node that was added is known only for as long as it is a member.
@@ -122,6 +125,11 @@ class HostAudit:
         return False
 
     # --- the transport ---------------------------------------------------------------------
+
+    def on_encode(self, message: Message) -> None:
+        # Only the node knows what has become of a request, so the transport must not answer for it.
+        if message is not self._leaving:
+            raise Broken(Audit.CALLS, f"sent {_name(message)}, which its transport has made up")
 
     def _expect_call(self, request: Message, membership: Membership) -> None:
         now, target = self._auditor.scheduler.now, request.target

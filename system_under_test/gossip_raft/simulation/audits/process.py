@@ -89,6 +89,7 @@ class ProcessAuditor:
         self.audit(self._durability.on_name_lost, name)
 
     def on_encode(self, message: Message, round_trip: Callable[[Message], Message]) -> Message:
+        self.audit(self._host.on_encode, message)
         return self._auditor.transmit(message, round_trip)
 
     def on_call(self, request: Message, address: str, timeout_s: float) -> None:

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import random
 
+import pytest
+
 from hearsay.base.tasks import spawn
 from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.nemesis.conditions import CLIENTS, Link
@@ -28,11 +30,14 @@ from hearsay.system_under_test.gossip_raft.core.client_session import (
 )
 from hearsay.system_under_test.gossip_raft.core.messages import Consistency, ReadKeys
 from hearsay.system_under_test.gossip_raft.core.types import ClientId, Put
+from hearsay.system_under_test.gossip_raft.runtime.wire.network import GrpcNetwork
 from hearsay.system_under_test.gossip_raft.simulation.cluster import (
     ClusterOptions,
     SimulatedCluster,
 )
+from hearsay.system_under_test.gossip_raft.simulation.network import NetworkOptions
 from tests.system_under_test.gossip_raft.watched import done
+from tests.zoo.patch import Patch, applied
 
 READ = ReadKeys(("x",), Consistency.LINEARIZABLE)
 TIMEOUT = SessionTimeouts(attempt=Nanos(10 * SECOND), operation=Nanos(10 * SECOND))
@@ -139,3 +144,17 @@ def test_a_failed_call_may_have_been_executed_for_all_its_client_knows() -> None
     env.run(11_000)
     ((_, ending),) = ended
     assert isinstance(ending, CallTimedOut)
+
+
+@pytest.mark.parametrize("closes_channels", [False, True])
+def test_closing_a_channel_loses_the_replies_to_its_calls(closes_channels: bool) -> None:
+    connect = "if address not in self._peers:"
+    close = "address in self._peers and spawn(self._peers.pop(address).close())"
+    patch = Patch(GrpcNetwork, "_start_call", connect, f"{close}\n        {connect}", (spawn,))
+    # Each reply takes longer than the gap between two heartbeats.
+    far = NetworkOptions(latency_min_ns=300 * MS, latency_max_ns=300 * MS)
+
+    with applied((patch,) if closes_channels else ()):
+        cluster = SimulatedCluster(ClusterOptions(nodes=2, network=far), random.Random)
+        cluster.scheduler.run_for(10 * SECOND)
+    assert (done(cluster.leader()) is None) == closes_channels

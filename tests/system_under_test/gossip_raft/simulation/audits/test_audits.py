@@ -26,7 +26,11 @@ from hearsay.system_under_test.gossip_raft.core.leadership.membership_changes im
 from hearsay.system_under_test.gossip_raft.core.leadership.quorum import Quorum
 from hearsay.system_under_test.gossip_raft.core.leadership.transfer import LeadershipTransfer
 from hearsay.system_under_test.gossip_raft.core.log.log import Log
-from hearsay.system_under_test.gossip_raft.core.messages import PutEntries, RemoveServer
+from hearsay.system_under_test.gossip_raft.core.messages import (
+    PutEntries,
+    RemoveServer,
+    Unavailable,
+)
 from hearsay.system_under_test.gossip_raft.core.node import Node
 from hearsay.system_under_test.gossip_raft.core.replication.puller import Puller
 from hearsay.system_under_test.gossip_raft.core.replication.recovery import Recovery
@@ -296,3 +300,20 @@ def test_a_call_to_the_old_address_of_a_node_that_was_added_again_is_reported() 
     violations = (simulate(plan, audit_until_ns=END_NS).audits.violation for plan in plans)
     with mistake.planted():
         assert any(found and "but that node is at" in found.explanation for found in violations)
+
+
+@pytest.mark.deep
+def test_a_refusal_that_a_stopping_transport_makes_up_is_reported() -> None:
+    refusal = "Message(self._node, message.source, message.request, 0, (), Unavailable('stopping'))"
+    patch = Patch(
+        GrpcNetwork,
+        "_serve",
+        "raise NoAnswer(NO_ANSWER)",
+        f"if not self._closed: raise NoAnswer(NO_ANSWER)\n{12 * ' '}"
+        f"return self._codec.encode({refusal})",
+        uses=(Unavailable,),
+    )
+    plans = (alone(seed, {"faults": ("disk:fail-sync",)}) for seed in range(10))
+    violations = (simulate(plan, audit_until_ns=END_NS).audits.violation for plan in plans)
+    with applied((patch,)):
+        assert any(found and "has made up" in found.explanation for found in violations)
