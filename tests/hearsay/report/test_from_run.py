@@ -20,7 +20,7 @@ from hearsay.worlds.simulated.run import simulate
 from tests.commands import hearsay_here
 from tests.hearsay.stored import store_run
 
-PLAN = sample_plan(11, {"workload": "register", "nodes": 3, "time_s": 6.0})
+PLAN = sample_plan(14, {"workload": "register", "nodes": 3, "time_s": 6.0})
 
 
 @pytest.fixture(scope="module")

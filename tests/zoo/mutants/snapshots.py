@@ -274,6 +274,8 @@ MUTANTS = (
         ),
         revealed_by=(
             "leader completeness",
+            "state-machine safety",
+            "one committed log",
             "acknowledged entries are kept",
             "one membership change at a time",
         ),

@@ -337,7 +337,7 @@ def test_each_bug_of_the_zoo_keeps_its_headline_and_diagnosis(
         1,
         [
             ("stale-read", 2, 10.0, "had not yet applied process"),
-            ("says-executed", 27, 6.0, "applied another entry"),
+            ("says-executed", 6, 6.0, "applied another entry"),
         ],
     ),
 )

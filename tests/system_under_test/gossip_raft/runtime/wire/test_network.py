@@ -165,7 +165,8 @@ async def test_a_request_without_answer_is_forgotten_at_its_deadline_but_a_pull_
     ends: tuple[End, End],
 ) -> None:
     n0, n1 = ends
-    n0.network.send(message(PullEntries(ORIGIN, ORIGIN, 1, Nanos(60_000_000_000)), request=1))
+    minute = Nanos(60_000_000_000)
+    n0.network.send(message(PullEntries(ORIGIN, ORIGIN, 1, minute, timeout=minute), request=1))
     await n1.next()
     n0.network.send(message(Heartbeat(), request=2))
     await n1.next()

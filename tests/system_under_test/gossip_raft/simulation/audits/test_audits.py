@@ -100,11 +100,11 @@ MISTAKES: Final = {
     Audit.CAMPAIGNS: Mistake(Elections.tick, "_begin_pre_vote", "_begin_election"),
     Audit.ELECTED: Mistake(Elections._tally_votes, "state.propose(session=None, commands=())", ""),
     Audit.PROMISES: Mistake(Rules.may_have_granted_lease, "incarnation > 1", "False", "kill:loop"),
-    Audit.ELECTION_TIMER: Mistake(Elections.tick, "self._is_voter()", "state.term == 0"),
+    Audit.ELECTION_TIMER: Mistake(Elections.tick, "state.can_campaign", "state.term == 0"),
     Audit.CHECK_QUORUM: Mistake(Quorum.tick, "contact >= since", "True"),
     Audit.PULLS: Mistake(Rules.log_matches, "puller_last == found", "found is not None"),
     Audit.PULLING: Mistake(
-        Puller._denylist_source, "now + backoff", "now + 100 * backoff", "calls:drop-reply"
+        Puller._denylist_source, "max(backoff, at_least_ns)", "100 * backoff", "calls:drop-reply"
     ),
     Audit.TRUNCATION: Mistake(
         Puller.on_mismatch, "state.truncate(keep)", "state.truncate(state.commit_point)"
