@@ -173,6 +173,9 @@ def _workload_cases() -> Iterator[tuple[str, dict[str, Setting]]]:
 WORKLOAD_CASES: Final = tuple(_workload_cases())
 """Each workload by itself and with each of its options, and each way to read."""
 
+_DISTANT_SHARE: Final = 0.25
+"""The share of the runs of ``workloads`` that have long links."""
+
 _DEGRADED_ELECTION_NS: Final = 400 * MS
 """With less, a leader that is slow by a tenth of the time-out would not be worth replacing."""
 _PROOF_S: Final = 2
@@ -378,14 +381,18 @@ def degraded(seed: int, given: GivenOptions) -> SimulatedPlan:
 def _with_slow_snapshots(draft: PlanDraft) -> PlanDraft:
     """Make the transfer of a snapshot take several election time-outs, of a hundred chunks."""
     draft = with_large_entries(draft, 5_000)
-    one_way_ns = _DEGRADED_ELECTION_NS // 40
-    return replace(
-        draft,
-        node=draft.node | {"snapshot_entries_max": 5, "log_keep": 10, "snapshot_chunk_bytes": 150},
-        network=structs.replace(
-            draft.network, latency_min_ns=one_way_ns, latency_max_ns=one_way_ns, jitter=0.2
-        ),
+    node = draft.node | {"snapshot_entries_max": 5, "log_keep": 10, "snapshot_chunk_bytes": 150}
+    return _with_latency(replace(draft, node=node), _DEGRADED_ELECTION_NS // 40)
+
+
+def _with_latency(draft: PlanDraft, one_way_ns: int) -> PlanDraft:
+    network = structs.replace(
+        draft.network, latency_min_ns=one_way_ns, latency_max_ns=one_way_ns, jitter=0.2
     )
+    # A request takes up to six hops, and a client must have time for a second attempt.
+    timeout_ms = max(draft.options.operation_timeout_ms, 20 * one_way_ns // MS)
+    options = structs.replace(draft.options, operation_timeout_ms=timeout_ms)
+    return replace(draft, network=network, options=options)
 
 
 def workloads(seed: int, given: GivenOptions) -> SimulatedPlan:
@@ -398,7 +405,14 @@ def workloads(seed: int, given: GivenOptions) -> SimulatedPlan:
         options["reads"], faults = reads, _FAULTS_FOR_READS[str(reads)]
     elif given.get("workload") is None:
         options["workload_options"] = settings
-    return _dense_plan(seed, faults, options, given, lambda draft: replace(draft, encodes=True))
+
+    def adjust(draft: PlanDraft) -> PlanDraft:
+        draft = replace(draft, encodes=True)
+        # A node's calls to a peer overlap only if a round trip outlasts the gap between two.
+        is_distant = derive_rng(seed, "workloads").random() < _DISTANT_SHARE
+        return _with_latency(draft, _ELECTION_NS // 6) if is_distant else draft
+
+    return _dense_plan(seed, faults, options, given, adjust)
 
 
 def _dense_plan(
