@@ -23,7 +23,7 @@ pytestmark = pytest.mark.deep
 @pytest.mark.usefixtures("zoo")
 def test_a_wrong_executor_is_caught_by_name(bug: str, names: set[str]) -> None:
     found: set[str] = set()
-    for seed in range(5):
+    for seed in range(20):
         plan = sample_plan(seed, {"workload": "append", "faults": (), "bug": bug, "rate_hz": 50.0})
         verdict = simulate(plan).verdicts(Budget())["transactions"]
         if isinstance(verdict, Invalid):

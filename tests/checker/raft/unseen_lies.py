@@ -17,6 +17,7 @@ from hearsay.histories.cluster.trace import (
     Persisted,
     PositionSent,
     PullFailed,
+    Resigned,
     RoleChanged,
     SnapshotTaken,
     SourceChosen,
@@ -128,6 +129,13 @@ UNSEEN: Final[Mapping[str, Lie[Any]]] = {
         Committed,
         "The commit is checked, whoever told of it. The name only helps to explain failures.",
         lambda e, _: replace(e, learned_from="nobody"),
+    ),
+    "a leader records wrongly why it resigned, and for whom": Lie(
+        Resigned,
+        "A leader may step down at any time, and the next election is checked like any other.",
+        lambda e, here: replace(
+            e, reason="no_progress" if e.reason == "slow" else "slow", successor=here.node
+        ),
     ),
     "a node records the wrong reason for stopping": Lie(
         Stopped,

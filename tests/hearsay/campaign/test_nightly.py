@@ -24,6 +24,8 @@ from tests.commands import hearsay
 from tests.processes import ROOT
 from tests.test_setup_and_nox import load_noxfile
 
+LIVE_RUNS_AN_HOUR = 150
+"""Two cores make at least this many."""
 FAULT = '[[fault]]\nat = 3\nlasts = 0.5\nkind = "crash"\ntarget = "leader"\ncount = {}\n'
 CAMPAIGN = """
 canary = "none"
@@ -74,11 +76,18 @@ def test_every_fault_is_in_the_pool_of_a_live_matrix(names: tuple[str, ...]) -> 
 def test_an_hour_has_every_workload_and_fault_live(seed: int) -> None:
     spec = spec_of("nightly")
     tasks = [task for task in tasks_of(spec, seed, choices_of(spec)) if not task.is_probe]
-    live = [task for task in tasks if task.live][:300]
-    assert {task.given["workload"] for task in live} == set(WORKLOADS)
+    matrices = {number: matrix for number, matrix in enumerate(spec.matrix) if matrix.is_live}
+    runs_per_share = LIVE_RUNS_AN_HOUR / sum(matrix.share for matrix in matrices.values())
+    live = []
+    for number, matrix in matrices.items():
+        planned = [task for task in tasks if task.matrix == number]
+        live += planned[: round(matrix.share * runs_per_share)]
+
+    assert {task.given.get("workload") for task in live} >= set(WORKLOADS)
     # A pool's runs name variants instead of their kinds, so compare what the names stand for.
     supported = catalogue_of(system).supported()
-    tried = {form for task in live for kind in task.given["faults"] for form in supported[kind]}
+    kinds = {kind for task in live for kind in task.given.get("faults", ())}
+    tried = {form for kind in kinds for form in supported[kind]}
     untried = {kind for kind, forms in supported.items() if not tried.issuperset(forms)}
     assert untried == {"damage:truncate", "damage:restore"}  # No Raft node survives these.
 

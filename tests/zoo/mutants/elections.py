@@ -164,14 +164,18 @@ class NeverElectsAgain(Patched):
 class CampaignsWithoutPulling(Patched):
     """A node that keeps losing pre-votes does not pull, even if a neighbor has a longer log.
 
-    Mechanism: only followers pull, so the node stays behind and is refused every time. That does
-        no harm while another node can win.
+    Mechanism: only a node that knows a leader pulls, so this one stays behind and is refused every
+        time. That does no harm while another node can win.
     Seen: plain Raft behaves like this (Ng, Haridi and Carbone, EuroSys 2023).
     Needs: a partition in which only a node that is behind reaches a majority.
     Revealed by: a stall that lasts as long as the partition.
     """
 
-    patches = (Patch(Puller, "_may_pull", "in _PULLING_ROLES", "is Role.FOLLOWER"),)
+    patches = (
+        Patch(
+            Puller, "_may_pull", "role in _PULLING_ROLES", "leader not in (None, self._state.id)"
+        ),
+    )
 
 
 class WaitsForAll(Rules):

@@ -237,7 +237,7 @@ def test_the_argument_may_name_a_system(system: str) -> None:
 def test_options_add_to_a_file_and_a_failure_is_reported_once(tmp_path: Path) -> None:
     text = '[budget]\ngroups = 0\n[[matrix]]\nworld = "simulated"\nseeds = {fresh = 2}\n'
     arguments = (
-        *("campaign", written(tmp_path, text), "--store", tmp_path / "runs", "--seed", "0"),
+        *("campaign", written(tmp_path, text), "--store", tmp_path / "runs", "--seed", "2"),
         *("--workload", "register", "--faults", "partition", "--time", "10"),
     )
     failed = hearsay(*arguments, "--bug", "stale-read")

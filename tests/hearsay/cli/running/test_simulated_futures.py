@@ -21,7 +21,7 @@ from hearsay.worlds.simulated.run import simulate
 from tests.commands import hearsay_here
 from tests.hearsay.stored import store_run
 
-BAD_SEED = 17
+BAD_SEED = 16
 """The seed of a future in which a node first learns of a new term from an answer."""
 
 
