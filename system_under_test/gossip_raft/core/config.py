@@ -90,9 +90,10 @@ class NodeConfig:
             step of a transaction counts as one.
         request_bytes_max: Limit on the size of the commands in one request.
         inbox_max: Limit on the incoming messages that are queued while the disk is busy.
-        snapshot_entries_max: A snapshot is taken after this many applied entries.
-        snapshot_bytes_max: A snapshot is also taken after about this many bytes of applied entries.
-            Both limits are multiplied by the size of the last snapshot, in units of 4 MiB.
+        snapshot_entries_max: A snapshot is taken after this many applied entries, for each MiB of
+            the last snapshot.
+        snapshot_bytes_max: A snapshot is also taken after about this many bytes of applied entries,
+            for each 4 MiB of the last snapshot.
         log_keep: Number of entries before a snapshot that stay in the log, for followers that are
             slightly behind. Fewer stay if they exceed a quarter of ``snapshot_bytes_max``.
         snapshot_chunk_bytes: Size of the chunks in which a snapshot is sent to another node.

@@ -77,9 +77,15 @@ class Scene:
         self.cluster.network.impose(links, condition)
 
     def writes_within(
-        self, seconds: int, *, size_bytes: int = 1, pause_ms: int = 0, clients: int = 1
+        self,
+        seconds: int,
+        *,
+        size_bytes: int = 1,
+        pause_ms: int = 0,
+        clients: int = 1,
+        keys: int = 10,
     ) -> int:
-        """Let clients write to ten keys in turn; return the number of their successes."""
+        """Let clients write to the keys in turn; return the number of their successes."""
         cluster = self.cluster
         until_ns = cluster.scheduler.now + seconds * SECOND
 
@@ -88,7 +94,7 @@ class Scene:
             client = cluster.client(name, 0, SessionTimeouts(), policy)
             written = 0
             while cluster.scheduler.now < until_ns:
-                write = Execute((Put(f"k{written % 10}", "x" * size_bytes),))
+                write = Execute((Put(f"k{written % keys}", "x" * size_bytes),))
                 if not isinstance(await client.call(write), CallAnswered):
                     break
                 written += 1
@@ -340,6 +346,25 @@ def test_a_follower_does_not_chase_snapshots(monkeypatch: pytest.MonkeyPatch) ->
     done(scene.cluster.start(behind))
     scene.writes_within(15, size_bytes=20_000, pause_ms=200)
     assert scene.lag_of(behind) <= 1
+
+
+def test_a_follower_does_not_chase_snapshots_that_small_writes_cause(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    # All sizes are a hundredth of the usual ones.
+    monkeypatch.setattr(raft_node, "SNAPSHOT_UNIT_BYTES", raft_node.SNAPSHOT_UNIT_BYTES // 100)
+    settings = {"snapshot_entries_max": 100, "log_keep": 10, "snapshot_chunk_bytes": 2_000}
+    scene = Scene(ClusterOptions(nodes=3, node=settings))
+    behind = scene.followers[0]
+    done(scene.cluster.kill(behind))
+    assert scene.writes_within(1, size_bytes=7_000, pause_ms=40) >= 15
+    assert scene.writes_within(3, pause_ms=20, keys=1) >= 100
+
+    # The transfer of a snapshot takes 5 s, and ``snapshot_entries_max`` writes less than 3 s.
+    scene.impose([behind], scene.cluster.nodes, Slow(Nanos(70 * MS)))
+    done(scene.cluster.start(behind))
+    scene.writes_within(12, pause_ms=20, keys=1)
+    assert scene.lag_of(behind) <= 20
 
 
 def test_a_large_snapshot_does_not_silence_a_node() -> None:
