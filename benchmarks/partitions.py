@@ -89,7 +89,9 @@ DEGRADATIONS: Final = Series(
             _step(11_000, 1_000 * PARTITION_S, DiskFull(Leader())),
             _step(25_000, 1_000, TransferLeadership(_named("n0"))),
             _step(27_000, 3_000 + 1_000 * PARTITION_S, Shun(_named("n3", "n4"))),
-            _step(30_000, 1_000 * PARTITION_S, DiskFull(_named("n1"))),
+            # With the room that it reclaims, n1 goes on answering. Otherwise it would fall silent,
+            # and the leader would step down for lack of a majority.
+            _step(30_000, 1_000 * PARTITION_S, DiskFull(_named("n1"), reclaims=True)),
             heal_at(38 * SECOND),
         )
     ),
