@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Final
@@ -12,6 +13,9 @@ from hearsay.system_under_test.gossip_raft.core.rules import Rules
 
 _TRIAL_INTERVALS: Final = 2
 """It takes this many intervals to try another source, since the first one is incomplete."""
+_RETRY_INTERVALS: Final = 4
+"""After this many intervals with one source, another is tried again; with fewer, trials would take
+up much of the time."""
 
 
 @dataclass(slots=True)
@@ -24,23 +28,20 @@ class _Interval:
 
 
 class SnapshotRace:
-    """The source of the snapshot that we need, and the speeds of the sources that we have tried.
+    """The source of the snapshot that we need, and how long the sources that we tried would take.
 
     Suppose that a majority needs n3, which gets a large snapshot over a narrow link from the
-    leader. n2 could send one much faster. But each node has its own snapshot, so a change of source
-    starts the transfer over. Therefore we try each promising node once, and then keep the best.
+    leader. n2 could send one much faster. But each node has its own snapshot, so the chunks of one
+    source are of no use with another. Therefore we try each promising node, and then keep the best.
     """
 
     def __init__(self, rules: Rules, source: NodeId) -> None:
         self.source = source
         self._rules = rules
-        self._speeds: dict[NodeId, int] = {}
-        """The bytes that each source has sent in its last interval with any; at least 1.
-
-        The source that we tried longest ago comes first.
-        """
+        self._intervals_left: dict[NodeId, float] = {}
+        """The intervals that each source would still need; the oldest estimate comes first."""
         self._interval: _Interval | None = None
-        self._silent_intervals = 0
+        self._whole_intervals = self._silent_intervals = 0
 
     def on_chunk(self, size_bytes: int) -> None:
         if self._interval is not None:
@@ -48,35 +49,48 @@ class SnapshotRace:
             self._interval.size_bytes += size_bytes
 
     def end_interval(
-        self, length: Nanos, rivals: Mapping[NodeId, Nanos], *, missing_bytes: int, total_bytes: int
+        self, length: Nanos, rivals: Mapping[NodeId, Nanos], *, missing_bytes: int
     ) -> None:
-        """Measure the source's speed, and change to one of ``rivals`` if that would end sooner.
+        """Measure the source's speed, and change to one of ``rivals`` if that may end sooner.
 
         ``rivals`` has the round trip to each other node that could send a snapshot.
         """
         ended, self._interval = self._interval, _Interval(self.source)
         if ended is None or ended.source != self.source:
-            self._silent_intervals = 0
+            self._whole_intervals = self._silent_intervals = 0
             return  # The source has not had a whole interval yet.
 
-        # One lost chunk must not undo a long transfer. So silence does not make a source slow, but
-        # is expected to last as long again.
-        self._silent_intervals = 0 if ended.chunks else self._silent_intervals + 1
-        earlier_speed = self._speeds.pop(self.source, 1)
-        speed = self._speeds[self.source] = ended.size_bytes or earlier_speed
-        intervals_left = max(missing_bytes // speed, self._silent_intervals)
+        intervals_left = self._estimate(ended, missing_bytes)
         if intervals_left <= _TRIAL_INTERVALS:
             return
 
+        # Suppose that we tried n2 while its link was bad, and the link has healed since. So from
+        # time to time we forget our oldest estimate.
+        self._whole_intervals += 1
+        if self._whole_intervals % _RETRY_INTERVALS == 0:
+            del self._intervals_left[next(iter(self._intervals_left))]
+
         chunk_time = Nanos(length // ended.chunks) if ended.chunks else None
-        # If the two nearest nodes are both silent, we must not go back and forth between them.
-        untried = sorted(rivals.keys() - self._speeds, key=lambda node: (rivals[node], node))
-        tried = [node for node in self._speeds if node in rivals]
-        for rival in (*untried, *tried):
-            if rival in self._speeds:
-                is_better = 2 * total_bytes // self._speeds[rival] < intervals_left
-            else:
-                is_better = self._rules.is_much_faster(rivals[rival], chunk_time)
-            if is_better:
-                self.source = rival
-                return
+        untried = rivals.keys() - self._intervals_left
+        nearest = min(untried, key=lambda node: (rivals[node], node), default=None)
+        if nearest is not None and self._rules.is_much_faster(rivals[nearest], chunk_time):
+            self.source = nearest
+            return
+
+        tried = {node: left for node, left in self._intervals_left.items() if node in rivals}
+        best = min(tried, key=tried.__getitem__, default=None)
+        if best is not None and tried[best] + _TRIAL_INTERVALS < intervals_left:
+            self.source = best
+
+    def _estimate(self, ended: _Interval, missing_bytes: int) -> float:
+        """Note and return the number of intervals that our source would still need."""
+        earlier = self._intervals_left.pop(self.source, math.inf)
+        if ended.chunks:
+            self._silent_intervals = 0
+            estimate = missing_bytes / ended.size_bytes
+        else:
+            # One lost chunk does not make a source slow, but its silence may last as long again.
+            self._silent_intervals += 1
+            estimate = max(earlier, self._silent_intervals)
+        self._intervals_left[self.source] = estimate
+        return estimate

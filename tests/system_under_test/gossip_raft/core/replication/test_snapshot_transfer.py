@@ -91,6 +91,16 @@ def test_a_source_that_forgot_it_serves_the_newer_one_from_its_beginning() -> No
     assert transfer.snapshot() == snapshot(9, b"new image")
 
 
+def test_a_transfer_goes_on_where_it_was_after_another_source_was_tried() -> None:
+    _, first = source_with(snapshot(5, b"old image"))
+    _, second = source_with(snapshot(9, b"new image"))
+    transfer = SnapshotReceiver()
+    for name, source in ((N0, first), (NodeId("n2"), second), (N0, first)):
+        transfer.start(name, Position(Term(1), LogIndex(5)))
+        assert transfer.add(request(source, transfer, 5))
+    assert transfer.snapshot() == snapshot(5, b"old image")
+
+
 def test_an_image_with_another_digest_is_never_handed_out() -> None:
     _, source = source_with(snapshot(5, b"image"))
     transfer = SnapshotReceiver()
