@@ -84,6 +84,7 @@ class Scene:
         pause_ms: int = 0,
         clients: int = 1,
         keys: int = 10,
+        timeout_s: int = 5,
     ) -> int:
         """Let clients write to the keys in turn; return the number of their successes."""
         cluster = self.cluster
@@ -91,7 +92,8 @@ class Scene:
 
         async def write_until_timeout() -> int:
             name, policy = ClientId(f"c{next(self._names)}"), ClientPolicy(follows_leader=True)
-            client = cluster.client(name, 0, SessionTimeouts(), policy)
+            timeouts = SessionTimeouts(operation=Nanos(timeout_s * SECOND))
+            client = cluster.client(name, 0, timeouts, policy)
             written = 0
             while cluster.scheduler.now < until_ns:
                 write = Execute((Put(f"k{written % keys}", "x" * size_bytes),))
@@ -155,6 +157,36 @@ def test_the_leader_stays_if_all_disks_are_equally_slow() -> None:
         disk.impose(SlowToSync(Nanos(300 * MS)))
     assert scene.writes_within(80, clients=3) > 80
     assert scene.elections == 0
+
+
+def test_a_leader_that_is_too_slow_for_its_clients_resigns_for_a_somewhat_faster_node() -> None:
+    scene = Scene(ClusterOptions(nodes=3))
+    scene.impose(scene.cluster.nodes, scene.cluster.nodes, Slow(Nanos(300 * MS)))
+    scene.impose([scene.leader], scene.followers, Slow(Nanos(260 * MS)))
+
+    assert scene.writes_within(10, pause_ms=300) > 0
+    assert scene.elections == 0  # Patient clients are served, so nothing is worth an election.
+    assert scene.writes_within(10, pause_ms=300, timeout_s=1) > 0
+    assert done(scene.cluster.leader()) in scene.followers
+
+
+def test_the_leader_stays_if_no_node_is_fast_enough_for_the_clients() -> None:
+    scene = Scene(ClusterOptions(nodes=3))
+    scene.impose(scene.cluster.nodes, scene.cluster.nodes, Slow(Nanos(300 * MS)))
+    for disk in scene.cluster.disks.values():
+        disk.impose(SlowToSync(Nanos(190 * MS)))
+    scene.writes_within(30, clients=4, timeout_s=1)
+    assert scene.elections == 0
+
+
+def test_a_leader_that_commits_only_writes_that_have_timed_out_resigns() -> None:
+    # Each link carries about two entries a second, and the followers get them at different times.
+    scene = Scene(ClusterOptions(nodes=3))
+    for follower, bytes_per_s in zip(scene.followers, (1_000_000, 700_000), strict=True):
+        scene.cluster.network.impose([Link(scene.leader, follower)], Throttled(bytes_per_s))
+
+    scene.writes_within(5, size_bytes=500_000, clients=10, keys=1, timeout_s=1)
+    assert done(scene.cluster.leader()) in scene.followers
 
 
 def test_a_stuck_leader_hands_over_to_the_side_that_its_entries_do_not_reach() -> None:
@@ -313,6 +345,27 @@ def test_a_snapshot_comes_from_a_good_source_and_gets_through_if_there_is_none(
     scene.cluster.network.impose(links[bad_links], condition)
     done(scene.cluster.start(behind))
     scene.wait(seconds)
+    assert scene.lag_of(behind) == 0
+
+
+@pytest.mark.parametrize("passing_fault", [lost("PullSnapshotRPC"), Throttled(10_000)], ids=repr)
+def test_a_source_of_snapshots_is_tried_again_after_its_link_has_healed(
+    passing_fault: Condition,
+) -> None:
+    settings = {"snapshot_entries_max": 10, "log_keep": 0, "snapshot_chunk_bytes": 10_000}
+    scene = Scene(ClusterOptions(nodes=3, node=settings))
+    behind, other = scene.followers
+    done(scene.cluster.kill(behind))
+    scene.writes_within(2, size_bytes=200_000, pause_ms=100)
+
+    links = [Link(other, behind), Link(behind, other)]
+    scene.cluster.network.impose([Link(scene.leader, behind)], Throttled(40_000))
+    scene.cluster.network.impose(links, passing_fault)
+    done(scene.cluster.start(behind))
+    scene.wait(15)
+
+    scene.cluster.network.lift(links, passing_fault)
+    scene.wait(10)
     assert scene.lag_of(behind) == 0
 
 
