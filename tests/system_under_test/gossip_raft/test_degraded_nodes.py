@@ -200,6 +200,21 @@ def test_a_stuck_leader_hands_over_to_the_side_that_its_entries_do_not_reach() -
     assert scene.elections == 1
 
 
+def test_a_stuck_leader_resigns_although_the_last_write_of_each_follower_was_slow() -> None:
+    scene = Scene(ClusterOptions(nodes=3))
+    hiccup = SlowToSync(Nanos(3 * SECOND))
+    for follower in scene.followers:
+        scene.cluster.disks[follower].impose(hiccup)
+        scene.writes_within(1, pause_ms=1_000)
+        scene.cluster.disks[follower].lift(hiccup)
+        scene.wait(5)
+
+    pulls = [Link(follower, scene.leader) for follower in scene.followers]
+    scene.cluster.network.impose(pulls, lost("PullEntriesRPC"))
+    scene.wait(1)
+    assert scene.writes_within(5, pause_ms=500) > 0
+
+
 def test_a_stuck_leader_resigns_although_its_own_membership_would_need_it() -> None:
     scene = Scene(ClusterOptions(nodes=3))
     pulls = [Link(follower, scene.leader) for follower in scene.followers]
