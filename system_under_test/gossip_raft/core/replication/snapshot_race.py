@@ -77,9 +77,10 @@ class SnapshotRace:
             self.source = nearest
             return
 
+        # If all sources are silent, all estimates are endless, and the oldest has its turn again.
         tried = {node: left for node, left in self._intervals_left.items() if node in rivals}
         best = min(tried, key=tried.__getitem__, default=None)
-        if best is not None and tried[best] + _TRIAL_INTERVALS < intervals_left:
+        if best is not None and tried[best] + _TRIAL_INTERVALS <= intervals_left:
             self.source = best
 
     def _estimate(self, ended: _Interval, missing_bytes: int) -> float:

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import random
+from dataclasses import replace
 
 from hypothesis import given
 from hypothesis import strategies as st
 from msgspec import structs
 
 from hearsay.base.names import NodeId
-from hearsay.base.units import Nanos
+from hearsay.base.units import SECOND, Nanos
 from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
 from hearsay.system_under_test.gossip_raft.core.messages import SnapshotChunk
 from hearsay.system_under_test.gossip_raft.core.replication.snapshot_transfer import (
@@ -34,8 +35,9 @@ def snapshot(index: int, image: bytes) -> Snapshot:
     return Snapshot(Position(Term(1), LogIndex(index)), 7 * index, Membership((N0, N1)), image)
 
 
-def source_with(held: Snapshot) -> tuple[NodeState, SnapshotSource]:
-    config = NodeConfig(id=N0, members=(N0, N1))
+def source_with(held: Snapshot, nodes: int = 2) -> tuple[NodeState, SnapshotSource]:
+    config = NodeConfig(id=N0, members=tuple(NodeId(f"n{number}") for number in range(nodes)))
+    held = replace(held, membership=Membership(config.members))
     durable = DurableState(snapshot=held, base=held.position)
     state = NodeState(config, durable, random.Random(1), Nanos(0), Rules())
     return state, SnapshotSource(state)
@@ -75,6 +77,17 @@ def test_a_source_goes_on_with_the_snapshot_it_began_to_serve() -> None:
     source.tick()
     assert transfer.add(request(source, transfer, 40))
     assert transfer.snapshot() == snapshot(5, b"old image")
+
+
+def test_a_source_keeps_that_snapshot_while_the_puller_tries_all_other_nodes() -> None:
+    state, source = source_with(snapshot(5, b"old image"), nodes=9)
+    transfer = SnapshotReceiver()
+    assert transfer.add(request(source, transfer, 4))
+
+    state.snapshot = snapshot(9, b"new image")
+    state.now = Nanos(7 * 3 * SECOND)
+    source.tick()
+    assert request(source, transfer, 40).chunk == b"image"
 
 
 def test_a_source_that_forgot_it_serves_the_newer_one_from_its_beginning() -> None:
