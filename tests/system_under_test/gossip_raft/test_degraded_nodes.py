@@ -25,6 +25,7 @@ from hearsay.nemesis.links.conditions import (
 )
 from hearsay.system_under_test.gossip_raft.core import node as raft_node
 from hearsay.system_under_test.gossip_raft.core.client_session import (
+    ATTEMPT_TIMEOUT,
     CallAnswered,
     ClientPolicy,
     Execute,
@@ -84,23 +85,25 @@ class Scene:
         pause_ms: int = 0,
         clients: int = 1,
         keys: int = 10,
-        timeout_s: int = 5,
+        timeout_ms: int = 5_000,
     ) -> int:
         """Let clients write to the keys in turn; return the number of their successes."""
         cluster = self.cluster
         until_ns = cluster.scheduler.now + seconds * SECOND
+        timeout = Nanos(timeout_ms * MS)
+        timeouts = SessionTimeouts(attempt=min(timeout, ATTEMPT_TIMEOUT), operation=timeout)
 
         async def write_until_timeout() -> int:
             name, policy = ClientId(f"c{next(self._names)}"), ClientPolicy(follows_leader=True)
-            timeouts = SessionTimeouts(operation=Nanos(timeout_s * SECOND))
             client = cluster.client(name, 0, timeouts, policy)
             written = 0
             while cluster.scheduler.now < until_ns:
                 write = Execute((Put(f"k{written % keys}", "x" * size_bytes),))
-                if not isinstance(await client.call(write), CallAnswered):
+                outcome = await client.call(write)
+                await sleep_for(Nanos(pause_ms * MS))  # This is virtual time.
+                if not isinstance(outcome, CallAnswered):
                     break
                 written += 1
-                await sleep_for(Nanos(pause_ms * MS))  # This is virtual time.
             await client.close()
             return written
 
@@ -166,7 +169,7 @@ def test_a_leader_that_is_too_slow_for_its_clients_resigns_for_a_somewhat_faster
 
     assert scene.writes_within(10, pause_ms=300) > 0
     assert scene.elections == 0  # Patient clients are served, so nothing is worth an election.
-    assert scene.writes_within(10, pause_ms=300, timeout_s=1) > 0
+    assert scene.writes_within(10, pause_ms=300, timeout_ms=1_000) > 0
     assert done(scene.cluster.leader()) in scene.followers
 
 
@@ -175,7 +178,7 @@ def test_the_leader_stays_if_no_node_is_fast_enough_for_the_clients() -> None:
     scene.impose(scene.cluster.nodes, scene.cluster.nodes, Slow(Nanos(300 * MS)))
     for disk in scene.cluster.disks.values():
         disk.impose(SlowToSync(Nanos(190 * MS)))
-    scene.writes_within(30, clients=4, timeout_s=1)
+    scene.writes_within(30, clients=4, timeout_ms=1_000)
     assert scene.elections == 0
 
 
@@ -185,8 +188,16 @@ def test_a_leader_that_commits_only_writes_that_have_timed_out_resigns() -> None
     for follower, bytes_per_s in zip(scene.followers, (1_000_000, 700_000), strict=True):
         scene.cluster.network.impose([Link(scene.leader, follower)], Throttled(bytes_per_s))
 
-    scene.writes_within(5, size_bytes=500_000, clients=10, keys=1, timeout_s=1)
+    scene.writes_within(5, size_bytes=500_000, clients=10, keys=1, timeout_ms=1_000)
     assert done(scene.cluster.leader()) in scene.followers
+
+
+def test_a_pause_between_writes_that_time_out_is_no_progress() -> None:
+    # An entry takes 0.6 s, and the links are free again before the next one comes.
+    scene = Scene(ClusterOptions(nodes=3))
+    narrow = [Link(scene.leader, follower) for follower in scene.followers]
+    scene.cluster.network.impose(narrow, Throttled(33_000))
+    assert scene.writes_within(8, size_bytes=20_000, pause_ms=500, timeout_ms=500) > 0
 
 
 def test_a_stuck_leader_hands_over_to_the_side_that_its_entries_do_not_reach() -> None:
