@@ -102,6 +102,9 @@ ENCODING_SHARE: Final = 0.1
 LARGE_ENTRIES_SHARE: Final = 0.1
 DISTANT_SHARE: Final = 0.1
 
+SNAPSHOT_BYTES_MAX: Final = 200_000
+"""The size of a large snapshot of small entries: sessions keep the long lists that they read."""
+
 HUB_EXTENSION_MAX_S: Final = 30
 """A longer stall would cost several ordinary runs; ``--explore long`` has time for those."""
 
@@ -177,7 +180,7 @@ def sample_plan(
             draft, node=draft.node | _sample_queue_limits(derive_rng(seed, "swarm", "queues"))
         )
         draft = _sample_size_and_distance(derive_rng(seed, "swarm", "scale"), draft)
-    draft = _fit_to_load(draft)
+    draft = _allow_for_snapshots(_fit_to_load(draft))
     fixed = {name: value for name, value in given.items() if value is not None}
     is_unsuitable = needs_plain_reads(fixed) and draft.options.workload not in PLAIN_READ_WORKLOADS
     if is_unsuitable and "workload" not in fixed:
@@ -377,6 +380,18 @@ def _fit_to_load(draft: PlanDraft) -> PlanDraft:
         node={**node, "entries_max": entries_max},
         network=structs.replace(network, entries_bytes_max=limit_bytes),
     )
+
+
+def _allow_for_snapshots(draft: PlanDraft) -> PlanDraft:
+    """Give the nodes the time to settle that a follower needs for two snapshots.
+
+    Suppose that chunks have 300 bytes, and a round trip takes 30 ms. A snapshot of 96 kB then takes
+    10 s. If the calls end just as one transfer has begun, the follower needs another after it.
+    """
+    chunk_bytes = int(draft.node.get("snapshot_chunk_bytes") or SNAPSHOT_BYTES_MAX)
+    transfer_ns = 2 * _one_way_ns(draft.network) * SNAPSHOT_BYTES_MAX // chunk_bytes
+    needed_ns = math.ceil(2 * transfer_ns / SECOND) * SECOND
+    return replace(draft, settle_max_ns=max(draft.settle_max_ns, needed_ns))
 
 
 def _extend_for_min_calls(plan: SimulatedPlan, draft: PlanDraft) -> SimulatedPlan:

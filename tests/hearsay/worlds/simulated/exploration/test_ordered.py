@@ -91,3 +91,11 @@ def test_some_random_runs_have_large_entries_and_some_have_long_links() -> None:
         > cluster.node_config(NodeId("n0")).election_timeout_min_ns
         for cluster in clusters
     )
+
+
+@pytest.mark.deep
+def test_a_follower_gets_the_time_to_fetch_large_snapshots_in_tiny_chunks() -> None:
+    # In this run, n2 needs 16 s after the last call for two snapshots of 63 and 96 kB.
+    plan = explorer_of("workloads")(1723882532, {})
+    assert plan.simulation.node["snapshot_chunk_bytes"] == 300
+    assert not isinstance(simulate(plan).verdict(Budget()), Invalid)
