@@ -56,15 +56,30 @@ def with_onsets(verdict: Verdict, history: History) -> Verdict:
 
 
 def fault_at_onset(faults: Sequence[FaultWindow], onset_ns: int) -> FaultWindow | None:
-    """Return the fault that began nearest to ``onset_ns``, unless it began much later."""
+    """Return the fault that began just when progress stopped, if no other can have stopped it.
+
+    A fault is never named only because it was the last one.  If a large write wedges the system at
+    40 s, a clock that was wrong until 6 s, or has been wrong since then, is at best a candidate.
+    """
+    match faults_around_onset(faults, onset_ns):
+        case [only] if onset_ns <= only.confirmed + _MARGIN_NS:
+            return only
+        case _:
+            return None
+
+
+def faults_around_onset(faults: Sequence[FaultWindow], onset_ns: int) -> list[FaultWindow]:
+    """Return the faults that were active at ``onset_ns``, and those that began before they ended.
+
+    Calls fail from 9 s on because the only node is paused.  It is killed before it has resumed, and
+    never serves again.  Either fault may be the reason for that.
+    """
     # A call that begins at 9.9 s may fail because of a kill that is recorded at 10.1 s: the call
     # was still in flight, and a fault is recorded with a delay.
-    candidates = [
-        fault
-        for fault in faults
-        if fault.may_have_disturbed and fault.began - FAULT_ONSET_SLACK_NS <= onset_ns
-    ]
-    return min(candidates, key=lambda fault: abs(fault.began - onset_ns), default=None)
+    ongoing = [fault for fault in faults if fault.may_have_disturbed and onset_ns <= fault.ended]
+    active = [fault for fault in ongoing if fault.began - FAULT_ONSET_SLACK_NS <= onset_ns]
+    until_ns = max((fault.ended for fault in active), default=onset_ns)
+    return [fault for fault in ongoing if fault.began - FAULT_ONSET_SLACK_NS <= until_ns]
 
 
 def _with_onset(anomaly: Anomaly, history: History) -> Anomaly:
@@ -126,15 +141,12 @@ def _date_replication_lag(anomaly: Anomaly, history: History) -> Anomaly:
         if onset is None or _is_clearly_earlier(lag, onset):
             onset = lag
 
-    if onset is not None:
-        # The lag counts as an outage only now that we know when progress stopped.
-        outage = replace(anomaly, severity=Severity.OUTAGE)
-        return _shown_from(onset, outage, history, "the nodes never caught up with each other")
+    if onset is None:
+        return anomaly
 
-    # The clients noticed nothing, so the last fault is the only clue.
-    if fault := fault_at_onset(history.faults, FOREVER):
-        return replace(anomaly, details=(f"the last fault: {_label(fault)}", *anomaly.details))
-    return anomaly
+    # The lag counts as an outage only now that we know when progress stopped.
+    outage = replace(anomaly, severity=Severity.OUTAGE)
+    return _shown_from(onset, outage, history, "the nodes never caught up with each other")
 
 
 def _end_ns(anomaly: Anomaly) -> int:

@@ -412,14 +412,6 @@ class StallChecker:
 
     def _anomaly(self, stall: Stall) -> Anomaly:
         state = self._periods[self._period_at(stall.began_ns)].state
-        # A fault that ended just before the stall may still be its cause.
-        relevant_from_ns = stall.began_ns - stall.duration_ns
-        faults = (
-            f"{fault.kind} of {join_names(fault.nodes)},"
-            f" {format_seconds(fault.began)} to {format_seconds(fault.ended)}"
-            for fault in self._history.faults
-            if fault.began <= stall.ended_ns and fault.ended >= relevant_from_ns
-        )
         hint = (
             "if longer stalls are by design, raise stall_max_s in your system's class (by default"
             " it is recovery_timeout_s); if no other node is meant to take over, declare"
@@ -436,7 +428,6 @@ class StallChecker:
             rule="a healthy, connected majority must serve reads and writes within"
             f" {self._guarantee.stall_max_ns / 1e9:g} s (stall_max_s)",
             hint=hint,
-            details=tuple(faults),
             nodes=stall.nodes,
             since=stall.began_ns,
             at=stall.ended_ns,

@@ -5,12 +5,17 @@ The console, the report, a campaign's summaries and the generated tests all show
 
 from __future__ import annotations
 
+from typing import Final
+
 from msgspec import Struct
 
-from hearsay.checker.verdicts.anomalies import headline_of, rule_broken_by
+from hearsay.checker.verdicts.anomalies import headline_of, name_of_kind, rule_broken_by
 from hearsay.checker.verdicts.severity import Severity
 from hearsay.checker.verdicts.verdict import Anomaly, Invalid, by_time
-from hearsay.histories.text.formatting import join_sentences
+from hearsay.histories.text.formatting import format_count, join_sentences
+
+_SENTENCES_MAX: Final = 3
+_OTHERS_MAX: Final = 2
 
 
 class Failure(Struct, frozen=True, kw_only=True):
@@ -40,11 +45,41 @@ class Failure(Struct, frozen=True, kw_only=True):
         return self.invariant or self.headline
 
     @property
+    def cause(self) -> Anomaly:
+        """Return the anomaly whose diagnosis is shown: the one nearest to the first mistake."""
+        if self.step is not None:
+            return self.step
+        if self.invariant is None or not self.invariant.diagnosis:
+            return self.headline
+        # The answers to clients date a failure better than a poll that found a broken invariant.
+        return self.headline if self.invariant.candidates else self.invariant
+
+    @property
     def diagnosis(self) -> str:
-        """Return the cause in sentences, without the last full stop; "" if it is unknown."""
-        causes = [diagnosis_of(it, is_step=it is self.step) for it in reversed(self.leading)]
-        # Two anomalies often have the same faults around them, and the same rule.
-        return join_sentences(*dict.fromkeys(join_sentences(*causes).split(". ")))
+        """Return the cause in at most three sentences, without the last full stop; "" if unknown.
+
+        The last sentence introduces the candidates of ``cause``, if it has any.
+        """
+        sentences = _sentences_of(self.cause, is_step=self.cause is self.step)
+        introduction = _introduce_candidates(self.cause)
+        kept = _SENTENCES_MAX - 1 if introduction else _SENTENCES_MAX
+        return join_sentences(*sentences[:kept], introduction)
+
+    @property
+    def told_in_full(self) -> tuple[Anomaly, ...]:
+        """Return those of the ``others`` that get a line each."""
+        # Once a node has taken a wrong step, most other violations are its consequences.
+        return () if self.step else self.others[:_OTHERS_MAX]
+
+    @property
+    def folded(self) -> str:
+        """Return one sentence that names the kinds of the remaining ``others``; "" if none."""
+        rest = self.others[len(self.told_in_full) :]
+        if not rest:
+            return ""
+        kinds = dict.fromkeys(name_of_kind(anomaly.kind) for anomaly in rest)
+        relation = ", which may follow from that step" if self.step else ""
+        return f"{format_count(len(rest), 'more violation')}{relation}: {'; '.join(kinds)}"
 
 
 def failure_of(verdict: Invalid) -> Failure:
@@ -78,14 +113,35 @@ def rule_of(anomaly: Anomaly) -> str:
     return f"{rule} ({name})" if rule and (anomaly.diagnosis or not anomaly.rule) else anomaly.rule
 
 
-def diagnosis_of(anomaly: Anomaly, *, is_step: bool = False) -> str:
+def diagnosis_of(anomaly: Anomaly) -> str:
+    """Return the whole diagnosis of ``anomaly``, which ends by introducing its candidates."""
+    return join_sentences(*_sentences_of(anomaly, is_step=False), _introduce_candidates(anomaly))
+
+
+def _sentences_of(anomaly: Anomaly, *, is_step: bool) -> list[str]:
     """Return the cause of ``anomaly``, with the rule that the cause breaks if that is another.
 
     If ``is_step``, the anomaly is itself the cause of a worse one.
     """
-    sentences = anomaly.diagnosis.split(". ")
+    first, *others = anomaly.diagnosis.split(". ")
     rule = anomaly.rule if anomaly.rule != rule_of(anomaly) else ""
     if is_step:
-        sentences.insert(0, f"the first wrong step: {anomaly.explanation}")
+        # n1 commits too much, but its diagnosis names a rule that n0 broke in misleading it.
+        has_deeper_cause = first and rule and anomaly.severity is not Severity.WRONG_STEP
+        if not has_deeper_cause:
+            first, others = anomaly.explanation, [first, *others]
+        first = f"the first wrong step: {first}"
         rule = anomaly.rule or rule_of(anomaly)
-    return join_sentences(sentences[0], rule and f"but {rule}", *sentences[1:])
+
+    sentences = (*first.split(". "), rule and f"but {rule}", *others)
+    return [sentence for sentence in sentences if sentence]
+
+
+def _introduce_candidates(anomaly: Anomaly) -> str:
+    match anomaly.candidates:
+        case ():
+            return ""
+        case (_,):
+            return "nothing shows whether this fault is the cause"
+        case _:
+            return "nothing shows which of these faults, if any, is the cause"

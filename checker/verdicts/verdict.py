@@ -74,6 +74,7 @@ class Anomaly:
         headline: The same in a few words, if ``explanation`` is too long for a title.
         why: The reason why ``evidence`` is impossible, if ``headline`` does not give it.
         diagnosis: The cause inside the cluster, as far as the run's records show it.
+        candidates: A line for each fault that may be the cause, if nothing singles out one.
         hint: The likely mistake, if the anomaly looks like a common one.
         rule: The broken rule according to ``diagnosis``, if more specific than the rule for
             ``kind``.
@@ -121,6 +122,7 @@ class Anomaly:
     headline: str = ""
     why: str = ""
     diagnosis: str = ""
+    candidates: tuple[str, ...] = ()
     hint: str = ""
     has_legend: bool = False
     rule: str = ""

@@ -92,11 +92,12 @@ class Inspector:
         The default also says if the wrong answer came from a follower, or from a node that was
         behind.  If all messages were recorded, it says what became of those with a lost element.
         """
+        by_faults = diagnose_by_faults(self.history, anomaly, self._node_states.describe)
         lost = lost_addition(self.history, anomaly)
         path = RunDirectory(self.directory).messages
         if lost and read_counts(path) and path.stat().st_size < FILE_BYTES_MAX:
-            return diagnose_by_messages(self.history, lost, read_messages(path))
-        return diagnose_by_faults(self.history, anomaly, self._node_states.describe)
+            return diagnose_by_messages(self.history, lost, read_messages(path), by_faults)
+        return by_faults
 
     def warnings(self) -> Sequence[str]:
         """Return remarks that are printed with the verdict, such as "n1 wrote no log"."""

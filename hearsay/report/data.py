@@ -45,6 +45,7 @@ class ReportData:
         bisection_narrative: What happened in the interval that it has found.
         notes: The journal's notes, such as phases and nodes that died by themselves.
         warnings: The reasons to read the verdict with care, such as a missed rate.
+        planted_bug: A sentence that names the run's ``--bug``, or "".
         versions: A line for each node on the versions that it ran.
         metrics: What was measured, by name.
         messages: Messages between clients and nodes, at least those around the violations.
@@ -66,6 +67,7 @@ class ReportData:
     bisection_narrative: Narrative | None = None
     notes: tuple[Note, ...] = ()
     warnings: tuple[str, ...] = ()
+    planted_bug: str = ""
     versions: Sequence[str] = ()
     metrics: Mapping[str, Metric] = field(default_factory=dict)
     messages: Messages = NO_MESSAGES

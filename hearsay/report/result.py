@@ -151,7 +151,7 @@ class Result:
         return self.exit_code is ExitCode.VALID
 
     def __str__(self) -> str:
-        return "\n".join((self.message, *self._lines()))
+        return "\n".join((*self._headlines(), *self._lines()))
 
     def __repr__(self) -> str:
         return f"<{type(self).__name__}: {self.exit_code.name.lower()}>"
@@ -162,7 +162,7 @@ class Result:
         evidence = escape("\n".join(self._lines()))
         shown = (
             f'<p><strong style="color: {_HTML_COLOURS[self.word]}">'
-            f"{escape(self.message)}</strong></p>"
+            f"{'<br>'.join(map(escape, self._headlines()))}</strong></p>"
             f'<pre style="white-space: pre-wrap">{evidence}</pre>'
         )
         if not 0 < len(self.history.ops) <= EMBEDDED_OPS_MAX:
@@ -178,6 +178,9 @@ class Result:
         if self.no_report:
             return [f"report  none ({self.no_report})"]
         return [] if self.report is None else [f"report  {short_path(self.report)}"]
+
+    def _headlines(self) -> Iterator[str]:
+        yield self.message
 
     def _lines(self) -> Iterator[str]:
         yield from failure_lines(self.verdicts, self.history)

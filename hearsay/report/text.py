@@ -95,7 +95,7 @@ def failure_lines(
 ) -> list[str]:
     """Return what follows the headline of a failure: its proof, the broken rule and the cause.
 
-    Each further kind of violation gets one line.  If anything is left out, the last line suggests
+    Further kinds of violation get a few lines.  If anything is left out, the last line suggests
     the command ``explain``, if one is given.  Return what a valid verdict does not cover, or why
     the checks were inconclusive, if there is no failure.
     """
@@ -111,12 +111,15 @@ def failure_lines(
     if invariant := failure.invariant:
         lines.append(f"  Broken invariant: {printable(as_sentence(headline_of(invariant)))}")
         lines += _log_lines(invariant)
-    lines += _cause_lines(failure.broken, failure.diagnosis, failure.headline.hint)
-    others = (as_sentence(headline_of(it)) for it in failure.others)
-    lines += (_elide_middle(f"  Also: {printable(it)}") for it in others)
+    lines += _cause_lines(
+        failure.broken, failure.diagnosis, failure.cause.candidates, failure.headline.hint
+    )
+    others = filter(None, (*map(headline_of, failure.told_in_full), failure.folded))
+    lines += (_elide_middle(f"  Also: {printable(as_sentence(text))}") for text in others)
     if failure.others and failure.headline.has_legend and overall.note:
         lines.append(f"  In all, {printable(overall.note)}.")  # Others may break weaker levels.
-    if explain and (overall.anomalies[1:] or is_truncated):
+    is_abridged = failure.diagnosis != diagnosis_of(failure.headline)
+    if explain and (overall.anomalies[1:] or is_truncated or is_abridged):
         lines.append(f"more    {explain}")
     return lines
 
@@ -145,10 +148,16 @@ def _log_lines(anomaly: Anomaly) -> Iterator[str]:
         yield from map(_indented, log_diff_lines(anomaly.logs))
 
 
-def _cause_lines(broken: Anomaly, diagnosis: str, hint: str) -> Iterator[str]:
-    for label, text in (("The rule", rule_of(broken)), ("Diagnosis", diagnosis), ("Hint", hint)):
-        if text:
-            yield f"  {label}: {printable(text)}."
+def _cause_lines(
+    broken: Anomaly, diagnosis: str, candidates: Sequence[str], hint: str
+) -> Iterator[str]:
+    if rule := rule_of(broken):
+        yield f"  The rule: {printable(rule)}."
+    if diagnosis:
+        yield f"  Diagnosis: {printable(diagnosis)}{':' if candidates else '.'}"
+    yield from (_elide_middle(f"    {printable(line)}") for line in candidates)
+    if hint:
+        yield f"  Hint: {printable(hint)}."
 
 
 def _indented(line: str) -> str:
@@ -232,7 +241,7 @@ def _anomaly_lines(checker: str, anomaly: Anomaly, history: History) -> Iterator
         yield f"  {anomaly.caption}:"
         yield from map(_elide_middle, _evidence_lines(anomaly, history))
     yield from _log_lines(anomaly)
-    yield from _cause_lines(anomaly, diagnosis_of(anomaly), anomaly.hint)
+    yield from _cause_lines(anomaly, diagnosis_of(anomaly), anomaly.candidates, anomaly.hint)
     if anomaly.details:
         yield "  These transactions prove it:" if anomaly.has_legend else "  Details:"
     # A truncated proof proves nothing.

@@ -6,7 +6,7 @@ escapes. A truncated text ends with its original length. HTML escaping is left t
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from functools import partial
 from typing import Final
 
@@ -17,11 +17,20 @@ from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER, Op
 from hearsay.histories.text import notation
 from hearsay.histories.text.abridging import NAMED_MAX, abridge
-from hearsay.histories.text.formatting import capitalize, describe_duration
+from hearsay.histories.text.formatting import capitalize, describe_duration, join_names
 from hearsay.histories.text.printed_steps import changed_elements
 
 TEXT_MAX: Final = 200
 """Values and reasons are cut to this many characters; the history file has the full text."""
+
+
+def describe_planted_bugs(bugs: Iterable[str | None]) -> str:
+    """Return the sentence that precedes each result of runs with these ``--bug``; "" if none."""
+    names = sorted(set(filter(None, bugs)))
+    if not names:
+        return ""
+    what = f"the bug {names[0]}" if len(names) == 1 else f"the bugs {join_names(names)}"
+    return f"Planted bug: Hearsay put {what} into the built-in cluster on purpose (--bug)."
 
 
 def printable(text: str) -> str:

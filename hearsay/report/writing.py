@@ -31,7 +31,7 @@ from hearsay.report.html.page import render
 from hearsay.report.logs.narrative import narrative_between, narrative_of, without_traffic
 from hearsay.report.logs.node_logs import NodeLogs
 from hearsay.report.versions import version_lines
-from hearsay.report.wording import printable
+from hearsay.report.wording import describe_planted_bugs, printable
 from hearsay.shrinking.bisection import Bisection
 from hearsay.store.record import RunRecord
 from hearsay.store.store import RunDirectory, RunStore
@@ -182,6 +182,7 @@ def _render_page(
             bisection_narrative=bisection_narrative,
             notes=tuple(event for event in events if isinstance(event, Note)),
             warnings=analysis.warning_texts,
+            planted_bug=describe_planted_bugs([record.options.bug]),
             versions=version_lines(record.options, events),
             metrics=analysis.metrics,
             messages=messages,

@@ -23,6 +23,7 @@ from hearsay.options.user_objects import NO_OBJECTS, UserObjects
 from hearsay.options.workload_file import workload_of
 from hearsay.report.result import Result
 from hearsay.report.text import reason_lines
+from hearsay.report.wording import describe_planted_bugs
 from hearsay.report.writing import StoreResult, store_verdict
 from hearsay.store.incomplete import Incomplete
 from hearsay.store.project import resolve_for_looking
@@ -100,6 +101,11 @@ class RunResult(Result):
     def debug_lines(self) -> list[str]:
         """Return a line with the command that debugs the run, if it is simulated and invalid."""
         return debug_lines(self.directory) if self.anomalies and self.directory else []
+
+    def _headlines(self) -> Iterator[str]:
+        if planted := describe_planted_bugs([self.options.bug]):
+            yield planted
+        yield self.message
 
     def _lines(self) -> Iterator[str]:
         if not self.has_user_error:  # Else the message has the cause, and the rest follows from it.

@@ -1,4 +1,4 @@
-"""Diagnose the cause of a violation from the history alone: which fault was active, and where.
+"""Diagnose the cause of a violation from the history alone: which faults were active, and where.
 
 A diagnosis is always about the answer or event in the anomaly's headline.  A system that records
 more than its history can say more, through its ``Inspector``.  This module does no I/O.
@@ -12,16 +12,10 @@ from itertools import chain, islice
 from operator import attrgetter
 from typing import Final, NamedTuple
 
-from hearsay.analysis.diagnosis.fault_context import (
-    clock_shifted_nodes,
-    describe_active_faults,
-    describe_damage,
-    describe_latest_fault,
-    describe_restart_crash,
-)
+from hearsay.analysis.diagnosis.fault_context import describe_active_faults, describe_latest_fault
+from hearsay.analysis.diagnosis.node_suspects import explain_node_anomaly
 from hearsay.analysis.diagnosis.suspects import explain_by_faults
 from hearsay.checker.liveness.fault_timeline import FAULT_ONSET_SLACK_NS
-from hearsay.checker.liveness.onsets import fault_at_onset
 from hearsay.checker.losses.missed_writes import LostAddition, accesses_of
 from hearsay.checker.symptoms import (
     FAILED_WRITE,
@@ -34,7 +28,7 @@ from hearsay.checker.verdicts.anomaly_times import visible_at
 from hearsay.checker.verdicts.verdict import Anomaly, Invalid, Verdict
 from hearsay.histories.calls.call import Ok, Txn
 from hearsay.histories.cluster.fault_effects import Effect
-from hearsay.histories.history import FaultWindow, History
+from hearsay.histories.history import History
 from hearsay.histories.initial_state import infer_initial_values
 from hearsay.histories.journal.messages import RecordedMessage, is_client
 from hearsay.histories.op import Op
@@ -53,11 +47,13 @@ class Diagnosis(NamedTuple):
 
     Attributes:
         description: One or more sentences that say what went wrong, without the last full stop.
+            The summary of a failure shows the first three.
         nodes: The nodes to blame.
         at: The time of their error in nanoseconds, if it came before the anomaly showed.
         rule: The protocol rule that they broke; "" to use the general rule for this kind of
             anomaly.
         hint: The likely mistake, if the anomaly looks like a common one.
+        candidates: A line for each fault that may be the cause, if nothing singles out one.
     """
 
     description: str = ""
@@ -65,6 +61,7 @@ class Diagnosis(NamedTuple):
     at: int | None = None
     rule: str = ""
     hint: str = ""
+    candidates: tuple[str, ...] = ()
 
 
 NO_DIAGNOSIS: Final = Diagnosis()
@@ -107,7 +104,7 @@ def add_diagnoses(
 def diagnose_by_faults(
     history: History, anomaly: Anomaly, describe_node: Callable[[Op], str] = lambda _: ""
 ) -> Diagnosis:
-    """Say what came between two contradictory answers, or which faults held a blamed node.
+    """Blame a fault if the history has evidence for that, and otherwise list the candidates.
 
     ``describe_node`` returns a sentence about the state of the node that answered an operation, or
     "" if nothing is known of it.
@@ -115,29 +112,26 @@ def diagnose_by_faults(
     ops = [history.op(index) for index in anomaly.evidence if index < len(history.ops)]
     answered = [op for op in ops if isinstance(op.outcome, Ok)]
     if (culprit := culprit_of(anomaly, answered)) is None:
-        return _diagnose_nodes(history, anomaly)
+        found = explain_node_anomaly(history, anomaly)
+        return Diagnosis(found.description, candidates=found.candidates)
+
+    found = explain_by_faults(history, anomaly, culprit)
     # In a longer cycle, no single answer is the wrong one.
     node_state = describe_node(culprit) if len(anomaly.cycle) <= 2 else ""
-    if found := explain_by_faults(history, anomaly, culprit, answered):
-        description, nodes = found
-        return Diagnosis(join_sentences(description, node_state), nodes)
-    # A wrong sum does not show which write is missing, so any earlier stop may have lost it.
-    if len(ops) == 1 and not _is_unwritten(anomaly):
-        faults, node = history.effective_faults, culprit.node
-        if stop := describe_latest_fault(faults, Effect.ENDS_PROCESS, node, culprit.invoked):
-            node_state = join_sentences(
-                f"{node} had been stopped ({stop}) and restarted before that answer", node_state
-            )
-    blamed = (culprit.node,) if culprit.node and not anomaly.cycle else ()
-    return Diagnosis(node_state, blamed, hint=_hint(anomaly, history))
+    description = join_sentences(found.description, node_state)
+    if found.nodes:
+        return Diagnosis(description, found.nodes)
+    nodes = (culprit.node,) if culprit.node and not anomaly.cycle else ()
+    return Diagnosis(description, nodes, hint=_hint(anomaly, history), candidates=found.candidates)
 
 
 def diagnose_by_messages(
-    history: History, lost: LostAddition, messages: Iterable[RecordedMessage]
+    history: History, lost: LostAddition, messages: Iterable[RecordedMessage], by_faults: Diagnosis
 ) -> Diagnosis:
     """Say what became of the messages that should have brought an element to a node.
 
-    ``messages`` must be all messages of the run.
+    ``messages`` must be all messages of the run.  Where they point to no fault, the diagnosis
+    ``by_faults`` does.
     """
     node = lost.read.node
     element = describe_value(lost.element)
@@ -163,14 +157,16 @@ def diagnose_by_messages(
         return Diagnosis(description, (node,))
     # The rest of a long message may have had the element, and a late one may have brought it.
     if any(it.arrived and (it.is_truncated or it in sent) for it in received):
-        return NO_DIAGNOSIS
+        return by_faults
     if not sent:
-        return Diagnosis(f"no message with {element} was sent to {node} before that read", (node,))
+        unsent = f"no message with {element} was sent to {node} before that read"
+        description = join_sentences(unsent, by_faults.description)
+        return by_faults._replace(description=description, nodes=(node,))
     origins = [f"by {it.source} at {format_seconds(it.departed)}" for it in sent]
     if len(origins) > 2:
         origins = [f"first {origins[0]}", f"last {origins[-1]}"]
     dropped = {1: "dropped", 2: "dropped both times"}.get(len(sent), "dropped each time")
-    reason = describe_active_faults(history.effective_faults, node, sent[-1].departed)
+    reason = describe_active_faults(history.effective_faults, [node], sent[-1].departed)
     circumstance = f". When it was last sent, {reason}" if reason else ""
     return Diagnosis(
         f"{element} was sent to {node} {format_times(len(sent))} ({' and '.join(origins)}),"
@@ -184,29 +180,20 @@ def culprit_of(anomaly: Anomaly, answered: Sequence[Op]) -> Op | None:
     return max(answered, key=lambda op: (op.index == anomaly.culprit, op.completed), default=None)
 
 
-def with_faults(
-    diagnosis: Diagnosis, faults: Sequence[FaultWindow], nodes: Sequence[str], at_ns: int
-) -> Diagnosis:
-    """Add to a diagnosis the faults that held ``nodes`` at that time."""
-    shifted = clock_shifted_nodes(faults)
-    active = [describe_active_faults(faults, node, at_ns) for node in nodes if node not in shifted]
-    return diagnosis._replace(description=join_sentences(diagnosis.description, *active))
-
-
 def _apply_diagnosis(diagnosis: Diagnosis, anomaly: Anomaly, *, is_leading: bool) -> Anomaly:
-    description, nodes, at_ns, rule, hint = diagnosis
+    description, nodes, at_ns, rule, hint, candidates = diagnosis
     description = join_sentences(anomaly.diagnosis, description)
+    anomaly = replace(anomaly, diagnosis=description, candidates=tuple(candidates))
     if anomaly.evidence:
         nodes = anomaly.nodes or nodes
     elif not is_leading:
-        return replace(anomaly, diagnosis=description)
+        return anomaly
     if at_ns is not None:
         # A stall that began even earlier than the diagnosis knows is still shown where it began.
         span = anomaly.span if anomaly.span and anomaly.span.at_ns < at_ns else None
         anomaly = replace(anomaly, at=at_ns, until=anomaly.at, span=span)
     return replace(
         anomaly,
-        diagnosis=description,
         nodes=nodes or anomaly.nodes,
         rule=rule or anomaly.rule,
         hint=hint or anomaly.hint,
@@ -254,19 +241,3 @@ def _has_only_empty_reads(history: History) -> bool:
     values = (it.value for op in reads for it in accesses_of(op))
     first = list(islice(values, _EMPTY_READS_MIN))
     return len(first) == _EMPTY_READS_MIN and all(it is None for it in chain(first, values))
-
-
-def _diagnose_nodes(history: History, anomaly: Anomaly) -> Diagnosis:
-    """Diagnose an anomaly that is about what nodes did or failed to do, and not about answers."""
-    faults = [fault for fault in history.faults if fault.may_have_disturbed]
-    if anomaly.span is not None:
-        fault = fault_at_onset(faults, anomaly.span.at_ns)
-        damage = describe_damage(fault, fault.nodes) if fault else ""
-        return with_faults(Diagnosis(damage), faults, anomaly.nodes, anomaly.span.at_ns)
-    if anomaly.at is None or not anomaly.nodes:
-        return NO_DIAGNOSIS
-    is_death = anomaly.kind == "unexpected death" and not clock_shifted_nodes(faults)
-    description = (
-        describe_restart_crash(faults, anomaly.nodes[-1], 0, anomaly.at) if is_death else ""
-    )
-    return with_faults(Diagnosis(description), faults, anomaly.nodes, anomaly.at)

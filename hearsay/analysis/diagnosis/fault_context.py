@@ -16,13 +16,17 @@ from hearsay.histories.text.formatting import (
 )
 
 
-def describe_active_faults(faults: Sequence[FaultWindow], node: str, at_ns: int) -> str:
-    """Describe the cuts, pauses and clock faults of ``node`` at that time; "" if none."""
-    return " and ".join(
-        f"{what} ({_describe_period(fault)})"
-        for fault in faults
-        if fault.began <= at_ns <= fault.ended and (what := _describe_effect(fault, node))
-    )
+def describe_active_faults(faults: Sequence[FaultWindow], nodes: Sequence[str], at_ns: int) -> str:
+    """Describe the cuts, pauses and clock faults of ``nodes`` at that time; "" if none.
+
+    Each fault is described once, as the first of the nodes that it affected saw it.
+    """
+    clauses = []
+    for fault in faults:
+        effects = (_describe_effect(fault, node) for node in nodes)
+        if fault.began <= at_ns <= fault.ended and (effect := next(filter(None, effects), "")):
+            clauses.append(f"{effect} ({_describe_period(fault)})")
+    return " and ".join(clauses)
 
 
 def _describe_period(fault: FaultWindow) -> str:
@@ -67,7 +71,13 @@ def destroys_data(fault: FaultWindow, node: str) -> bool:
 
 def describe_damage(fault: FaultWindow, nodes: Collection[str]) -> str:
     """Return a sentence on what ``fault`` did to the files of ``nodes``; "" if nothing is known."""
-    when = format_seconds(fault.began)
+    name = "power loss" if fault.is_power_loss else f"{fault.kind} fault"
+    damage = damage_done(fault, nodes)
+    return damage and f"the {name} at {format_seconds(fault.began)} {damage}"
+
+
+def damage_done(fault: FaultWindow, nodes: Collection[str]) -> str:
+    """Return the predicate of that sentence: "dropped unsynced data of the file wal on n0"."""
     effects = effects_of(fault.kind)
     if fault.is_power_loss:
         lost = [(node, file) for node, file in fault.lost_files if node in nodes]
@@ -76,7 +86,7 @@ def describe_damage(fault: FaultWindow, nodes: Collection[str]) -> str:
         names = {file for _, file in lost}
         files, noun = list_names(names), "file" if len(names) == 1 else "files"
         owners = _format_nodes({node for node, _ in lost})
-        return f"the power loss at {when} dropped unsynced data of the {noun} {files} on {owners}"
+        return f"dropped unsynced data of the {noun} {files} on {owners}"
     # These faults learn only when they are undone which system calls they have hit.
     if effects & (Effect.DEGRADES_DISK | Effect.MAY_END_PROCESS):
         record = fault.evidence
@@ -84,7 +94,7 @@ def describe_damage(fault: FaultWindow, nodes: Collection[str]) -> str:
         record = fault.detail
     else:
         record = ""
-    return f"the {fault.kind} fault at {when} reported: {record}" if record else ""
+    return record and f"reported: {record}"
 
 
 def faults_on_node(

@@ -1,20 +1,29 @@
-"""Find the faults that can explain why an answer contradicts an earlier one, and describe them.
+"""Say which faults can explain why an answer contradicts an earlier one.
 
-For example, n0 acknowledges a write, loses power, is killed, and then lacks the write.  The power
-loss is a *suspect*.  The kill is not: a kill loses only what a process has in memory, and the
-process that took the write was gone by then.  In the opposite order both faults are suspects,
-provided that the power loss found unsynced data, and the diagnosis names both.
+A fault is *blamed* only on evidence: it was the only one between the last good and the first bad
+observation, on any node, and it did something to the nodes of those answers that explains them.
+For example, n0 acknowledges a write, is killed, and then lacks the write.  If n1 was killed in that
+time too, n0 may be a mere router and n1 its store.  Then both kills are only listed as candidates.
 """
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
-from itertools import combinations, islice
-from typing import Final
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from itertools import combinations
+from typing import Final, NamedTuple, assert_never
 
-from hearsay.analysis.diagnosis.fault_context import describe_damage, destroys_data
+from hearsay.analysis.diagnosis.candidates import (
+    AFTERMATH_NS,
+    active_between,
+    describe_calm,
+    list_candidates,
+    with_aftermath,
+)
+from hearsay.analysis.diagnosis.fault_context import describe_damage
+from hearsay.analysis.diagnosis.last_good import Miss, NeverArrived, Vanished, trace_miss
+from hearsay.base.units import Nanos
 from hearsay.checker.by_workload.failed_sources import attempted_writes
 from hearsay.checker.interface.observations import elements_of, identities_of
 from hearsay.checker.liveness.fault_timeline import FAULT_ONSET_SLACK_NS
@@ -30,7 +39,7 @@ from hearsay.histories.calls.values import fast_value_key
 from hearsay.histories.cluster.fault_effects import Effect, effects_of
 from hearsay.histories.final_reads import steps_of
 from hearsay.histories.history import FaultWindow, History
-from hearsay.histories.op import Op, precedes
+from hearsay.histories.op import FOREVER, Op, precedes
 from hearsay.histories.text.abridging import abridge
 from hearsay.histories.text.formatting import (
     describe_duration,
@@ -49,9 +58,36 @@ from hearsay.histories.text.notation import (
 _MISSES: Final = frozenset({LOST_WRITE, STALE_READ, LASTING_LOSS, MISSED_WRITE, "lost-element"})
 """The kinds and symptoms of anomalies in which an answer is older than it may be."""
 
-_SUSPECTS_MAX: Final = 3
-
 _STOPS: Final = Effect.ENDS_PROCESS | Effect.MAY_END_PROCESS
+
+
+class Explanation(NamedTuple):
+    """What the history shows of a cause, the nodes concerned, and a line for each candidate."""
+
+    description: str = ""
+    nodes: tuple[str, ...] = ()
+    candidates: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _Interval:
+    """The time in which a violation arose.
+
+    Attributes:
+        since_ns: The time of the last good observation.
+        first_bad_ns: The time of the first bad one; a fault that began later is not blamed.
+        likeliest_ns: Of many candidates, those nearest to this time are listed.
+        faults: The faults, on any node, that may have acted in this time.
+        description: A sentence about the two observations, or "".
+        remarks: How some of the ``faults`` relate to those observations.
+    """
+
+    since_ns: int
+    first_bad_ns: int
+    likeliest_ns: int
+    faults: Sequence[FaultWindow]
+    description: str = ""
+    remarks: Mapping[FaultWindow, str] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,42 +99,134 @@ class _Suspect:
     predicate: str
 
 
-def explain_by_faults(
-    history: History, anomaly: Anomaly, culprit: Op, answered: Sequence[Op]
-) -> tuple[str, tuple[str, ...]] | None:
-    """Describe the faults between two of the ``answered`` operations that prove ``anomaly``.
+def explain_by_faults(history: History, anomaly: Anomaly, culprit: Op) -> Explanation:
+    """Blame a fault for ``anomaly``, or list the candidates, or say that no fault was active.
 
-    If the anomaly needs no fault, say what that suggests.  Return the description and the nodes of
-    the two operations, or ``None`` if nothing is known.
     ``culprit`` is the operation with the wrong answer.
     """
+    evidence = [history.op(index) for index in anomaly.evidence if index < len(history.ops)]
     if anomaly.kind == "lost-entry":  # The proof also has a later batch, which was not lost.
-        answered = (answered[0], culprit)
+        evidence = [evidence[0], culprit]
     is_miss = not _MISSES.isdisjoint((anomaly.kind, anomaly.symptom))
-    # What matters to a stale answer is the newer write, and the faults that came after that one.
-    seen = [op for op in answered if is_miss and _was_seen_by(op, culprit)]
-    ops = [op for op in answered if not any(op is it or precedes(op, it) for it in seen)]
-    since_ns = max((op.completed for op in ops if is_miss and precedes(op, culprit)), default=0)
-    faults = [it for it in history.faults if it.may_have_disturbed and it.ended >= since_ns]
-    named = (node for fault in faults for cut in fault.cuts for node in cut)
-    nodes = frozenset({op.node for op in history.ops if op.node}.union(named))
-    latest_first = sorted(ops, key=lambda op: (op is culprit, op.completed), reverse=True)
-    pairs = [
-        _Pair(history, nodes, faults, earlier, later)
-        for later, earlier in combinations([op for op in latest_first if op.node], 2)
-    ]
-    for pair in pairs:
-        if suspects := pair.suspects():
-            has_missed = (is_miss and pair.later is culprit) or any(
-                (edge.kind, edge.earlier, edge.later)
-                == ("rw", pair.later.index, pair.earlier.index)
-                for edge in anomaly.cycle
-            )
-            clock = time_formatter_for(answered)
-            return pair.describe(suspects, clock, has_missed=has_missed), pair.blamed
+    if is_miss:
+        # What matters to a stale answer is the newer write, and not the one that it returned.
+        seen = [op for op in evidence if _was_seen_by(op, culprit)]
+        evidence = [op for op in evidence if not any(_is_up_to(op, last) for last in seen)]
+
+    faults = [fault for fault in history.faults if fault.may_have_disturbed]
+    clock = time_formatter_for(evidence)
+    if is_miss and (miss := trace_miss(history, evidence, culprit)):
+        interval = _interval_of_miss(faults, miss, culprit, clock)
+    else:
+        interval = _interval_of_proof(faults, anomaly, evidence, culprit)
+    pairs = _pairs_of(history, evidence, culprit)
+
+    if len(interval.faults) == 1 and interval.faults[0].began <= interval.first_bad_ns:
+        for pair in pairs:
+            if suspect := pair.suspect(interval.faults[0]):
+                has_missed = (is_miss and pair.later is culprit) or pair.is_antidependency(anomaly)
+                story = pair.describe(suspect, clock, has_missed=has_missed)
+                return Explanation(story, pair.blamed)
+
     if pairs and (text := pairs[0].describe_without_faults(has_missed=is_miss)):
-        return text, pairs[0].blamed
-    return None
+        return Explanation(text, pairs[0].blamed)
+
+    def remark(fault: FaultWindow) -> str:
+        cut = pairs[0].describe_cut(fault) if pairs else ""
+        return "; ".join(filter(None, (interval.remarks.get(fault), cut)))
+
+    candidates = with_aftermath(interval.faults, faults, interval.since_ns)
+    calm = "" if candidates else describe_calm(history.faults, interval.first_bad_ns, clock)
+    return Explanation(
+        join_sentences(interval.description, calm),
+        candidates=list_candidates(candidates, interval.likeliest_ns, clock, remark),
+    )
+
+
+def _interval_of_proof(
+    faults: Sequence[FaultWindow], anomaly: Anomaly, evidence: Sequence[Op], culprit: Op
+) -> _Interval:
+    """Return the time that the operations of the proof span."""
+    # One wrong sum does not show since when it has been wrong, unless its checker knows that.
+    since_ns = min(op.invoked for op in evidence) if len(evidence) > 1 else anomaly.since or 0
+    until_ns = max(op.completed for op in (*evidence, culprit) if op.completed != FOREVER)
+    return _Interval(
+        since_ns=since_ns,
+        first_bad_ns=until_ns,
+        likeliest_ns=until_ns,
+        faults=active_between(faults, since_ns, until_ns),
+    )
+
+
+def _interval_of_miss(
+    faults: Sequence[FaultWindow], miss: Miss, read: Op, clock: TimeFormatter
+) -> _Interval:
+    """Return the time in which the write that ``read`` misses went missing."""
+    at_node = f" at {read.node}" if read.node else ""
+    write = miss.write
+    written_ns = write.invoked if write.completed == FOREVER else write.completed
+
+    match miss:
+        case Vanished(last_good=good, first_bad=bad):
+            # A disk that failed during the write shows only at a restart, which may be much later.
+            at_write = active_between(faults, write.invoked, written_ns)
+            between = active_between(faults, good.invoked, bad.completed)
+            return _Interval(
+                since_ns=good.invoked,
+                first_bad_ns=bad.completed,
+                likeliest_ns=bad.completed,
+                faults=list(dict.fromkeys((*at_write, *between))),
+                description=f"answers{at_node} reflected the write of op {write.index} until"
+                f" {clock(good.completed)} (op {good.index}), and no longer at"
+                f" {clock(bad.completed)} (op {bad.index})",
+                remarks=dict.fromkeys(at_write, "it was active during that write"),
+            )
+        case NeverArrived(unseen_tail=[_, *_]):
+            return _interval_of_unseen_tail(faults, miss, at_node, clock)
+        case NeverArrived(last_good_ns=since_ns, first_bad=bad):
+            # A job may wait in a queue for long, so any fault up to the proof may have lost it.
+            return _Interval(
+                since_ns=since_ns,
+                first_bad_ns=bad.completed,
+                likeliest_ns=written_ns,
+                faults=active_between(faults, since_ns, read.completed),
+                description=f"no answer{at_node} up to op {read.index} shows the write of op"
+                f" {write.index}, which was made at {clock(written_ns)}",
+            )
+        case _:
+            assert_never(miss)
+
+
+def _interval_of_unseen_tail(
+    faults: Sequence[FaultWindow], miss: NeverArrived, at_node: str, clock: TimeFormatter
+) -> _Interval:
+    """Return the time around the moment from which no write got through any more."""
+    first = miss.unseen_tail[0]
+    before = [fault for fault in faults if fault.began <= first.completed][-1:]
+    # A worker that is stuck from 5.0 s on never does the jobs that have waited since 4.5 s either.
+    after = [fault for fault in faults if fault.began > first.completed][:1]
+    around = active_between(faults, miss.last_good_ns, first.completed)
+    remarks = dict.fromkeys(before, "the last fault before that moment")
+    remarks |= dict.fromkeys(after, "the first fault after that moment")
+
+    return _Interval(
+        since_ns=miss.last_good_ns,
+        first_bad_ns=miss.first_bad.completed,
+        likeliest_ns=first.completed,
+        faults=list(dict.fromkeys((*around, *before, *after))),
+        description=f"nothing that was written from {clock(Nanos(first.invoked))} on was ever seen"
+        f"{at_node}, although {format_count(len(miss.unseen_tail), 'write')} were acknowledged",
+        remarks=remarks,
+    )
+
+
+def _pairs_of(history: History, evidence: Sequence[Op], culprit: Op) -> list[_Pair]:
+    """Return the pairs of answers whose nodes are known; those with ``culprit`` come first."""
+    named = (node for fault in history.faults for cut in fault.cuts for node in cut)
+    nodes = frozenset({op.node for op in history.ops if op.node}.union(named))
+    answered = [op for op in evidence if op.node and isinstance(op.outcome, Ok)]
+    answered.sort(key=lambda op: (op is culprit, op.completed), reverse=True)
+    return [_Pair(history, nodes, earlier, later) for later, earlier in combinations(answered, 2)]
 
 
 @dataclass(frozen=True, slots=True)
@@ -107,7 +235,6 @@ class _Pair:
 
     history: History
     nodes: frozenset[str]
-    faults: Sequence[FaultWindow]
     earlier: Op
     later: Op
 
@@ -115,78 +242,65 @@ class _Pair:
     def blamed(self) -> tuple[str, ...]:
         return tuple(dict.fromkeys((self.earlier.node, self.later.node)))
 
-    def suspects(self) -> list[_Suspect]:
-        """Return the faults that can explain the contradiction, in the order of time."""
-        between = [
-            fault
-            for fault in self.faults
-            if fault.began <= self.later.completed and self.earlier.completed <= fault.ended
-        ]
-        if not (found := self._suspects_among(between)):
-            return []
-        intact_periods = self._intact_periods()
-        uncleared = [
-            fault
-            for fault in between
-            if not any(
-                written <= fault.confirmed and fault.ended <= read
-                for written, read in intact_periods
-            )
-        ]
-        return self._suspects_among(uncleared) or found
+    def is_antidependency(self, anomaly: Anomaly) -> bool:
+        """Return whether the cycle of ``anomaly`` says that the later one missed a write."""
+        edges = {(edge.kind, edge.earlier, edge.later) for edge in anomaly.cycle}
+        return ("rw", self.later.index, self.earlier.index) in edges
 
-    def describe(
-        self, suspects: Sequence[_Suspect], clock: TimeFormatter, *, has_missed: bool
-    ) -> str:
-        """Describe the earlier answer, the ``suspects`` and the later answer, in this order."""
-        earlier, later = self.earlier, self.later
+    def suspect(self, fault: FaultWindow) -> _Suspect | None:
+        """Return what ``fault`` did that can explain the contradiction, if anything."""
+        if not active_between([fault], self.earlier.completed, self.later.completed):
+            return None
+        losses = (self._loss(fault, node) for node in self.blamed if node in fault.nodes)
+        return self._separation(fault) or next(filter(None, losses), None)
 
-        def label(fault: FaultWindow) -> str:
-            return f"({fault.kind}, {clock(fault.began)} to {clock(fault.ended)})"
+    def describe(self, suspect: _Suspect, clock: TimeFormatter, *, has_missed: bool) -> str:
+        """Describe the earlier answer, the ``suspect`` and the later answer, in this order."""
+        earlier, later, fault = self.earlier, self.later, suspect.fault
+        effects = effects_of(fault.kind)
 
-        first, *others = shown = suspects[:_SUSPECTS_MAX]
-        omitted = len(suspects) - len(shown)
         opening = f"{earlier.node} {_describe_answer(earlier)}"
-        is_own = first.node == earlier.node
-        conjunction = " and" if is_own else f", and {first.node}"
-        if first.fault.began > earlier.completed:
-            delay = describe_duration(first.fault.began - earlier.completed)
-            opening += f"{conjunction} {first.predicate} {delay} later"
-        elif effects_of(first.fault.kind) & (_STOPS if is_own else Effect.MAY_END_PROCESS):
-            opening += f"{conjunction} {first.predicate}"  # The exact time of the stop is unknown.
+        is_own = suspect.node == earlier.node
+        conjunction = " and" if is_own else f", and {suspect.node}"
+        if fault.began > earlier.completed:
+            delay = describe_duration(fault.began - earlier.completed)
+            opening += f"{conjunction} {suspect.predicate} {delay} later"
+        elif effects & (_STOPS if is_own else Effect.MAY_END_PROCESS):
+            # The exact time of the stop is unknown.
+            opening += f"{conjunction} {suspect.predicate}"
         else:
-            opening += f" while {'it' if is_own else first.node} {first.predicate}"
+            opening += f" while {'it' if is_own else suspect.node} {suspect.predicate}"
+
         # An answer that was under way when the node stopped is from before its restart.
-        is_restarted = any(
-            it.node == later.node == earlier.node
-            and effects_of(it.fault.kind) & _STOPS
-            and it.fault.confirmed < later.invoked
-            for it in suspects
-        )
-        involved = (earlier.node, later.node)
+        was_stopped = suspect.node == later.node == earlier.node and bool(effects & _STOPS)
+        is_restarted = was_stopped and fault.confirmed < later.invoked
         return join_sentences(
-            f"{opening} {label(first.fault)}",
-            *(f"In addition, {it.node} {it.predicate} {label(it.fault)}" for it in others),
-            f"{format_count(omitted, 'more fault')} hit these nodes later" if omitted else "",
-            *(describe_damage(it.fault, involved) for it in shown),
+            f"{opening} ({fault.kind}, {clock(fault.began)} to {clock(fault.ended)})",
+            describe_damage(fault, self.blamed),
             self._describe_later(has_missed=has_missed, is_restarted=is_restarted),
-            self._describe_survivor(shown[-1].fault) if has_missed else "",
-            *(self._describe_split_brain(it.fault) for it in shown),
-            "the history does not show which of these faults is the cause" if others else "",
+            self._describe_survivor(fault) if has_missed else "",
+            self._describe_split_brain(fault),
         )
+
+    def describe_cut(self, fault: FaultWindow) -> str:
+        """Say whom ``fault`` cut off from the node of the earlier answer, if that can matter."""
+        suspect = self.suspect(fault) if fault.cuts else None
+        return f"{suspect.node} {suspect.predicate}" if suspect else ""
 
     def describe_without_faults(self, *, has_missed: bool) -> str:
         """Say how the two answers relate, and what that suggests; "" if a fault may matter."""
         earlier, later = self.earlier, self.later
-        begun = [
-            it for it in self.history.faults if it.began - FAULT_ONSET_SLACK_NS <= later.completed
-        ]
+        faults = self.history.faults
+        begun = [fault for fault in faults if fault.began - FAULT_ONSET_SLACK_NS <= later.completed]
+
         is_concurrent = not (precedes(earlier, later) or precedes(later, earlier))
-        if is_concurrent and all(it.ended < min(earlier.invoked, later.invoked) for it in begun):
+        since_ns = min(earlier.invoked, later.invoked)
+        if is_concurrent and all(fault.ended < since_ns - AFTERMATH_NS for fault in begun):
             return (
                 f"ops {earlier.index} and {later.index} ran at the same time at"
                 f" {join_names(self.blamed)} while no fault was active, which suggests a race"
             )
+
         if begun or not precedes(earlier, later):
             return ""
         suspicion = f"which suggests that {later.node} answers without waiting for {earlier.node}"
@@ -196,78 +310,41 @@ class _Pair:
             f"no fault had begun, {suspicion if self.blamed[1:] else 'so the bug needs none'}",
         )
 
-    def _suspects_among(self, faults: Sequence[FaultWindow]) -> list[_Suspect]:
-        found = [*islice(self._separations(faults), 1)]
-        for node in self.blamed:
-            found += self._losses(faults, node)
-        by_fault = {suspect.fault: suspect for suspect in reversed(found)}
-        return sorted(by_fault.values(), key=lambda suspect: suspect.fault.began)
-
-    def _separations(self, faults: Sequence[FaultWindow]) -> Iterator[_Suspect]:
-        """Yield the faults that may have kept the earlier operation from reaching other nodes."""
+    def _separation(self, fault: FaultWindow) -> _Suspect | None:
+        """Return how ``fault`` may have kept the earlier operation from reaching other nodes."""
         source, target = self.earlier.node, self.later.node
-        for fault in faults:
-            was_active = fault.confirmed <= self.earlier.completed
-            effects = effects_of(fault.kind)
-            cut_off = {node for cut in fault.cuts if source in cut for node in cut} - {source}
-            if source == target:
-                # A node without a majority may have to undo later what it acknowledges now.
-                if was_active and cut_off and 2 * len(cut_off) >= len(self.nodes):
-                    others = join_names(sorted(cut_off, key=natural_key))
-                    yield _Suspect(fault, source, f"was cut off from {others}")
-            elif target in cut_off:
-                yield _Suspect(fault, source, f"was cut off from {target}")
-            elif effects & Effect.PAUSES_PROCESS:
-                if (paused := target if was_active else source) in fault.nodes:
-                    yield _Suspect(fault, paused, "was paused")
-            elif was_active and effects & Effect.ENDS_PROCESS and target in fault.nodes:
-                yield _Suspect(fault, target, "was down")
-            if effects & Effect.ENDS_PROCESS and source in fault.nodes and not was_active:
-                return  # What had not left the node by then is explained by this stop.
+        was_active = fault.confirmed <= self.earlier.completed
+        effects = effects_of(fault.kind)
+        cut_off = {node for cut in fault.cuts if source in cut for node in cut} - {source}
+        is_degraded = effects & Effect.DEGRADES_LINKS
+        how = "had a poor connection to" if is_degraded else "was cut off from"
 
-    def _losses(self, faults: Sequence[FaultWindow], node: str) -> Iterator[_Suspect]:
-        """Yield the faults that may have made ``node`` lose what it knew."""
-        is_in_memory = is_unsynced = True
-        for fault in (fault for fault in faults if node in fault.nodes):
-            effects = effects_of(fault.kind)
-            # A client may get its answer just after the node has been stopped.
-            was_active = fault.confirmed < self.earlier.invoked
-            if effects & Effect.DEGRADES_DISK:
-                if fault.began < self.earlier.completed and fault.kind != "disk:slow":
-                    yield _Suspect(fault, node, "had a failing disk")
-            elif effects & (Effect.MAY_END_PROCESS if was_active else _STOPS):
-                destroys = destroys_data(fault, node) and (is_unsynced or not fault.is_power_loss)
-                if is_in_memory or destroys:
-                    yield _Suspect(fault, node, _describe_stop(fault))
-                # A fault without any known effect is too weak a reason to clear the next one.
-                is_in_memory &= fault.effect is False
-                is_unsynced &= not fault.is_power_loss or fault.effect is False
+        if source == target:
+            # A node without a majority may have to undo later what it acknowledges now.
+            if was_active and cut_off and 2 * len(cut_off) >= len(self.nodes):
+                others = join_names(sorted(cut_off, key=natural_key))
+                return _Suspect(fault, source, f"{how} {others}")
+        elif target in cut_off:
+            return _Suspect(fault, source, f"{how} {target}")
+        elif effects & Effect.PAUSES_PROCESS:
+            if (paused := target if was_active else source) in fault.nodes:
+                return _Suspect(fault, paused, "was paused")
+        elif was_active and effects & Effect.ENDS_PROCESS and target in fault.nodes:
+            return _Suspect(fault, target, "was down")
+        return None
 
-    def _intact_periods(self) -> list[tuple[int, int]]:
-        """Return (written, read) times for each answer that still showed the earlier write.
+    def _loss(self, fault: FaultWindow, node: str) -> _Suspect | None:
+        """Return how ``fault`` may have made ``node``, which it hit, lose what it knew."""
+        effects = effects_of(fault.kind)
+        if effects & Effect.DEGRADES_DISK:
+            has_failed = fault.began < self.earlier.completed and fault.kind != "disk:slow"
+            return _Suspect(fault, node, "had a failing disk") if has_failed else None
 
-        Only answers of the later operation's node count.  They may also show a value that replaced
-        the earlier write.  A fault between the two times has not lost that write.
-        """
-        keys = {it.key for it in accesses_of(self.later) if not it.is_write}
-        keys &= {it.key for it in accesses_of(self.earlier) if it.is_write}
-        if len(keys) != 1:  # Of several keys, it is unknown which one was lost.
-            return []
-        ops = (op for op in self.history.ops if op.invoked <= self.later.invoked)
-        accesses = [it for op in ops for it in accesses_of(op) if it.key in keys]
-        writers = Counter(fast_value_key(it.value) for it in accesses if it.is_write)
-        written_ns = {
-            fast_value_key(it.value): 0 if it.op is self.earlier else it.op.completed
-            for it in accesses
-            if it.is_write and writers[fast_value_key(it.value)] == 1
-            if it.op is self.earlier or (precedes(self.earlier, it.op) and not it.is_element)
-        }
-        return [
-            (written_ns[value], it.op.invoked)
-            for it in accesses
-            if not it.is_write and it.op.node == self.later.node and precedes(it.op, self.later)
-            for value in written_ns.keys() & identities_of(elements_of(it.value))
-        ]
+        # A client may get its answer just after the node has been stopped.
+        was_active = fault.confirmed < self.earlier.invoked
+        if effects & (Effect.MAY_END_PROCESS if was_active else _STOPS):
+            return _Suspect(fault, node, _describe_stop(fault))
+        return None
 
     def _describe_later(self, *, has_missed: bool, is_restarted: bool) -> str:
         later = self.later
@@ -308,7 +385,7 @@ class _Pair:
         if not effects_of(fault.kind) & _STOPS or (op := next(survivors, None)) is None:
             return ""
         return (
-            f"op {op.index} ({describe_call(op.call)}) came later, but survived that fault. So what"
+            f"op {op.index} ({describe_call(op.call)}) came later, but survived that fault, so what"
             " is missing is not simply the newest writes"
         )
 
@@ -331,6 +408,10 @@ class _Pair:
                     f" {format_count(writes[node], 'write')}, and {other} accepted {count:,}"
                 )
         return ""
+
+
+def _is_up_to(op: Op, last: Op) -> bool:
+    return op is last or precedes(op, last)
 
 
 def _was_seen_by(op: Op, reader: Op) -> bool:

@@ -54,7 +54,7 @@ def diagnose_commit(run: ClusterTraces, node: str, at_ns: int) -> Diagnosis:
         )
         return Diagnosis(
             f"{node} pulled from {sender}, which sent its own commit point as if their logs"
-            f" matched. But {sender} never had entry {index} of term {term}{detail}",
+            f" matched, although {sender} never had entry {index} of term {term}{detail}",
             (sender,),
             rule=RULE_REPORT_MISMATCH,
         )

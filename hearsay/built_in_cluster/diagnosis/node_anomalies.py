@@ -5,9 +5,10 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Final
 
-from hearsay.analysis.diagnosis.diagnosis import NO_DIAGNOSIS, Diagnosis, with_faults
+from hearsay.analysis.diagnosis.diagnosis import NO_DIAGNOSIS, Diagnosis
 from hearsay.analysis.diagnosis.fault_context import (
     clock_shifted_nodes,
+    describe_active_faults,
     describe_damage,
     describe_latest_fault,
     describe_restart_crash,
@@ -89,7 +90,17 @@ class NodeDiagnoser:
                 if self.skewed_nodes
                 else self._diagnose_by_kind(anomaly, anomaly.nodes[-1], at_ns)
             )
-        return with_faults(found, self._faults, anomaly.nodes, at_ns)
+        if anomaly.span is not None:
+            return found  # The faults at the end of an outage say nothing about its beginning.
+
+        timed = [node for node in anomaly.nodes if node not in self.skewed_nodes]
+        circumstances = self.describe_circumstances(timed, at_ns)
+        return found._replace(description=join_sentences(found.description, circumstances))
+
+    def describe_circumstances(self, nodes: Sequence[str], at_ns: int) -> str:
+        """Return a sentence on the faults that held ``nodes``, without blaming them; "" if none."""
+        active = describe_active_faults(self._faults, nodes, at_ns)
+        return active and f"at that time, {active}"
 
     def _diagnose_unsettled(self, anomaly: Anomaly, at_ns: int) -> Diagnosis:
         """Explain why a cluster had not settled by time ``at_ns``: nobody leads, or nodes lag."""

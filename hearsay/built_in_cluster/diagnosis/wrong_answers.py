@@ -14,7 +14,6 @@ from hearsay.analysis.diagnosis.diagnosis import (
     culprit_of,
     diagnose_by_faults,
 )
-from hearsay.analysis.diagnosis.fault_context import describe_active_faults
 from hearsay.built_in_cluster.diagnosis.node_anomalies import NodeDiagnoser
 from hearsay.checker.linearizability.explanation.phrases import OpDescriber
 from hearsay.checker.symptoms import DUPLICATE
@@ -101,7 +100,9 @@ class TraceDiagnoser:
     def diagnose(self, anomaly: Anomaly) -> Diagnosis:
         """Return the diagnosis of ``anomaly``; its text is empty if no cause is known."""
         if not anomaly.evidence:
-            return self._node_diagnoser.explain(anomaly)
+            found = self._node_diagnoser.explain(anomaly)
+            is_unexplained_outage = anomaly.span is not None and not found.description
+            return diagnose_by_faults(self._history, anomaly) if is_unexplained_outage else found
         count = len(self._history.ops)
         ops = [self._history.op(index) for index in anomaly.evidence if index < count]
         describer = OpDescriber(time_formatter_for(ops))
@@ -209,11 +210,8 @@ class TraceDiagnoser:
             if own is None and before is not None and state.applied < before.index:
                 missed = f"{describer.noun_phrase(before.op)} (entry {before.index})"
                 message += f". When the request was sent, {node} had not yet applied {missed}"
-        faults = describe_active_faults(
-            self._history.effective_faults,
-            node,
-            culprit.completed if attempt is None else attempt.departed,
-        )
+        sent_ns = culprit.completed if attempt is None else attempt.departed
+        faults = self._node_diagnoser.describe_circumstances([node], sent_ns)
         return Diagnosis(join_sentences(retry_note, message, faults), (node,))
 
     def _answering_node(self, op: Op) -> str:

@@ -17,7 +17,7 @@ from hearsay.campaign.sampling.values import pairs_in
 from hearsay.campaign.summary import wording
 from hearsay.campaign.summary.summary import Summary
 from hearsay.campaign.task import Task
-from hearsay.report.wording import printable
+from hearsay.report.wording import describe_planted_bugs, printable
 
 # XML cannot express most control characters, so all texts pass through ``printable``.
 _TAGS: Final = {"invalid": "failure", "environment": "error", "inconclusive": "error"}
@@ -98,7 +98,8 @@ def _test_case(
         examples: dict[str, tuple[Task, TaskResult]] = {}
         for task, result in failed:
             examples.setdefault(signature_of(result), (task, result))
-        lines: list[str] = []
+        planted = describe_planted_bugs(task.options.bug for task, _ in failed)
+        lines = [planted] if planted else []
         for task, result in examples.values():
             lines += (result.sentence, *result.evidence, *result.near_misses)
             lines += (f"run: {result.run or 'not kept'}", f"repeat: {task.command()}", "")

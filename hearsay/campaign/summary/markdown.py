@@ -27,6 +27,7 @@ def markdown(summary: Summary) -> str:
         f"{_escape(name)} {_code_span(value)}" for name, value in wording.versions(summary).items()
     )
     head = [
+        _escape(wording.planted_bugs(summary)),
         f"## {_VERDICT_ICONS.get(summary.verdict, '⚠️')} {wording.headline(summary)}",
         " · ".join((f"Campaign {_code_span(summary.campaign)}", *tested)),
         *(

@@ -18,7 +18,7 @@ from hearsay.checker.liveness.stalls import STALL_MIN_NS
 from hearsay.checker.metrics.impact import Impact, no_failover_warning
 from hearsay.checker.raft.violations import Invariant
 from hearsay.histories.text.formatting import describe_elapsed, format_count, join_names
-from hearsay.report.wording import printable
+from hearsay.report.wording import describe_planted_bugs, printable
 from hearsay.store.run_warnings import WarningKind
 
 _ROUTINE_WARNINGS: Final = (
@@ -28,6 +28,11 @@ _ROUTINE_WARNINGS: Final = (
     WarningKind.NO_FAILOVER,
 )
 """Chance causes these in some runs of every campaign, so they say little about the whole."""
+
+
+def planted_bugs(summary: Summary) -> str:
+    """Return the sentence that comes before the headline if runs had a ``--bug``; else ""."""
+    return describe_planted_bugs(row.bug for row in summary.table)
 
 
 def headline(summary: Summary) -> str:

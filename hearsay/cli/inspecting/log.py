@@ -40,6 +40,7 @@ from hearsay.report.data import Narrative, keys_in, span_of
 from hearsay.report.logs.log import SOURCES, read_run_log
 from hearsay.report.logs.narrative import MARGIN_NS, narrative_of
 from hearsay.report.logs.node_logs import LogLine
+from hearsay.report.wording import describe_planted_bugs
 from hearsay.store.store import RunDirectory, RunStore
 from hearsay.store.target import history_file
 
@@ -143,6 +144,9 @@ def show_log(target: str, selection: LogSelection, store: Path, *, as_json: bool
     if is_unfiltered and not (only_operations or as_json):
         narrative = _failure_narrative(RunStore(store).find(target), selection.margin_ms)
     if narrative:
+        run = RunStore(store).find(target)
+        if planted := describe_planted_bugs([run.read_record().options.bug]):
+            Terminal().print(planted, style="bold")
         Terminal().print(f"{narrative.title} (* marks the proof):", style="bold")
         _print(narrative.lines)
         Terminal().print(AROUND_FAILURE_HINT, style="dim")

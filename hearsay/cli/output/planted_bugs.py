@@ -6,9 +6,8 @@ from rich.console import Console
 
 from hearsay.base.exit_codes import ExitCode
 from hearsay.checker.verdicts.verdict import Valid, Verdict
-from hearsay.report.text import (
-    COLOURS,
-)
+from hearsay.report.text import COLOURS
+from hearsay.report.wording import describe_planted_bugs
 from hearsay.store.verdict_file import verdict_name
 from hearsay.worlds.world_choice import planted_bugs
 
@@ -23,11 +22,14 @@ def list_bugs(console: Console) -> ExitCode:
 def style_verdict(verdict: Verdict, message: str, bug: str | None) -> tuple[str, str]:
     """Return (text, rich style) for printing ``verdict``; ``message`` is its one-line summary.
 
-    A valid verdict despite a planted ``bug`` means that the bug went unnoticed.  The text then also
-    says what triggers the bug, and has the colour of an inconclusive verdict.
+    The text begins by naming a planted ``bug``.  A valid verdict means that the bug went unnoticed.
+    The text then also says what triggers the bug, and has the colour of an inconclusive verdict.
     """
-    if bug is None or not isinstance(verdict, Valid):
-        return message, f"bold {COLOURS[verdict_name(verdict)]}"
+    style = f"bold {COLOURS[verdict_name(verdict)]}"
+    if bug is None:
+        return message, style
+    if not isinstance(verdict, Valid):
+        return f"{describe_planted_bugs([bug])}\n{message}", style
     return f"{describe_missed_bug(bug)}\n{message}", COLOURS["inconclusive"]
 
 

@@ -85,6 +85,7 @@ def summary_of(run: RunResult) -> dict[str, object]:
         "run": str(run.path),
         "command": run.command,
         "seed": run.options.seed,
+        "bug": run.options.bug,
         "verdict": run.word,
         "sentence": run.message,
         "notes": {name: it.note for name, it in run.verdicts.items() if isinstance(it, Valid)},

@@ -105,6 +105,8 @@ def print_summary(
         if (group.verdict == "invalid" if is_invalid else group.members[0].is_bad_input)
     ]
     console.print()
+    if planted := wording.planted_bugs(summary):
+        console.print(planted, style="bold")
     _print_groups(console, leading, store, verbose=verbose)
     colour = COLOURS.get(summary.verdict, "yellow" if summary.verdict == KNOWN else "magenta")
     console.print(wording.headline(summary), style=f"bold {colour}")

@@ -15,6 +15,7 @@ from hearsay.base.exit_codes import ExitCode
 from hearsay.base.files import digest_of, short_path
 from hearsay.checker.verdicts.failure import failure_of
 from hearsay.checker.verdicts.verdict import Invalid, by_time
+from hearsay.cli.output.planted_bugs import style_verdict
 from hearsay.cli.output.printing import print_text
 from hearsay.cli.output.terminal import Terminal
 from hearsay.cli.running.run import TerminalWatcher
@@ -97,7 +98,8 @@ def debug_run(run: RunDirectory) -> ExitCode:
     if (step := simulator.step_to_blame(plan, failure_of(verdict).leading[-1])) is None:
         raise BadOption("--pdb", f"no step of a node is to blame; see {run.command('log')}")
     console = Terminal()
-    console.print(result.message, style="bold red")
+    message, style = style_verdict(verdict, result.message, result.options.bug)
+    console.print(message, style=style)
     console.print(f"Stopping at {step.at_ns / 1e9:.6f} s, before {step.description}.")
     console.print("Type 'a' for its arguments, 's' to step into it, or 'q' to quit.", style="dim")
     step.debug()

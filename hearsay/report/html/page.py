@@ -23,6 +23,7 @@ from hearsay.report.html.cycles import draw_cycle
 from hearsay.report.html.measurements import FaultEffect, effect_of, summary_rows
 from hearsay.report.html.op_diagram import Drawing, layout_ops
 from hearsay.report.html.payload import (
+    cause_position,
     evidence_of,
     payload_of,
     run_span_ns,
@@ -129,6 +130,7 @@ def _render(report: ReportData) -> str:
             headline=headline(report),
             failure=failure_of(report.verdict) if isinstance(report.verdict, Invalid) else None,
             anomalies=anomalies,
+            pictured=cause_position(report.verdict),
             detail_lines_max=DETAIL_LINES_MAX,
             drawing_width_max=DRAWING_WIDTH_MAX_PX,
             configuration={str(name): str(value) for name, value in report.configuration.items()},

@@ -18,6 +18,7 @@ from hearsay.checker.inconclusive.vacuity import peak_concurrency
 from hearsay.checker.metrics.stats import TimeSpan
 from hearsay.checker.raft.timeline import FOLLOWER, ClusterTimeline, Point
 from hearsay.checker.verdicts.anomalies import name_of_kind
+from hearsay.checker.verdicts.failure import failure_of
 from hearsay.checker.verdicts.verdict import Anomaly, AnomalySpan, Invalid, Verdict
 from hearsay.histories.calls.call import Call, function_of
 from hearsay.histories.cluster.fault_effects import Effect, effects_of
@@ -447,6 +448,14 @@ def messages_payload(messages: Messages, names: StringTable) -> dict[str, Json]:
     }
 
 
+def cause_position(verdict: Verdict) -> int:
+    """Return the position on the page of the anomaly that the diagnosis is about."""
+    if not isinstance(verdict, Invalid):
+        return 0
+    failure = failure_of(verdict)
+    return failure.leading.index(failure.cause)
+
+
 def anomalies_payload(anomalies: Sequence[Anomaly], history: History, end_ns: int) -> list[Json]:
     """Return the anomalies as JSON objects; the times are -1 if they are unknown."""
     listed: list[Json] = []
@@ -516,6 +525,7 @@ def payload_of(
         "futures": _futures(data.bisection) if data.bisection else None,
         "unavailable": [[window.began, window.ended] for window in unavailable],
         "anomalies": anomalies_payload(anomalies, data.history, end_ns),
+        "cause": cause_position(data.verdict),
         "logs": logs_payload(data.logs, names),
         "cluster": {**cluster, "names": names.as_list()},
         "messages": messages,

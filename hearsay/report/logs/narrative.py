@@ -96,9 +96,8 @@ def narrative_of(
         for fault in history.faults
         if any(fault.began <= at_ns <= fault.ended for at_ns in moments_ns)
     }
-    cited.update(
-        format_seconds(round(float(it) * SECOND)) for it in _TIME.findall(failure.diagnosis)
-    )
+    diagnosis = " ".join((failure.diagnosis, *failure.cause.candidates))
+    cited.update(format_seconds(round(float(time) * SECOND)) for time in _TIME.findall(diagnosis))
     quoted = {line.strip() for line in anomaly.details}
     journal = journal_lines([it for it in without_calls(events) if not _is_phase_note(it)])
     others = (

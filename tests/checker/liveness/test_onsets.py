@@ -84,12 +84,28 @@ def test_an_inconclusive_run_says_since_when_the_system_did_not_serve() -> None:
     assert "began to fail at 10.000 s" in verdict.detail
 
 
-def test_a_fault_that_had_no_effect_or_began_much_later_is_not_named() -> None:
-    onset_ns = 10 * SECOND
-    earlier, soon_after = kill("n0", began_ms=3_000), kill("n1", began_ms=10_400)
-    assert fault_at_onset([earlier, soon_after], onset_ns) == soon_after
-    assert fault_at_onset([earlier, replace(soon_after, effect=False)], onset_ns) == earlier
-    assert fault_at_onset([earlier, kill("n1", began_ms=11_000)], onset_ns) == earlier
+AT_ONSET = kill("n1", began_ms=10_400)
+LONG_SKEW = replace(kill("n0", began_ms=3_000), kind="clock:skew", ended=Nanos(30 * SECOND))
+
+
+@pytest.mark.parametrize(
+    ("faults", "named"),
+    [
+        ([kill("n0", began_ms=3_000), AT_ONSET], AT_ONSET),
+        ([AT_ONSET, kill("n0", began_ms=13_000)], AT_ONSET),
+        ([replace(LONG_SKEW, effect=False), AT_ONSET], AT_ONSET),
+        ([kill("n0", began_ms=3_000)], None),
+        ([LONG_SKEW], None),
+        ([LONG_SKEW, AT_ONSET], None),
+        ([AT_ONSET, kill("n0", began_ms=12_000)], None),
+        ([replace(AT_ONSET, effect=False)], None),
+        ([kill("n1", began_ms=11_000)], None),
+    ],
+)
+def test_a_headline_names_a_fault_only_if_it_alone_began_at_the_onset(
+    faults: list[FaultWindow], named: FaultWindow | None
+) -> None:
+    assert fault_at_onset(faults, onset_ns=10 * SECOND) == named
 
 
 def test_a_stall_that_began_before_all_calls_failed_is_shown_from_its_own_start() -> None:
@@ -151,10 +167,6 @@ def test_a_member_may_fall_behind_before_any_call_fails(broken: tuple[str, ...])
     anomaly = shown("never settles", run(*broken), since_s=4, symptom="member lags")
     assert anomaly.headline.startswith("n1 stopped making progress at 4.000 s")
     assert anomaly.headline.endswith("and the nodes never caught up with each other")
-
-
-def test_a_lag_that_no_client_noticed_names_the_last_fault() -> None:
-    assert shown("never settles", run()).details == ("the last fault: kill of n0 at 44.000 s",)
 
 
 def test_an_anomaly_without_a_time_lasts_until_the_end_of_the_run() -> None:

@@ -177,7 +177,7 @@ def test_without_faults_no_call_is_lost() -> None:
     assert longest_s(journal([], lambda second: ("n1", 9, LATE) if second < 3.2 else None)) == 6
 
 
-def test_a_violation_names_its_faults_and_both_declarations() -> None:
+def test_a_violation_names_both_declarations() -> None:
     run = journal(fault("kill", "n0"), all_refuse)
     assert isinstance(verdict_of(run, stall_max_s=6.5), Valid)
     verdict = verdict_of(run)
@@ -185,7 +185,6 @@ def test_a_violation_names_its_faults_and_both_declarations() -> None:
 
     (anomaly,) = verdict.anomalies  # The stall of writes is part of that of all calls.
     assert "no call succeeded for 5.8 s from 3.100 s on" in anomaly.explanation
-    assert anomaly.details == ("kill of n0, 2.000 s to 12.000 s",)
     assert "stall_max_s" in anomaly.hint
     assert "automatic_failover = False" in anomaly.hint
 
@@ -426,17 +425,6 @@ def anomalies_of(run: tuple[list[Event], History], **declared: Any) -> Sequence[
     verdict = verdict_of(run, **declared)
     assert isinstance(verdict, Invalid)
     return verdict.anomalies
-
-
-def test_a_violation_lists_only_the_faults_around_it() -> None:
-    faults = [
-        *fault("pause", "n0", span=(0.1, 0.5)),
-        *fault("kill", "n0", span=(2, 2.5), number=1),
-        *fault("pause", "n0", span=(12, 13), number=2),
-    ]
-    run = journal(faults, lambda second: all_refuse(second) if second < 5 else ("n1", 0, Ok()))
-    (anomaly,) = anomalies_of(run, stall_max_s=1)
-    assert anomaly.details == ("kill of n0, 2.000 s to 2.500 s",)
 
 
 @pytest.mark.parametrize(

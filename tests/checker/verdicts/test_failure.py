@@ -73,7 +73,7 @@ def test_a_step_that_came_after_the_harm_is_not_its_cause() -> None:
     assert (failure.step, failure.others, failure.diagnosis) == (None, (late,), "")
 
 
-def test_the_console_has_that_order_and_one_line_for_each_further_kind() -> None:
+def test_the_console_has_that_order_and_folds_what_may_follow_from_the_wrong_step() -> None:
     again = found("stale", Severity.STALE_READ, 6)
     audit = Anomaly("a", "n0 voted", severity=Severity.WRONG_STEP, at=1, rule="it must not")
     verdict = Invalid((audit, COMMIT_RULE, LOG_MATCHING, STALE, again, LOSS))
@@ -82,8 +82,53 @@ def test_the_console_has_that_order_and_one_line_for_each_further_kind() -> None
     assert lines[1].endswith("must agree on all earlier entries (log matching).")
     assert lines[2:] == [
         "  Diagnosis: the first wrong step: n0 voted. But it must not.",
-        "  Also: Stale happened.",
-        "  Also: Commit rule happened.",
+        "  Also: 2 more violations, which may follow from that step: stale; commit rule.",
+    ]
+
+
+def test_without_a_wrong_step_two_further_kinds_are_told_and_the_rest_is_folded() -> None:
+    kinds = [found(kind, Severity.WRONG_ANSWER, at) for at, kind in enumerate("abcd")]
+    assert failure_lines({"all": Invalid((LOSS, *kinds))}, History(())) == [
+        "  Also: A happened.",
+        "  Also: B happened.",
+        "  Also: 2 more violations: c; d.",
+    ]
+
+
+def test_a_diagnosis_tells_only_the_first_wrong_step_in_three_sentences() -> None:
+    audit = replace(AUDIT, rule="it must not", diagnosis="one. Two")
+    failure = told(Invalid((audit, replace(LOG_MATCHING, diagnosis="the same step again"), STALE)))
+    assert failure.cause == audit
+    assert failure.diagnosis == "the first wrong step: audit happened. But it must not. One"
+
+
+def test_a_step_that_another_node_provoked_is_told_from_that_node() -> None:
+    step = replace(COMMIT_RULE, diagnosis="n0 misled n1", rule="it must not")
+    failure = told(Invalid((step, LOG_MATCHING)))
+    assert failure.diagnosis == "the first wrong step: n0 misled n1. But it must not"
+
+
+@pytest.mark.parametrize(
+    ("invariant", "is_cause"),
+    [
+        (replace(LOG_MATCHING, diagnosis="n0 sent a wrong entry"), True),
+        (replace(LOG_MATCHING, diagnosis="n0 led", candidates=("kill of n0",)), False),
+        (LOG_MATCHING, False),
+    ],
+)
+def test_a_broken_invariant_is_the_cause_only_if_it_is_explained(
+    invariant: Anomaly, *, is_cause: bool
+) -> None:
+    assert told(Invalid((invariant, STALE))).cause == (invariant if is_cause else STALE)
+
+
+def test_candidates_are_listed_below_the_third_sentence() -> None:
+    loss = replace(LOSS, diagnosis="one. Two. Three", candidates=("kill of n0", "kill of n1"))
+    assert failure_lines({"all": Invalid((loss,))}, History(()), "explain") == [
+        "  Diagnosis: one. Two. Nothing shows which of these faults, if any, is the cause:",
+        "    kill of n0",
+        "    kill of n1",
+        "more    explain",
     ]
 
 

@@ -77,4 +77,5 @@ def test_a_loss_is_shown_with_its_read_and_the_faults_before_that(
     history = replace(history_of(*calls), faults=(at(kill_s, "kill"),))
     anomaly = anomaly_of(checker, history)
     assert 2 in anomaly.evidence
-    assert ("kill" in diagnose_by_faults(history, anomaly).description) == is_named
+    found = diagnose_by_faults(history, anomaly)
+    assert ("kill" in " ".join((found.description, *found.candidates))) == is_named

@@ -60,6 +60,8 @@ export const series = raw.series;
 export const unavailable = raw.unavailable;
 /** @type {Anomaly[]} */
 export const anomalies = raw.anomalies;
+/** The index of the anomaly that the diagnosis is about, which the picture beside it shows. @type {number} */
+export const CAUSE = raw.cause;
 /** The result of `hearsay bisect`: for each time, how many futures were decided, and how many of them failed.
  * @type {{points: {at: number, failed: number, decided: number}[], interval: [number, number] | null}} */
 export const futures = raw.futures ?? { points: [], interval: null };

@@ -9,7 +9,7 @@ import * as logs from "./logs.js";
 import * as messages from "./messages.js";
 import * as strip from "./strip.js";
 import * as timeline from "./timeline.js";
-import { BEGIN, END, TIMED, anomalies, completedAt, faults, futures, ops, rowOf } from "./data.js";
+import { BEGIN, CAUSE, END, TIMED, anomalies, completedAt, faults, futures, ops, rowOf } from "./data.js";
 import { CLOSE, closeUp, overview, picked, pickMoment, pickOp } from "./chosen.js";
 import { seconds } from "./format.js";
 import { moved } from "./navigation.js";
@@ -100,8 +100,8 @@ function startPlots() {
   for (const part of [strip, bands, timeline, cluster, logs, messages, filters, charts, details]) part.start();
   connectToolbar();
   connectKeys();
-  const meanwhile = document.getElementById("meanwhile");
-  if (meanwhile && first === 0 && faults.length) meanwhile.textContent = `At ${seconds(anomalies[0].at, 1e6)}, ${bands.faultsAround(anomalies[0].at)}.`;
+  const meanwhile = document.getElementById("meanwhile"), cause = anomalies[CAUSE]?.at ?? -1;
+  if (meanwhile && cause >= 0 && faults.length) meanwhile.textContent = `At ${seconds(cause, 1e6)}, ${bands.faultsAround(cause)}.`;
   if (first >= 0) {
     goTo(first);
     if (futures.interval) {

@@ -1,6 +1,6 @@
 // The space-time diagram (Lamport 1978): the messages between clients and nodes around one moment.
 
-import { SHADES, anomalies, answerOf, callOf, completedAt, faults, lastBefore, messages, names, nodes, ops, rowOf } from "./data.js";
+import { CAUSE, SHADES, anomalies, answerOf, callOf, completedAt, faults, lastBefore, messages, names, nodes, ops, rowOf } from "./data.js";
 import { closeUp, isProof, overview, picked, pickOp, pickMoment } from "./chosen.js";
 import { BAND, drawTimeline, rowLabel } from "./cluster.js";
 import { drawFaults, markMoment, named, shadeFaults } from "./faults.js";
@@ -12,7 +12,7 @@ import { GUTTER, RIGHT, View, plotWidth } from "./view.js";
 /** @typedef {import("./tooltip.js").Line} Line */
 
 const BAR = 17, TOP = 4, AXIS = 22, ARROWS_MAX = 3000, LABEL_MAX = 40, BARS_MAX = 8;
-/** Limits for the diagram of the first anomaly: the number of messages, and the characters in a message's label. */
+/** Limits for the diagram of the diagnosed anomaly: the number of messages, and the characters in a message's label. */
 const TOLD_MAX = 8, TOLD_LENGTH = 46;
 /** In an interval longer than this (ns), single messages can no longer be told apart. */
 const LONG = 10e9;
@@ -89,11 +89,11 @@ function isOf(i, row) {
 /** Return the first word of a message, which tells its type: "PullEntries", "votes". @param {number} i */
 const wordOf = (i) => messages.texts[messages.text[i]].split(" ", 1)[0];
 
-/** Return the few messages that best explain the first anomaly: those of the operations in `bars`, if there are any.
+/** Return the few messages that best explain the diagnosed anomaly: those of the operations in `bars`, if there are any.
  * Otherwise prefer messages of a rare type, to or from the anomaly's nodes, and close to its moment or to `began`.
  * @param {View} view @param {number[]} bars @param {number} began */
 function telling(view, bars, began) {
-  const { at, nodes: concerned } = anomalies[0], { departed, took, source, target } = messages;
+  const { at, nodes: concerned } = anomalies[CAUSE], { departed, took, source, target } = messages;
   const all = visible(view), own = all.filter((i) => bars.some((row) => isOf(i, row)));
   if (own.length) return own.slice(-TOLD_MAX);
   /** @type {Record<string, number>} */
@@ -167,7 +167,7 @@ function crosses({ x1, y1, x2, y2 }, left, length, y) {
  * not the line that marks the violation. If there is no such place, the label is left out.
  * @param {CanvasRenderingContext2D} context @param {Layout} layout @param {number[]} found */
 function nameArrows(context, layout, found) {
-  const { view, width } = layout, wrong = view.xOf(anomalies[0].at, width);
+  const { view, width } = layout, wrong = view.xOf(anomalies[CAUSE].at, width);
   const taken = nodes.map((node) => ({ left: 0, right: width, y: yOf(layout, names.indexOf(node.name)) ?? 0, high: BAND / 2 + 6 }));
   taken.push({ left: wrong - 2, right: wrong + 2, y: 0, high: Infinity });
   const lines = found.flatMap((i) => lineOf(i, layout) ?? []);
@@ -196,10 +196,10 @@ function nameArrows(context, layout, found) {
   }
 }
 
-/** Write the time of the first anomaly on the axis, and put a dot on each node involved.
+/** Write the time of the diagnosed anomaly on the axis, and put a dot on each node involved.
  * @param {CanvasRenderingContext2D} context @param {Layout} layout @param {number} bottom */
 function nameMoment(context, layout, bottom) {
-  const { at, nodes: concerned } = anomalies[0], x = layout.view.xOf(at, layout.width), text = seconds(at, 1e6);
+  const { at, nodes: concerned } = anomalies[CAUSE], x = layout.view.xOf(at, layout.width), text = seconds(at, 1e6);
   context.font = `600 12px ${colour("sans")}`;
   context.textAlign = "center";
   context.textBaseline = "top";
@@ -291,9 +291,9 @@ function toolbar(bar) {
   });
 }
 
-/** Return the node that the first anomaly names, or that gave its last answer, or that the first fault hit, or n0. */
+/** Return the node that the diagnosed anomaly names, or that gave its last answer, or that the first fault hit, or n0. */
 function suspect() {
-  const { nodes: blamed = [], culprit = null, evidence = [] } = anomalies[0] ?? {};
+  const { nodes: blamed = [], culprit = null, evidence = [] } = anomalies[CAUSE] ?? {};
   const trail = ops.texts[ops.trail[rowOf(culprit ?? evidence[evidence.length - 1] ?? -1)]] ?? "";
   return [...blamed, ...trail.split(/\W/), ...faults[0]?.nodes ?? []].find((name) => parties.includes(name)) ?? parties[0];
 }
@@ -315,14 +315,14 @@ function diagram(plot, view, { label, named: isNamed, bars: rowsOf, choose, draw
     const apart = Math.max(Math.min(isNamed ? TOLD_ROW : ROW, Math.floor(HEIGHT / parties.length)), ROW_MIN);
     const rowsAt = TOP + bands.height + 4, clientsAt = rowsAt + bars.length * (BAR + 4) + 6;
     const nodesAt = clientsAt + (hasClients ? Math.max(apart, ROW) - BAND / 2 : BAND / 2), bottom = nodesAt + (parties.length - 1) * apart + BAND / 2 + 6;
-    layout = { view, width, anomaly: isNamed ? 0 : picked.anomaly, rows: bars, rowsAt, clientsAt, nodesAt, apart };
+    layout = { view, width, anomaly: isNamed ? CAUSE : picked.anomaly, rows: bars, rowsAt, clientsAt, nodesAt, apart };
     const context = begin(width, bottom + AXIS);
-    view.drawTicks(context, width, TOP, bottom, isNamed ? anomalies[0].at : null);
+    view.drawTicks(context, width, TOP, bottom, isNamed ? anomalies[CAUSE].at : null);
     shadeFaults(context, view, width, TOP + bands.height, bottom);
     drawFaults(context, view, width, TOP, bands.found);
     if (hasClients) rowLabel(context, "clients", clientsAt);
     for (const name of parties)
-      rowLabel(context, name, yOf(layout, names.indexOf(name)) ?? 0, isNamed && anomalies[0].nodes.includes(name) ? "evidence" : "ink");
+      rowLabel(context, name, yOf(layout, names.indexOf(name)) ?? 0, isNamed && anomalies[CAUSE].nodes.includes(name) ? "evidence" : "ink");
     clipped(context, GUTTER, 0, plotWidth(width), bottom, () => {
       context.fillStyle = colour("muted");
       if (hasClients) context.fillRect(GUTTER, clientsAt - 0.5, plotWidth(width), 1);
@@ -373,11 +373,11 @@ function diagram(plot, view, { label, named: isNamed, bars: rowsOf, choose, draw
   });
 }
 
-/** Set up the diagram of the first anomaly at the top of the page. It does not follow the selection. */
+/** Set up the diagram of the diagnosed anomaly at the top of the page. It does not follow the selection. */
 function startMoment() {
   const plot = document.getElementById("moment");
   if (!plot) return;
-  const { at, from, to, culprit, evidence } = anomalies[0], proof = evidence.map(rowOf).reverse();
+  const { at, from, to, culprit, evidence } = anomalies[CAUSE], proof = evidence.map(rowOf).reverse();
   const seen = [...culprit === null ? [] : [rowOf(culprit)], ...proof].filter((one) => one >= 0);
   // The anomaly's moment may be a node's mistake, not an answer. Then take an operation that was open at the time.
   const row = seen.find((one) => completedAt(one) === at)

@@ -17,6 +17,7 @@ from hearsay.checker.verdicts.signature import signatures
 from hearsay.checker.verdicts.verdict import Verdict
 from hearsay.histories.text.formatting import format_count
 from hearsay.report.text import failure_lines
+from hearsay.report.wording import describe_planted_bugs
 from hearsay.shrinking.target_failure import stored_verdicts, target_signature
 from hearsay.store.store import RunDirectory, RunStore
 from hearsay.worlds.make_run import make_run
@@ -93,7 +94,8 @@ def simplify_simulated(
         campaign=options.campaign,
     )
     assert result.directory is not None
-    failure = (result.message, *failure_lines(result.verdicts, result.history))
+    headlines = filter(None, (describe_planted_bugs([result.options.bug]), result.message))
+    failure = (*headlines, *failure_lines(result.verdicts, result.history))
     write_regression(result.directory.shrunk, regression)
     with wrap_os_errors(result.directory.path):
         result.directory.write_test(pytest_file(regression, result.directory.shrunk.name, failure))

@@ -8,6 +8,7 @@ from functools import partial
 import pytest
 
 from hearsay.analysis.diagnosis.diagnosis import (
+    Diagnosis,
     add_diagnoses,
     diagnose_by_faults,
     diagnose_by_messages,
@@ -51,7 +52,11 @@ def diagnosed(verdict: Verdict, history: History) -> Anomaly:
             "n0 acknowledged x = 2 and was killed 30.0 ms later (kill, 2.130 s to 3.130 s)."
             " After the restart, x was 1 again",
         ),
-        (5_200, ""),  # It may have struck before it was confirmed.
+        (
+            5_200,  # It may have struck before it was confirmed.
+            "no answer at n0 up to op 2 shows the write of op 1, which was made at 2.100 s."
+            " No fault had taken effect by 5.100 s",
+        ),
         (
             9_000,
             "n0 acknowledged x = 2. Afterwards, n0 returned the older value x = 1."
@@ -77,8 +82,8 @@ def test_a_newer_write_that_survived_tells_a_hole_from_a_lost_tail(
     assert ("Op 1 (add s 2) came later, but survived" in diagnosis) == is_hole
 
 
-@pytest.mark.parametrize(("began_ms", "is_race"), [(1_000, True), (4_500, False)])
-def test_overlapping_calls_suggest_a_race_unless_a_fault_was_active(
+@pytest.mark.parametrize(("began_ms", "is_race"), [(500, True), (3_000, False), (4_500, False)])
+def test_overlapping_calls_suggest_a_race_unless_a_fault_was_active_or_recent(
     began_ms: int, is_race: bool
 ) -> None:
     history = parse_history(
@@ -155,7 +160,9 @@ def test_a_lost_element_is_followed_through_the_messages(
     history = parse_history("0 at n1: add s 37 [1.0 s, 1.1 s]\n1 at n3: read s -> [] [9 s, 10 s]")
     lost = lost_addition(history, Anomaly("lost-element", "", evidence=(0, 1)))
     assert lost is not None
-    assert diagnose_by_messages(history, lost, messages).description == message
+    found = diagnose_by_messages(history, lost, messages, Diagnosis(candidates=("kill of n1",)))
+    assert found.description == message
+    assert bool(found.candidates) == (not message or message.startswith("no message"))
 
 
 def test_the_earliest_of_many_violations_is_shown() -> None:

@@ -265,14 +265,19 @@ def test_without_traces_the_fault_between_the_answers_is_named(
         evidence="",
         effect=True,
     )
-    message = diagnose_by_faults(History.of(ops, [fault]), STALE).description
-    assert message == (
-        why
-        and f"n0 acknowledged x = 2 {why} ({kind}, event {began} to event {ended})."
-        " Afterwards, n1 returned the older value x = 1"
-    )
-    ineffective = replace(fault, effect=False)
-    assert not diagnose_by_faults(History.of(ops, [ineffective]), STALE).description
+    found = diagnose_by_faults(History.of(ops, [fault]), STALE)
+    if why:
+        assert found.description == (
+            f"n0 acknowledged x = 2 {why} ({kind}, event {began} to event {ended})."
+            " Afterwards, n1 returned the older value x = 1"
+        )
+    else:
+        assert kind not in found.description
+    assert len(found.candidates) == (not why and began <= HISTORY.ops[-1].completed)
+
+    ineffective = diagnose_by_faults(History.of(ops, [replace(fault, effect=False)]), STALE)
+    assert kind not in ineffective.description
+    assert not ineffective.candidates
 
 
 @pytest.mark.parametrize(

@@ -1,4 +1,4 @@
-"""A diagnosis names the faults that can explain a loss, and no others."""
+"""A diagnosis blames a fault only on evidence, and otherwise lists the candidates."""
 
 from __future__ import annotations
 
@@ -7,11 +7,11 @@ from dataclasses import replace
 
 import pytest
 
-from hearsay.analysis.diagnosis.diagnosis import diagnose_by_faults
+from hearsay.analysis.diagnosis.diagnosis import Diagnosis, diagnose_by_faults
 from hearsay.analysis.diagnosis.node_states import NodeStates
-from hearsay.base.units import MS, Nanos
+from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.checker.raft.timeline import cluster_timeline
-from hearsay.checker.verdicts.verdict import Anomaly
+from hearsay.checker.verdicts.verdict import Anomaly, AnomalySpan
 from hearsay.histories.cluster.observation import Leading
 from hearsay.histories.cluster.poll import Status, StatusPoll
 from hearsay.histories.cluster.trace import RoleChanged
@@ -53,70 +53,188 @@ def lost_write(*faults: FaultWindow, reader: str = "n0", between: str = "") -> H
     return replace(history, faults=faults)
 
 
-def diagnosis(history: History) -> str:
+def diagnose(history: History) -> Diagnosis:
     evidence = (0, 1, len(history.ops) - 1)
     anomaly = Anomaly("nonlinearizable", "", symptom="lost-write", evidence=evidence)
-    return diagnose_by_faults(history, anomaly).description
+    return diagnose_by_faults(history, anomaly)
 
 
-def named_seconds(history: History) -> list[float]:
-    """Return when the faults began that the diagnosis names."""
-    return [float(it) for it in re.findall(r", ([\d.]+) s to ", diagnosis(history))]
+def diagnosis(history: History) -> str:
+    return diagnose(history).description
 
 
-@pytest.mark.parametrize(
-    ("first", "second", "named"),
-    [
-        ("power", "kill", [3]),
-        ("power", "power", [3]),
-        ("power", "damage", [3, 5]),
-        ("kill", "power", [3, 5]),
-        ("kill", "synced power", [3]),
-        ("kill", "idle power", [3]),
-        ("kill", "kill", [3]),
-        ("kill", "damage", [3, 5]),
-        ("idle power", "kill", [3, 5]),
-        ("idle damage", "kill", [5]),
-        ("damage", "kill", [3]),
-        ("pause", "damage", [5]),
-        ("partition", "kill", [5]),
-        ("kill n2", "power", [5]),
-        ("power", "kill n2", [3]),
-        ("crash", "kill", [3]),
-        ("pause", "kill n2", []),
-    ],
-)
-def test_of_two_faults_those_are_named_that_can_have_lost_the_write(
-    first: str, second: str, named: list[float]
-) -> None:
-    history = lost_write(at(3, first), at(5, second))
-    assert named_seconds(history) == named
-    assert ("which of these faults" in diagnosis(history)) == (len(named) > 1)
+def blamed_and_listed(found: Diagnosis) -> tuple[list[float], list[float]]:
+    """Return the seconds at which the blamed faults began, and those of the candidates."""
+
+    def seconds_in(text: str) -> list[float]:
+        return [float(second) for second in re.findall(r", ([\d.]+) s to ", text)]
+
+    return seconds_in(found.description), seconds_in(" ".join(found.candidates))
 
 
 @pytest.mark.parametrize(
-    ("faults", "reader", "named"),
+    ("fault", "reader", "blamed", "listed"),
     [
-        ((at(1.5, "partition"), at(5, "kill")), "n0", [1.5, 5]),
-        ((at(1.5, "partition"), at(5, "kill")), "n1", [1.5, 5]),
-        ((at(3, "pause"), at(5, "damage")), "n1", [3, 5]),
-        ((at(3, "kill"), at(5, "partition")), "n1", [3]),
-        ((at(1.5, "disk"), at(5, "power")), "n0", [1.5, 5]),
-        ((at(3, "kill n2"),), "n2", [3]),
-        ((at(0.7, "kill"),), "n0", []),
-        ((at(2.09, "kill"),), "n0", [2.09]),
+        (at(3, "kill"), "n0", [3], []),
+        (at(2.09, "kill"), "n0", [2.09], []),
+        (at(3, "kill n2"), "n2", [3], []),
+        (at(3, "idle power"), "n0", [3], []),
+        (at(3, "damage"), "n0", [3], []),
+        (at(1.5, "disk"), "n0", [1.5], []),
+        (at(1.5, "partition"), "n0", [1.5], []),
+        (at(3, "partition"), "n1", [3], []),
+        (at(3, "pause"), "n1", [3], []),
+        (at(3, "kill n2"), "n0", [], [3]),  # Perhaps n2 stores the data for n0.
+        (at(3, "pause"), "n0", [], [3]),
+        (at(3, "partition"), "n0", [], [3]),
+        (at(0.7, "kill"), "n0", [], [0.7]),
+        (at(3, "idle damage"), "n0", [], []),
+        (at(10, "kill"), "n0", [], []),
     ],
 )
-def test_faults_that_keep_a_write_from_other_nodes_or_the_disk_are_named_too(
-    faults: tuple[FaultWindow, ...], reader: str, named: list[float]
+def test_the_only_fault_is_blamed_if_what_it_did_explains_the_two_answers(
+    fault: FaultWindow, reader: str, blamed: list[float], listed: list[float]
 ) -> None:
-    assert named_seconds(lost_write(*faults, reader=reader)) == named
+    assert blamed_and_listed(diagnose(lost_write(fault, reader=reader))) == (blamed, listed)
 
 
-@pytest.mark.parametrize(("read", "named"), [("x -> 2", [5]), ("y -> 2", [3, 5])])
-def test_a_fault_is_cleared_if_the_write_was_read_after_it(read: str, named: list[float]) -> None:
-    between = f"2 at n0: read {read} [4.5 s, 4.6 s]"
-    assert named_seconds(lost_write(at(3, "kill"), at(5, "power"), between=between)) == named
+@pytest.mark.parametrize("first", ["kill", "kill n2", "power", "pause", "partition"])
+@pytest.mark.parametrize("second", ["kill", "kill n2", "damage"])
+def test_of_two_faults_between_the_observations_neither_is_blamed(first: str, second: str) -> None:
+    found = diagnose(lost_write(at(3, first), at(5, second)))
+    assert blamed_and_listed(found) == ([], [3, 5])
+
+
+def test_a_candidate_is_listed_with_what_it_did() -> None:
+    found = diagnose(lost_write(at(1.5, "partition"), at(5, "power"), reader="n1"))
+    assert found.candidates == (
+        "partition of n0, 1.500 s to 2.500 s: n0 was cut off from n1",
+        "power of n0, 5.000 s to 6.000 s: it dropped unsynced data of the file wal on n0",
+    )
+
+
+@pytest.mark.parametrize(
+    ("between", "blamed", "listed"),
+    [
+        ("2 at n0: read x -> 2 [4.5 s, 4.6 s]", [5], []),
+        ("2 at n0: write x 3 [4.2 s, 4.3 s]\n2 at n0: read x -> 3 [4.5 s, 4.6 s]", [5], []),
+        ("2 at n0: write x 2 [4.2 s, 4.3 s]\n2 at n0: read x -> 2 [4.5 s, 4.6 s]", [], [3, 5]),
+        ("2 at n0: read y -> 2 [4.5 s, 4.6 s]", [], [3, 5]),
+        ("2 at n1: read x -> 2 [4.5 s, 4.6 s]", [], [3, 5]),
+    ],
+    ids=["the write", "a newer one", "written twice", "another key", "another node"],
+)
+def test_a_fault_is_cleared_if_the_same_node_returned_the_write_after_it(
+    between: str, blamed: list[float], listed: list[float]
+) -> None:
+    history = lost_write(at(3, "kill"), at(5, "power"), between=between)
+    assert blamed_and_listed(diagnose(history)) == (blamed, listed)
+
+
+def test_a_fault_during_the_write_is_not_cleared_by_a_later_read() -> None:
+    history = lost_write(at(1.5, "disk"), at(5, "kill"), between="2 at n0: read x -> 2 [4 s, 4 s]")
+    assert blamed_and_listed(diagnose(history)) == ([], [1.5, 5])
+
+
+def diagnose_lost_element(text: str, *faults: FaultWindow, add: int = 0) -> Diagnosis:
+    """Diagnose that the last operation of ``text`` lacks what operation ``add`` has added."""
+    history = replace(parse_history(text), faults=faults)
+    anomaly = Anomaly("lost-element", "", evidence=(add, len(history.ops) - 1))
+    return diagnose_by_faults(history, anomaly)
+
+
+def test_an_element_that_vanished_is_followed_to_the_first_read_without_it() -> None:
+    found = diagnose_lost_element(
+        "0 at n0: add s 1 [1 s, 1.1 s]\n0 at n0: read s -> [1] [4.5 s, 4.6 s]\n"
+        "0 at n0: read s -> [] [6.5 s, 6.6 s]\n0 at n0: read s -> [] [20 s, 20.1 s]",
+        *(at(second, "kill n2") for second in (3, 5, 7)),
+    )
+    assert found.description == (
+        "answers at n0 reflected the write of op 0 until 4.600 s (op 1), and no longer at 6.600 s"
+        " (op 2)"
+    )
+    assert blamed_and_listed(found) == ([], [5])
+
+
+@pytest.mark.parametrize(("read_s", "blamed", "listed"), [(2, [], [3]), (5, [3], [])])
+def test_a_stop_is_not_blamed_for_an_element_that_was_missing_before_it(
+    read_s: int, blamed: list[float], listed: list[float]
+) -> None:
+    found = diagnose_lost_element(
+        f"0 at n0: add s 1 [1 s, 1.1 s]\n0 at n0: read s -> [] [{read_s} s, {read_s}.1 s]\n"
+        "0 at n0: read s -> [] [20 s, 20.1 s]",
+        at(3, "kill"),
+    )
+    assert blamed_and_listed(found) == (blamed, listed)
+
+
+def test_a_write_that_never_arrived_is_followed_back_to_one_that_did() -> None:
+    # n0 goes on accepting writes after the partition, until it learns that it has been deposed.
+    found = diagnose_lost_element(
+        "0 at n0: add s 1 [4 s, 4.1 s]\n0 at n0: add s 2 [10 s, 10.1 s]\n"
+        "0 at n1: read s -> [1] [12 s, 12.1 s]",
+        *(at(1, "kill"), at(5, "partition"), at(10.5, "kill")),
+        add=1,
+    )
+    assert blamed_and_listed(found) == ([], [5, 10.5])
+
+
+ADDS = "".join(f"0 at n0: add s {n} [{10 * n} s, {10 * n}.1 s]\n" for n in range(1, 6))
+ENQUEUES = ADDS.replace("add", "enqueue")
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        f"{ADDS}0 at n0: read s -> [1, 2] [90 s, 91 s]",
+        f"{ENQUEUES}0 at n1: dequeue s -> 1 [80 s, 81 s]\n0 at n1: dequeue s -> 2 [82 s, 83 s]\n"
+        "0 at n0: dequeue s: nothing [90 s, 91 s]",
+    ],
+    ids=["set", "queue"],
+)
+def test_if_nothing_got_through_after_some_moment_the_faults_next_to_it_are_listed(
+    text: str,
+) -> None:
+    faults = (at(second, "kill n2") for second in (5, 15, 35, 45))
+    found = diagnose_lost_element(text, *faults, add=2)
+    assert found.description == (
+        "nothing that was written from 30.000 s on was ever seen at n0, although 3 writes were"
+        " acknowledged"
+    )
+    assert found.candidates == (
+        "kill of n2, 15.000 s to 16.000 s: the last fault before that moment",
+        "kill of n2, 35.000 s to 36.000 s: the first fault after that moment",
+    )
+
+
+def test_a_hole_is_not_called_the_end_of_all_writes_and_the_nearest_faults_are_listed() -> None:
+    faults = (at(second, "kill n2") for second in range(22, 82, 5))
+    found = diagnose_lost_element(
+        f"{ADDS}0 at n0: read s -> [1, 2, 5] [90 s, 91 s]", *faults, add=2
+    )
+    assert "nothing that was written" not in found.description
+    assert blamed_and_listed(found) == ([], [22, 27, 32, 37, 42, 47, 52, 57])
+    assert found.candidates[-1] == "and 4 more faults, further from that time"
+
+
+def test_writes_after_the_final_reads_do_not_count_as_unseen() -> None:
+    history = parse_history(
+        "0 at n0: add s 8 [1 s, 2 s]\n0 at n0: add s 9 [3 s, 4 s]\n"
+        f"0 at n0: read s -> [9] [5 s, 6 s]\n{ADDS}0 at n0: read s -> [9] [90 s, 91 s]"
+    )
+    history = replace(history, last_reads_until=Nanos(7 * SECOND), faults=(at(2, "kill n2"),))
+    found = diagnose_by_faults(history, Anomaly("lost-element", "", evidence=(0, 2)))
+    assert "nothing that was written" not in found.description
+
+
+@pytest.mark.parametrize(("since_s", "listed"), [(None, [3, 15]), (10, [15])])
+def test_a_single_wrong_answer_has_all_candidates_since_the_last_good_one(
+    since_s: int | None, listed: list[float]
+) -> None:
+    history = parse_history("0 at n0: read x -> 7 [20 s, 21 s]")
+    history = replace(history, faults=(at(3, "kill"), at(15, "kill"), at(25, "kill")))
+    wrong = Anomaly("wrong-total", "", evidence=(0,), since=since_s and since_s * SECOND)
+    assert blamed_and_listed(diagnose_by_faults(history, wrong)) == ([], listed)
 
 
 def test_the_diagnosis_names_the_file_that_lost_its_unsynced_data() -> None:
@@ -136,10 +254,46 @@ def test_other_faults_of_disks_say_what_they_did(name: str, *, is_named: bool) -
     assert ("of wal" in diagnosis(lost_write(fault))) == is_named
 
 
-def test_a_death_is_explained_by_the_fault_that_damaged_the_files() -> None:
-    death = Anomaly("unexpected death", "", at=7000 * MS, nodes=("n0",))
-    history = lost_write(at(3, "power"), at(5, "kill"))
-    assert "unsynced data of the file wal" in diagnose_by_faults(history, death).description
+def diagnose_nodes(anomaly: Anomaly, *faults: FaultWindow) -> Diagnosis:
+    return diagnose_by_faults(History((), faults), anomaly)
+
+
+DEATH = Anomaly("unexpected death", "", at=20 * SECOND, nodes=("n0",))
+OUTAGE = Anomaly("stall", "", nodes=("n0",), span=AnomalySpan(20 * SECOND, 0, 0))
+
+
+def test_a_death_right_after_a_restart_is_put_down_to_that_stop() -> None:
+    found = diagnose_nodes(DEATH, at(3, "kill"), at(18.5, "power"))
+    assert found.description.startswith("n0 died after it had been stopped by a fault (power at 18")
+    assert "unsynced data of the file wal" in found.description
+
+
+@pytest.mark.parametrize("anomaly", [DEATH, OUTAGE], ids=["death", "outage"])
+@pytest.mark.parametrize(
+    ("faults", "listed"),
+    [
+        ((at(3, "power"), at(18.5, "kill")), [3, 18.5]),
+        ((at(3, "disk"), at(8, "kill")), [3]),
+        ((at(18, "kill n2"),), [18]),
+        ((at(17, "kill n2"), at(19.5, "pause"), at(19.6, "partition")), [19.5, 19.6]),
+    ],
+)
+def test_recent_faults_and_those_on_the_files_of_a_failed_node_are_its_candidates(
+    anomaly: Anomaly, faults: tuple[FaultWindow, ...], listed: list[float]
+) -> None:
+    assert blamed_and_listed(diagnose_nodes(anomaly, *faults)) == ([], listed)
+
+
+@pytest.mark.parametrize("anomaly", [DEATH, OUTAGE], ids=["death", "outage"])
+def test_a_fault_is_not_named_just_because_it_was_the_last(anomaly: Anomaly) -> None:
+    assert diagnose_nodes(anomaly, at(3, "kill")) == Diagnosis(
+        "no fault was active at 20.000 s: the last one had ended 16.0 s earlier"
+    )
+
+
+def test_logs_may_have_diverged_at_any_time_before_a_poll_found_that() -> None:
+    found = diagnose_nodes(replace(DEATH, kind="log matching"), at(3, "kill n2"), at(25, "kill"))
+    assert blamed_and_listed(found) == ([], [3])
 
 
 def poll(node: str, at_ms: int, role: str, applied: int) -> StatusPoll:

@@ -74,9 +74,9 @@ def test_a_fault_is_named_if_it_held_the_node_at_that_moment(
 ) -> None:
     around = NodeDiagnoser([held], {})
     assert around.explain(violation("commit rule")).description == (
-        expected and f"{expected} ({held.kind}, 2.000 s to 4.000 s)"
+        expected and f"at that time, {expected} ({held.kind}, 2.000 s to 4.000 s)"
     )
-    assert describe_active_faults([held], "n0", 5 * SECOND) == ""
+    assert describe_active_faults([held], ["n0"], 5 * SECOND) == ""
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,83 @@
+"""Say which faults can explain an outage, the death of a node, or a broken invariant."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+from hearsay.analysis.diagnosis.candidates import (
+    active_between,
+    describe_calm,
+    list_candidates,
+    with_aftermath,
+)
+from hearsay.analysis.diagnosis.fault_context import (
+    describe_active_faults,
+    describe_damage,
+    describe_restart_crash,
+    destroys_data,
+)
+from hearsay.analysis.diagnosis.suspects import Explanation
+from hearsay.checker.liveness.onsets import fault_at_onset, faults_around_onset
+from hearsay.checker.verdicts.verdict import Anomaly
+from hearsay.histories.cluster.fault_effects import Effect, effects_of
+from hearsay.histories.history import FaultWindow, History
+from hearsay.histories.text.formatting import format_seconds, join_sentences
+
+_SUDDEN: Final = frozenset({"unexpected death", "log alarm", "failed assertion"})
+"""The kinds of anomalies that show when they happen.  Logs may have diverged long before a poll."""
+
+
+def explain_node_anomaly(history: History, anomaly: Anomaly) -> Explanation:
+    """Blame a fault for what nodes did or failed to do, or else list the candidates."""
+    faults = [fault for fault in history.faults if fault.may_have_disturbed]
+    if anomaly.span is not None:
+        return _explain_outage(faults, anomaly.span.at_ns, anomaly.nodes)
+    if anomaly.at is None:
+        return Explanation()
+    if anomaly.kind not in _SUDDEN:
+        return _list(active_between(faults, 0, anomaly.at), faults, anomaly.at)
+
+    recent = with_aftermath(active_between(faults, anomaly.at, anomaly.at), faults, anomaly.at)
+    candidates = {*recent, *_faults_on_files(faults, anomaly.nodes, anomaly.at)}
+    if anomaly.kind == "unexpected death" and len(candidates) == 1:
+        failed_restart = describe_restart_crash(recent, anomaly.nodes[-1], 0, anomaly.at)
+        if failed_restart:
+            return Explanation(failed_restart)
+    return _list([fault for fault in faults if fault in candidates], faults, anomaly.at)
+
+
+def _explain_outage(
+    faults: Sequence[FaultWindow], onset_ns: int, nodes: Sequence[str]
+) -> Explanation:
+    if fault := fault_at_onset(faults, onset_ns):
+        # The headline names this fault, but not the links or the files that it hit.
+        cuts = describe_active_faults([fault], fault.nodes, fault.began) if fault.cuts else ""
+        return Explanation(join_sentences(cuts, describe_damage(fault, fault.nodes)))
+
+    recent = with_aftermath(faults_around_onset(faults, onset_ns), faults, onset_ns)
+    return _list(recent + _faults_on_files(faults, nodes, onset_ns), faults, onset_ns)
+
+
+def _faults_on_files(
+    faults: Sequence[FaultWindow], nodes: Sequence[str], at_ns: int
+) -> list[FaultWindow]:
+    """Return the faults before ``at_ns`` that may have left a mark in the files of ``nodes``.
+
+    A full disk leaves half a record at 3 s, and the node trips over it after a kill at 40 s.
+    """
+
+    def may_have_marked(fault: FaultWindow, node: str) -> bool:
+        interrupts_writes = effects_of(fault.kind) & (Effect.DEGRADES_DISK | Effect.MAY_END_PROCESS)
+        return destroys_data(fault, node) or (node in fault.nodes and bool(interrupts_writes))
+
+    earlier = active_between(faults, 0, at_ns)
+    return [fault for fault in earlier if any(may_have_marked(fault, node) for node in nodes)]
+
+
+def _list(
+    candidates: Sequence[FaultWindow], faults: Sequence[FaultWindow], at_ns: int
+) -> Explanation:
+    if not candidates:
+        return Explanation(describe_calm(faults, at_ns, format_seconds))
+    return Explanation(candidates=list_candidates(candidates, at_ns, format_seconds))
