@@ -137,7 +137,7 @@ def _date_replication_lag(anomaly: Anomaly, history: History) -> Anomaly:
     onset = _onset_of_system(history, _end_ns(anomaly)) or _onset_at_nodes(anomaly.nodes, history)
     if anomaly.symptom == MEMBER_LAGS:
         # The status of n2 may show that it fell behind at 10 s, long before any call failed.
-        lag = _reported_onset(anomaly, f"{join_names(anomaly.nodes)} stopped making progress")
+        lag = _reported_onset(anomaly, f"{join_names(anomaly.nodes)} last showed progress")
         if onset is None or _is_clearly_earlier(lag, onset):
             onset = lag
 

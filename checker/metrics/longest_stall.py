@@ -26,13 +26,17 @@ class LongestStall(Struct, frozen=True, order=True):
     duration_ns: int = 0
     faults: tuple[str, ...] = ()
 
+    @property
+    def length(self) -> str:
+        return f"{self.duration_ns / 1e9:.1f} s without a successful write"
+
     def __str__(self) -> str:
         faults = self.faults
         if len(faults) > _FAULTS_SHOWN_MAX:
             shown = _FAULTS_SHOWN_MAX - 1
             faults = (*faults[:shown], f"{len(faults) - shown} more faults")
         during = f"during {join_names(faults)}" if faults else "while no fault was active"
-        return f"{self.duration_ns / 1e9:.1f} s without a successful write, {during}"
+        return f"{self.length}, {during}"
 
 
 def longest_stall(events: Sequence[Event], history: History) -> LongestStall:

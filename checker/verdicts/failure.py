@@ -77,7 +77,7 @@ class Failure(Struct, frozen=True, kw_only=True):
         rest = self.others[len(self.told_in_full) :]
         if not rest:
             return ""
-        kinds = dict.fromkeys(name_of_kind(anomaly.kind) for anomaly in rest)
+        kinds = dict.fromkeys(map(_short_name, rest))
         relation = ", which may follow from that step" if self.step else ""
         return f"{format_count(len(rest), 'more violation')}{relation}: {'; '.join(kinds)}"
 
@@ -88,9 +88,7 @@ def failure_of(verdict: Invalid) -> Failure:
     for anomaly in verdict.anomalies:
         firsts.setdefault((anomaly.kind, anomaly.symptom, anomaly.severity), anomaly)
     headline, *rest = firsts.values()
-    # A short proof may be followed by the checker's own account of the same operations.
-    told = (headline.kind, headline.symptom, headline.evidence)
-    rest = [it for it in rest if (it.kind, it.symptom, it.evidence) != told]
+    rest = [anomaly for anomaly in rest if not _repeats(anomaly, headline)]
     rules = [it for it in rest if it.severity in (Severity.RAFT_PROPERTY, Severity.INVARIANT)]
     invariant = rules[0] if rules and headline.severity < Severity.RAFT_PROPERTY else None
     # The audits see every step, so an invariant can at best be broken in the same one.
@@ -116,6 +114,21 @@ def rule_of(anomaly: Anomaly) -> str:
 def diagnosis_of(anomaly: Anomaly) -> str:
     """Return the whole diagnosis of ``anomaly``, which ends by introducing its candidates."""
     return join_sentences(*_sentences_of(anomaly, is_step=False), _introduce_candidates(anomaly))
+
+
+def _repeats(anomaly: Anomaly, headline: Anomaly) -> bool:
+    """Return whether ``anomaly`` is the checker's own account of what a short proof has shown."""
+    if anomaly.kind != headline.kind:
+        return False
+    if anomaly.culprit is not None and anomaly.culprit == headline.culprit:
+        return True
+    return (anomaly.symptom, anomaly.evidence) == (headline.symptom, headline.evidence)
+
+
+def _short_name(anomaly: Anomaly) -> str:
+    if anomaly.kind == "nonlinearizable" and anomaly.symptom:
+        return anomaly.symptom.replace("-", " ")
+    return name_of_kind(anomaly.kind)
 
 
 def _sentences_of(anomaly: Anomaly, *, is_step: bool) -> list[str]:

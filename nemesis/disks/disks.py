@@ -354,7 +354,8 @@ class Disks(NodeHooks):
         parts = []
         if hits_shared := hits_shared and not shared.running:
             lost = await asyncio.to_thread(self._cut_shared, shared, torn)
-            files = tuple((node, file) for node in nodes for _, file in lost.lost_files)
+            names = [f"{shared.directory.name}/{file}" for _, file in lost.lost_files]
+            files = tuple((node, name) for node in nodes for name in names)
             parts.append(replace(lost, lost_files=files))
         others = [shared.directory] if hits_shared else []
         parts += [await asyncio.to_thread(self._cut_node, it, torn, others) for it in nodes]

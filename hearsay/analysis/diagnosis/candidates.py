@@ -6,7 +6,8 @@ worker is killed, although only the broker ever answered for it.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
+from types import MappingProxyType
 from typing import Final
 
 from hearsay.analysis.diagnosis.fault_context import damage_done
@@ -22,6 +23,7 @@ The value is a guess.  It decides only what is listed, and never a verdict.
 """
 
 _LISTED_MAX: Final = 8
+_NO_REMARKS: Final[Mapping[FaultWindow, str]] = MappingProxyType({})
 
 
 def active_between(
@@ -49,7 +51,7 @@ def list_candidates(
     faults: Iterable[FaultWindow],
     near_ns: int,
     clock: TimeFormatter,
-    remark: Callable[[FaultWindow], str] = lambda _: "",
+    remarks: Mapping[FaultWindow, str] = _NO_REMARKS,
 ) -> tuple[str, ...]:
     """Return a line for each of ``faults`` in the order of time, with what it has done.
 
@@ -67,7 +69,8 @@ def list_candidates(
         target = f" of {list_names(fault.nodes)}" if fault.nodes else ""
         label = f"{fault.kind}{target}, {clock(fault.began)} to {clock(fault.ended)}"
         damage = damage_done(fault, fault.nodes)
-        facts = "; ".join(filter(None, (remark(fault), damage and f"it {damage}")))
+        links = fault.detail if fault.cuts else ""
+        facts = "; ".join(filter(None, (remarks.get(fault), links, damage and f"it {damage}")))
         lines.append(f"{label}: {facts}" if facts else label)
     if omitted := len(nearest_first) - len(listed):
         lines.append(f"and {format_count(omitted, 'more fault')}, further from that time")

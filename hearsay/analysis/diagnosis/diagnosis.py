@@ -25,6 +25,7 @@ from hearsay.checker.symptoms import (
     STALE_READ,
 )
 from hearsay.checker.verdicts.anomaly_times import visible_at
+from hearsay.checker.verdicts.severity import Severity
 from hearsay.checker.verdicts.verdict import Anomaly, Invalid, Verdict
 from hearsay.histories.calls.call import Ok, Txn
 from hearsay.histories.cluster.fault_effects import Effect
@@ -96,9 +97,19 @@ def add_diagnoses(
     diagnosed = tuple(
         _apply_diagnosis(diagnose(it), it, is_leading=it in leading) for it in verdict.anomalies
     )
-    # A value that was there before the run can pass for an old value of this run.
-    has_foreign_values = any(each.hint and _is_unwritten(each) for each in diagnosed)
-    return replace(verdict, loss="" if has_foreign_values else verdict.loss, anomalies=diagnosed)
+    unwritten = [anomaly for anomaly in diagnosed if _is_unwritten(anomaly)]
+    if not unwritten:
+        return replace(verdict, anomalies=diagnosed)
+
+    # A value that was there before the run, or the reply to another client's call, can pass for an
+    # old value of this key.  The count of lost writes would then be fiction.
+    has_loss = any(anomaly.severity is Severity.LOSS for anomaly in diagnosed)
+    is_count_doubtful = has_loss or any(anomaly.hint for anomaly in unwritten)
+    return replace(
+        verdict,
+        loss="" if is_count_doubtful else verdict.loss,
+        anomalies=tuple(map(_with_doubt_about_answers, diagnosed)),
+    )
 
 
 def diagnose_by_faults(
@@ -198,6 +209,16 @@ def _apply_diagnosis(diagnosis: Diagnosis, anomaly: Anomaly, *, is_leading: bool
         rule=rule or anomaly.rule,
         hint=hint or anomaly.hint,
     )
+
+
+def _with_doubt_about_answers(anomaly: Anomaly) -> Anomaly:
+    if anomaly.hint or anomaly.severity is not Severity.LOSS:
+        return anomaly
+    hint = (
+        "other answers of this run have values that nobody wrote to their keys, so this answer may"
+        " be garbled too, and the write not lost; look into those answers first"
+    )
+    return replace(anomaly, hint=hint)
 
 
 def _is_before_faults(anomaly: Anomaly, history: History) -> bool:

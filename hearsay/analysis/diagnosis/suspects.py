@@ -131,15 +131,11 @@ def explain_by_faults(history: History, anomaly: Anomaly, culprit: Op) -> Explan
     if pairs and (text := pairs[0].describe_without_faults(has_missed=is_miss)):
         return Explanation(text, pairs[0].blamed)
 
-    def remark(fault: FaultWindow) -> str:
-        cut = pairs[0].describe_cut(fault) if pairs else ""
-        return "; ".join(filter(None, (interval.remarks.get(fault), cut)))
-
     candidates = with_aftermath(interval.faults, faults, interval.since_ns)
     calm = "" if candidates else describe_calm(history.faults, interval.first_bad_ns, clock)
     return Explanation(
         join_sentences(interval.description, calm),
-        candidates=list_candidates(candidates, interval.likeliest_ns, clock, remark),
+        candidates=list_candidates(candidates, interval.likeliest_ns, clock, interval.remarks),
     )
 
 
@@ -265,8 +261,8 @@ class _Pair:
         if fault.began > earlier.completed:
             delay = describe_duration(fault.began - earlier.completed)
             opening += f"{conjunction} {suspect.predicate} {delay} later"
-        elif effects & (_STOPS if is_own else Effect.MAY_END_PROCESS):
-            # The exact time of the stop is unknown.
+        elif effects & (_STOPS | Effect.PAUSES_PROCESS if is_own else Effect.MAY_END_PROCESS):
+            # The answer was already on its way, or the exact time of the stop is unknown.
             opening += f"{conjunction} {suspect.predicate}"
         else:
             opening += f" while {'it' if is_own else suspect.node} {suspect.predicate}"
@@ -281,11 +277,6 @@ class _Pair:
             self._describe_survivor(fault) if has_missed else "",
             self._describe_split_brain(fault),
         )
-
-    def describe_cut(self, fault: FaultWindow) -> str:
-        """Say whom ``fault`` cut off from the node of the earlier answer, if that can matter."""
-        suspect = self.suspect(fault) if fault.cuts else None
-        return f"{suspect.node} {suspect.predicate}" if suspect else ""
 
     def describe_without_faults(self, *, has_missed: bool) -> str:
         """Say how the two answers relate, and what that suggests; "" if a fault may matter."""
@@ -303,11 +294,10 @@ class _Pair:
 
         if begun or not precedes(earlier, later):
             return ""
-        suspicion = f"which suggests that {later.node} answers without waiting for {earlier.node}"
         return join_sentences(
             f"{earlier.node} {_describe_answer(earlier)}",
             self._describe_later(has_missed=has_missed, is_restarted=False),
-            f"no fault had begun, {suspicion if self.blamed[1:] else 'so the bug needs none'}",
+            "no fault had begun, so the bug needs none",
         )
 
     def _separation(self, fault: FaultWindow) -> _Suspect | None:

@@ -53,7 +53,8 @@ def print_run_summary(
             console.print(line)
     stall = longest_stall(run.events, run.history)
     if stall.duration_ns and not run.has_user_error:
-        console.print(f"  The longest stall was {stall}.")
+        # Below a diagnosis, the faults of an unrelated stall would read like further suspects.
+        console.print(f"  The longest stall was {stall if has_details else stall.length}.")
     if verbose:
         console.print(_operation_table(run.history))
         if run.history.faults:
@@ -61,7 +62,7 @@ def print_run_summary(
     for line in version_lines(run.options, run.events):
         console.print(f"  {line}.")
     # These may show a bug or its cause, so they come first, and are shown even beside a proof.
-    kinds = (WarningKind.STACK_TRACE, WarningKind.CONTRADICTING_POLLS)
+    kinds = (WarningKind.STACK_TRACE, WarningKind.CONTRADICTING_POLLS, WarningKind.INTERFERENCE)
     urgent = [it.text for kind in kinds for it in run.typed_warnings if it.kind is kind]
     others = (*ineffective_fault_lines(run.events), *run.warnings) if has_details else ()
     warnings = [f"warning: {it}" for it in dict.fromkeys((*urgent, *others))]

@@ -165,7 +165,7 @@ def test_writes_that_failed_long_before_the_reads_date_the_onset() -> None:
 @pytest.mark.parametrize("broken", [(), ("x",)])
 def test_a_member_may_fall_behind_before_any_call_fails(broken: tuple[str, ...]) -> None:
     anomaly = shown("never settles", run(*broken), since_s=4, symptom="member lags")
-    assert anomaly.headline.startswith("n1 stopped making progress at 4.000 s")
+    assert anomaly.headline.startswith("n1 last showed progress at 4.000 s")
     assert anomaly.headline.endswith("and the nodes never caught up with each other")
 
 

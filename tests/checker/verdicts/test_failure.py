@@ -190,3 +190,6 @@ def test_the_operations_of_the_headline_are_not_told_twice() -> None:
     again = replace(proof, explanation="long", severity=Severity.MISSED_WRITE)
     assert told(Invalid((proof, again))).others == ()
     assert len(told(Invalid((proof, replace(again, evidence=(3, 4))))).others) == 1
+
+    same_answer = replace(again, symptom="stale-read", evidence=(0, 2), culprit=2)
+    assert told(Invalid((replace(proof, culprit=2), same_answer))).others == ()

@@ -7,6 +7,7 @@ from functools import partial
 
 import pytest
 
+from hearsay.analysis.checks import run_checker
 from hearsay.analysis.diagnosis.diagnosis import (
     Diagnosis,
     add_diagnoses,
@@ -16,7 +17,7 @@ from hearsay.analysis.diagnosis.diagnosis import (
 from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.checker.by_workload.sets import SetChecker
 from hearsay.checker.interface.base import Budget
-from hearsay.checker.linearizability.check import check
+from hearsay.checker.linearizability.check import LinearizabilityChecker, check
 from hearsay.checker.losses.missed_writes import lost_addition
 from hearsay.checker.models.register import CasRegister
 from hearsay.checker.transactions.checker import TransactionChecker
@@ -181,6 +182,22 @@ def test_a_dependency_is_not_called_an_order_in_time() -> None:
     verdict = TransactionChecker(models=("serializable",)).check(history, Budget())
     message = diagnosed(verdict, history).explanation
     assert message.endswith("although the reader's own write to y follows the writer's")
+
+
+@pytest.mark.parametrize(("other", "is_doubted"), [("y -> 1", True), ("y -> 7", False)])
+def test_a_loss_is_doubted_if_answers_have_the_values_of_other_keys(
+    other: str, *, is_doubted: bool
+) -> None:
+    history = parse_history(
+        f"0: write y 7 [0 s, 1 s]\n0: read {other} [2 s, 3 s]\n0: write x 1 [4 s, 5 s]\n"
+        "0: write x 2 [6 s, 7 s]\n0: read x -> 1 [8 s, 9 s]"
+    )
+    history = replace(history, last_reads_from=history.ops[-1].invoked)
+    verdict = run_checker(LinearizabilityChecker(CasRegister()), history, Budget())
+    verdict = add_diagnoses(verdict, partial(diagnose_by_faults, history))
+    assert isinstance(verdict, Invalid)
+    assert ("may be garbled" in verdict.anomalies[0].hint) == is_doubted
+    assert bool(verdict.loss) != is_doubted
 
 
 def test_data_from_before_the_run_is_not_counted_as_lost_writes() -> None:

@@ -34,7 +34,10 @@ FAULTS = {
     "crash": replace(KILL, kind="crash", evidence="n0 crashed before a sync of wal"),
     "disk": replace(KILL, kind="disk:fail-sync", evidence="calls that failed: 1, first of wal"),
     "partition": replace(
-        KILL, kind="partition", cuts=(("n0", "n1"), ("n1", "n0"), ("n0", "n2"), ("n2", "n0"))
+        KILL,
+        kind="partition",
+        detail="n0 <-x-> n1, n0 <-x-> n2",
+        cuts=(("n0", "n1"), ("n1", "n0"), ("n0", "n2"), ("n2", "n0")),
     ),
 }
 
@@ -105,10 +108,16 @@ def test_of_two_faults_between_the_observations_neither_is_blamed(first: str, se
     assert blamed_and_listed(found) == ([], [3, 5])
 
 
+def test_a_node_is_not_said_to_have_answered_while_it_was_paused() -> None:
+    assert diagnosis(
+        lost_write(replace(at(2.099, "pause"), injection_ns=2 * MS), reader="n1")
+    ).startswith("n0 acknowledged x = 2 and was paused (pause, ")
+
+
 def test_a_candidate_is_listed_with_what_it_did() -> None:
     found = diagnose(lost_write(at(1.5, "partition"), at(5, "power"), reader="n1"))
     assert found.candidates == (
-        "partition of n0, 1.500 s to 2.500 s: n0 was cut off from n1",
+        "partition of n0, 1.500 s to 2.500 s: n0 <-x-> n1, n0 <-x-> n2",
         "power of n0, 5.000 s to 6.000 s: it dropped unsynced data of the file wal on n0",
     )
 
@@ -347,4 +356,4 @@ def test_a_stale_node_is_called_a_follower_or_behind_if_the_records_show_it(
 ) -> None:
     anomaly = Anomaly("nonlinearizable", "", evidence=(0, 1, 2))
     found = diagnose_by_faults(lost_write(reader="n1"), anomaly, states.describe)
-    assert found.description.partition("waiting for n0")[2].removeprefix(". ") == capitalize(state)
+    assert found.description.partition("needs none")[2].removeprefix(". ") == capitalize(state)
