@@ -10,7 +10,7 @@ from collections import defaultdict
 from collections.abc import Hashable, Iterator
 from typing import NamedTuple
 
-from hearsay.checker.interface.observations import anomaly
+from hearsay.checker.interface.observations import anomaly, being_final
 from hearsay.checker.verdicts.verdict import Anomaly
 from hearsay.histories.calls.call import Ok, Poll, answered_steps
 from hearsay.histories.history import History
@@ -45,7 +45,7 @@ class FinalPolls:
                     f" {describe_key(place.log)}, but the final poll at {poll.node or 'some node'}"
                     " did not get that far"
                 )
-                yield anomaly("lasting-loss", source, (other, poll), text)
+                yield anomaly("lasting-loss", source, (other, poll), text, given=being_final(poll))
 
     def _record(self, op: Op, poll: Poll, answer: object, *, is_final: bool) -> None:
         node, log = op.node or op.process, poll.key

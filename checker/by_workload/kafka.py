@@ -291,7 +291,8 @@ class _Log:
                 f"{reason} polled{' after the last send' if poll is empty else ''}"
             )
             ops = filter(None, [message.acknowledged, message.non_ok_poll, poll])
-            yield anomaly("lost-write", _SOURCE, ops, text)
+            given = "that no other poll returned the message"
+            yield anomaly("lost-write", _SOURCE, ops, text, given=given)
 
     def dependencies(self, *, atomic: bool) -> Iterator[LogDependency]:
         """Yield dependencies: the sender of a message must come before all who polled it.

@@ -16,7 +16,7 @@ from typing import Final
 from hearsay.checker.by_workload.kafka import KafkaChecker
 from hearsay.checker.by_workload.origins import OriginLabels, check_origin
 from hearsay.checker.interface.base import Budget, Checker
-from hearsay.checker.interface.observations import Tally, anomaly
+from hearsay.checker.interface.observations import Tally, anomaly, being_final
 from hearsay.checker.verdicts.causes import Cause
 from hearsay.checker.verdicts.verdict import Anomaly, Inconclusive, Verdict, conclude, with_loss
 from hearsay.histories.calls.call import Append, Failed, Ok, Poll, Read, Send, Txn, Value
@@ -294,7 +294,9 @@ class _Log:
                     f"the final read of {describe_key(self.key)} by process {read.process} lacks a"
                     f" committed batch of process {op.process}"
                 )
-                yield self._anomaly("lost-entry", (op, proof, read), text)
+                yield anomaly(
+                    "lost-entry", _SOURCE, (op, proof, read), text, given=being_final(read)
+                )
 
     def _lost_anomaly(self, op: Op, later: Op) -> Anomaly:
         text = (

@@ -10,7 +10,13 @@ from typing import Final
 
 from hearsay.checker.by_workload.origins import OriginLabels, reads_without_origin
 from hearsay.checker.interface.base import Budget, Checker
-from hearsay.checker.interface.observations import Tally, anomaly, elements_of, identities_of
+from hearsay.checker.interface.observations import (
+    Tally,
+    anomaly,
+    being_final,
+    elements_of,
+    identities_of,
+)
 from hearsay.checker.losses.lost_changes import with_losses
 from hearsay.checker.verdicts.severity import Severity
 from hearsay.checker.verdicts.verdict import Anomaly, Invalid, Verdict, conclude, with_loss
@@ -54,7 +60,7 @@ class SetChecker(Checker):
                 if not set_.finals:
                     tally.left_out["elements whose set had no final read"] += 1
                 elif element.acknowledged and set_.has_lost(element):
-                    found.append(set_.lost_anomaly(element))
+                    found.append(set_.lost_anomaly(element, may_lag=True))
                 elif element.seen:
                     tally.used += 1
                     recovered += not element.acknowledged
@@ -191,7 +197,8 @@ class _Set:
         if lacking and (self.quiesced or len(lacking) < len(self.finals)):
             headline += f" at {list_names(lacking)}"
             suffix += f"; at the end it is missing at {', '.join(sorted(lacking, key=natural_key))}"
-        return self._missing_anomaly("lost-element", element, read, suffix, headline)
+        found = self._missing_anomaly("lost-element", element, read, suffix, headline)
+        return replace(found, given=being_final(read)) if may_lag else found
 
     def stale_anomaly(self, element: _Element, read: Op) -> Anomaly:
         later_reads = [op for op in element.seen.values() if not precedes(op, read)]

@@ -157,13 +157,15 @@ class _Log:
             for event in self.events.values()
             if event.first_watch and len(event.writes) == 1
         }
+        given = "that no other watch showed the event, not even a final one"
         for event in (it for it in self.events.values() if empty and it.first_watch is None):
             if (write := event.acknowledged) is not None:
                 text = f"{event} of {describe_key(self.key)} was acknowledged, but never shown"
-                yield anomaly("lasting-loss", _SOURCE, (write, empty[-1].op), text)
+                yield anomaly("lasting-loss", _SOURCE, (write, empty[-1].op), text, given=given)
             elif event.writes and (watch := shown.get(event.writes[0].index)):
                 text = f"{event} of {self._name} was never shown, unlike another of its transaction"
-                yield anomaly("torn-transaction", _SOURCE, (event.writes[0], watch), text)
+                ops = (event.writes[0], watch)
+                yield anomaly("torn-transaction", _SOURCE, ops, text, given=given)
 
     def _event(self, value: Scalar) -> _Event:
         return self.events.setdefault(value_key(value), _Event(value))
@@ -225,17 +227,20 @@ class _Log:
 
     def _check_write_order(self, known: list[_Position]) -> Iterator[Anomaly]:
         """Report writes that began after another write had ended, yet got no larger revision."""
-        first: tuple[Op, str] | None = None  # The earliest-ending write so far.
+        # The earliest-ending write so far, its label, and the call that reported its revision.
+        first: tuple[Op, str, Op] | None = None
         writes = [(*position, write) for position in known if (write := self._writer(position[1]))]
         for revision, event_id, write in sorted(
             writes, key=lambda each: (-each[0], each[2].completed)
         ):
             label = f"{self.events[event_id]} (revision {revision})"
+            reporter = self.events[event_id].revisions[revision]
             if first is not None and precedes(first[0], write):
                 text = f"{label} was written to {self._name} after {first[1]}"
-                yield anomaly("misordered-events", _SOURCE, (first[0], write), text)
+                ops = (first[0], first[2], write, reporter)
+                yield anomaly("misordered-events", _SOURCE, ops, text)
             if first is None or write.completed < first[0].completed:
-                first = write, label
+                first = write, label, reporter
 
     def _writer(self, event_id: Hashable) -> Op | None:
         """Return the transaction that wrote the event ``event_id``; None if none or several did."""

@@ -66,6 +66,7 @@ def anomaly(
     *,
     headline: str = "",
     elements: Iterable[object] = (),
+    given: str = "",
 ) -> Anomaly:
     """Return an anomaly with ``ops`` as its evidence; ``elements`` are missing or differ."""
     return Anomaly(
@@ -77,7 +78,13 @@ def anomaly(
         details=tuple(details),
         headline=headline,
         elements=tuple(map(describe_value, elements)),
+        given=given,
     )
+
+
+def being_final(read: Op) -> str:
+    """Return the ``Anomaly.given`` of a proof in which ``read`` is wrong only as a final read."""
+    return f"that op {read.index} is a final read, which must see every write"
 
 
 def elements_of(value: Value) -> tuple[Value, ...]:

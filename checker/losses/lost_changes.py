@@ -255,6 +255,7 @@ class _KeyHistory(Struct):
                     f"the final reads of {describe_key(key)} disagree: {_describe_reader(one)} read"
                     f" {describe_value(this)},"
                     f" and {_describe_reader(other)} read {describe_value(that)}",
+                    given=f"that ops {one.index} and {other.index} are final reads",
                 )
                 return
 

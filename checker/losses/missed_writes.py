@@ -16,7 +16,7 @@ from typing import Final, NamedTuple
 
 from msgspec import Struct
 
-from hearsay.checker.interface.observations import elements_of, identities_of
+from hearsay.checker.interface.observations import being_final, elements_of, identities_of
 from hearsay.checker.symptoms import IMPOSSIBLE, LOST_WRITE
 from hearsay.checker.verdicts.anomaly_times import visible_at
 from hearsay.checker.verdicts.severity import Severity
@@ -150,8 +150,7 @@ class Miss(NamedTuple):
 
     def final_anomaly(self) -> Anomaly:
         """Describe a miss that is wrong only because its read is a final one."""
-        given = f"that op {self.read.op.index} is a final read, which must see every write"
-        return replace(self.anomaly(is_lost=True), given=given)
+        return replace(self.anomaly(is_lost=True), given=being_final(self.read.op))
 
 
 def with_short_proof(

@@ -28,7 +28,7 @@ from hearsay.checker.transactions.common_jit import (
 from hearsay.checker.transactions.consistency_models import implied_by, ruled_out_by, weakest_of
 from hearsay.checker.transactions.cycles.classes import EDGE_NAMES, Step
 from hearsay.checker.transactions.cycles.find import EXAMPLES_MAX, Cycle
-from hearsay.checker.transactions.describer import TxnDescriber
+from hearsay.checker.transactions.describer import OTHER_READS, TxnDescriber
 from hearsay.checker.transactions.inference.base import Inferred
 from hearsay.checker.transactions.scans import known_rows_missed
 from hearsay.checker.verdicts.verdict import Anomaly, Dependency
@@ -120,6 +120,7 @@ class Finding:
         alternatives: If two writes fit in neither order, the cycle that each order would create.
         elements: The printed elements of a list that are missing or differ.
         is_example: True if it shows one of several choices of the writes that reads saw.
+        given: What the proof needs besides ``txns``, if anything; see ``Anomaly.given``.
     """
 
     kind: str
@@ -131,6 +132,7 @@ class Finding:
     headline: str = ""
     elements: tuple[str, ...] = ()
     is_example: bool = False
+    given: str = ""
 
     def anomaly(
         self, inferred: Inferred, kinds: Sequence[str], models: Iterable[str], proven: Iterable[str]
@@ -153,6 +155,9 @@ class Finding:
             names += (
                 "; this proof assumes which write each read saw, but any other choice fails too"
             )
+        given = self.given
+        if self.is_example:
+            given = given or "the other writes of the same values"
         reasons = self.details[len(self.details) - len(self.steps) :]
         return Anomaly(
             kind=self.kind,
@@ -166,6 +171,7 @@ class Finding:
             cycle=tuple(map(partial(dependency_of, inferred.columns), self.steps, reasons)),
             elements=self.elements,
             headline=self.headline,
+            given=given,
             has_legend=bool(self.txns and self.details),
         )
 
@@ -200,6 +206,7 @@ def cycle_finding(cycle: Cycle, describer: TxnDescriber) -> Finding:
         details=tuple(describer.describe_cycle(cycle.steps)),
         steps=cycle.steps,
         headline=_headline(cycle, describer),
+        given="" if all(map(describer.is_self_evident, cycle.steps)) else OTHER_READS,
     )
 
 
@@ -301,7 +308,11 @@ def find_vanishing_txns(
                 pair = vanished[0], row
                 wr_edge = Step(src=vanished[0], dst=row, kind=WR, key=observed[vanished[0]])
                 shown = fractured.get((wr_edge, key)) or Finding(
-                    kind=kind, txns=pair, description="", details=tuple(describer.legend(pair))
+                    kind=kind,
+                    txns=pair,
+                    description="",
+                    details=tuple(describer.legend(pair)),
+                    given=OTHER_READS,
                 )
                 one, other = describer.key(wr_edge.key), describer.key(key)
                 yield replace(

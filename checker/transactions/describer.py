@@ -30,6 +30,9 @@ _ELEMENTS_SHOWN: Final = 12
 _STEPS_SHOWN: Final = 5
 """A transaction with more steps than this is shown with only its steps on the anomaly's keys."""
 
+OTHER_READS: Final = "the order of writes that the reads of other transactions show"
+"""The ``Anomaly.given`` of a proof that lists only some of the transactions that it rests on."""
+
 _ASSUMED: Final = " (assuming that each key is sequential or linearizable)"
 
 
@@ -280,6 +283,22 @@ class TxnDescriber:
         return (
             f"{prefix}{one} ended at {clock(Nanos(int(ended)))}, "
             f"before {other} began at {clock(Nanos(int(began)))}"
+        )
+
+    def is_self_evident(self, step: Step) -> bool:
+        """Return whether the two transactions of an edge show it without the help of others."""
+        if self._columns.outcome[step.src] != OK and step.kind != WR:
+            return False  # Only another transaction's read shows that this one committed.
+        if step.kind in (WW, WW_INFERRED):
+            earlier = self.writes(step.src, step.key)
+        elif step.kind == RW and not self._is_list_append:
+            earlier = list(map(self.last_seen, self.external_reads(step.src, step.key)))
+        else:
+            return True
+        # The later writer has read the earlier version, or that is the initial one.
+        return any(
+            version < 0 or self._overwrote(step.dst, step.key, version) is not None
+            for version in earlier
         )
 
     def _describe_ww(self, step: Step, one: str, other: str) -> str:

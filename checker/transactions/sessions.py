@@ -16,11 +16,12 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 
 from hearsay.checker.transactions.anomalies import Finding
-from hearsay.checker.transactions.describer import TxnDescriber
+from hearsay.checker.transactions.describer import OTHER_READS, TxnDescriber
 from hearsay.checker.transactions.inference.base import Inferred
 from hearsay.histories.columns.txn_columns import OK
 
 _NO_TXN = -1
+_READ_GUARANTEES: Final = ("monotonic-reads", "read-your-writes")
 
 
 @dataclass(slots=True)
@@ -80,11 +81,14 @@ def session_violations(
             for guarantee, before, description in violations:
                 if (guarantee, process, key) not in reported:
                     reported.add((guarantee, process, key))
+                    # A list shows by itself what it lacks, but not where an append has landed.
+                    is_self_evident = is_list_append and guarantee in _READ_GUARANTEES
                     yield Finding(
                         kind=f"{guarantee}-violation",
                         txns=(before, row),
                         description=f"process {process} executed T1 and then T2, {description}",
                         details=tuple(describer.legend((before, row))),
+                        given="" if is_self_evident else OTHER_READS,
                     )
 
 

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from types import MappingProxyType
 from typing import Final
 
+from hearsay.checker.symptoms import FROM_NOWHERE, FROM_THE_FUTURE
 from hearsay.checker.verdicts.severity import Severity
 from hearsay.checker.verdicts.verdict import Anomaly
 from hearsay.histories.text.formatting import capitalize
@@ -202,6 +203,27 @@ _VARIANTS: Final = {
     "-realtime": "; also, a transaction must precede those that began after it ended",
 }
 
+_PREMISES: Final = {
+    **dict.fromkeys(
+        (
+            FROM_NOWHERE,
+            FROM_THE_FUTURE,
+            "not sequentially consistent",
+            "garbage-read",
+            "thin-air-read",
+            "unexpected-element",
+            "unexpected-entry",
+            "unexpected-message",
+            "unwritten-event",
+        ),
+        "that no other operation had written what was read",
+    ),
+    "counter-out-of-bounds": "all increments",
+    "uncommitted-offset": "that no other operation had committed that offset",
+    "not safe": "that no other write overlapped the read",
+}
+"""What every proof of these kinds or symptoms needs besides its operations, mostly an absence."""
+
 
 def headline_of(anomaly: Anomaly) -> str:
     """Return the headline of ``anomaly`` for the terminal, report files and web pages."""
@@ -209,6 +231,19 @@ def headline_of(anomaly: Anomaly) -> str:
     if anomaly.severity is Severity.RAFT_PROPERTY:  # People know these five by their names.
         summary = f"{anomaly.kind.capitalize()} is violated: {summary}"
     return capitalize(summary)
+
+
+def premise_of(anomaly: Anomaly) -> str:
+    """Return what the proof needs besides its operations, or "" if they are enough."""
+    return anomaly.given or _PREMISES.get(anomaly.symptom) or _PREMISES.get(anomaly.kind, "")
+
+
+def caption_of(anomaly: Anomaly) -> str:
+    """Return the caption for the operations or transactions that show ``anomaly``."""
+    subject = "These transactions" if anomaly.has_legend else "These operations"
+    if premise := premise_of(anomaly):
+        return f"{subject} show it, given {premise}"
+    return f"{subject} prove it" if anomaly.has_legend else f"{subject} alone prove it"
 
 
 def name_of_kind(kind: str) -> str:

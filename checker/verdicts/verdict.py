@@ -129,15 +129,6 @@ class Anomaly:
     until: int | None = None
     span: AnomalySpan | None = None
 
-    @property
-    def caption(self) -> str:
-        """Return the caption for the operations of ``evidence``."""
-        return (
-            f"These operations show it, given {self.given}"
-            if self.given
-            else "These operations alone prove it"
-        )
-
     def __post_init__(self) -> None:
         if self.ops is UNSET:
             return

@@ -9,7 +9,7 @@ from typing import Final, assert_never
 
 from hearsay.checker.inconclusive.fault_outcomes import fault_outcomes
 from hearsay.checker.metrics.metrics import Metric
-from hearsay.checker.verdicts.anomalies import headline_of, name_of_kind
+from hearsay.checker.verdicts.anomalies import caption_of, headline_of, name_of_kind
 from hearsay.checker.verdicts.failure import diagnosis_of, failure_of, rule_of
 from hearsay.checker.verdicts.reasons import Reason
 from hearsay.checker.verdicts.signature import by_signature, signature_of
@@ -128,10 +128,10 @@ def _proof_lines(anomaly: Anomaly, history: History, shown_max: int) -> Iterator
     if anomaly.why:
         yield f"  {printable(as_sentence(anomaly.why))}"
     if anomaly.has_legend:  # A proof that lacks a step proves nothing.
-        yield "  These transactions prove it:"
+        yield f"  {caption_of(anomaly)}:"
         yield from map(_indented, _excerpt(anomaly.details, 2 * shown_max))
     elif anomaly.evidence:
-        yield f"  {anomaly.caption}:"
+        yield f"  {caption_of(anomaly)}:"
         yield from map(_elide_middle, _evidence_lines(anomaly, history, shown_max))
     elif anomaly.logs is not None:
         yield from _log_lines(anomaly)
@@ -238,12 +238,12 @@ def _anomaly_lines(checker: str, anomaly: Anomaly, history: History) -> Iterator
     yield f"  {anomaly.explanation}"
     yield f"  (the signature: {signature_of(checker, anomaly)})"
     if anomaly.evidence and not anomaly.has_legend:
-        yield f"  {anomaly.caption}:"
+        yield f"  {caption_of(anomaly)}:"
         yield from map(_elide_middle, _evidence_lines(anomaly, history))
     yield from _log_lines(anomaly)
     yield from _cause_lines(anomaly, diagnosis_of(anomaly), anomaly.candidates, anomaly.hint)
     if anomaly.details:
-        yield "  These transactions prove it:" if anomaly.has_legend else "  Details:"
+        yield f"  {caption_of(anomaly)}:" if anomaly.has_legend else "  Details:"
     # A truncated proof proves nothing.
     details_max = _PROOF_MAX if anomaly.has_legend else _DETAILS_MAX
     yield from map(_indented, _excerpt(anomaly.details, details_max))

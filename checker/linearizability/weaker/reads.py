@@ -9,6 +9,7 @@ from __future__ import annotations
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Hashable, Mapping, Sequence
 from dataclasses import replace
+from functools import partial
 from itertools import accumulate
 from operator import attrgetter
 from typing import Final
@@ -18,6 +19,7 @@ from msgspec import Struct, field
 from hearsay.base.units import Nanos
 from hearsay.checker.interface.base import count_observations
 from hearsay.checker.interface.model import ValueModel, by_object, object_key
+from hearsay.checker.symptoms import FROM_NOWHERE
 from hearsay.checker.verdicts.verdict import Anomaly, Observations, Verdict, conclude
 from hearsay.histories.calls.call import UNREPORTED, Failed, Ok, observes
 from hearsay.histories.history import History
@@ -33,6 +35,7 @@ from hearsay.histories.text.notation import (
 
 _START: Final = Nanos(-1)
 _INDEX: Final = attrgetter("index")
+_END: Final = attrgetter("completed")
 _CITATIONS: Final = {"monotonic reads": "Terry et al. 1994", "too stale": "Golab, Li & Shah 2011"}
 """The paper to cite for each kind of anomaly; kinds that are not listed cite Lamport 1986."""
 
@@ -58,8 +61,8 @@ class RegisterWrites:
                 ok_writes.append(op)
                 self._by_process.setdefault(op.process, []).append(op)
         self._starts = [op.invoked for op in ok_writes]
-        ends = (op.completed for op in reversed(ok_writes))
-        self._earliest_end = list(accumulate(ends, min))[::-1]
+        self._first_to_end = list(accumulate(reversed(ok_writes), partial(min, key=_END)))[::-1]
+        """For each of ``_starts``, the write that ends first among those that begin from there."""
 
     def value_seen(self, op: Op) -> Hashable | None:
         return self._model.needs(op.call, op.outcome) if isinstance(op.outcome, Ok) else None
@@ -76,39 +79,53 @@ class RegisterWrites:
     def is_initial(self, op: Op) -> bool:
         return self.value_seen(op) == self._initial
 
-    def overwritten_at(self, write: Op | None) -> Nanos:
-        """Return the time by which ``write`` was certainly overwritten, or ``FOREVER``.
-
-        Pass None to ask about the initial value.
-        """
-        ended = _START if write is None else write.completed
-        later = bisect_right(self._starts, ended)
-        by_any_process = self._earliest_end[later] if later < len(self._starts) else FOREVER
-        if write is None:
-            return by_any_process
-        # The next write of the same process may begin at the very instant at which this one ends.
-        own = self._by_process.get(write.process, [])
-        later = bisect_right(own, write.index, key=_INDEX)
-        return min(by_any_process, own[later].completed) if later < len(own) else by_any_process
-
     def fresh_until(self, op: Op) -> Nanos | None:
         """Return the last moment at which the value that ``op`` saw may have been current.
 
         Return None if the value has no possible source: neither a write nor the initial state.
         """
-        own = self._by_process.get(op.process, [])
-        earlier = bisect_left(own, op.index, key=_INDEX)
+        return max((self._overwritten(write, op)[0] for write in self._origins(op)), default=None)
 
-        def until(write: Op | None) -> Nanos:
-            # A process's own write is over before its next call begins, even at the same instant.
-            if earlier and (write is None or precedes(write, own[earlier - 1])):
-                return min(self.overwritten_at(write), Nanos(op.invoked - 1))
-            return self.overwritten_at(write)
+    def stale_read_proof(self, op: Op) -> list[Op]:
+        """Return the ``sources`` of a stale read, and writes that had overwritten all of them."""
+        overwriters: list[Op] = []
+        # Whatever overwrites the last source usually overwrites the earlier ones, too.
+        for write in reversed(self._origins(op)):
+            if not any(write is None or precedes(write, other) for other in overwriters):
+                _, overwriter = self._overwritten(write, op)
+                assert overwriter is not None, "the read is stale"
+                overwriters.append(overwriter)
+        return [*self.sources(op), *overwriters]
 
-        ends = [until(write) for write in self.sources(op)]
-        if self.is_initial(op):
-            ends.append(until(None))
-        return max(ends, default=None)
+    def _origins(self, op: Op) -> Sequence[Op | None]:
+        """Return the ``sources`` of ``op``, after a None if it may have seen the initial value."""
+        return [None, *self.sources(op)] if self.is_initial(op) else self.sources(op)
+
+    def _overwritten(self, write: Op | None, read: Op) -> tuple[Nanos, Op | None]:
+        """Return by when ``write`` was certainly overwritten for ``read``, and by which write.
+
+        Pass None to ask about the initial value.  Return (``FOREVER``, None) if it never was.
+        """
+        later = bisect_right(self._starts, _START if write is None else write.completed)
+        candidates = self._first_to_end[later : later + 1]
+        if write is not None:
+            # The next write of the same process may begin at the very instant at which this ends.
+            own = self._by_process.get(write.process, [])
+            later = bisect_right(own, write.index, key=_INDEX)
+            candidates += own[later : later + 1]
+        first = min(candidates, key=_END, default=None)
+        until = FOREVER if first is None else first.completed
+
+        # A process's own write is over before its next call begins, even at the same instant.
+        own = self._by_process.get(read.process, [])
+        earlier = bisect_left(own, read.index, key=_INDEX)
+        if (
+            earlier
+            and until >= read.invoked
+            and (write is None or precedes(write, own[earlier - 1]))
+        ):
+            return Nanos(read.invoked - 1), own[earlier - 1]
+        return until, first
 
     def is_concurrent_with_a_write(self, op: Op) -> bool:
         """Return whether some write may have taken effect while ``op`` was going on."""
@@ -171,15 +188,17 @@ class _ReadProgress(Struct):
     Attributes:
         began: The earliest invocation of a write that can have produced this value.
         seen_by: The op that saw this value.
-        overwritten: The values that the process knows to be overwritten, each with the op that
-            showed it.
+        overwritten: The values that the process knows to be overwritten, each with the ops that
+            showed it: one that saw or stored the value, and one that saw it gone.
         current: The value that the process saw or stored most recently.
+        latest: The op that did so.
     """
 
     began: Nanos = _START
     seen_by: Op | None = None
-    overwritten: dict[Hashable, Op] = field(default_factory=dict)
+    overwritten: dict[Hashable, tuple[Op, ...]] = field(default_factory=dict)
     current: Hashable | None = None
+    latest: Op | None = None
 
 
 def check_reads(history: History, model: ValueModel, rule: ReadRule, kind: str) -> Verdict:
@@ -202,7 +221,9 @@ def check_reads(history: History, model: ValueModel, rule: ReadRule, kind: str) 
                 if observes(op.call, op.outcome):
                     exempt_count += 1
             elif problem is not None:
-                anomalies.append(_anomaly(key, op, writes.sources(op), problem, kind))
+                found = _anomaly(key, op, writes.stale_read_proof(op), problem, kind)
+                has_source = writes.fresh_until(op) is not None
+                anomalies.append(found if has_source else replace(found, symptom=FROM_NOWHERE))
                 break
     return conclude(
         anomalies, _observations_except({"reads concurrent with a write": exempt_count}, history)
@@ -253,9 +274,10 @@ def check_monotonic_reads(history: History, model: ValueModel) -> Verdict:
                 continue
             first_reads += op.process not in progress and observes(op.call, op.outcome)
             before = _find_newer_read(writes, progress.setdefault(op.process, _ReadProgress()), op)
-            if before is not None:
-                problem = f"this process had already seen a newer value: {describe_op(before)}"
-                anomalies.append(_anomaly(key, op, [before], problem, "monotonic reads"))
+            if before:
+                problem = f"this process had already seen a newer value: {describe_op(before[-1])}"
+                sources = [write for read in (*before, op) for write in writes.sources(read)]
+                anomalies.append(_anomaly(key, op, [*before, *sources], problem, "monotonic reads"))
                 break
     exempt = {
         "reads with no earlier read to compare against": first_reads,
@@ -264,10 +286,10 @@ def check_monotonic_reads(history: History, model: ValueModel) -> Verdict:
     return conclude(anomalies, _observations_except(exempt, history))
 
 
-def _find_newer_read(writes: RegisterWrites, progress: _ReadProgress, op: Op) -> Op | None:
-    """Return an earlier read of the same process that saw a newer value than ``op``, or None.
+def _find_newer_read(writes: RegisterWrites, progress: _ReadProgress, op: Op) -> tuple[Op, ...]:
+    """Return the earlier reads of the same process that show the value of ``op`` to be older.
 
-    If there is none, update ``progress`` with the value that ``op`` saw.
+    The last of them saw a newer value.  If there are none, update ``progress`` with ``op``.
     """
     value = writes.value_seen(op)
     sources = writes.sources(op)
@@ -276,17 +298,18 @@ def _find_newer_read(writes: RegisterWrites, progress: _ReadProgress, op: Op) ->
         return progress.overwritten[value]
     last_end = max([source.completed for source in sources], default=_START)
     if progress.seen_by is not None and last_end < progress.began:
-        return progress.seen_by
-    if progress.current is not None and progress.current != value:
-        progress.overwritten.setdefault(progress.current, op)
+        return (progress.seen_by,)
+    if progress.latest is not None and progress.current != value:
+        progress.overwritten.setdefault(progress.current, (progress.latest, op))
     installed = writes.value_installed(op)
     if installed is not None:
-        progress.overwritten.setdefault(value, op)
+        progress.overwritten.setdefault(value, (op,))
     progress.current = value if installed is None else installed
+    progress.latest = op
     began = min([source.invoked for source in sources], default=_START)
     if not writes.is_initial(op) and began > progress.began:
         progress.began, progress.seen_by = began, op
-    return None
+    return ()
 
 
 def _anomaly(key: str, op: Op, others: Sequence[Op], problem: str, kind: str) -> Anomaly:

@@ -144,6 +144,7 @@ def explain_no_order(
         headline=headline,
         details=(*describer.legend(rows, proof.keys or None), *lines),
         alternatives=_with_original_rows(proof.alternatives, rows),
+        given="that the final reads must see every write" if shrunk.final_reader else "",
     )
 
 

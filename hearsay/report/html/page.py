@@ -12,7 +12,7 @@ from jinja2 import Environment
 
 from hearsay.base.errors import ReportError
 from hearsay.checker.metrics.stats import UNAVAILABLE_AFTER, TimeSpan, stats
-from hearsay.checker.verdicts.anomalies import headline_of, name_of_kind
+from hearsay.checker.verdicts.anomalies import caption_of, headline_of, name_of_kind
 from hearsay.checker.verdicts.failure import diagnosis_of, failure_of, rule_of
 from hearsay.checker.verdicts.verdict import Anomaly, AnomalySpan, Invalid, Valid, Verdict
 from hearsay.histories.history import FaultWindow
@@ -237,6 +237,7 @@ def _environment() -> Environment:
         verdict_note=verdict_note,
         scope=describe_scope,
         sentence=as_sentence,
+        caption=caption_of,
         headline=headline_of,
         kind_name=name_of_kind,
         rule=rule_of,
