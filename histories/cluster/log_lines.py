@@ -16,7 +16,11 @@ _TAIL_LINES: Final = 5
 """A program may log some more lines while it shuts down; an older complaint was not fatal."""
 _CHARACTERS_MAX: Final = 200
 
-_COLOUR: Final = re.compile(r"\x1b\[[\d;]*m")
+_ESCAPE: Final = re.compile(
+    r"\x1b\[[0-?]*[ -/]*[@-~]"  # Colours, and movements of the cursor.
+    r"|\x1b[\]P_][^\a\x1b\n]*(?:\a|\x1b\\)"  # Titles and links.
+    r"|\x1b[ -/]*[0-~]"  # The others, such as the choice of a character set.
+)
 _STACK_TRACE: Final = re.compile(
     r"\s|\W*$"  # The frames of most languages are indented.
     r"|goroutine \d|created by |runtime stack:|\[signal |exit status \d|\S+\([^()]*\)$"  # Go
@@ -70,6 +74,16 @@ class Frame(NamedTuple):
     function: str
 
 
+def decode_log(data: bytes, errors: str = "replace") -> str:
+    """Return a program's output as a person sees it.  All that read a log decode it with this."""
+    return without_escapes(data.decode("utf-8", errors))
+
+
+def without_escapes(text: str) -> str:
+    """Return ``text`` without colour codes and a terminal's other escape sequences."""
+    return _ESCAPE.sub("", text) if "\x1b" in text else text
+
+
 def fatal_line(lines: Sequence[str], *, fall_back_to_last: bool = True) -> str:
     """Return the line among a program's last ``lines`` that tells why it ended; "" if none does.
 
@@ -82,19 +96,19 @@ def fatal_line(lines: Sequence[str], *, fall_back_to_last: bool = True) -> str:
     for line in plain:
         if _field(_parse_json(line), _LEVEL_FIELDS).lower() in _FATAL_LEVELS:
             return line
-    messages = [line for line in plain if not _STACK_TRACE.match(without_colours(line))]
+    messages = [line for line in plain if not _STACK_TRACE.match(line)]
     fatal = [line for line in messages[-_TAIL_LINES:] if _has_fatal_keyword(line)]
     return next(reversed(fatal or (messages if fall_back_to_last else ())), "")
 
 
 def message_of(line: str) -> str:
-    """Return the message of a JSON log line, with its error; or any other line without colours.
+    """Return the message of a JSON log line, with its error; or any other line as it is.
 
     ``{"level": "fatal", "msg": "cannot open", "error": "bad CRC"}`` gives "cannot open: bad CRC".
     """
     record = _parse_json(line)
     if not (message := _field(record, _MESSAGE_FIELDS)):
-        return without_colours(line)
+        return line
     error = _field(record, _ERROR_FIELDS)
     return " ".join((message if error in message else f"{message}: {error}").split())
 
@@ -125,16 +139,12 @@ def is_library_frame(line: str) -> bool:
     return _LIBRARY_FRAME.search(line) is not None
 
 
-def without_colours(text: str) -> str:
-    return _COLOUR.sub("", text)
-
-
 def normalize_line(line: str) -> str:
     """Return ``line`` with "#" for what differs between runs: numbers, dates and absolute paths.
 
     "12:00:01 n2: no entry 0x1f in /data/log" becomes "#: no entry # in #".
     """
-    text = _VARYING.sub("#", without_colours(line))
+    text = _VARYING.sub("#", line)
     text = re.sub(r"#([^\w#]{0,3}#)+", "#", " ".join(text.split()))
     return "".join(filter(str.isprintable, text))[:_CHARACTERS_MAX].strip()
 

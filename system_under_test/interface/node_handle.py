@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Final, TypeVar
 
 from hearsay.histories.cluster.assertions import without_sdk_banner
+from hearsay.histories.cluster.log_lines import without_escapes
 from hearsay.system_under_test.programs.assertion_files import OUTPUT_ENV_VAR, AssertionFiles
 from hearsay.system_under_test.programs.command import Command
 from hearsay.system_under_test.programs.images.image import Image
@@ -171,7 +172,9 @@ class Node:
         )
         self.assertions.release(assertions)
         if result.returncode != 0:
-            lines = (result.stdout + result.stderr).strip().splitlines()[-_LINES_MAX:]
+            lines = (
+                without_escapes(result.stdout + result.stderr).strip().splitlines()[-_LINES_MAX:]
+            )
             name = given.argv[0] if given.argv else given.image
             raise RuntimeError(
                 "\n".join((f"{name} ended with exit code {result.returncode}", *lines))

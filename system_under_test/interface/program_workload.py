@@ -19,6 +19,7 @@ from hearsay.checker.interface.base import Checker
 from hearsay.histories.calls.call import Call, Indeterminate, Outcome
 from hearsay.histories.calls.program_runs import ProgramResult, RunFinalProgram, RunProgram
 from hearsay.histories.cluster.assertions import without_sdk_banner
+from hearsay.histories.cluster.log_lines import decode_log
 from hearsay.system_under_test.interface.node_handle import Node
 from hearsay.system_under_test.interface.program_client import clients_directory, prepare_command
 from hearsay.system_under_test.interface.settings import require_positive
@@ -266,7 +267,7 @@ def _last_lines(log: Path) -> list[str]:
     """Return the end of a program's output; delete the file if there is none."""
     with log.open("rb") as file:
         file.seek(max(0, log.stat().st_size - _TAIL_BYTES))
-        text = without_sdk_banner(file.read().decode(errors="replace"))
+        text = without_sdk_banner(decode_log(file.read()))
     if not text:  # A run may start thousands of programs, and most of them print nothing.
         log.unlink()
     return [line for line in text.splitlines() if line.strip()][-_TAIL_LINES:]

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from hearsay.histories.cluster.log_lines import message_of, normalize_line
+from hearsay.histories.cluster.log_lines import decode_log, message_of, normalize_line
 
 LINE_MAX_CHARS: Final = 500
 """A reported log line is cut to this many characters."""
@@ -63,7 +63,7 @@ class LogFollower:
             return []
         complete = added[: added.rfind(b"\n") + 1]
         self._offsets[node] += len(complete)
-        return complete.decode("utf-8", "replace").splitlines()
+        return decode_log(complete).splitlines()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Final
 
 from hearsay.checker.verdicts.verdict import Invalid, Valid, Verdict
-from hearsay.histories.cluster.log_lines import normalize_line, without_colours
+from hearsay.histories.cluster.log_lines import decode_log, normalize_line
 from hearsay.histories.cluster.stack_traces import StackTrace, stack_traces
 from hearsay.histories.text.formatting import format_count, format_times
 from hearsay.store.store import RunDirectory
@@ -51,6 +51,5 @@ def stack_trace_warnings(run: RunDirectory, verdict: Verdict) -> Iterator[str]:
 
 def _read_lines(path: Path) -> list[str]:
     with suppress(OSError), path.open("rb") as file:
-        text = file.read(_LOG_BYTES_MAX).decode("utf-8", "replace")
-        return without_colours(text).replace("\r\n", "\n").split("\n")
+        return decode_log(file.read(_LOG_BYTES_MAX)).replace("\r\n", "\n").split("\n")
     return []

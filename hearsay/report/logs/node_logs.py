@@ -15,6 +15,7 @@ from typing import Final
 
 from hearsay.analysis.diagnosis.messages import distance_to_nearest
 from hearsay.base.units import SECOND, Nanos
+from hearsay.histories.cluster.log_lines import decode_log
 from hearsay.histories.cluster.observation import HostAddress, LogSize, Observation, ProxyPort
 from hearsay.histories.op import FOREVER
 from hearsay.report.wording import printable
@@ -49,7 +50,6 @@ NEAR_LINES_MAX: Final = 500
 
 _PORT: Final = re.compile(r"(?i)(?:[\w\]]:|port\W{1,3})(\d{4,5})\b")
 _HOST: Final = re.compile(r"(?<![\d.])((?:\d{1,3}\.){3}\d+)(?::\d+)?")
-_ANSI_ESCAPE: Final = re.compile(r"\x1b(\[[0-?]*[ -/]*[@-~]|\][^\a\x1b]*(\a|\x1b\\)|\(B)")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -208,5 +208,4 @@ def _line_ranges(data: mmap.mmap, chunk: _Chunk) -> Iterator[tuple[int, int]]:
 
 def _decode(line: bytes) -> str:
     # Without its zero bytes, plain text in UTF-16 is readable too.
-    text = line.replace(b"\0", b"").decode("utf-8", "backslashreplace")
-    return _ANSI_ESCAPE.sub("", text).expandtabs().rstrip()
+    return decode_log(line.replace(b"\0", b""), errors="backslashreplace").expandtabs().rstrip()

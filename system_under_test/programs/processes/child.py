@@ -16,7 +16,7 @@ from typing import Any, Final
 import msgspec
 
 from hearsay.base.tasks import spawn, wait_first
-from hearsay.histories.cluster.log_lines import crash_frame, fatal_line
+from hearsay.histories.cluster.log_lines import crash_frame, decode_log, fatal_line
 from hearsay.system_under_test.programs.processes import tree
 from hearsay.system_under_test.programs.processes.errors import NotReady, ProcessFailed
 from hearsay.system_under_test.programs.processes.linux import SIGNAL_EXIT_BASE
@@ -326,7 +326,7 @@ class ChildProcess:
         if not self._log.exists():
             return ()
         logged = self._log.read_bytes()[self._log_start_offset :]
-        lines = logged.decode(errors="replace").splitlines()[-_TRACE_LINES_MAX:]
+        lines = decode_log(logged).splitlines()[-_TRACE_LINES_MAX:]
         older, last = lines[:-_LOG_LINES], lines[-_LOG_LINES:]
         # A long stack trace must not push out the lines that say what went wrong, and where.
         fatal = fatal_line(lines)

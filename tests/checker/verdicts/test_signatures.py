@@ -126,7 +126,7 @@ EXITS, SEGV = 1, "SIGSEGV"
         (EXITS, "Dec 27 06:01:02.5 FATAL no term 7\nbye", "exit code 1: # FATAL no term #"),
         (
             EXITS,
-            "\x1b[31mError: 0x1f\x1b[0m\n    at f (a.js:1)\n\nNode.js v20",
+            "Error: 0x1f\n    at f (a.js:1)\n\nNode.js v20",
             "exit code 1: Error: # (in f)",
         ),
         (

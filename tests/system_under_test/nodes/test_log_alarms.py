@@ -58,3 +58,13 @@ def test_a_line_that_comes_just_after_a_skip_can_still_be_skipped(tmp_path: Path
     assert list(watch.new_alarms()) == []
     watch.skip("n0", unless=lambda _: False)
     assert read(follower, watch) == []
+
+
+def test_escape_sequences_hide_no_alarm(tmp_path: Path) -> None:
+    log = tmp_path / "n0.log"
+    watch = AlarmScanner(follower := LogFollower({"n0": log}), ("^ERROR store:",))
+    link = "\x1b]8;;file:///store.rs\x1b\\store\x1b]8;;\x1b\\"
+    log.write_text(
+        f"\x1b[2K\x1b[38:5:9mERROR\x1b(B\x1b[m {link}: bad\n\x1b[32mINFO\x1b[m store: ok\n"
+    )
+    assert [alarm.line for alarm in read(follower, watch)] == ["ERROR store: bad"]
