@@ -77,14 +77,15 @@ class Files:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Logs:
-    """The lines of a node's log that matter, as regular expressions.
+    """The lines of a node's log that matter, as regular expressions; colour codes are removed.
 
     Attributes:
         alarms: A run fails if a line matches one of them.
         events: The lines at which ``--at-events`` strikes; by default those about elections,
             snapshots, recovery and the like.
         restarts_after: If a node exits with a match in the last ten lines of its log, it has done
-            so by design: Hearsay starts it again, as a service manager would.
+            so by design: Hearsay starts it again, as a service manager would.  A node that does so
+            as it starts is tried for ``start_timeout_s``, and need not be up for ``setup``.
         damage_errors: The alarms and failed assertions with which a node refuses damaged files.  An
             alarm with a word like "corrupt" or "checksum" need not be listed.
     """

@@ -31,11 +31,12 @@ from hearsay.base.names import NodeId
 from hearsay.base.tasks import wait_all, wait_first
 from hearsay.base.user_errors import UserCodeFailed
 from hearsay.base.wall_clock import loop_deadline, pause
-from hearsay.histories.cluster.log_lines import normalize_line
+from hearsay.histories.cluster.log_lines import decode_log, normalize_line
 from hearsay.histories.formats.traces import RESTART_MARKER
 from hearsay.system_under_test.interface.node_handle import LOG_FILE, Node
 from hearsay.system_under_test.interface.system import overrides
 from hearsay.system_under_test.nodes import launcher
+from hearsay.system_under_test.nodes.failed_starts import RESTART_PAUSE_S, FailedStarts
 from hearsay.system_under_test.nodes.holds import StartHolds
 from hearsay.system_under_test.nodes.hooks import NodeHooks
 from hearsay.system_under_test.nodes.polling import Poller
@@ -117,6 +118,9 @@ class _Member:
     process: ChildProcess | None = None
     first_command: Command | None = None
     start_task: asyncio.Task[None] | None = None
+    launched_s: float = 0.0
+    """When its latest process was launched, by the clock of the event loop."""
+    failed_starts: FailedStarts | None = None
     has_died: bool = False
     is_in_image: bool = False
     commands: dict[str, Command] = field(default_factory=dict)
@@ -179,7 +183,9 @@ class Nodes:
         self._view_of = view_of
         self._members: dict[str, _Member] = {}
         self._bootstrap: asyncio.Task[None] | None = None
-        self._early_death: UnexpectedExit | None = None
+        self._early_failure: ProcessFailed | None = None
+        self._is_in_setup = False
+        self._is_closing = False
 
     async def add(self, nodes: Sequence[Node]) -> None:
         """Ask the system how to run or reach each of ``nodes``, without starting them.
@@ -235,11 +241,62 @@ class Nodes:
         """Note that the first start is over, and has succeeded."""
         self.is_set_up = True
         for member in (it for it in self._members.values() if it.is_in_image):
-            log = (member.node.directory / LOG_FILE).read_text(errors="replace")
+            log = decode_log((member.node.directory / LOG_FILE).read_bytes())
             member.harmless_errors = _read_only_errors(log.splitlines())
+
+    async def run_setup(self) -> None:
+        """Call ``System.setup``.  The nodes that keep exiting get their time anew afterwards.
+
+        Raises:
+            UserCodeFailed: The method failed.
+            ProcessFailed: It failed while a node was not up, which is the likelier cause.
+        """
+        self._is_in_setup = True
+        try:
+            await self.guarded.setup(self.all)
+        except UserCodeFailed as error:
+            for node, failed in self._failed_starts().items():
+                problem = f"{failed.last.problem} whenever it was started, and then {error}"
+                raise self._start_error(node, problem, failed.last.last_log_lines) from error
+            raise
+        finally:
+            self._is_in_setup = False
+        for failed in self._failed_starts().values():
+            failed.is_expired = loop_deadline(self.guarded.system.start_timeout_s)
+
+    async def await_restarts(self, *, is_setup_due: bool) -> None:
+        """Wait until the nodes that have exited by design stay up, or seem to need the setup.
+
+        Call it once the others are ready.  Raise ``ProcessFailed`` if a node's time is up.
+        """
+        before = {node: failed.count for node, failed in self._failed_starts().items()}
+        while failing := self._failed_starts():
+            self.require_no_early_death()
+            self.guarded.raise_user_error()
+            # One more failure may be that of a start from before the others were ready.
+            are_stuck = all(each.count >= before.get(node, 0) + 2 for node, each in failing.items())
+            if is_setup_due and are_stuck and len(failing) < len(self._members):
+                return
+            for node, failed in failing.items():
+                if failed.has_stayed_up():
+                    self._members[node].failed_starts = None
+            await pause(POLL_INTERVAL_S)
+        self.require_no_early_death()
+
+    def restarting(self) -> Collection[NodeId]:
+        """Return the nodes that have exited by design as they started, and have yet to stay up."""
+        return self._failed_starts().keys()
+
+    def _failed_starts(self) -> dict[NodeId, FailedStarts]:
+        return {
+            NodeId(name): member.failed_starts
+            for name, member in self._members.items()
+            if member.failed_starts is not None
+        }
 
     async def cancel_starts(self) -> None:
         """Cancel all starts, and leave the nodes that run elsewhere running, if possible."""
+        self._is_closing = True
         await asyncio.gather(*map(_cancel_start, self._members.values()), return_exceptions=True)
         if self._bootstrap is not None:
             await asyncio.gather(self._bootstrap, return_exceptions=True)
@@ -392,6 +449,7 @@ class Nodes:
 
     async def _kill(self, node: NodeId) -> None:
         await _cancel_start(self._members[node])
+        self._members[node].failed_starts = None
         await self.kill_process(node)
 
     async def kill_process(self, node: NodeId) -> None:
@@ -529,6 +587,7 @@ class Nodes:
     def restart(self, node: NodeId) -> bool:
         """Let ``node`` start by itself, unless it is held or the run is over; return if it does."""
         if may_start := self.on_death is not None and node not in self.holds:
+            self._members[node].failed_starts = None
             self._begin_start(node).add_done_callback(_report_error)
             self.on_starting()
         return may_start
@@ -580,7 +639,10 @@ class Nodes:
         try:
             await start()
         except ProcessFailed as failure:
-            problem, lines, info = failure.problem, failure.last_log_lines, self[node]
+            if not isinstance(failure, NotReady) and self._retry_start(node, failure):
+                return
+            problem = self._give_up(node, failure)
+            lines, info = failure.last_log_lines, self[node]
             if isinstance(failure, NotReady) and self._members[node].process is not None:
                 problem = f"{problem}: nothing listens on {info.host}:{info.port()}"
                 if others := failure.ports - set(info.ports.values()):
@@ -588,21 +650,62 @@ class Nodes:
                         f"; it listens on port {min(others)}, but must use node.port(), unless your"
                         " system class declares its fixed ports in loopback_ports"
                     )
-            if self.on_death is not None:
+            error = self._start_error(node, problem, lines)
+            if self.on_death is None:
+                self._early_failure = self._early_failure or error
+            else:
                 self._members[node].has_died = True
                 cause = f"did not start again: {problem}"
                 self.on_death(node, cause, lines, failure.exit_status)
-            raise self._start_error(node, problem, lines) from failure
+            raise error from failure
+
+    def _retry_start(self, node: NodeId, failure: ProcessFailed) -> bool:
+        """Start ``node`` again soon if it exited by design and has time left; return if it will."""
+        member = self._members[node]
+        if member.process is None or not self._is_by_design(failure.last_log_lines):
+            return False
+        if self._is_closing or node in self.holds:
+            return False
+        lifetime_s = asyncio.get_running_loop().time() - member.launched_s
+        failed = member.failed_starts or FailedStarts(failure, self._start_timeout_s())
+        member.failed_starts = failed
+        failed.record_failure(failure, lifetime_s)
+        if failed.is_expired() and not self._is_in_setup:
+            return False
+
+        async def start_later() -> None:
+            await pause(RESTART_PAUSE_S)
+            await self._start(node)
+
+        member.start_task = asyncio.create_task(start_later())
+        member.start_task.add_done_callback(lambda _: self.on_starting())
+        member.start_task.add_done_callback(_report_error)
+        return True
+
+    def _give_up(self, node: NodeId, failure: ProcessFailed) -> str:
+        """Forget the failed starts of ``node``, and return the problem of the last one."""
+        member = self._members[node]
+        failed, member.failed_starts = member.failed_starts, None
+        if failed is None or failed.last is not failure:
+            return failure.problem
+        return (
+            f"{failure.problem}, and did not stay up within {self._start_timeout_s():g} s"
+            f" (start_timeout_s), although it was started {failed.count} times"
+        )
+
+    def _start_timeout_s(self) -> float:
+        return max(self.guarded.system.start_timeout_s, self.restart_timeout_min_s)
 
     async def launch(self, node: NodeId) -> None:
         """Make ``node`` run and listen, but keep clients away; raise ``ProcessFailed`` if not."""
         member = self._members[node]
-        timeout_s = max(self.guarded.system.start_timeout_s, self.restart_timeout_min_s)
+        timeout_s = self._start_timeout_s()
         if not member.running:
             self._polling.end(node)
             if member.process is not None:
                 await member.process.wait()  # Earlier faults must explain its last exit.
             member.has_died = False
+            member.launched_s = asyncio.get_running_loop().time()
             before = member.node
             member.node = replace(member.node, starts=member.node.starts + 1)
             record_restart(before)
@@ -654,7 +757,12 @@ class Nodes:
         member.cut_short_version = None
 
     def admit_clients(self, node: NodeId) -> None:
-        self._members[node].transition("serve")
+        member = self._members[node]
+        member.transition("serve")
+        if self.on_death is not None:
+            member.failed_starts = None  # During the run, any later exit begins a new series.
+        elif member.failed_starts is not None:
+            member.failed_starts.record_ready()
 
     def known_versions(self) -> Sequence[str]:
         return self.guarded.system.versions
@@ -681,13 +789,20 @@ class Nodes:
         if any(hook.handle_exit(death) for hook in self.hooks):
             return
         if self.on_death is None:
-            self._early_death = self._early_death or death
-            self.skip_start_wait.set()
+            self._on_early_exit(node, death)
         elif self.is_expected_exit(death):
             self.restart(node)
         else:
             self._members[node].has_died = True
             self.on_death(node, death.cause, death.last_log_lines, death.exit_status)
+
+    def _on_early_exit(self, node: NodeId, death: UnexpectedExit) -> None:
+        lines = death.last_log_lines
+        failure = ProcessFailed(f"{node} {death.cause} before the run began", lines)
+        if not self._retry_start(node, failure):
+            error = self._start_error(node, self._give_up(node, failure), lines)
+            self._early_failure = self._early_failure or error
+            self.skip_start_wait.set()
 
     def describe_unclean_upgrade(self, node: NodeId) -> str:
         """Say if a new version got data that the old one had no time to leave in order; or ""."""
@@ -711,14 +826,16 @@ class Nodes:
         )
 
     def is_expected_exit(self, death: UnexpectedExit) -> bool:
-        log_tail = "\n".join(death.last_log_lines)
+        return self._is_by_design(death.last_log_lines)
+
+    def _is_by_design(self, last_log_lines: Sequence[str]) -> bool:
+        log_tail = "\n".join(last_log_lines)
         return any(re.search(it, log_tail) for it in self.guarded.system.logs.restarts_after)
 
     def require_no_early_death(self) -> None:
-        """Raise ``ProcessFailed`` if a node started but then died before the run began."""
-        if (death := self._early_death) is not None:
-            problem = f"{death.name} {death.cause} before the run began"
-            raise self._start_error(death.name, problem, death.last_log_lines)
+        """Raise ``ProcessFailed`` if a node has died, or given up starting, before the run."""
+        if self._early_failure is not None:
+            raise self._early_failure
 
     def _start_error(self, node: str, problem: str, lines: tuple[str, ...]) -> ProcessFailed:
         """Return the error for a node that did not start; ``lines`` is its latest output."""

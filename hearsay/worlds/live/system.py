@@ -222,7 +222,8 @@ class LiveSystem:
             self._logging.enter_context(logging_to(self._directory / "drivers.log"))
             self.guarded.open()
             await self._start_cluster()
-            await self.guarded.setup(self.nodes.all)
+            await self.nodes.run_setup()
+            await self._await_restarts(is_setup_due=False)
             await self.disks.record_baseline()
             self._set_up_ns = monotonic_ns()
             for poll in (self._report_alarms, self._links.detect_bypasses, self.disks.catch_up):
@@ -240,11 +241,6 @@ class LiveSystem:
 
     async def _start_cluster(self) -> None:
         """Start all nodes, wait until they are ready, and learn how long that takes here."""
-
-        async def not_ready_reason(node: NodeId) -> str | None:
-            reason = await self.nodes.not_ready_reason(node)
-            return reason and self.with_election(reason)
-
         nodes = self.nodes
         began = self._clock.now()
         await nodes.add([self._views.own_view(name) for name in self.names])
@@ -253,12 +249,32 @@ class LiveSystem:
         for node in nodes.all:
             self._network.attach(node)
         await nodes.start(*self.names)
-        ready_max_s = 2 * self.guarded.system.start_timeout_s
-        await wait_all(nodes.wait_for(name, not_ready_reason, ready_max_s) for name in self.names)
+        await self._await_ready()
+        await self._await_restarts(is_setup_due=overrides(self.guarded.system, "setup"))
         nodes.restart_timeout_min_s = RESTART_TIMEOUT_FACTOR * round(
             (self._clock.now() - began) / 1e9
         )
         nodes.finish_set_up()
+
+    async def _await_ready(self) -> None:
+        """Wait until all nodes are ready, except those that keep exiting by design."""
+
+        async def not_ready_reason(node: NodeId) -> str | None:
+            if node in self.nodes.restarting():
+                return None
+            reason = await self.nodes.not_ready_reason(node)
+            return reason and self.with_election(reason)
+
+        ready_max_s = 2 * self.guarded.system.start_timeout_s
+        await wait_all(
+            self.nodes.wait_for(name, not_ready_reason, ready_max_s) for name in self.names
+        )
+
+    async def _await_restarts(self, *, is_setup_due: bool) -> None:
+        """Wait for the nodes that ``_await_ready`` has left out; see ``Nodes.await_restarts``."""
+        if self.nodes.restarting():
+            await self.nodes.await_restarts(is_setup_due=is_setup_due)
+            await self._await_ready()
 
     async def __aexit__(self, *_: object) -> None:
         self.events.close()
