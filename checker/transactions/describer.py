@@ -20,6 +20,7 @@ from hearsay.histories.text.abridging import excerpt
 from hearsay.histories.text.formatting import join_names
 from hearsay.histories.text.notation import (
     describe_call,
+    describe_extra,
     describe_key,
     describe_value,
     formatter_for_times,
@@ -79,7 +80,8 @@ class TxnDescriber:
     ) -> str:
         """Describe a transaction and its process: ``op 17, process 3: append x 3``."""
         op, process = self._columns.index[row], self._columns.process[row]
-        return f"op {op}, process {process}: {self.describe_txn(row, keys, focus)}"
+        extra = describe_extra(self._columns.ops[row]) if self._columns.ops else ""
+        return f"op {op}, process {process}: {self.describe_txn(row, keys, focus)}{extra}"
 
     def processes(self, *rows: int) -> str:
         """Name the processes of transactions: ``process 3``, ``processes 0, 3 and 1``."""

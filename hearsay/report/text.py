@@ -28,7 +28,7 @@ from hearsay.histories.cluster.event import Event
 from hearsay.histories.cluster.log_lines import fatal_line
 from hearsay.histories.history import History
 from hearsay.histories.text.formatting import format_count
-from hearsay.histories.text.notation import describe_op, time_formatter_for
+from hearsay.histories.text.notation import describe_extra, describe_op, time_formatter_for
 from hearsay.report.log_diff import log_diff_lines
 from hearsay.report.wording import (
     as_sentence,
@@ -132,7 +132,7 @@ def _proof_lines(anomaly: Anomaly, history: History, shown_max: int) -> Iterator
         yield from map(_indented, _excerpt(anomaly.details, 2 * shown_max))
     elif anomaly.evidence:
         yield f"  {caption_of(anomaly)}:"
-        yield from map(_elide_middle, _evidence_lines(anomaly, history, shown_max))
+        yield from _evidence_lines(anomaly, history, shown_max)
     elif anomaly.logs is not None:
         yield from _log_lines(anomaly)
     elif anomaly.details:
@@ -239,7 +239,7 @@ def _anomaly_lines(checker: str, anomaly: Anomaly, history: History) -> Iterator
     yield f"  (the signature: {signature_of(checker, anomaly)})"
     if anomaly.evidence and not anomaly.has_legend:
         yield f"  {caption_of(anomaly)}:"
-        yield from map(_elide_middle, _evidence_lines(anomaly, history))
+        yield from _evidence_lines(anomaly, history)
     yield from _log_lines(anomaly)
     yield from _cause_lines(anomaly, diagnosis_of(anomaly), anomaly.candidates, anomaly.hint)
     if anomaly.details:
@@ -276,7 +276,8 @@ def _evidence_lines(
     for position, op in enumerate(shown):
         if omitted and position == _EVIDENCE_FIRST:
             yield f"    ... {format_count(omitted, 'more operation')}, then"
-        yield f"    op {op.index}: {describe_op(op, clock, value_formatter(op, elements))}"
+        line = f"    op {op.index}: {describe_op(op, clock, value_formatter(op, elements))}"
+        yield _elide_middle(line) + printable(describe_extra(op))
 
 
 def _elide_middle(line: str, width_max: int = _WIDTH_MAX) -> str:

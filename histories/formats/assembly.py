@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Container, Iterable, Iterator, Sequence
 from typing import Final, NamedTuple, TypeAlias
 
 from hearsay.base.units import Nanos
@@ -18,7 +18,7 @@ from hearsay.histories.formats.codec import (
     unknown_field,
     with_nil_reads,
 )
-from hearsay.histories.formats.codecs.base import NIL_READ, NO_KEY_READ
+from hearsay.histories.formats.codecs.base import NIL_READ, NO_KEY_READ, to_text
 from hearsay.histories.formats.entry import HistoryEntry
 from hearsay.histories.formats.nemesis_entries import faults_of
 from hearsay.histories.formats.times import Times, times_of
@@ -101,7 +101,9 @@ def assemble(
     def reading(calls: Iterable[Sequence[Decoded]]) -> Alternative:
         unused = left_out.copy()
         setup: list[Txn] = []
-        ops = tuple(_operations(spans, calls, next_process, unused, setup))
+        ops = tuple(
+            _operations(spans, calls, next_process, unused, setup, known_fields=known_fields)
+        )
         contents = {it.key: it.value for txn in setup for it in txn.micro if type(it) is Write}
         initial = InitialState(contents, tuple((txn, Ok()) for txn in setup))
         return Alternative(History(ops, faults, initial=initial), tuple(unused.items()))
@@ -125,6 +127,7 @@ def count_unknown_fields(unused: Iterable[str]) -> Counter[str]:
 
 
 _NAMED_MAX: Final = 8
+_EXTRA_CHARS_MAX: Final = 80
 _NIL_READS: Final = (NIL_READ, NO_KEY_READ)
 
 _Span: TypeAlias = tuple[int, int, int, HistoryEntry, HistoryEntry | None]
@@ -197,15 +200,20 @@ def _operations(
     next_process: int,
     left_out: Counter[str],
     initial: list[Txn],
+    *,
+    known_fields: Container[str],
 ) -> Iterator[Op]:
     """Yield the operations for the calls in ``spans``, which ``calls`` has in decoded form.
 
-    ``next_process`` is the first unused process.  ``left_out`` and ``initial`` receive whatever
-    else the codec has found.
+    ``known_fields`` are those that the codec reads, and ``next_process`` is the first unused
+    process.  ``left_out`` and ``initial`` receive whatever else the codec has found.
     """
     last_calls = {invocation.process: position for _, position, _, invocation, _ in spans}
     index = 0
     for (began, position, ended, invocation, completion), parts in zip(spans, calls, strict=True):
+        extra = ""
+        if invocation.extra or (completion is not None and completion.extra):
+            extra = _describe_extra(invocation, completion or invocation, known_fields)
         for part, decoded in enumerate(parts):
             if isinstance(decoded, LeftOut):
                 left_out[decoded.reason] += 1
@@ -230,5 +238,19 @@ def _operations(
                 node=(completion is not None and completion.node) or invocation.node,
                 final=invocation.final or (completion is not None and completion.final),
                 left_by=left_by,
+                extra=extra,
             )
             index += 1
+
+
+def _describe_extra(
+    invocation: HistoryEntry, completion: HistoryEntry, known_fields: Container[str]
+) -> str:
+    """Return the ``Op.extra`` of a call; of a field that both entries have, the later value."""
+    fields = {**(invocation.extra or {}), **(completion.extra or {})}
+    texts = [
+        f"{name}={text if len(text) <= _EXTRA_CHARS_MAX else text[:_EXTRA_CHARS_MAX] + '...'}"
+        for name, value in fields.items()
+        if name not in known_fields and (text := to_text(value))
+    ]
+    return ", ".join(texts)

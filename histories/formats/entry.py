@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from typing import Any, Final, TypeAlias
 
 from msgspec import Struct
@@ -45,6 +45,8 @@ class HistoryEntry(Struct, frozen=True, kw_only=True, gc=False):
             correct it.
         unknown_fields: The names of the record's fields that mean nothing to us.
         record: The whole map, if it has ``unknown_fields``: a user's call may have these.
+        extra: The fields to show beside the operation, by name: the unknown ones, and those that
+            exist only to be shown, such as Porcupine's ``Metadata``.
     """
 
     number: int
@@ -60,6 +62,7 @@ class HistoryEntry(Struct, frozen=True, kw_only=True, gc=False):
     is_return_value: bool = False
     unknown_fields: tuple[str, ...] = ()
     record: Any = None
+    extra: Mapping[str, Data] | None = None
 
 
 def freeze_data(data: Any) -> Any:

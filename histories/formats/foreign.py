@@ -24,7 +24,7 @@ from hearsay.histories.formats.tools.jepsen_log import LogFile
 from hearsay.histories.history import History
 from hearsay.histories.journal.pairing import pair_events
 
-_LOG_FORMATS: Final = ("jepsen-text", "jepsen-log", "porcupine-log")
+LOG_FORMATS: Final = ("jepsen-text", "jepsen-log", "porcupine-log")
 _UNORDERED_FORMATS: Final = ("porcupine-json", "porcupine-page", "etcd-report")
 """Formats with one record per whole call; only timestamps, not file order, show what came first."""
 
@@ -127,7 +127,7 @@ def _parse(
         case "isolation-text":
             parsed.entries = plume.entries_of(source.lines(progress))
         case _:
-            file = _log_file(source, format_) if format_ in _LOG_FORMATS else RecordFile(source)
+            file = _log_file(source, format_) if format_ in LOG_FORMATS else RecordFile(source)
             jepsen = JepsenReader(renames)
             parsed.entries = assign_process_ids(list(jepsen.entries(file.records(progress))))
             parsed.nemesis, parsed.notes = jepsen.nemesis, sorted(jepsen.notes)
@@ -176,7 +176,7 @@ def _locate(
         number -= count
     else:
         source = sources[-1]
-    if format_ in _LOG_FORMATS:
+    if format_ in LOG_FORMATS:
         return source, _log_file(source, format_).locate(number, name)
     if format_ in {"porcupine-page", "isolation-text"}:
         return source, Location(number + 1, 1)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from functools import partial
 from itertools import islice
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -17,7 +18,7 @@ from hearsay.histories.cluster.event import Event, JournalHeader
 from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.formats.assembly import Alternative, count_unknown_fields
 from hearsay.histories.formats.codec import Codec
-from hearsay.histories.formats.foreign import read_export, read_foreign
+from hearsay.histories.formats.foreign import LOG_FORMATS, read_export, read_foreign
 from hearsay.histories.formats.syntax.edn import EdnSyntaxError, scan_spans
 from hearsay.histories.formats.syntax.text_file import (
     FILE_START,
@@ -28,6 +29,7 @@ from hearsay.histories.formats.syntax.text_file import (
 )
 from hearsay.histories.formats.tools.edn_export import EXPORT_PREFIX, parse_header
 from hearsay.histories.formats.tools.jepsen import MalformedRecord
+from hearsay.histories.formats.tools.jepsen_log import has_logged_entries
 from hearsay.histories.history import History
 from hearsay.histories.journal.journal import read_journal
 from hearsay.histories.journal.pairing import history_of
@@ -108,7 +110,7 @@ def read_history(
         path: The file, perhaps compressed with gzip, a directory of a Jepsen store, or a report of
             etcd's robustness tests.  A blank file is an empty history.
         codec: Says what the entries of other tools mean.  Our own journals do not need it.
-        format: One of ``FORMATS``; by default the beginning of the file decides.
+        format: One of ``FORMATS``; by default the content of the file decides.
         rename: Maps function names in the file to the names to use instead.
         time_unit: The unit of the file's times, a key of ``TIME_UNITS``; by default it is guessed.
         progress: Called now and then with the number of bytes read since the last call.
@@ -121,7 +123,36 @@ def read_history(
     sources = sources_of(path)
     source = sources[0]
     head = source.head(_SNIFF_BYTES)
-    file_format = "etcd-report" if len(sources) > 1 else format or _detect_format(source, head)
+    read = partial(
+        _read, sources, head, codec, rename=rename, time_unit=time_unit, progress=progress
+    )
+    if known_format := "etcd-report" if len(sources) > 1 else format:
+        return read(known_format)
+
+    detected = None
+    try:
+        detected = _detect_format(source, head)
+        return read(detected)
+    except MalformedHistory:
+        # The console output of a Jepsen test begins with whatever the build tool has printed. That
+        # may be long, and may resemble any format: "[INFO] ...", "3 warnings", "lein test ...".
+        if detected in LOG_FORMATS or not has_logged_entries(source):
+            raise
+    return read("jepsen-log")
+
+
+def _read(
+    sources: Sequence[TextFile],
+    head: str,
+    codec: Codec,
+    file_format: str,
+    *,
+    rename: Mapping[str, str],
+    time_unit: str | None,
+    progress: Progress,
+) -> ParsedHistory:
+    """Read files of a known format; ``head`` is the beginning of the first one."""
+    source = sources[0]
     if time_unit is not None and file_format not in _UNITLESS_FORMATS:
         raise source.error_at(
             f"--time-unit does not apply to the format {file_format}: leave it out"

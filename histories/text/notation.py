@@ -74,6 +74,8 @@ up if all are below ``_LOGICAL_TIME_MAX + n * _LOGICAL_TIME_PER_OP``.
 _PLAIN_KEY: Final = re.compile(r"[\w./@+-]+")
 _WORD: Final = re.compile(r"(?!(?:nil|true|false|Infinity)$)[A-Za-z_/][\w./@+-]*", re.ASCII)
 
+_EXTRA_CHARS_MAX: Final = 200
+
 
 def describe_value(value: object) -> str:
     """Return a value on one line: ``3``, ``true``, ``"text"``, ``nil``, ``[1, 2]``, ``#{1, 2}``."""
@@ -198,6 +200,13 @@ def describe_op(
         f"process {op.process}{where}: {describe_call(op.call)}{separator}{outcome}"
         f"  [{what}{format_time(op.invoked)}, {ended}]"
     )
+
+
+def describe_extra(op: Op) -> str:
+    """Return what follows an operation that has extra fields in its file: "  {txn-id=17}"."""
+    if len(op.extra) > _EXTRA_CHARS_MAX:
+        return f"  {{{op.extra[:_EXTRA_CHARS_MAX]}...}}"
+    return f"  {{{op.extra}}}" if op.extra else ""
 
 
 def time_formatter_for(ops: Iterable[Op]) -> TimeFormatter:

@@ -14,6 +14,7 @@ from typing import Final
 
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER, Op
+from hearsay.histories.text.notation import describe_extra
 from hearsay.report.wording import (
     describe_answer,
     describe_call,
@@ -116,7 +117,10 @@ def layout_ops(
     ops.sort(key=lambda op: op.index)
     row_of = {caller: row for row, caller in enumerate(dict.fromkeys(map(_caller, ops)))}
     left = CHAR_PX * max(map(len, row_of))
-    captions = [f"#{op.index} {describe_interval(op, is_timed=is_timed)}" for op in ops]
+    captions = [
+        f"#{op.index} {describe_interval(op, is_timed=is_timed)}{printable(describe_extra(op))}"
+        for op in ops
+    ]
     answers = [describe_answer(op.call, op.outcome, value_formatter(op, elements)) for op in ops]
     x_at, right = _x_positions(ops, list(map(_width_of, ops, answers, captions)), left)
     offending = culprit if culprit in {op.index for op in ops} else culprit_index(ops)

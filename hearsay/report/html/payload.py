@@ -26,7 +26,7 @@ from hearsay.histories.columns.columns import Columns, outcome_code
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.op import FOREVER, Op
 from hearsay.histories.text.formatting import natural_key
-from hearsay.histories.text.notation import describe_value
+from hearsay.histories.text.notation import describe_extra, describe_value
 from hearsay.nemesis.conditions import Link
 from hearsay.nemesis.faults.partition_shapes import describe_partition
 from hearsay.nemesis.kinds.kinds import FAULT_KINDS
@@ -44,6 +44,7 @@ from hearsay.report.logs.node_logs import Excerpt
 from hearsay.report.wording import (
     describe_answer,
     describe_call,
+    printable,
     relevant_elements,
     shorten,
     value_formatter,
@@ -245,7 +246,8 @@ def ops_payload(
         describe = (
             value_formatter(op, elements[op.index]) if op.index in elements else describe_value
         )
-        return texts.intern(describe_answer(op.call, op.outcome, describe))
+        extra = printable(describe_extra(op))
+        return texts.intern(describe_answer(op.call, op.outcome, describe) + extra)
 
     def route_index(op: Op) -> int:
         route = routes.get(op.index)

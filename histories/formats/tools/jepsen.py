@@ -81,7 +81,7 @@ class JepsenReader(Struct):
                 )
             if f is not None and type(f) is not str:
                 raise MalformedRecord("must be the name of a call, such as read", number, "f")
-            all_known = _KNOWN_FIELDS.issuperset(entry)
+            unknown = None if _KNOWN_FIELDS.issuperset(entry) else _unknown_fields(entry)
             yield HistoryEntry(
                 number=number,
                 process=process,
@@ -93,8 +93,9 @@ class JepsenReader(Struct):
                 time=time,
                 node=to_text(entry["node"]) if "node" in entry else "",
                 final=get("final?") is True or get("final-read?") is True,
-                unknown_fields=() if all_known else _unknown_fields(entry),
-                record=None if all_known else entry,
+                unknown_fields=tuple(unknown) if unknown else (),
+                record=entry if unknown else None,
+                extra=unknown,
             )
 
     def _process_id(self, entry: Mapping[Data, Data], number: int) -> int:
@@ -178,8 +179,8 @@ _KNOWN_FIELDS: Final = frozenset({*_FIELDS, "value", "error", "client", "node"})
 """The fields that are used, or that Jepsen adds without changing what an entry means."""
 
 
-def _unknown_fields(entry: Mapping[Data, Data]) -> tuple[str, ...]:
-    return tuple(str(name) for name in entry if name not in _KNOWN_FIELDS)
+def _unknown_fields(entry: Mapping[Data, Data]) -> dict[str, Data]:
+    return {str(name): value for name, value in entry.items() if name not in _KNOWN_FIELDS}
 
 
 def assign_process_ids(entries: list[HistoryEntry]) -> list[HistoryEntry]:

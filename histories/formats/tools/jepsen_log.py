@@ -14,12 +14,15 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from itertools import islice
 from typing import Final, cast
 
 from msgspec import Struct, field
 
 from hearsay.base.units import SECOND
+from hearsay.histories.cluster.log_lines import without_escapes
+from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.formats.entry import Data
 from hearsay.histories.formats.syntax.edn import parse_values
 from hearsay.histories.formats.syntax.text_file import Location, Progress, TextFile
@@ -83,7 +86,7 @@ class LogFile(Struct, frozen=True):
 
     def locate(self, number: int, name: str) -> Location:
         """Return where a field starts in entry ``number``; if absent, where the entry starts."""
-        line = next(islice(self.source.lines(), number, None))
+        line = without_escapes(next(islice(self.source.lines(), number, None)))
         parts = self._pattern.fullmatch(line)
         assert parts is not None, "the line no longer parses: has the file changed?"
         known = name in parts.groupdict() and parts[name] is not None
@@ -100,7 +103,7 @@ class LogFile(Struct, frozen=True):
         raises ``MalformedHistory``, unless ``self.has_other_lines``.
         """
         pattern, may_continue = self._pattern, False
-        for number, line in enumerate(self.source.lines(progress)):
+        for number, line in enumerate(map(without_escapes, self.source.lines(progress))):
             if parts := pattern.fullmatch(line):
                 may_continue = parts["error"] is not None or _is_nemesis(parts)
                 yield number, parts
@@ -135,6 +138,15 @@ class LogFile(Struct, frozen=True):
             if len(vectors) != 1:  # A value such as "1] [2" closes the bracket that we added.
                 raise self.source.error_at("is not EDN", location, "value")
         raise AssertionError("these lines' EDN values parse one by one, but not when joined")
+
+
+def has_logged_entries(source: TextFile) -> bool:
+    """Return whether any line of the file is an entry as Jepsen's logger prints it."""
+    pattern = re.compile(_LOG_PREFIX + _ENTRY)
+    candidates = (line for line in source.lines() if "jepsen" in line)
+    with suppress(MalformedHistory):  # Such a file is no text.
+        return any(pattern.fullmatch(without_escapes(line)) for line in candidates)
+    return False
 
 
 def _is_nemesis(parts: re.Match[str]) -> bool:

@@ -23,12 +23,16 @@ _ABORTED: Final = "-1"
 
 
 class Transaction(NamedTuple):
-    """A transaction without times.  ``number`` is its entry's; a step is [f, key, value]."""
+    """A transaction without times.
+
+    ``number`` is its entry's, a step is [f, key, value], and ``id`` is its name in the file.
+    """
 
     number: int
     session: int
     is_committed: bool
     steps: list[list[Data]]
+    id: str = ""
 
 
 def entries_of(lines: Iterable[str]) -> list[HistoryEntry]:
@@ -51,7 +55,10 @@ def entries_of(lines: Iterable[str]) -> list[HistoryEntry]:
         value = int(step[3])
         # Nothing tells which aborted steps belong together, so each becomes its own transaction.
         name = (*step.groups()[3:], str(number) if step[5] == _ABORTED else "")
-        new_txn = Transaction(number, int(step[4]), step[5] != _ABORTED, [])
+        is_committed = step[5] != _ABORTED
+        new_txn = Transaction(
+            number, int(step[4]), is_committed, [], step[5] if is_committed else ""
+        )
         transactions.setdefault(name, new_txn).steps.append([f, key, value])
     return completion_entries(list(transactions.values()))
 
@@ -73,6 +80,7 @@ def completion_entries(transactions: Sequence[Transaction]) -> list[HistoryEntry
                 [f, key, None if value == 0 and repr(key) not in zeroed else value]
                 for f, key, value in each.steps
             ],
+            extra={"transaction": each.id} if each.id else None,
         )
         for each in transactions
     ]

@@ -91,7 +91,7 @@ class Operation(NamedTuple):
     """A call with its answer.
 
     ``error`` is the error that it ended with, or "".  ``returned`` is ``None`` if the call never
-    returned.  ``unused`` is as in ``HistoryEntry``.
+    returned.  ``unknown_fields`` and ``extra`` are as in ``HistoryEntry``.
     """
 
     number: int
@@ -103,7 +103,8 @@ class Operation(NamedTuple):
     input: Data
     output: Data
     error: str
-    unused: tuple[str, ...] = ()
+    unknown_fields: tuple[str, ...]
+    extra: Mapping[str, Data]
 
 
 def operations_of(
@@ -136,20 +137,21 @@ def operations_of(
         error = _error_in(output)
         is_empty = not error and not output.has(*_VALUES, *_PRESENCE)
         answer = _answer(f, output)
-        if is_empty and (f in READS or f in _DEQUEUES) and any(output.unused_fields("Output")):
+        if is_empty and (f in READS or f in _DEQUEUES) and output.unused_fields("Output"):
             # To go on would take the answer as "nothing was there".
             raise MalformedRecord(
                 "has no field Value with the answer of this call", number, "Output"
             )
-        if argument is None and f in _WRITES and any(request.unused_fields("Input")):
+        if argument is None and f in _WRITES and request.unused_fields("Input"):
             raise MalformedRecord("has no field Value with the value to write", number, "Input")
         if op == 3 and f == "append" and isinstance(answer, str):
             answer = {PREVIOUS: answer}
-        others = (
-            name
+        others = {
+            name: item
             for name, item in fields.items()
             if name not in _OPERATION_FIELDS and item is not None
-        )
+        }
+        unknown = others | request.unused_fields("Input") | output.unused_fields("Output")
         client = fields.get("clientid")
         yield Operation(
             number=number,
@@ -161,7 +163,8 @@ def operations_of(
             input=argument,
             output=answer,
             error=error,
-            unused=(*others, *request.unused_fields("Input"), *output.unused_fields("Output")),
+            unknown_fields=tuple(unknown),
+            extra=_with_metadata(unknown, fields),
         )
 
 
@@ -190,7 +193,7 @@ def entries_of_events(
             pending[str(name)] = number
         record = records.setdefault(number if kind == "call" else pending.pop(str(name)), {})
         record |= {kind: number, "input" if kind == "call" else "output": fields.pop("value", None)}
-        record |= {field: item for field, item in fields.items() if field not in record}
+        record |= {field: item for field, item in fields.items() if record.get(field) is None}
     try:
         entries = entries_of(operations_of(records.items(), renames))
     except MalformedRecord as error:
@@ -211,14 +214,13 @@ def operations_from_page(page: Data, line: int, renames: Mapping[str, str]) -> I
     partitions = page.get("Partitions") if isinstance(page, dict) else page
     if not isinstance(partitions, list):
         raise MalformedRecord("Porcupine's HTML page contains no history", line)
-    outer_unknown = _unknown_page_fields(
-        page
-    )  # Fields outside the operations are named with the next operation.
+    # Fields outside the operations are named with the next operation.
+    outer_unknown = tuple(_unknown_page_fields(page))
     for at, partition in enumerate(partitions):
         records = partition.get("History") if isinstance(partition, dict) else None
         if not isinstance(partition, dict) or not isinstance(records, list | None):
             raise MalformedRecord("a partition must have a list of operations, its History", line)
-        outer_unknown += _unknown_page_fields(partition)
+        outer_unknown += tuple(_unknown_page_fields(partition))
         found: list[Operation] = []
         for value in records or ():
             fields = _fields(value)
@@ -227,6 +229,7 @@ def operations_from_page(page: Data, line: int, renames: Mapping[str, str]) -> I
                 raise MalformedRecord("an operation lacks its client, start or end", line)
             described = _parse_description(to_text(fields.get("description")), line, renames)
             returned = None if _never_returned(begin, end) else end
+            unknown = _unknown_page_fields(value)
             found.append(
                 Operation(
                     line,
@@ -234,7 +237,8 @@ def operations_from_page(page: Data, line: int, renames: Mapping[str, str]) -> I
                     begin,
                     returned,
                     *described,
-                    outer_unknown + _unknown_page_fields(value),
+                    unknown_fields=(*outer_unknown, *unknown),
+                    extra=_with_metadata(unknown, fields),
                 )
             )
             outer_unknown = ()
@@ -271,13 +275,20 @@ def entries_of(operations: Iterable[Operation]) -> list[HistoryEntry]:
             is_return_value=True,
         )
         completion = replace(invocation, type=kind, value=output, time=_end_time(each), error=error)
-        entries += (replace(invocation, unknown_fields=each.unused), completion)
+        invocation = replace(invocation, unknown_fields=each.unknown_fields, extra=each.extra)
+        entries += (invocation, completion)
     return assign_process_ids(entries)
 
 
-def _unknown_page_fields(part: Data) -> tuple[str, ...]:
-    """Return the names of the unknown fields in one part of a page's data."""
-    return tuple(name for name, item in _fields(part).items() if item and name not in _PAGE_FIELDS)
+def _unknown_page_fields(part: Data) -> dict[str, Data]:
+    """Return the unknown fields in one part of a page's data."""
+    return {name: item for name, item in _fields(part).items() if item and name not in _PAGE_FIELDS}
+
+
+def _with_metadata(unknown: Mapping[str, Data], fields: Mapping[str, Data]) -> Mapping[str, Data]:
+    """Return what to show beside an operation that has these ``fields``."""
+    metadata = fields.get("metadata")
+    return unknown if metadata is None else {"Metadata": metadata, **unknown}
 
 
 def _parse_timestamp(time: Data) -> float | None:
@@ -409,12 +420,14 @@ class _GoStruct:
             if not self._remaining.get(name):
                 self._remaining.pop(name, None)
 
-    def unused_fields(self, title: str) -> Iterator[str]:
-        """Yield the names of the fields that are left and say something, such as "Output.Rev"."""
+    def unused_fields(self, title: str) -> dict[str, Data]:
+        """Return the fields that are left and say something, by names such as "Output.Rev"."""
         original_names = _fields({name: name for name in self._names})
-        for name, item in self._remaining.items():
-            if item not in (None, ""):
-                yield f"{title}.{original_names[name]}" if name in original_names else title
+        return {
+            f"{title}.{original_names[name]}" if name in original_names else title: item
+            for name, item in self._remaining.items()
+            if item not in (None, "")
+        }
 
 
 def _function(op: str | int, renames: Mapping[str, str]) -> str:
