@@ -48,6 +48,11 @@ class CallsInFlight(dict[ProcessId, CallInFlight]):
         _, call = self._deadlines[0]
         return call.deadline
 
+    @property
+    def last_deadline(self) -> Nanos:
+        """Return the time by which all calls are over, or ``FOREVER`` if no deadline is stored."""
+        return max((call.deadline for _, call in self._deadlines), default=FOREVER)
+
     def pop_overdue(self, now: Nanos) -> Iterator[tuple[ProcessId, CallInFlight]]:
         """Yield the calls whose deadline has passed; forget the deadlines of completed calls."""
         while self._deadlines:

@@ -41,6 +41,7 @@ class RunState:
         now: The time of the driver's latest input.
         phase: The current phase; ``None`` before the start.
         deadline: When the current phase, or the current wait within it, is over.
+        waits_until: How long the phase may go on beyond ``deadline``; it is only displayed.
         retry_at: When the current phase has something to do, even if no input comes.
         aftermath_until: Until then, a call may fail only because Hearsay itself had paused.
         abort_reason: Why the run is cut short, if it is.
@@ -51,6 +52,7 @@ class RunState:
         self.now = Nanos(0)
         self.phase: Phase | None = None
         self.deadline = FOREVER
+        self.waits_until = Nanos(0)
         self.retry_at = FOREVER
         self.aftermath_until = Nanos(0)
         self.abort_reason: str | None = None
@@ -74,6 +76,7 @@ class RunState:
         """Begin ``phase``, and journal that with a note on ``topic``."""
         self.phase = phase
         self.deadline = deadline
+        self.waits_until = Nanos(0)
         self.retry_at = FOREVER
         # An aborted run only passes through its phases, so its journal must not claim them.
         if not self.is_aborted:

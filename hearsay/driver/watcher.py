@@ -15,4 +15,4 @@ class Watcher(Protocol):
     def on_event(self, event: Event) -> None: ...
 
     def enter_phase(self, phase: Phase, deadline: Nanos) -> None:
-        """Note that ``phase`` begins; ``deadline`` is its deadline, if it has a time limit."""
+        """Note that ``phase`` begins, or is extended; it is over by ``deadline``."""

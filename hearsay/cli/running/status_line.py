@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from threading import Timer
 from typing import Final, Self, assert_never
 
 from rich.console import Console
@@ -36,10 +37,24 @@ from hearsay.options.options import RunOptions
 
 REFRESH_HZ: Final = 4
 
+WAIT_MIN_S: Final = 2.5
+"""Without a terminal, a wait is printed once it has lasted this long.  The phases at the end of a
+healthy run are shorter, although one of them tries the system for two seconds."""
+
+_WAITS: Final = {
+    Phase.HEALING: "waiting for the faults to be healed",
+    Phase.PROBING: "waiting for the nodes to be ready and connected",
+    Phase.QUIET: "waiting out the quiet period before the final reads",
+    Phase.FINAL: "waiting for the final reads to be complete",
+    Phase.FINISHED: "waiting for teardown() and for the nodes to stop",
+}
+"""What the run waits for, in the phases whose names do not say so."""
+
 
 class StatusLine:
     """The progress of a live run, as one line on a terminal.
 
+    In a file or a pipe, a line is printed only if the run has to wait at its end.
     If ``verbose``, each fault and each death of a node is also printed as it happens.
     """
 
@@ -59,6 +74,7 @@ class StatusLine:
         self._ok = self._failed = self._unknown = 0
         self._phase: Phase | None = None
         self._phase_deadline = FOREVER
+        self._wait_timer: Timer | None = None
         self._faults: dict[int, str] = {}
         self._live = Live(
             console=console,
@@ -73,21 +89,48 @@ class StatusLine:
         return self
 
     def __exit__(self, *_: object) -> None:
+        self._cancel_wait_timer()
         self._live.stop()
 
     def enter_phase(self, phase: Phase, deadline: Nanos) -> None:
+        if phase is self._phase:
+            self._phase_deadline = deadline
+            return
+        self._cancel_wait_timer()
         self._phase, self._phase_deadline = phase, deadline
         if phase is Phase.MAIN:
             self._print(self._now(), phase.value)
+        elif not self._console.is_terminal:
+            self._print_wait_after(WAIT_MIN_S)
+
+    def _print_wait_after(self, seconds: float) -> None:
+        # It takes a timer, because no event comes while the run waits for a silent system.
+        timer = Timer(seconds, self._print_wait)
+        timer.daemon = True
+        timer.start()
+        self._wait_timer = timer
+
+    def _print_wait(self) -> None:
+        """Print what the run waits for; do so again if it still waits after the printed time."""
+        self._console.print(f"{self._now() / 1e9:6.1f} s  {self._describe_phase()}", style="dim")
+        if self._now() < self._phase_deadline < FOREVER:
+            self._print_wait_after((self._phase_deadline - self._now()) / 1e9 + WAIT_MIN_S)
+
+    def _cancel_wait_timer(self) -> None:
+        while (timer := self._wait_timer) is not None:
+            self._wait_timer = None
+            timer.cancel()
+            timer.join()  # If it is just printing, it may start another.
 
     def _describe_phase(self) -> str:
         """Return the current phase in words and, except for the main phase, its remaining time."""
         if self._phase is None:
             return "starting the nodes"
+        description = _WAITS.get(self._phase, self._phase.value)
         if self._phase is Phase.MAIN or self._phase_deadline == FOREVER:
-            return self._phase.value
+            return description
         seconds = max(0, self._phase_deadline - self._now()) / 1e9
-        return f"{self._phase.value}, for at most {seconds:.0f} s"
+        return f"{description}, for at most {seconds:.0f} s"
 
     def on_event(self, event: Event) -> None:
         match event:

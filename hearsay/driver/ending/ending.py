@@ -231,6 +231,8 @@ class Ending:
             limit.report_violation()
             if limit.is_missed or state.now >= limit.last_chance:
                 return False
+            if state.has_expired:
+                state.waits_until = limit.last_chance
             if not only_kinds and recovery.awaits_rates(state.now, limit.deadline):
                 return True
             return recovery.awaits_calls(

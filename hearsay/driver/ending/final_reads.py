@@ -88,11 +88,13 @@ class FinalReads:
                 self._limit.report_violation()
 
             if self._awaits_service():
+                state.waits_until = self._service_deadline()
                 yield from state.sleep(RETRY_INTERVAL)
             elif not self._may_lack_changes(is_whole_round=is_whole_round):
                 break
             elif self._awaits_changes():
                 has_lagged = True
+                state.waits_until = self._changes_deadline()
                 yield from state.sleep(self._lag_pause_ns())
             else:
                 self.uncertainty = self._progress.uncertainty()
@@ -154,8 +156,10 @@ class FinalReads:
         """Return whether reads have failed that there is still time and reason to repeat."""
         if not self.lacks_reads or self._limit.is_missed:
             return False
-        until = self._limit.last_chance if self._is_last else self._limit.reads_deadline
-        return self._state.now < until
+        return self._state.now < self._service_deadline()
+
+    def _service_deadline(self) -> Nanos:
+        return self._limit.last_chance if self._is_last else self._limit.reads_deadline
 
     def _may_lack_changes(self, *, is_whole_round: bool) -> bool:
         # A round that was cut short while it still delivered has not seen all that there is.
@@ -174,7 +178,10 @@ class FinalReads:
         """
         if self._progress.is_overdue:
             return False
-        return self._round_began < self._progress.advanced_at + self._options.recovery_max
+        return self._round_began < self._changes_deadline()
+
+    def _changes_deadline(self) -> Nanos:
+        return Nanos(self._progress.advanced_at + self._options.recovery_max)
 
     def _lag_pause_ns(self) -> int:
         # The longest pause still leaves about ten rounds before a change counts as lost.

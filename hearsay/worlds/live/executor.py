@@ -50,6 +50,7 @@ from hearsay.histories.op import ProcessId
 from hearsay.nemesis.schedules.schedule import Schedule
 from hearsay.nemesis.schedules.trigger import TriggerEvent
 from hearsay.system_under_test.nodes.user_code.client import RoutedClient
+from hearsay.system_under_test.nodes.user_code.guarded import SETUP_TIMEOUT_S
 from hearsay.worlds.live.run_loop import paused_ns
 from hearsay.worlds.live.system import LiveSystem
 
@@ -126,6 +127,8 @@ class LiveRun:
         self._next_disk_check_ns = 0
         self._starting: Collection[NodeId] = []
         self._preemption: Callable[[], Awaitable[None]] | None = None
+        self._announced_phase: Phase | None = None
+        self._announced_deadline = Nanos(0)
 
     async def run(self) -> str | None:
         """Run until the driver has finished.
@@ -143,13 +146,10 @@ class LiveRun:
         self._system.nodes.on_starting = self._record_starting
         try:
             self._apply_effects(self._driver.start(self._clock.now(), is_live=True))
-            phase: Phase | None = None
             while not self._driver.finished:
                 self.before_batch()
                 self._apply_effects(self._next_batch())
-                if self._driver.phase is not phase and self._driver.phase is not None:
-                    phase = self._driver.phase
-                    self.watcher.enter_phase(phase, self._driver.phase_deadline)
+                self._announce_phase()
                 await self._wait_for_input()
                 if self._failure is not None:
                     raise self._failure
@@ -234,6 +234,16 @@ class LiveRun:
             effects += (*due, last)
             if not (due and isinstance(last, WaitUntil) and last.time <= self._clock.now()):
                 return effects
+
+    def _announce_phase(self) -> None:
+        """Notify the watcher if another phase has begun, or if the current one takes longer."""
+        phase, deadline = self._driver.phase, self._driver.phase_deadline
+        if phase is Phase.FINISHED:  # Of all that stops the nodes, only ``teardown`` may be slow.
+            deadline = Nanos(self._clock.now() + round(SETUP_TIMEOUT_S * SECOND))
+        is_news = phase is not self._announced_phase or deadline > self._announced_deadline
+        if phase is not None and is_news:
+            self._announced_phase, self._announced_deadline = phase, deadline
+            self.watcher.enter_phase(phase, deadline)
 
     def _check_disk(self) -> None:
         """Journal a full disk even if all calls succeed, because a node may ignore its errors."""

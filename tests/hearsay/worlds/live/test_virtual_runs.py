@@ -98,7 +98,7 @@ def test_a_correct_store_is_valid_and_its_run_is_recorded(virtual: VirtualCluste
     assert [call.args[0] for call in display.on_event.call_args_list] == list(run.events[1:-1])
     assert events_of(run, Note)[-1].used == {Resource.FILES: False, Resource.PEER_LINKS: False}
     phases = [call.args[0] for call in display.enter_phase.call_args_list]
-    assert phases == sorted(set(phases), key=list(Phase).index)
+    assert phases == sorted(phases, key=list(Phase).index)
     assert {Phase.MAIN, Phase.FINAL} < set(phases)
 
     assert run.directory is not None
