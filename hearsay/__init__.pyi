@@ -20,6 +20,7 @@ from .checker.interface.model import Inconsistent as Inconsistent
 from .checker.interface.model import Model as Model
 from .checker.metrics.metrics import Metric as Metric
 from .checker.verdicts.verdict import Anomaly as Anomaly
+from .checker.verdicts.verdict import Inconclusive as Inconclusive
 from .checker.verdicts.verdict import Invalid as Invalid
 from .histories.calls.call import Acquire as Acquire
 from .histories.calls.call import Add as Add

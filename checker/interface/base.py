@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Generator, Iterable, Iterator
 from dataclasses import dataclass, replace
 from itertools import islice
 from typing import (
@@ -10,11 +10,20 @@ from typing import (
     Any,
     Final,
     Protocol,
+    TypeAlias,
 )
 
 from hearsay.base.user_errors import call_with_watchdog, user_error_in, wrap_user_errors
+from hearsay.checker.interface.fresh_copy import fresh_copy
 from hearsay.checker.verdicts.unread_keys import with_unread_keys
-from hearsay.checker.verdicts.verdict import Anomaly, Observations, Verdict, conclude, with_loss
+from hearsay.checker.verdicts.verdict import (
+    Anomaly,
+    Inconclusive,
+    Observations,
+    Verdict,
+    conclude,
+    with_loss,
+)
 from hearsay.histories.calls.call import GenerateId, function_name
 from hearsay.histories.calls.user_calls import restore_calls
 from hearsay.histories.history import History
@@ -28,6 +37,9 @@ TIMEOUT_PER_OP_S: Final = 0.001
 """A user's checker hangs if it takes longer than ``TIMEOUT_S``, and this much per operation."""
 
 ANOMALIES_MAX: Final = 1_000_000
+
+Findings: TypeAlias = Iterable[Anomaly | Inconclusive] | Inconclusive
+"""What a user's checker yields or returns."""
 
 
 class Deadline(Protocol):
@@ -118,6 +130,9 @@ class Checker:
     Put an instance into ``Workload.checkers``.  The stock checkers are subclasses, too.  A subclass
     may set each of the properties as a plain attribute.
 
+    A run checks its history several times.  Each check calls ``anomalies`` and then
+    ``count_losses`` on a fresh copy of your instance, so they may keep their work in attributes.
+
     Attributes:
         knows_initial_state: True if it reads ``History.initial``, as it must if its orders may
             contradict real time.  Otherwise its history begins with calls that build that state.
@@ -179,8 +194,11 @@ class Checker:
         """The isolation levels that it demands of transactions; see ``with_isolation``."""
         return ()
 
-    def anomalies(self, history: History) -> Iterable[Anomaly]:
-        """Yield or return the violations in ``history``, as a checker function does."""
+    def anomalies(self, history: History) -> Findings:
+        """Yield or return the violations in ``history``, as a checker function does.
+
+        Yield or return ``Inconclusive("why")`` if the history does not allow a verdict.
+        """
         raise NotImplementedError
 
     def count_losses(self, history: History) -> tuple[int, int, str]:
@@ -203,7 +221,9 @@ class Checker:
         restored = restore_calls(history, self, self.anomalies)
         seconds = round(TIMEOUT_S + TIMEOUT_PER_OP_S * len(history.ops), 1)
         label = f"the checker {self.name}"
-        return call_with_watchdog(lambda: _user_verdict(self, restored, label), label, seconds)
+        return call_with_watchdog(
+            lambda: _user_verdict(fresh_copy(self), restored, label), label, seconds
+        )
 
     def with_final_reads(self, verdict: Verdict, history: History, budget: Budget) -> Verdict:
         """Return ``verdict`` with what the final reads add to it; ``history`` ends with them.
@@ -229,23 +249,40 @@ def _user_verdict(checker: Checker, history: History, label: str) -> Verdict:
     function = checker.anomalies
     with wrap_user_errors(label, function):
         result: object = function(history)
+        if isinstance(result, Inconclusive):
+            result = [result]
         if not isinstance(result, Iterable) or isinstance(result, str):
             problem = f"returned {result!r:.80}; yield its anomalies, or return a list of them"
             raise user_error_in(function, f"{label} {problem}")
-        found = tuple(islice(result, ANOMALIES_MAX))
+        findings = tuple(islice(_with_returned(result), ANOMALIES_MAX))
+    undecided = next((each for each in findings if isinstance(each, Inconclusive)), None)
+    found = [each for each in findings if not isinstance(each, Inconclusive)]
     for each in found:
         if not _is_anomaly_of(history, each):
             wanted = 'an Anomaly("kind", "text", ops=[...]) with operations of this history'
             raise user_error_in(function, f"{label} gave {each!r:.80}, not {wanted}")
+    if undecided is not None and not found:
+        return undecided
+
+    found = [replace(each, is_proof=False) for each in found]
     with wrap_user_errors(label, checker.count_losses):
         counted: object = checker.count_losses(history)
     match counted:
         case int(lost), int(total), str(what) if 0 <= lost <= total and (found or not lost):
-            return with_loss(conclude(found, count_observations(history)), lost, total, what)
+            verdict = conclude(found, count_observations(history), undecided=undecided)
+            return with_loss(verdict, lost, total, what)
         case _:
             wanted = '(lost, acknowledged, "noun"), with an anomaly if anything is lost'
             problem = f"counted {counted!r:.80}; count_losses must return {wanted}"
             raise user_error_in(checker.count_losses, f"{label} {problem}")
+
+
+def _with_returned(result: Iterable[Any]) -> Iterator[Any]:
+    """Yield the items of ``result`` and, if it is a generator, what it returns at its end."""
+    if not isinstance(result, Generator):
+        yield from result
+    elif (returned := (yield from result)) is not None:
+        yield from returned if isinstance(returned, list | tuple) else [returned]
 
 
 def _is_anomaly_of(history: History, value: object) -> bool:

@@ -10,12 +10,11 @@ from typing import Final, TypeAlias
 
 from hearsay.base.errors import BadInput
 from hearsay.base.user_errors import wrap_user_errors
-from hearsay.checker.interface.base import Checker
+from hearsay.checker.interface.base import Checker, Findings
 from hearsay.checker.interface.model import Model
-from hearsay.checker.verdicts.verdict import Anomaly
 from hearsay.histories.history import History
 
-CheckerFunction: TypeAlias = Callable[[History], Iterable[Anomaly]]
+CheckerFunction: TypeAlias = Callable[[History], Findings]
 
 
 _RESERVED_NAMES: Final = (

@@ -21,7 +21,7 @@ from hearsay.checker.transactions.inference.base import Inferred
 from hearsay.histories.columns.txn_columns import OK
 
 _NO_TXN = -1
-_READ_GUARANTEES: Final = ("monotonic-reads", "read-your-writes")
+_READ_GUARANTEES = ("monotonic-reads", "read-your-writes")
 
 
 @dataclass(slots=True)

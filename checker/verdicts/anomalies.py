@@ -235,6 +235,8 @@ def headline_of(anomaly: Anomaly) -> str:
 
 def premise_of(anomaly: Anomaly) -> str:
     """Return what the proof needs besides its operations, or "" if they are enough."""
+    if not anomaly.is_proof:
+        return anomaly.given or "the rest of the history"
     return anomaly.given or _PREMISES.get(anomaly.symptom) or _PREMISES.get(anomaly.kind, "")
 
 

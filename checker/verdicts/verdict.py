@@ -94,6 +94,7 @@ class Anomaly:
             to its last operations.
         given: What the operations of ``evidence`` prove it from, if they do not by themselves: "the
             answers before them".
+        is_proof: False if nobody has said whether ``evidence`` suffices, as for a user's checker.
         cycle: Dependencies that form a cycle, each beginning where the one before it ends.
         elements: The elements of a list or set that are missing or differ, printed. Long answers
             are shown around them; by default, around those that ``evidence`` adds or removes.
@@ -119,6 +120,7 @@ class Anomaly:
     elements: tuple[str, ...] = ()
     logs: LogDiff | None = None
     given: str = ""
+    is_proof: bool = True
     headline: str = ""
     why: str = ""
     diagnosis: str = ""
@@ -228,12 +230,23 @@ class Invalid:
         assert self.anomalies, "an invalid verdict needs at least one anomaly"
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, init=False)
 class Inconclusive:
-    """The verdict that neither validity nor a violation was proven; never read it as valid."""
+    """The verdict that neither validity nor a violation was proven; never read it as valid.
+
+    Your checker yields or returns ``Inconclusive("no list was read")`` if the history lacks what it
+    needs.  If it has found anomalies, too, the verdict is invalid all the same.
+    """
 
     cause: Cause
     detail: str
+
+    def __init__(self, cause: Cause | str, detail: str = "") -> None:
+        if isinstance(cause, str):
+            detail = cause
+            cause = Cause.INCOMPLETE_EVIDENCE
+        object.__setattr__(self, "cause", cause)
+        object.__setattr__(self, "detail", detail)
 
 
 Verdict: TypeAlias = Valid | Invalid | Inconclusive

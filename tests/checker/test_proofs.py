@@ -9,7 +9,7 @@ from __future__ import annotations
 import random
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
-from typing import Final
+from typing import Any, Final
 
 import pytest
 
@@ -22,8 +22,8 @@ from hearsay.checker.interface.observations import elements_of
 from hearsay.checker.linearizability.check import LinearizabilityChecker
 from hearsay.checker.linearizability.weaker.conditions import Condition, WeakerChecker
 from hearsay.checker.models.catalogue import MODELS
-from hearsay.checker.verdicts.anomalies import premise_of
-from hearsay.checker.verdicts.verdict import Anomaly, Invalid
+from hearsay.checker.verdicts.anomalies import caption_of, premise_of
+from hearsay.checker.verdicts.verdict import Anomaly, Invalid, Verdict
 from hearsay.histories.calls.call import (
     Add,
     Append,
@@ -42,6 +42,7 @@ from hearsay.histories.final_reads import steps_of
 from hearsay.histories.history import History
 from hearsay.histories.journal.pairing import pair_events
 from hearsay.histories.op import FOREVER, Op, ProcessId, replace_fields
+from hearsay.histories.text.notation_parser import parse_history
 from hearsay.workloads.catalogue import WORKLOADS, all_checkers
 from tests.checker.linearizability.explanation.test_true_proofs import (
     anomalies_of,
@@ -91,7 +92,7 @@ def with_unknown_sources(proof: list[Op], history: History) -> list[Op]:
         for step, answer in item_steps(op.call, op.outcome):
             for value in elements_of(answer):
                 if type(value) is int and (key_of(step), value) not in written:
-                    call = write(key_of(step), value)
+                    call: Any = write(key_of(step), value)
                     calls[Txn(op.call.key, (call,)) if isinstance(op.call, Txn) else call] = None
 
     sources = [
@@ -195,3 +196,47 @@ def test_a_proof_for_a_workload_is_invalid_by_itself(name: str, seeds: range) ->
 @pytest.mark.parametrize("seeds", SEEDS, ids=["few", "many", "rest"])
 def test_a_proof_about_transactions_is_invalid_by_itself(seeds: range) -> None:
     assert_true_proofs(cases_of_transactions(range(3 * seeds.start, 3 * seeds.stop)))
+
+
+OVERWRITTEN: Final = parse_history("""
+    0: write x 11     [1, 2]
+    2: write x 22     [3, 4]
+    3: write x 33     [5, 6]
+    1: read x -> 11   [7, 8]""")
+
+
+@pytest.mark.parametrize(
+    ("condition", "caption"),
+    [
+        (Condition.REGULAR, "These operations alone prove it"),
+        (Condition.BOUNDED_STALENESS, "These operations alone prove it"),
+        (Condition.SAFE, "These operations show it, given that no other write overlapped the read"),
+    ],
+)
+def test_a_stale_read_is_shown_with_the_first_overwriting_write(
+    condition: Condition, caption: str
+) -> None:
+    checker = WeakerChecker(MODELS["register"](None), condition)
+    (anomaly,) = anomalies_of(run_checker(checker, OVERWRITTEN, Budget()))
+    assert anomaly.evidence == (0, 1, 3)
+    assert caption_of(anomaly) == caption
+
+
+def test_a_value_from_nowhere_needs_the_absence_of_its_write() -> None:
+    history = parse_history("0: write x 1 [1, 2]\n1: read x -> 7 [3, 4]")
+    checker = WeakerChecker(MODELS["register"](None), Condition.REGULAR)
+    (anomaly,) = anomalies_of(run_checker(checker, history, Budget()))
+    assert caption_of(anomaly).endswith("given that no other operation had written what was read")
+
+
+@pytest.mark.parametrize("dropped", [0, 1], ids=["source", "overwriter"])
+def test_an_incomplete_proof_is_noticed(dropped: int) -> None:
+    class Careless(WeakerChecker):
+        def check(self, history: History, budget: Budget) -> Verdict:
+            verdict = super().check(history, budget)
+            if history is not OVERWRITTEN:
+                return verdict
+            (anomaly,) = anomalies_of(verdict)
+            return Invalid((replace(anomaly, evidence=(1 - dropped, 3)),))
+
+    assert list(false_proofs(Careless(MODELS["register"](None), Condition.REGULAR), OVERWRITTEN))

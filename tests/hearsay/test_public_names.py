@@ -10,7 +10,7 @@ from tests.processes import ROOT, python
 
 PUBLIC = """
 check run Result RunResult System Node Client fault Step in_steps STEP_WORKLOADS find_program
-Model Inconsistent Choice Workload Shape option Checker Anomaly Metric
+Model Inconclusive Inconsistent Choice Workload Shape option Checker Anomaly Metric
 History Op Call freeze Outcome Ok Failed
 Indeterminate Read Write CompareAndSet Put Append Add Remove Contains Enqueue Dequeue Increment
 Acquire Release GenerateId Transfer Txn Scan Send Poll Commit ListCommitted

@@ -269,6 +269,7 @@ def _renumbered(anomaly: Anomaly, checked: History, originals: Sequence[Op]) -> 
         severity=anomaly.severity,
         details=tuple(map(reword, anomaly.details)),
         given=reword(anomaly.given),
+        is_proof=anomaly.is_proof,
         headline=reword(anomaly.headline),
         why=reword(anomaly.why),
         has_legend=anomaly.has_legend,

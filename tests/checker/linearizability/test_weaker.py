@@ -194,7 +194,7 @@ def test_a_stale_read_is_sequential_but_neither_regular_nor_safe() -> None:
     for condition in (Condition.REGULAR, Condition.SAFE):
         verdict = run_check(history, condition)
         assert isinstance(verdict, Invalid)
-        assert verdict.anomalies[0].evidence == (0, 3)
+        assert verdict.anomalies[0].evidence == (0, 2, 3)
         assert (
             "that value had been overwritten before the read began"
             in verdict.anomalies[0].explanation
@@ -214,7 +214,7 @@ def test_going_back_is_not_monotonic() -> None:
     history = parse_history(f"{STALE}\n2: read x -> 1 [40, 41]")
     verdict = run_check(history, Condition.MONOTONIC_READS)
     assert isinstance(verdict, Invalid)
-    assert verdict.anomalies[0].evidence == (4, 5)
+    assert verdict.anomalies[0].evidence == (0, 2, 3, 4, 5)
     assert not holds(history, Condition.SEQUENTIAL)
 
 

@@ -11,6 +11,7 @@ from hearsay.analysis.checker_choice.requested_checkers import checkers_of
 from hearsay.analysis.checks import run_checker
 from hearsay.base.units import Nanos
 from hearsay.checker.interface.base import Budget
+from hearsay.checker.verdicts.anomalies import caption_of
 from hearsay.checker.verdicts.verdict import Invalid, Valid, Verdict
 from hearsay.histories.calls.call import Ok
 from hearsay.histories.formats.read import read_history
@@ -244,7 +245,7 @@ def test_a_lost_write_is_proved_by_a_read_and_not_by_a_cycle(
     assert isinstance(verdict, Invalid)
     proof, *others = verdict.anomalies
     assert (proof.kind, proof.evidence) == (LOST, evidence)
-    assert ("final read" in proof.caption) == (level == "serializable")
+    assert ("final read" in caption_of(proof)) == (level == "serializable")
     assert any(it.cycle for it in others)
 
 

@@ -1,0 +1,51 @@
+"""Copy a user's checker, so that one check leaves nothing behind for the next."""
+
+from __future__ import annotations
+
+import copy
+from collections.abc import MutableMapping, MutableSequence, MutableSet
+from contextlib import suppress
+from types import MemberDescriptorType
+from typing import Any, Final, TypeVar
+
+T = TypeVar("T")
+
+_STATE: Final = (MemberDescriptorType, MutableMapping, MutableSequence, MutableSet)
+"""The members of a class in which its instances may keep state: slots, and containers."""
+
+
+def fresh_copy(original: T) -> T:
+    """Return a deep copy of ``original`` that shares only what cannot be copied, such as a lock.
+
+    A list, set or dict in the body of its class counts as its own attribute.
+    """
+    fresh = object.__new__(type(original))
+    copies: dict[int, Any] = {id(original): fresh}
+    for name, value in _attributes(original).items():
+        with suppress(AttributeError):  # With ``__slots__``, it cannot hide a class's attribute.
+            object.__setattr__(fresh, name, _copy_of(value, copies))
+    return fresh
+
+
+def _attributes(original: object) -> dict[str, Any]:
+    found: dict[str, Any] = {}
+    for kind in type(original).__mro__:
+        for name, member in vars(kind).items():
+            if isinstance(member, _STATE) and not name.startswith("__"):
+                with suppress(AttributeError):  # A slot may be empty.
+                    found[name] = getattr(original, name)
+    return found | getattr(original, "__dict__", {})
+
+
+def _copy_of(value: Any, copies: dict[int, Any]) -> Any:
+    """Copy ``value`` as deeply as possible; ``copies`` has what is copied already, by its ID."""
+    if type(value) is object:
+        return value  # Such a marker has no state, and is compared by identity.
+
+    attempt = dict(copies)  # A failure leaves half-made copies in it.
+    try:
+        copied = copy.deepcopy(value, attempt)
+    except Exception:  # noqa: BLE001  Locks, files and connections each refuse in their own way.
+        return copy.copy(value) if isinstance(value, dict | list | set) else value
+    copies.update(attempt)
+    return copied
