@@ -81,6 +81,7 @@ class BankChecker(Checker):
         self, seen: list[tuple[Op, ReadPairs]], total: Fraction | int | None
     ) -> Iterator[Anomaly]:
         last_correct: Mapping[str, Value] | None = None
+        last_correct_ns: dict[str, int] = {}
         for op, pairs in seen:
             read = dict(pairs)
             who = f"process {op.process} at {time_formatter_for((op,))(op.completed)}"
@@ -99,11 +100,13 @@ class BankChecker(Checker):
                     f"{who} saw balances that sum to {_format_amount(actual)},"
                     f" not {_format_amount(total)}"
                 )
-                yield anomaly(
+                found = anomaly(
                     "wrong-total", _SOURCE, (op,), text, _detail_lines(read, last_correct)
                 )
+                yield replace(found, since=last_correct_ns.get(op.node))
             else:
                 last_correct = read
+                last_correct_ns[op.node] = op.invoked
             overdrawn = [key for key, amount in amounts.items() if amount < 0]
             if overdrawn and not self.allow_negative:
                 balance = f"{describe_key(overdrawn[0])} {_format_amount(amounts[overdrawn[0]])}"

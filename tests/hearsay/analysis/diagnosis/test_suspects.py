@@ -10,8 +10,10 @@ import pytest
 from hearsay.analysis.diagnosis.diagnosis import Diagnosis, diagnose_by_faults
 from hearsay.analysis.diagnosis.node_states import NodeStates
 from hearsay.base.units import MS, SECOND, Nanos
+from hearsay.checker.by_workload.bank import BankChecker
+from hearsay.checker.interface.base import Budget
 from hearsay.checker.raft.timeline import cluster_timeline
-from hearsay.checker.verdicts.verdict import Anomaly, AnomalySpan
+from hearsay.checker.verdicts.verdict import Anomaly, AnomalySpan, Invalid
 from hearsay.histories.cluster.observation import Leading
 from hearsay.histories.cluster.poll import Status, StatusPoll
 from hearsay.histories.cluster.trace import RoleChanged
@@ -236,14 +238,18 @@ def test_writes_after_the_final_reads_do_not_count_as_unseen() -> None:
     assert "nothing that was written" not in found.description
 
 
-@pytest.mark.parametrize(("since_s", "listed"), [(None, [3, 15]), (10, [15])])
-def test_a_single_wrong_answer_has_all_candidates_since_the_last_good_one(
-    since_s: int | None, listed: list[float]
+@pytest.mark.parametrize(("node", "listed"), [("n0", [15]), ("n1", [3, 15])])
+def test_a_wrong_sum_has_the_candidates_since_the_same_node_gave_a_right_one(
+    node: str, listed: list[float]
 ) -> None:
-    history = parse_history("0 at n0: read x -> 7 [20 s, 21 s]")
+    history = parse_history(
+        f"0 at {node}: txn {{ read a; read b }} -> 4 | 6 [10 s, 11 s]\n"
+        "0 at n0: txn { read a; read b } -> 4 | 5 [20 s, 21 s]"
+    )
     history = replace(history, faults=(at(3, "kill"), at(15, "kill"), at(25, "kill")))
-    wrong = Anomaly("wrong-total", "", evidence=(0,), since=since_s and since_s * SECOND)
-    assert blamed_and_listed(diagnose_by_faults(history, wrong)) == ([], listed)
+    verdict = BankChecker(total=10).check(history, Budget())
+    assert isinstance(verdict, Invalid)
+    assert blamed_and_listed(diagnose_by_faults(history, verdict.anomalies[0])) == ([], listed)
 
 
 def test_the_diagnosis_names_the_file_that_lost_its_unsynced_data() -> None:
