@@ -66,7 +66,9 @@ class TaskResult(Struct, frozen=True, kw_only=True, tag="Ran"):
         found: The signatures that are not known, that of the headline first.
         replay: The command that replays the stored run, if it is invalid.
         severity: That of the headline, if the run is invalid.
-        signatures: All signatures, known or not, each with its general signature.
+        signatures: All signatures, known or not.
+        proposed: The signatures with which a further entry would make the run known; general ones
+            wherever they suffice.
         faults: The kinds of faults that were injected, each once, in alphabetical order.
         run: The run's path relative to the run store, or empty if the run was not kept.
         seconds: The time that the task took, including the checks.
@@ -113,7 +115,8 @@ class TaskResult(Struct, frozen=True, kw_only=True, tag="Ran"):
     evidence: tuple[str, ...] = ()
     replay: str = ""
     severity: Severity = Severity.WRONG_ANSWER
-    signatures: dict[str, str] = {}
+    signatures: tuple[str, ...] = ()
+    proposed: tuple[str, ...] = ()
     known: tuple[int, ...] = ()
     near_misses: tuple[str, ...] = ()
     sizes: dict[str, float] = {}

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import Final
@@ -11,7 +11,6 @@ from typing import Final
 from msgspec import Struct
 
 from hearsay.base.spelling import not_one_of
-from hearsay.campaign.failures.subtraction import LOST_WRITE, STALE_READ
 from hearsay.campaign.sampling.values import pairs_in
 from hearsay.campaign.task import SETTING_SHORTCUTS, Task
 from hearsay.checker.symptoms import IMPOSSIBLE
@@ -32,6 +31,10 @@ from hearsay.options.toml_file import TomlFile
 from hearsay.workloads.aliases import WORKLOAD_ALIASES
 from hearsay.workloads.catalogue import WORKLOADS
 
+LOST_WRITE: Final = "any: lost-write"
+STALE_READ: Final = "any: stale-read"
+"""The general signatures, which fit all workloads; ``subtraction`` says what they allow."""
+
 _UNIQUE_FAULTS: Final = frozenset({"power", "disk", "damage", "clock", "upgrade"})
 """No other kind of fault does what one of these does.
 
@@ -44,7 +47,7 @@ class KnownFailure(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True
     """A ``[[known]]`` table: a failure that is expected, perhaps only in some runs.
 
     Attributes:
-        signature: The failure's signature, as a summary gives it.
+        signature: The failure's signature, as a summary gives it; a list if it has several.
         reason: Why it is accepted, such as a link to the bug report.
         workload: Only in runs of this workload.
         faults: Only in runs in which all these kinds of faults were injected.
@@ -54,7 +57,7 @@ class KnownFailure(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True
         option: Only in runs that set these options of the workload.
     """
 
-    signature: str
+    signature: str | tuple[str, ...]
     reason: str
     workload: str | None = None
     faults: tuple[str, ...] = ()
@@ -62,6 +65,10 @@ class KnownFailure(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True
     nodes: int | None = None
     set: dict[str, str | int | float | bool] = {}
     option: dict[str, str | int | float | bool] = {}
+
+    @property
+    def signatures(self) -> tuple[str, ...]:
+        return (self.signature,) if isinstance(self.signature, str) else self.signature
 
     @property
     def conditions(self) -> dict[str, str]:
@@ -121,14 +128,8 @@ def read_known_failures(
     entries = file.decode(_KnownFailuresFile).known
     workloads, faults = [*workloads, *WORKLOADS, *WORKLOAD_ALIASES], [*faults, *FAULT_KINDS]
     for number, entry in enumerate(entries):
-        if not all((text := entry.signature).partition(": ")):
-            problem = (
-                f"{text!r} does not have the form 'CHECKER: KIND'; copy the entry from a"
-                " campaign's summary"
-            )
+        if problem := _signature_problem(entry.signatures):
             raise file.error_at(("known", number, "signature"), problem)
-        if text.startswith("any: ") and text not in (general := (LOST_WRITE, STALE_READ)):
-            raise file.error_at(("known", number, "signature"), not_one_of(text, general))
         if not entry.reason.strip():
             raise file.error_at(("known", number, "reason"), "is empty; say why this is accepted")
         if not any(map(entry.matches_system, systems)):
@@ -140,6 +141,19 @@ def read_known_failures(
             if name not in faults:
                 raise file.error_at(("known", number, "faults"), unknown_kind_message(name, faults))
     return entries
+
+
+def _signature_problem(signatures: Sequence[str]) -> str:
+    """Say what is wrong with the signatures of an entry; return "" if nothing is."""
+    advice = "copy the entry from a campaign's summary"
+    if not signatures:
+        return f"is empty; {advice}"
+    for text in signatures:
+        if not all(text.partition(": ")):
+            return f"{text!r} does not have the form 'CHECKER: KIND'; {advice}"
+        if text.startswith("any: ") and text not in (LOST_WRITE, STALE_READ):
+            return not_one_of(text, (LOST_WRITE, STALE_READ))
+    return ""
 
 
 def without_signatures(
@@ -161,20 +175,21 @@ def without_signatures(
 
 def near_misses(
     entries: Iterable[KnownFailure],
-    found: Mapping[str, str],
+    found: Mapping[str, Collection[str]],
     options: RunOptions,
     faults: Collection[str],
 ) -> tuple[str, ...]:
     """Say how a run differs from the closest ``entries``, none of which covers it.
 
-    ``found`` has the run's new signatures, each with its general one.
+    ``found`` has the run's new signatures, each with its general ones.
     """
     misses = []
     for entry in entries:
         differences = entry.differences(options, faults)
-        if entry.signature not in (*found, *found.values()):
-            kind = entry.signature.split(": ")[:2]
-            if (other := next((it for it in found if it.split(": ")[:2] == kind), None)) is None:
+        if set(found).union(*found.values()).isdisjoint(entry.signatures):
+            kinds = [signature.split(": ")[:2] for signature in entry.signatures]
+            other = next((own for own in found if own.split(": ")[:2] in kinds), None)
+            if other is None:
                 continue
             wanted = _toml(entry.signature)
             differences.append(f"signature = {wanted}, and this run had {_toml(other)}")
@@ -186,33 +201,47 @@ def near_misses(
 
 
 def suggest_entry(
-    signature: str, task: Task, shared: Collection[str], needed: Collection[str]
+    signatures: Sequence[str],
+    tasks: Sequence[Task],
+    shared: Collection[str],
+    needed: Collection[str],
 ) -> tuple[str, ...]:
-    """Return the lines that list a failure of ``task`` as known, except for the reason.
+    """Return the lines of one entry that lists a failure as known, except for the reason.
 
-    The conditions are what the user has set, since the next campaign chooses the rest anew.
+    The conditions are what the user has set in all ``tasks``, the runs with this failure, since the
+    next campaign chooses the rest anew.
 
     Args:
         shared: The kinds of faults that all runs with this failure had.
         needed: The kinds that shrinking could neither drop nor weaken.
     """
+    faults = tuple(sorted(_UNIQUE_FAULTS.intersection(shared, needed)))
+    first, *others = (_conditions_of(task, signatures, faults) for task in tasks)
+    conditions = [line for line in first if all(line in other for other in others)]
+
+    signature = signatures[0] if len(signatures) == 1 else signatures
+    lines = ["[[known]]", f"signature = {_toml(signature)}", *conditions]
+    if shared and not faults:
+        lines.append(f"# faults = {_toml(sorted(shared))}  # Name those that the bug needs.")
+    return (*lines, 'reason = ""  # Say why.')
+
+
+def _conditions_of(task: Task, signatures: Sequence[str], faults: tuple[str, ...]) -> list[str]:
     given = task.given
     chosen = set(map(setting_key, pairs_in(task.fixed.get("option"))))
     options = given.get("workload_options", {})
+    is_vague = any(f": {IMPOSSIBLE}" in signature for signature in signatures)
     entry = KnownFailure(
-        signature=signature,
+        signature=tuple(signatures),
         reason="",
         system=Path(given["system"]).name if "system" in given else None,
-        workload=given.get("workload") if f": {IMPOSSIBLE}" in signature else None,
-        faults=tuple(sorted(_UNIQUE_FAULTS.intersection(shared, needed))),
+        workload=given.get("workload") if is_vague else None,
+        faults=faults,
         nodes=given.get("nodes") if "nodes" in task.fixed else None,
         set=dict(task.settings),
-        option={name: it for name, it in options.items() if setting_key(name) in chosen},
+        option={name: value for name, value in options.items() if setting_key(name) in chosen},
     )
-    lines = ["[[known]]", f"signature = {_toml(signature)}", *entry.conditions.values()]
-    if shared and not entry.faults:
-        lines.append(f"# faults = {_toml(sorted(shared))}  # Name those that the bug needs.")
-    return (*lines, 'reason = ""  # Say why.')
+    return list(entry.conditions.values())
 
 
 def _fault_aliases(fault: str, requested: Collection[str]) -> Iterator[str]:

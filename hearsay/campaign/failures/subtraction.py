@@ -6,7 +6,7 @@ breaks no rule. Whatever they still find is new.
 
     known failure          what the checkers get
     any: stale-read        Each read began at time 0, so it may return any earlier state.
-    any: lost-write        Each stretch between two faults, after calls that all may have failed.
+    any: lost-write        Each stretch from a recovery to the next fault; earlier calls may fail.
     transactions: G2-item  The strongest common isolation levels that allow this anomaly.
 """
 
@@ -20,6 +20,8 @@ from typing import Final
 
 from hearsay.analysis.checks import Evidence, run_checks
 from hearsay.base.units import Nanos
+from hearsay.campaign.failures.fault_recovery import recovery_windows
+from hearsay.campaign.failures.known_failures import LOST_WRITE, STALE_READ, without_signatures
 from hearsay.checker.interface.base import Budget, Checker
 from hearsay.checker.interface.observations import elements_of
 from hearsay.checker.linearizability.engines import is_hard
@@ -33,16 +35,13 @@ from hearsay.checker.transactions.consistency_models import (
 )
 from hearsay.checker.verdicts.causes import Cause
 from hearsay.checker.verdicts.severity import Severity
-from hearsay.checker.verdicts.signature import by_signature
+from hearsay.checker.verdicts.signature import by_signature, signatures
 from hearsay.checker.verdicts.verdict import Anomaly, Inconclusive, Invalid, Valid, Verdict, combine
 from hearsay.histories.calls.call import Call, Indeterminate, Outcome
 from hearsay.histories.calls.op_classes import class_of
 from hearsay.histories.cluster.fault_effects import Effect, effects_of
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.op import FOREVER, Op, answer_of, replace_fields
-
-LOST_WRITE: Final = "any: lost-write"
-STALE_READ: Final = "any: stale-read"
 
 _STALE_SNAPSHOTS: Final = (
     "read-your-writes-violation",
@@ -80,22 +79,43 @@ class Subtraction:
         left = ((name, self._remainder(name, it, known)) for name, it in verdicts.items())
         return {name: it for name, it in left if it is not None}
 
-    def general_signatures(self, verdicts: Mapping[str, Verdict]) -> dict[str, str]:
-        """Map each signature to a general one that covers all of its check, or else to itself."""
-        general = {name: self._covering(name, it) for name, it in verdicts.items()}
-        return {str(it): general[it.checker] or str(it) for it in by_signature(verdicts)}
+    def general_signatures(self, verdicts: Mapping[str, Verdict]) -> dict[str, tuple[str, ...]]:
+        """Map each signature to the general ones that cover all of its check, or else to itself."""
+        general = {name: self._covering(name, verdict) for name, verdict in verdicts.items()}
+        return {str(own): general[own.checker] or (str(own),) for own in by_signature(verdicts)}
 
-    def _covering(self, name: str, verdict: Verdict) -> str | None:
+    def completed(
+        self, verdicts: Mapping[str, Verdict], listed: Sequence[str], known: Collection[str]
+    ) -> tuple[str, ...]:
+        """Return ``listed``, and whatever else it takes to leave nothing new beside ``known``.
+
+        The second check may find what the first did not look for, such as a weaker anomaly.
+        """
+        while True:
+            allowed = {*known, *listed}
+            new = without_signatures(self._hasty().remainders(verdicts, allowed), allowed)
+            if not new:
+                return tuple(listed)
+            listed = (*listed, *signatures(new))
+
+    def _covering(self, name: str, verdict: Verdict) -> tuple[str, ...]:
         if not isinstance(verdict, Invalid):
-            return None
+            return ()
+        candidates: list[tuple[str, ...]] = [(STALE_READ,)]
         # Allowing losses allows almost anything during a fault, so it is proposed only for a loss.
-        shows_loss = verdict.loss or any(it.severity is Severity.LOSS for it in verdict.anomalies)
-        # Nobody sees the evidence of these checks, so no time is spent on it.
-        hasty = replace(self, budget=replace(self.budget, on_violation=lambda: lambda: True))
-        for general in (LOST_WRITE, STALE_READ) if shows_loss else (STALE_READ,):
-            if isinstance(hasty.remainders({name: verdict}, [general]).get(name), Valid | None):
+        # It may take both: a leader that is cut off loses its writes, and answers stale reads.
+        if verdict.loss or any(anomaly.severity is Severity.LOSS for anomaly in verdict.anomalies):
+            candidates = [(LOST_WRITE,), (STALE_READ,), (LOST_WRITE, STALE_READ)]
+
+        for general in candidates:
+            left = self._hasty().remainders({name: verdict}, general)
+            if isinstance(left.get(name), Valid | None):
                 return general
-        return None
+        return ()
+
+    def _hasty(self) -> Subtraction:
+        """Return a subtraction that spends no time on evidence, for checks that nobody sees."""
+        return replace(self, budget=replace(self.budget, on_violation=lambda: lambda: True))
 
     def _remainder(self, name: str, verdict: Verdict, known: Collection[str]) -> Verdict | None:
         checkers = [_weakened(it, known) if it.name == name else it for it in self.checkers]
@@ -173,12 +193,12 @@ def _weakened(checker: Checker, known: Collection[str]) -> Checker:
 def _stretches(history: History, faults: Sequence[FaultWindow]) -> Iterator[History]:
     """Yield the history up to each fault, and then all of it.
 
-    Only the calls since the previous fault keep their answers. The others may have been undone.
+    Only the calls since the system recovered from the previous fault keep their answers. The others
+    may have been undone.
     """
     since_ns = 0
     spare = max((op.process for op in history.ops), default=0) + 1
-    windows = sorted((fault.began, fault.ended) for fault in faults)
-    for until_ns, ended_ns in (*windows, (FOREVER, FOREVER)):
+    for until_ns, recovered_ns in (*recovery_windows(history, faults), (FOREVER, FOREVER)):
         if since_ns < until_ns:
             ops = tuple(
                 op
@@ -191,7 +211,7 @@ def _stretches(history: History, faults: Sequence[FaultWindow]) -> Iterator[Hist
             )
             final_ns = history.last_reads_from if history.last_reads_from < until_ns else FOREVER
             yield replace(history, ops=ops, last_reads_from=final_ns)
-        since_ns = max(since_ns, ended_ns)
+        since_ns = max(since_ns, recovered_ns)
 
 
 def _with_stale_reads(

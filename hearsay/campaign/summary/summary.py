@@ -542,7 +542,7 @@ def _known_summaries(record: CampaignRecord, results: CampaignResults) -> Iterat
     for number, entry in enumerate(record.known):
         runs = [result for result in results.by_task.values() if number in result.known]
         yield KnownSummary(
-            signature=entry.signature,
+            signature=" and ".join(entry.signatures),
             conditions=", ".join(entry.conditions.values()),
             reason=entry.reason,
             size=len(runs),
@@ -595,7 +595,7 @@ def _summarize_group(
         first_seen=min(result.at for result in group.members),
         evidence=group.first.evidence,
         test=tests.get(group.first.task, ""),
-        entry=_suggested_entries(group, groups, tasks),
+        entry=_suggested_entry(group, groups, tasks),
     )
 
 
@@ -608,30 +608,23 @@ def _shrink_arguments(group: Group) -> tuple[str, ...]:
     return (run,) if is_first else (run, "--anomaly", group.signature)
 
 
-def _suggested_entries(
+def _suggested_entry(
     group: Group, groups: Sequence[Group], tasks: Sequence[Task]
 ) -> tuple[str, ...]:
-    """Return the lines that make all runs of ``group`` known; other groups may share its bug."""
-    shared: dict[str, set[str]] = {}
-    needed: dict[str, set[str]] = defaultdict(set)
-    for other in groups:
-        for result in other.members:
-            kinds = set(map(without_variant, result.faults))
-            for signature in _general_signatures(result):
-                shared[signature] = shared.get(signature, kinds) & kinds
-        if other.is_fully_shrunk:
-            kinds = set(map(without_variant, other.fault_kinds or ()))
-            needed[_general_signatures(other.first)[0]] |= kinds
-    entries = dict.fromkeys(
-        suggest_entry(signature, tasks[result.task], shared[signature], needed[signature])
-        for result in group.members
-        for signature in _general_signatures(result)
-    )
-    return tuple(line for entry in entries for line in ("", *entry))[1:]
+    """Return the lines of the entry that makes the runs of ``group`` known."""
+    if not group.is_violation:
+        return ()
+    # An entry for two systems could name neither, and would excuse the failure in any other, too.
+    system = tasks[group.first.task].given.get("system")
+    members = [run for run in group.members if tasks[run.task].given.get("system") == system]
+    signatures = list(dict.fromkeys(signature for run in members for signature in run.proposed))
 
-
-def _general_signatures(result: TaskResult) -> list[str]:
-    return [result.signatures.get(signature, signature) for signature in result.found]
+    # Other groups may show the same bug, in another workload for example.
+    alike = [run for other in groups for run in other.members if {*run.proposed} & {*signatures}]
+    shared = set.intersection(*({*map(without_variant, run.faults)} for run in alike))
+    shrunk = (other for other in groups if other.is_fully_shrunk and other.first in alike)
+    needed = {without_variant(kind) for other in shrunk for kind in other.fault_kinds or ()}
+    return suggest_entry(signatures, [tasks[run.task] for run in members], shared, needed)
 
 
 def _truncate_steps(steps: tuple[str, ...]) -> tuple[str, ...]:

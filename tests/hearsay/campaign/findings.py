@@ -35,6 +35,7 @@ def task_result(
         sentence=message or f"{verdict.capitalize()}: so it is",
         cause=cause,
         found=found,
+        proposed=found,
         faults=faults,
         run=run,
         seconds=1.0,

@@ -47,7 +47,7 @@ class Night:
             self.made.append(job.task)
             verdict = self.verdict(job.task)
             result = replace(task_result(job.task.number, verdict), seconds=self.seconds)
-            yield job, replace(result, signatures={LOST: LOST} if verdict == "known" else {})
+            yield job, replace(result, signatures=(LOST,) if verdict == "known" else ())
 
     def run(
         self, folder: Path, matrix: str, *earlier: EarlierFailure, **typed: Any

@@ -127,6 +127,8 @@ def test_a_field_narrows_an_entry(field: str, fits: object, misses: object) -> N
         ('signature = "a: b"\nreason = "x"\nfault = []', r":4: known\[1\].fault"),
         ('signature = "stale"\nreason = "x"', r":2: known\[1\].signature: .*CHECKER: KIND"),
         ('signature = "any: lost"\nreason = "x"', r":2: known\[1\].signature: .*any: lost-write"),
+        ('signature = []\nreason = "x"', r":2: known\[1\].signature: is empty"),
+        ('signature = ["a: b", "c"]\nreason = "x"', r":2: known\[1\].signature: .*CHECKER: KIND"),
         ('reason = "x"', r":1: known\[1\].*signature"),
         (ENTRY + 'faults = ["pause", "kil"]', r":4: known\[1\].faults: .*did you mean kill"),
         (ENTRY + 'faults = ["powre"]', r":4: known\[1\].faults: .*did you mean power"),
@@ -189,7 +191,7 @@ def test_a_suggested_entry_has_what_the_user_set_and_nothing_that_varies(tmp_pat
     }
     fixed = {"system": "db/store.py", "set": ["sync=no"], "option": {"max_keys": 2}}
     failed = replace(task(0).with_options(given), fixed=fixed)
-    result = replace(failing(0, "kill", found="a: b"), signatures={"a: b": "any: lost-write"})
+    result = replace(failing(0, "kill", found="a: b"), proposed=("any: lost-write",))
     (entry,) = pasted(tmp_path, [failed], result)
     assert entry.signature == "any: lost-write"
     assert not entry.differences(OPTIONS, ["pause"])
@@ -197,6 +199,26 @@ def test_a_suggested_entry_has_what_the_user_set_and_nothing_that_varies(tmp_pat
         'set.sync = "no", and this run had the default',
         "option.max-keys = 2, and this run had the default",
     ]
+
+
+def test_one_entry_covers_all_runs_of_a_failure(tmp_path: Path) -> None:
+    tasks = [
+        replace(
+            task(number).with_options({"system": "store.py", "nodes": nodes}),
+            fixed={"nodes": nodes},
+        )
+        for number, nodes in enumerate((3, 5))
+    ]
+    first = replace(failing(0, "kill", found="set: lost"), proposed=("set: lost", "log: lost"))
+    second = replace(failing(1, "kill", found="set: lost"), proposed=("set: lost", "set: stale"))
+    (entry,) = pasted(tmp_path, tasks, first, second)
+    assert list(entry.conditions) == ["system"]
+
+    anomalies = (anomaly("lost", "one"), anomaly("stale", "another"))
+    verdicts: dict[str, Verdict] = {"set": Invalid(anomalies), "log": Invalid(anomalies[:1])}
+    done = RunResult(verdicts=verdicts, history=History(()), options=OPTIONS)
+    result = apply_known_failures(task_result(0, "invalid"), task(0), done, [entry], Budget())
+    assert (result.verdict, result.known) == ("known", (0,))
 
 
 @pytest.mark.parametrize(
@@ -227,5 +249,5 @@ def test_a_suggested_entry_names_a_fault_only_if_no_other_will_do(
 )
 def test_a_near_miss_says_what_differs(entry: dict[str, Any], difference: str | None) -> None:
     known = KnownFailure(reason="x", **entry)
-    lines = near_misses([known], {"a: lost-entry": "any: lost-write"}, OPTIONS, ["kill"])
+    lines = near_misses([known], {"a: lost-entry": ["any: lost-write"]}, OPTIONS, ["kill"])
     assert [it.endswith(f"{difference}.") for it in lines] == ([True] if difference else [])

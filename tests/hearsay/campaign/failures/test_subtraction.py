@@ -8,8 +8,7 @@ import pytest
 
 from hearsay.analysis.checks import Evidence, run_checks
 from hearsay.base.units import Nanos
-from hearsay.campaign.failures.known_failures import KnownFailure
-from hearsay.campaign.failures.subtraction import LOST_WRITE, STALE_READ
+from hearsay.campaign.failures.known_failures import LOST_WRITE, STALE_READ, KnownFailure
 from hearsay.campaign.records import TaskResult
 from hearsay.campaign.workers.job_runner import apply_known_failures
 from hearsay.checker.by_workload.sets import SetFullChecker
@@ -54,7 +53,7 @@ def checked(checker: Checker, text: str, *known: str, budget: Budget | None = No
 def test_each_general_signature_covers_only_its_own_bug(
     checker: Checker, text: str, own: str, other: str
 ) -> None:
-    assert set(checked(checker, text).signatures.values()) == {own}
+    assert checked(checker, text).proposed == (own,)
     assert checked(checker, text, other).verdict == "invalid"
     result = checked(checker, text, other, own)
     assert (result.verdict, result.known) == ("known", (1,))
@@ -74,7 +73,31 @@ def test_another_bug_remains_beside_both(checker: Checker, more: str) -> None:
     assert (result.verdict, result.known) == ("known", (0, 1))
     result = checked(checker, f"{STALE}\n{LOST}\n{more}", *BOTH)
     assert result.verdict == "invalid"
-    assert all(result.signatures[it] == it for it in result.found)
+    assert result.proposed == result.found
+
+
+@pytest.mark.parametrize(
+    ("checker", "texts"),
+    [
+        (REGISTER, (STALE, LOST)),
+        (REGISTER, (STALE, LOST, "5: read x -> 7 [33, 34]")),
+        (TRANSACTIONS, (STALE, LOST)),
+        (TRANSACTIONS, (SKEW, LOST)),
+        (TRANSACTIONS, (SKEW, STALE, LOST)),
+    ],
+)
+@pytest.mark.parametrize("listed", [(), (STALE_READ,)])
+def test_what_is_proposed_makes_the_run_known(
+    checker: Checker, texts: tuple[str, ...], listed: tuple[str, ...]
+) -> None:
+    text = "\n".join(texts)
+    proposed = checked(checker, text, *listed).proposed
+    assert set(proposed).isdisjoint(listed)
+    assert checked(checker, text, *listed, *proposed).verdict == "known"
+
+
+def test_a_loss_with_stale_reads_gets_both_general_signatures() -> None:
+    assert checked(REGISTER, f"{STALE}\n{LOST}").proposed == (LOST_WRITE, STALE_READ)
 
 
 def test_what_remains_is_shown_with_the_numbers_of_the_run() -> None:

@@ -1,0 +1,160 @@
+"""Find in a history when the system had recovered from each fault.  No I/O.
+
+A failover is not over when its fault is.  Here the old leader n0 goes on until it hears of n1, and
+what it has acknowledged after the partition is lost, too::
+
+    partition   [-----------]
+    n0          ok  ok  ok  ok  ok  ok  refused  refused
+    n1                  ok  ok  ok  ok  ok  ok  ok  ok
+                                      ^ recovered
+
+The system has recovered once only one of the nodes that acknowledged changes still serves.  If
+followers pass calls on, all nodes keep serving.  It has then recovered once they read each other's
+writes again.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection, Hashable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Final
+
+from hearsay.checker.interface.observations import elements_of, identities_of
+from hearsay.checker.liveness.fault_timeline import RECOVERY_MIN_NS
+from hearsay.checker.losses.missed_writes import accesses_of
+from hearsay.histories.calls.call import Ok
+from hearsay.histories.calls.op_classes import class_of
+from hearsay.histories.calls.values import fast_value_key
+from hearsay.histories.history import FaultWindow, History
+from hearsay.histories.op import FOREVER, Op
+
+_RIVAL_CHANGES_MIN: Final = 10
+"""A node whose changes fail has stepped down once the others have acknowledged this many.
+
+One failure is too little, because a leader may abort a transaction, too.
+"""
+
+
+def recovery_windows(history: History, faults: Iterable[FaultWindow]) -> list[tuple[int, int]]:
+    """Return (began, recovered) for each series of overlapping ``faults``, in order.
+
+    A window ends with its faults, unless the answers show that the system took longer.
+    """
+    spans = _merged(faults)
+    if not spans:
+        return []
+
+    # The shards of a store never read each other's writes, and the value of a counter does not say
+    # who wrote it.  Such nodes always look apart, so their answers say nothing about a recovery.
+    sources = _unique_writes(history)
+    healthy = [op for op in history.ops if op.completed < spans[0][0]]
+    writers = {op.node for op in healthy if _is_acknowledged_change(op)}
+    if not writers or _reunited_ns(writers, healthy, sources, since_ns=0) == FOREVER:
+        return spans
+
+    windows = []
+    since_ns = 0
+    next_starts_ns = [*(began_ns for began_ns, _ in spans[1:]), FOREVER]
+    for (began_ns, ended_ns), until_ns in zip(spans, next_starts_ns, strict=True):
+        ops = [op for op in history.ops if since_ns <= op.invoked < until_ns]
+        # An election that began under the fault may end after it.  A much later one has another
+        # cause, so its losses are not those of the fault.
+        takeover_ns = ended_ns + max(ended_ns - began_ns, RECOVERY_MIN_NS)
+        last_answers_ns = _last_answers_ns(ops, takeover_ns)
+        rivals = {node: last for node, last in last_answers_ns.items() if last > ended_ns}
+
+        since_ns = ended_ns
+        if len(rivals) > 1:
+            alone_ns = sorted(rivals.values())[-2]
+            reunited_ns = _reunited_ns(rivals, ops, sources, since_ns=ended_ns)
+            # The final reads are made after the system has settled, so they always count.
+            since_ns = max(ended_ns, min(alone_ns, reunited_ns, history.last_reads_from))
+        windows.append((began_ns, since_ns))
+    return windows
+
+
+def _merged(faults: Iterable[FaultWindow]) -> list[tuple[int, int]]:
+    spans: list[tuple[int, int]] = []
+    for began_ns, ended_ns in sorted((fault.began, fault.ended) for fault in faults):
+        if spans and began_ns <= spans[-1][1]:
+            spans[-1] = (spans[-1][0], max(spans[-1][1], ended_ns))
+        else:
+            spans.append((began_ns, ended_ns))
+    return spans
+
+
+@dataclass(slots=True)
+class _Writer:
+    """A node that acknowledges changes; the last two fields count from its latest one."""
+
+    last_answer_ns: int
+    has_failed: bool = False
+    rival_changes: int = 0
+
+    @property
+    def has_stepped_down(self) -> bool:
+        return self.has_failed and self.rival_changes >= _RIVAL_CHANGES_MIN
+
+
+def _last_answers_ns(ops: Sequence[Op], takeover_ns: int) -> dict[str, int]:
+    """Return until when each node served that has acknowledged a change by ``takeover_ns``."""
+    writers: dict[str, _Writer] = {}
+    for op in ops:
+        writer = writers.get(op.node)
+        if _is_acknowledged_change(op):
+            for other in writers.values():
+                other.rival_changes += 1
+            if op.invoked <= takeover_ns or (writer and not writer.has_stepped_down):
+                writers[op.node] = _Writer(op.completed)
+        elif writer is None or writer.has_failed:
+            continue  # What a follower answers to reads does not prolong the failover.
+        elif isinstance(op.outcome, Ok):
+            writer.last_answer_ns = max(writer.last_answer_ns, op.completed)
+        elif not op.call.read_only:
+            writer.has_failed = True
+    return {node: writer.last_answer_ns for node, writer in writers.items()}
+
+
+def _reunited_ns(
+    nodes: Collection[str],
+    ops: Sequence[Op],
+    sources: Mapping[tuple[str, Hashable], Op],
+    *,
+    since_ns: int,
+) -> int:
+    """Return when reads of writes from after ``since_ns`` had joined all ``nodes``, or FOREVER."""
+    if len(nodes) == 1:
+        return since_ns
+    groups = {op.node: {op.node} for op in ops}
+    for op in ops:
+        for source in _writes_read_by(op, sources):
+            if source.invoked >= since_ns and source.node not in groups[op.node]:
+                joined = groups[op.node] | groups.get(source.node, set())
+                groups.update(dict.fromkeys(joined, joined))
+                if joined.issuperset(nodes):
+                    return op.completed
+    return FOREVER
+
+
+def _writes_read_by(op: Op, sources: Mapping[tuple[str, Hashable], Op]) -> Iterator[Op]:
+    for access in accesses_of(op):
+        if not access.is_write:
+            values = identities_of(elements_of(access.value))
+            yield from filter(None, (sources.get((access.key, value)) for value in values))
+
+
+def _unique_writes(history: History) -> dict[tuple[str, Hashable], Op]:
+    """Map each key and value to the operation that wrote it, if only one did."""
+    writes = [
+        ((access.key, fast_value_key(access.value)), op)
+        for op in history.ops
+        for access in accesses_of(op)
+        if access.is_write
+    ]
+    counts = Counter(written for written, _ in writes)
+    return {written: op for written, op in writes if counts[written] == 1}
+
+
+def _is_acknowledged_change(op: Op) -> bool:
+    return isinstance(op.outcome, Ok) and class_of(op.call, op.outcome) == "changes"
