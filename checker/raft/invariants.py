@@ -19,6 +19,11 @@ from hearsay.histories.text.formatting import format_count_phrase
 EVENTS_PER_DEADLINE_CHECK: Final = 4_096
 """A check of traces looks at its deadline once in this many events."""
 
+_ATOMIC_ADVICE: Final = (
+    ". If the node reads its digest and its index at one instant, return Status(..., atomic=True),"
+    " which makes them a proof"
+)
+
 
 class DeadlineExceeded(Exception):
     """A ``FactSource`` has stopped at its deadline; the message says how far it got."""
@@ -59,10 +64,11 @@ def check_invariants(
         if invariant not in violations and (anomaly := unproven.get(invariant.kind)):
             violations.checked.discard(invariant)
             violations.required_evidence[invariant] = "polls that do not contradict it"
+            advice = _ATOMIC_ADVICE if invariant is Invariant.DETERMINISM else ""
             warn(
                 f'polls contradict "{invariant.kind}": {anomaly.explanation}'
                 f" ({'; '.join(anomaly.details[:2])}). This may be a bug, but these polls do not"
-                " prove it; see 'hearsay docs invariants'"
+                f" prove it{advice}; see 'hearsay docs invariants'"
             )
     if violations:
         return Invalid(violations.anomalies(), scope=violations.scope(), undecided=unfinished)

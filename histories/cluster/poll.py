@@ -108,7 +108,17 @@ class LogPoll(_Poll, frozen=True, kw_only=True, tag="log"):
         return [*slice_log(previous, *self.kept), *self.added]
 
 
-NodePoll: TypeAlias = StatusPoll | LogPoll
+class DisorderedLogPoll(_Poll, frozen=True, kw_only=True, tag="disordered-log"):
+    """A log whose indexes do not ascend.  It has only the ``entries`` around the first such place.
+
+    ``problem`` describes that place: "entry 4 twice".
+    """
+
+    entries: tuple[LogEntry, ...]
+    problem: str
+
+
+NodePoll: TypeAlias = StatusPoll | LogPoll | DisorderedLogPoll
 
 
 def normalize_role(role: str) -> str:

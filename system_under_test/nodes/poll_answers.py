@@ -50,15 +50,7 @@ def parse_log(answer: object) -> list[LogEntry]:
     """Return the log that ``answer`` gives; raise ``InvalidPollAnswer`` if it is none."""
     if isinstance(answer, str | bytes | Mapping) or not isinstance(answer, Iterable):
         raise InvalidPollAnswer(f"{answer!r:.80}, not a list of entries (index, term, digest)")
-    log: list[LogEntry] = []
-    for entry in map(_parse_entry, list(answer)[-ENTRIES_MAX:]):
-        if log and entry.index <= log[-1].index:
-            raise InvalidPollAnswer(
-                f"index {entry.index} after index {log[-1].index}; it must return the entries"
-                " oldest first"
-            )
-        log.append(entry)
-    return log
+    return [_parse_entry(entry) for entry in list(answer)[-ENTRIES_MAX:]]
 
 
 def _parse_entry(raw: object) -> LogEntry:

@@ -25,6 +25,7 @@ from hearsay.checker.raft.polls.polls import FINAL_POLLING_MAX_NS, SuspectedViol
 from hearsay.histories.cluster.poll import (
     LEADER,
     SPARE,
+    DisorderedLogPoll,
     LogEntry,
     LogPoll,
     NodePoll,
@@ -36,6 +37,7 @@ from hearsay.histories.op import FOREVER
 from hearsay.system_under_test.interface.node_handle import Node
 from hearsay.system_under_test.interface.system import overrides
 from hearsay.system_under_test.nodes.lag import LagTracker
+from hearsay.system_under_test.nodes.log_order import DisorderTracker
 from hearsay.system_under_test.nodes.poll_answers import InvalidPollAnswer, parse_log, parse_status
 from hearsay.system_under_test.nodes.user_code.guarded import QUERY_TIMEOUT_S, GuardedSystem
 
@@ -119,6 +121,7 @@ class Poller:
         """The generators of ``status`` that wait at their ``yield``, by node."""
         self._closing: set[asyncio.Task[None]] = set()
         self._suspects = SuspectedViolations()
+        self._disorders = DisorderTracker()
         self._no_answer_reasons = dict.fromkeys(self._methods, "it did not return")
         """Why each method that has never answered did not."""
 
@@ -197,6 +200,7 @@ class Poller:
         expired = loop_deadline(FINAL_POLLING_MAX_NS / SECOND)
         while may_wait and self._suspects and not expired():
             await pause(INTERVAL_NS / SECOND)
+        self._blame_method_for_common_disorder()
 
     def warnings(self) -> Iterator[str]:
         """Say which methods never answered, or are no longer called because they hang."""
@@ -278,20 +282,48 @@ class Poller:
         incarnation.log_due_ns = now + max(LOG_INTERVAL_NS, backoff_ns)
         if now + backoff_ns < (latest_ns := self.next_fault_ns() - INTERVAL_NS):
             incarnation.log_due_ns = min(incarnation.log_due_ns, latest_ns)
-        if log is not None:
-            kept, added = diff_logs(self._logs.get(node, ()), log)
-            self._logs[node] = log
-            self._suspects.record_log(node, log)
+        if log is None:
+            return
+
+        if disorder := self._disorders.record(node, log):
             self.on_poll(
-                LogPoll(
+                DisorderedLogPoll(
                     node=node,
                     incarnation=incarnation.number,
                     requested=sent_ns,
                     answered=now,
-                    kept=kept,
-                    added=added,
+                    entries=disorder.entries,
+                    problem=disorder.problem,
                 )
             )
+            # A node that has not shown a log yet may still show a good one, until the run ends.
+            if self._disorders.nodes == self._incarnations.keys():
+                self._blame_method_for_common_disorder()
+            return
+
+        kept, added = diff_logs(self._logs.get(node, ()), log)
+        self._logs[node] = log
+        self._suspects.record_log(node, log)
+        self.on_poll(
+            LogPoll(
+                node=node,
+                incarnation=incarnation.number,
+                requested=sent_ns,
+                answered=now,
+                kept=kept,
+                added=added,
+            )
+        )
+
+    def _blame_method_for_common_disorder(self) -> None:
+        if disorder := self._disorders.common():
+            problem = (
+                f"log() returned {disorder.problem}, and the log of every node is wrong alike; it"
+                " must return each entry once, oldest first. If the nodes really store that, their"
+                " logs are corrupt"
+            )
+            error = user_error_in(self._guarded.method("log"), problem)
+            self._guarded.report_fatal_user_error(str(error))
 
     async def _query(self, name: str, member: PolledNode, parse: Callable[[object], T]) -> T | None:
         """Return the answer of the method ``name``, or ``None``; a bug in it ends the run."""

@@ -72,7 +72,7 @@ def holes_in(by_node: Mapping[str, Sequence[Incarnation]]) -> set[IndexGap]:
         for poll in (poll for incarnation in incarnations for poll in incarnation.polls):
             if isinstance(poll, LogPoll):
                 indexes.update(entry.index for entry in poll.added)
-                for gap in _index_gaps(poll):
+                for gap in index_gaps(poll):
                     nodes[gap].add(node)
     return {
         gap
@@ -127,7 +127,7 @@ class _LogReplay:
         self._log = poll.log(self._log)
         start, stop = poll.kept
         self._holes = [hole for hole in self._holes if start <= hole[0] and hole[1] < stop]
-        self._holes += [gap for gap in _index_gaps(poll) if gap in self._all_holes]
+        self._holes += [gap for gap in index_gaps(poll) if gap in self._all_holes]
 
     def single_views(self, incarnation: Incarnation) -> Iterator[_LogView]:
         statuses = [
@@ -306,14 +306,14 @@ class _Recorder:
             witness,
             blamed=witness,
             logs=diff_logs(
-                _labelled_log(f"{witness.node}, committed", committed),
-                _labelled_log(f"{witness.node}, later", stable),
+                labelled_log(f"{witness.node}, committed", committed),
+                labelled_log(f"{witness.node}, later", stable),
                 lost.index,
             ),
         )
 
 
-def _labelled_log(label: str, log: Iterable[LogEntry]) -> LabelledLog:
+def labelled_log(label: str, log: Iterable[LogEntry]) -> LabelledLog:
     return label, {it.index: excerpt_entry(it.index, it.term, it.digest) for it in log}.get
 
 
@@ -322,7 +322,7 @@ def _end_index(poll: LogPoll) -> int:
     return poll.added[-1].index + 1 if poll.added else poll.kept[1]
 
 
-def _index_gaps(poll: LogPoll) -> Iterator[IndexGap]:
+def index_gaps(poll: LogPoll) -> Iterator[IndexGap]:
     """Yield the gaps that lead to the entries which ``poll`` adds."""
     start, stop = poll.kept
     indexes = ([stop - 1] if start < stop else []) + [entry.index for entry in poll.added]

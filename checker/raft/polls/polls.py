@@ -2,23 +2,26 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from itertools import product
 from typing import Final
 
 from hearsay.base.units import SECOND
 from hearsay.checker.raft.ledger import Ledger
+from hearsay.checker.raft.polls.malformed_logs import check_gaps, check_order
 from hearsay.checker.raft.polls.polled_logs import holes_in, record_logs, record_single_logs
 from hearsay.checker.raft.polls.polled_statuses import check_terms, record_leaders, record_states
 from hearsay.checker.raft.polls.single_statuses import record_all_statuses, record_atomic_statuses
 from hearsay.checker.raft.polls.streaks import incarnations_of
 from hearsay.checker.raft.violations import Violations
 from hearsay.checker.verdicts.verdict import Observations
-from hearsay.histories.cluster.event import Event, FaultBegan, FaultEnded
+from hearsay.histories.cluster.event import Event, FaultBegan, FaultEnded, Note
 from hearsay.histories.cluster.fault_effects import Effect, effects_of, may_lose_data
 from hearsay.histories.cluster.poll import (
     LEADER,
+    DisorderedLogPoll,
     LogEntry,
+    LogPoll,
     NodePoll,
     Status,
     slice_log,
@@ -30,7 +33,7 @@ FINAL_POLLING_MAX_NS: Final = 10 * SECOND
 
 
 def record_polls(
-    polls: Iterable[NodePoll], events: Sequence[Event], ledger: Ledger
+    polls: Sequence[NodePoll], events: Sequence[Event], ledger: Ledger
 ) -> Observations:
     """Enter what ``polls`` show in ``ledger``: this is a ``FactSource`` for ``check_invariants``.
 
@@ -41,8 +44,20 @@ def record_polls(
         polls: Statuses and logs, those of each node in the order in which it was asked.
         events: The run's journal, for its faults.
     """
-    by_node = incarnations_of(polls, _fault_times(events))
+    disordered = [poll for poll in polls if isinstance(poll, DisorderedLogPoll)]
+    ordered = (poll for poll in polls if not isinstance(poll, DisorderedLogPoll))
+    by_node = incarnations_of(ordered, _fault_times(events))
     holes = holes_in(by_node)
+
+    logs: dict[str, list[LogPoll]] = {}
+    for poll in polls:
+        if isinstance(poll, LogPoll):
+            logs.setdefault(poll.node, []).append(poll)
+    check_gaps(holes, logs, ledger.violations)
+    # If all logs are disordered alike, the run has ended with an error in the method ``log``.
+    if not any(isinstance(event, Note) and event.topic == "user-error" for event in events):
+        check_order(disordered, logs, ledger.violations)
+
     all_incarnations = [
         incarnation for incarnations in by_node.values() for incarnation in incarnations
     ]

@@ -14,7 +14,7 @@ from itertools import groupby, pairwise
 from typing import Final
 
 from hearsay.base.units import SECOND
-from hearsay.histories.cluster.poll import NodePoll, Status, StatusPoll
+from hearsay.histories.cluster.poll import LogPoll, NodePoll, Status, StatusPoll
 from hearsay.histories.op import FOREVER
 
 SHORT_HOLD_NS: Final = 2 * SECOND // 10
@@ -54,7 +54,7 @@ class Incarnation:
     last. ``faults`` has the times during which each fault of the run was active.
     """
 
-    polls: Sequence[NodePoll]
+    polls: Sequence[StatusPoll | LogPoll]
     observed_ns: Sequence[int]
     healed_ns: int
     faults: Sequence[range]
@@ -164,7 +164,7 @@ def is_hit_between(first: NodePoll, last: NodePoll, faults: Iterable[range]) -> 
 
 
 def incarnations_of(
-    polls: Iterable[NodePoll], faults: Sequence[range]
+    polls: Iterable[StatusPoll | LogPoll], faults: Sequence[range]
 ) -> dict[str, list[Incarnation]]:
     """Return the incarnations of each node, oldest first; each node's ``polls`` must be in order.
 

@@ -57,8 +57,6 @@ def test_wrong_status_is_refused(answer: object, problem: str) -> None:
         ("log", "not a list of entries"),
         ([(1, 1)], r"the entry \(1, 1\)"),
         ([(1, -2, 0)], "the term -2"),
-        ([(2, 1, 0), (1, 1, 0)], "index 1 after index 2"),
-        ([(2**33, 1, 0), (2**33, 1, 0)], "after index"),
     ],
 )
 def test_wrong_log_is_refused(answer: object, problem: str) -> None:

@@ -8,6 +8,7 @@ import pytest
 
 import hearsay
 from hearsay import LogEntry, Node, Replicated, Status
+from hearsay.base.user_errors import UserCodeFailed
 from hearsay.histories.cluster.poll import StatusPoll
 from hearsay.histories.journal.journal import read_polls
 from tests.system_under_test.sets_on_disk import SetsOnDisk
@@ -32,6 +33,29 @@ class Silent(SetsOnDisk, Replicated):
 
     def log(self, node: Node) -> None:
         del node
+
+
+class Corrupt(SetsOnDisk, Replicated):
+    def log(self, node: Node) -> list[LogEntry]:
+        indexes = (1, 2, 2, 4) if node.name == "n1" else (1, 2, 3, 4)
+        return [LogEntry(index, 1, "x") for index in indexes]
+
+
+class NewestFirst(Corrupt):
+    def log(self, node: Node) -> list[LogEntry]:
+        return super().log(node)[::-1]
+
+
+def test_a_corrupt_log_is_a_violation_and_its_node_keeps_its_data(tmp_path: Path) -> None:
+    done = hearsay.run(Corrupt, workload="set", nodes=2, time=1, faults="none", store=tmp_path)
+    assert "raft: log matching" in done.signatures
+    assert done.directory is not None
+    assert (done.directory.nodes / "n1" / "sets.log").exists()
+
+
+def test_logs_that_are_all_in_the_wrong_order_are_an_error_in_the_method(tmp_path: Path) -> None:
+    with pytest.raises(UserCodeFailed, match="oldest first"):
+        hearsay.run(NewestFirst, workload="set", nodes=2, time=1, faults="none", store=tmp_path)
 
 
 def test_polls_of_each_incarnation_are_checked_again_from_the_files(tmp_path: Path) -> None:

@@ -17,7 +17,7 @@ from hearsay import LogEntry, Node, Replicated, Status
 from hearsay.base.units import SECOND, Nanos
 from hearsay.base.user_errors import UserCodeFailed
 from hearsay.base.wall_clock import pause
-from hearsay.histories.cluster.poll import LogPoll, NodePoll, StatusPoll
+from hearsay.histories.cluster.poll import DisorderedLogPoll, LogPoll, NodePoll, StatusPoll
 from hearsay.system_under_test.nodes import polling
 from hearsay.system_under_test.nodes.polling import PENDING_CALLS_MAX, Poller
 from hearsay.system_under_test.nodes.user_code.guarded import GuardedSystem
@@ -217,7 +217,7 @@ async def test_error_of_the_driver_is_no_answer_and_is_reported() -> None:
     [
         ("status", lambda _: Status(term=-1), "returned the term -1"),
         ("status", lambda node: node.term, "AttributeError"),
-        ("log", lambda _: [(3, 1, 0), (1, 1, 0)], "returned index 1 after index 3"),
+        ("log", lambda _: [(3, 1, 0), (1, 1, 0)], "returned entry 1 after entry 3"),
         ("log", lambda _: ((1 // 0, 1, 0) for _ in "x"), "ZeroDivisionError"),
     ],
 )
@@ -229,6 +229,30 @@ async def test_mistake_names_its_line_and_prevents_a_verdict(
         await until(lambda: cluster.guarded.user_error)
     with pytest.raises(UserCodeFailed, match=rf"{method}\(\).*{problem}.*{HERE}:\d+"):
         cluster.guarded.raise_user_error()
+
+
+@pytest.mark.parametrize(
+    ("first", "second", "is_method_wrong"),
+    [
+        ((1, 2, 3, 4), (1, 2, 2, 4), False),
+        ((1, 2, 3, 3), (1, 2, 2, 4), False),
+        ((1, 2, 2, 4), (1, 2, 2, 4), True),
+        ((4, 3, 2, 1), (3, 2, 1), True),
+        ((1, 10, 11, 2), (1, 10, 2), True),
+        ((), (3, 2, 1), True),
+    ],
+)
+async def test_the_method_is_blamed_only_if_all_logs_are_disordered_alike(
+    first: tuple[int, ...], second: tuple[int, ...], is_method_wrong: bool
+) -> None:
+    def log(node: Node) -> list[tuple[int, int, int]]:
+        return [(index, 1, 0) for index in {"n0": first, "n1": second}[node.name]]
+
+    async with polled(log=log) as cluster:
+        await until(lambda: cluster.of("n0") and cluster.of("n1"))
+        await cluster.polling.finish(may_wait=False)
+    assert isinstance(cluster.of("n1")[0], DisorderedLogPoll)
+    assert (cluster.guarded.user_error is not None) == is_method_wrong
 
 
 async def test_answer_that_a_dying_node_breaks_off_is_no_mistake() -> None:

@@ -1,0 +1,176 @@
+"""Check that each polled log has its entries once, in order, and without gaps.
+
+A follower stores an entry in place of the next one, and another one skips an entry::
+
+    n0   1 2 3 4 5 6 7
+    n1   1 2 3 4 4 6 7
+    n2   1 2 3 4   6 7
+
+Both break log matching: they share entry 7 with n0, but not all that comes before it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from itertools import pairwise
+from typing import NamedTuple
+
+from hearsay.checker.raft.polls.polled_logs import IndexGap, index_gaps, labelled_log
+from hearsay.checker.raft.polls.streaks import PollWitness
+from hearsay.checker.raft.violations import Invariant, Violations
+from hearsay.checker.verdicts.log_diff import CONTEXT_ENTRIES, LogDiff, diff_logs, excerpt_entry
+from hearsay.histories.cluster.poll import DisorderedLogPoll, LogEntry, LogPoll, slice_log
+
+
+class _Reading(NamedTuple):
+    poll: LogPoll
+    log: Sequence[LogEntry]
+
+    def witness(self, start: int, stop: int) -> PollWitness | None:
+        """Return the entries with indexes in ``range(start, stop)`` as a witness."""
+        return _witness(self.poll, slice_log(self.log, start, stop)[: 2 * CONTEXT_ENTRIES + 3])
+
+
+def check_order(
+    disordered: Sequence[DisorderedLogPoll],
+    logs: Mapping[str, Sequence[LogPoll]],
+    violations: Violations,
+) -> None:
+    """Report each node that had a ``disordered`` log; ``logs`` has all other polls, by node."""
+    firsts = {poll.node: poll for poll in reversed(disordered)}
+    for poll in sorted(firsts.values(), key=lambda poll: poll.answered):
+        indexes = [entry.index for entry in poll.entries]
+        # The log that has the most of these entries shows best what was expected.
+        other = max(
+            _readings(logs, except_node=poll.node),
+            key=lambda reading: len(slice_log(reading.log, min(indexes), max(indexes) + 1)),
+            default=None,
+        )
+        violations.report(
+            Invariant.LOG_MATCHING,
+            f"{poll.node} had {poll.problem} in its log",
+            other and other.witness(min(indexes), max(indexes) + 1),
+            own := _witness(poll, poll.entries),
+            blamed=own,
+            logs=other and _aligned(other, poll),
+        )
+
+
+def check_gaps(
+    holes: set[IndexGap], logs: Mapping[str, Sequence[LogPoll]], violations: Violations
+) -> None:
+    """Report the ``holes`` that neither compaction nor a torn reading explains."""
+    for node, polls in logs.items():
+        for poll, gap in _skips(polls, holes):
+            own = _lasting(gap, poll, polls)
+            other = own and _reading_without(gap, poll, logs)
+            if own is None or other is None:
+                continue
+            before, after = gap
+            missing = slice_log(other.log, before + 1, after)[0]
+            violations.report(
+                Invariant.LOG_MATCHING,
+                f"{other.poll.node} and {node} both had an entry {after}, but {node} lacked entry"
+                f" {missing.index} before it",
+                other.witness(before, after + 1),
+                witness := own.witness(before, after + 1),
+                blamed=witness,
+                logs=diff_logs(
+                    labelled_log(other.poll.node, other.log),
+                    labelled_log(node, own.log),
+                    missing.index,
+                    after,
+                ),
+            )
+            break  # One gap is enough for a node, and each takes a pass over all logs.
+
+
+def _skips(polls: Sequence[LogPoll], holes: set[IndexGap]) -> Iterator[tuple[LogPoll, IndexGap]]:
+    """Yield the ``holes`` of one node, except those at which it once had entries.
+
+    A node that is killed while it compacts its own log may leave a hole, and has skipped nothing.
+    """
+    indexes = sorted({entry.index for poll in polls for entry in poll.added})
+    neighbours = set(pairwise(indexes))
+    for poll in polls:
+        yield from ((poll, gap) for gap in index_gaps(poll) if gap in holes and gap in neighbours)
+
+
+def _lasting(gap: IndexGap, first: LogPoll, polls: Sequence[LogPoll]) -> _Reading | None:
+    """Return a reading after ``first`` that shows ``gap`` to be no passing state of the log.
+
+    A node may store a batch in any order, and stall in the middle of that.  So the gap must stay
+    while the log grows, or until the end of the run.
+    """
+    for reading in _replay(polls):
+        poll = reading.poll
+        if poll.requested <= first.requested:
+            continue
+        start, stop = poll.kept
+        if not start <= gap[0] < gap[1] < stop:
+            return None
+        if poll.added or poll is polls[-1]:
+            return reading
+    return None
+
+
+def _reading_without(
+    gap: IndexGap, seen: LogPoll, logs: Mapping[str, Sequence[LogPoll]]
+) -> _Reading | None:
+    """Return a log that has both ends of ``gap`` and entries between, unless any was compacted.
+
+    Suppose that n0 has compacted its log up to entry 50, and sends a snapshot to n1, which has 1 to
+    20.  Then n1 may rightly keep those, and go on with 51.
+    """
+    before, after = gap
+    complete = None
+    for node, polls in logs.items():
+        for reading in _replay(polls):
+            if reading.log and reading.log[0].index > before:
+                return None
+            spanned = slice_log(reading.log, before, after + 1)
+            if node != seen.node and len(spanned) > 2 and spanned[-1].index == after:
+                complete = complete or reading
+            if reading.poll.requested > seen.answered:
+                break  # A later compaction cannot have caused the gap.
+    return complete
+
+
+def _readings(logs: Mapping[str, Sequence[LogPoll]], *, except_node: str) -> Iterator[_Reading]:
+    for node, polls in logs.items():
+        if node != except_node:
+            yield from (reading for reading in _replay(polls) if reading.log)
+
+
+def _replay(polls: Sequence[LogPoll]) -> Iterator[_Reading]:
+    log: list[LogEntry] = []
+    for poll in polls:
+        log = poll.log(log)
+        yield _Reading(poll, log)
+
+
+def _aligned(other: _Reading, poll: DisorderedLogPoll) -> LogDiff | None:
+    """Set the entries of ``poll`` beside those that the ``other`` log has in their places."""
+    # The first entry may be out of place itself (2 1 3 4), so try each one as the beginning.
+    starts = sorted(entry.index for entry in poll.entries)
+    tails = (slice_log(other.log, start, other.log[-1].index + 1) for start in starts)
+    alignments = (list(zip(tail, poll.entries, strict=False)) for tail in tails)
+    pairs = max(alignments, key=lambda pairs: sum(right.index == own.index for right, own in pairs))
+    differs_at = next((right.index for right, own in pairs if right.index != own.index), None)
+    if differs_at is None:
+        return None
+
+    placed = {}
+    for right, own in pairs:
+        contents = excerpt_entry(own.index, own.term, own.digest).digest
+        if own.index != right.index:
+            contents = f"entry {own.index}: {contents}"
+        placed[right.index] = excerpt_entry(right.index, own.term, contents)
+    return diff_logs(labelled_log(other.poll.node, other.log), (poll.node, placed.get), differs_at)
+
+
+def _witness(poll: LogPoll | DisorderedLogPoll, entries: Sequence[LogEntry]) -> PollWitness | None:
+    if not entries:
+        return None
+    indexes = " ".join(str(entry.index) for entry in entries)
+    return PollWitness(poll.node, poll.answered, f"had the entries {indexes} in a row")

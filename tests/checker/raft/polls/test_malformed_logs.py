@@ -1,0 +1,73 @@
+"""A log with an entry twice, out of order or left out breaks log matching."""
+
+from __future__ import annotations
+
+import pytest
+
+from hearsay.checker.raft.violations import Invariant
+from hearsay.histories.cluster.event import Note
+from hearsay.histories.cluster.poll import DisorderedLogPoll, LogEntry
+from hearsay.report.log_diff import log_diff_lines
+from tests.checker.raft.polls.test_polls import Polls
+
+WHOLE = "1/1 2/1 3/1 4/1 5/1"
+
+
+def disordered(*indexes: int) -> Polls:
+    polls = Polls().show("n0", log=WHOLE)
+    entries = tuple(LogEntry(index, 1, f"{index}/1") for index in indexes)
+    now = polls.now
+    polls.polls.append(
+        DisorderedLogPoll(
+            node="n1", incarnation=1, requested=now, answered=now, entries=entries, problem="that"
+        )
+    )
+    return polls
+
+
+@pytest.mark.parametrize(
+    ("indexes", "differs_at", "shown"), [((1, 2, 2, 4), 3, 2), ((2, 1, 3), 1, 2), ((1, 4, 3), 2, 4)]
+)
+def test_a_disordered_log_is_shown_beside_a_good_one(
+    indexes: tuple[int, ...], differs_at: int, shown: int
+) -> None:
+    anomaly = disordered(*indexes).broken()[Invariant.LOG_MATCHING]
+    assert anomaly.nodes == ("n1",)
+    assert anomaly.logs is not None
+    assert anomaly.logs.differs_at == differs_at
+    (marked,) = (line for line in log_diff_lines(anomaly.logs) if "first difference" in line)
+    assert f"entry {shown}:" in marked
+
+
+def test_the_nodes_are_not_blamed_once_the_method_is() -> None:
+    polls = disordered(2, 1)
+    polls.events.append(Note(time=polls.now, text="log() is wrong", topic="user-error"))
+    assert not polls.broken()
+
+
+@pytest.mark.parametrize(
+    ("leader", "follower", "is_broken"),
+    [
+        pytest.param([WHOLE] * 2, ["1/1 2/1 4/1"] * 2, True, id="it stays until the end"),
+        pytest.param([WHOLE] * 3, ["1/1 4/1", "1/1 4/1 5/1", "5/1"], True, id="the log grows"),
+        pytest.param([WHOLE, WHOLE, "5/1"], ["1/1 4/1"] * 3, True, id="a later compaction"),
+        pytest.param([WHOLE, "4/1 5/1"], ["1/1 4/1"] * 2, False, id="a snapshot"),
+        pytest.param([WHOLE] * 3, ["1/1 4/1", "1/1 4/1", "1/1"], False, id="a stalled batch"),
+        pytest.param([WHOLE] * 3, [WHOLE, *["1/1 4/1 5/1"] * 2], False, id="its own compaction"),
+        pytest.param(["1/1 4/1"] * 2, ["1/1 4/1"] * 2, False, id="indexes that leap"),
+    ],
+)
+def test_a_gap_is_a_violation_unless_something_explains_it(
+    leader: list[str], follower: list[str], is_broken: bool
+) -> None:
+    polls = Polls()
+    for leader_log, follower_log in zip(leader, follower, strict=True):
+        polls.show("n0", log=leader_log, times=1).show("n1", log=follower_log, times=1)
+    assert (Invariant.LOG_MATCHING in polls.broken()) == is_broken
+
+
+def test_the_warning_about_digests_says_how_to_make_them_a_proof() -> None:
+    polls = Polls().apply("n0", "ab", times=1).apply("n1", "xb", times=1)
+    (warning,) = polls.warnings()
+    assert "atomic=True" in warning
+    assert Invariant.DETERMINISM in polls.atomic().broken()
