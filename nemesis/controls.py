@@ -6,7 +6,7 @@ suspend.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import Enum, auto
 from typing import Any, Protocol
@@ -207,7 +207,8 @@ class Controls:
     """A running system, as faults see it.
 
     ``roles`` has the names of the nodes of each role.  Unless it ``reports_leader``, any node will
-    do for a fault that aims at the leader or at a follower.
+    do for a fault that aims at the leader or at a follower.  ``is_client_quorum`` tells whether the
+    clients coordinate nodes that have never talked to each other, as in Redlock.
     """
 
     names: tuple[NodeId, ...]
@@ -220,6 +221,7 @@ class Controls:
     custom: CustomFaultControl | None = None
     roles: Mapping[str, Sequence[NodeId]] = field(default_factory=dict)
     reports_leader: bool = True
+    is_client_quorum: Callable[[], bool] = lambda: False
 
     @classmethod
     def of(cls, system: Any) -> Controls:

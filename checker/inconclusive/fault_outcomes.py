@@ -58,6 +58,12 @@ def check_faults(events: Iterable[Event]) -> Verdict:
     return conclude((), observed)
 
 
+def check_bypasses(events: Iterable[Event]) -> Inconclusive | None:
+    """Return the verdict on a run whose nodes have evaded some planned faults, if they have."""
+    notes = [event.text for event in events if isinstance(event, Note) and event.topic == "bypass"]
+    return Inconclusive(Cause.NO_EFFECT, "; also, ".join(notes)) if notes else None
+
+
 def check_upgraded(events: Iterable[Event]) -> Inconclusive | None:
     """Return the verdict on a run that was to test the next version, if no node has run it."""
     if any(isinstance(event, FaultBegan) and event.kind == "upgrade" for event in events):

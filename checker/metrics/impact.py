@@ -44,6 +44,7 @@ class Impact(Struct, frozen=True, kw_only=True):
         longest_stall: The longest time without a successful write, under any fault.
         majority_stall_ns: The longest stall to which ``stall_max_s`` applied, in a live run.
         used: Whether any node has used each resource, as far as that was measured.
+        bypassed: The resources that nodes have used out of the reach of faults; see ``Note``.
         exercised: The answer of ``Inspector.exercised``.
         assertions: Whether each Sometimes, Reachable and Always that the nodes have declared or
             evaluated came true at least once: ``{"Sometimes 'a snapshot is sent'": False}``.
@@ -60,6 +61,7 @@ class Impact(Struct, frozen=True, kw_only=True):
     longest_stall: LongestStall = LongestStall()
     majority_stall_ns: int = 0
     used: dict[Resource, bool] = {}
+    bypassed: dict[Resource, str] = {}
     exercised: dict[str, int] = {}
     assertions: dict[str, bool] = {}
 
@@ -78,6 +80,7 @@ class Impact(Struct, frozen=True, kw_only=True):
             exercised=_add_counts(self.exercised, other.exercised),
             assertions=_true_in_either(self.assertions, other.assertions),
             used=_true_in_either(self.used, other.used),
+            bypassed=other.bypassed | self.bypassed,
         )
 
     def __str__(self) -> str:
@@ -136,6 +139,7 @@ def impact_of(events: Sequence[Event], history: History, roles: Roles) -> Impact
         failed_over=frozenset(failovers),
         longest_stall=longest_stall(events, history),
         used=next((note.used for note in notes if note.used), {}),
+        bypassed=next((note.bypassed for note in notes if note.bypassed), {}),
     )
 
 

@@ -100,7 +100,9 @@ RULES: Final[Mapping[Cause, Rule]] = {
         tolerance=Tolerance.IN_ANY_RUN,
     ),
     Cause.NO_EFFECT: Rule(
-        "No fault took effect, or no node was upgraded.", tolerance=Tolerance.IN_ANY_RUN
+        "No fault took effect, no node was upgraded, or the nodes' links or files were out of the"
+        " faults' reach.",
+        tolerance=Tolerance.IN_ANY_RUN,
     ),
     Cause.LITTLE_TESTED: Rule(
         "A campaign tolerated too many runs, checked hardly any answers, or left out something"

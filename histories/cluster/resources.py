@@ -11,6 +11,8 @@ class Resource(Enum):
 
     FILES = "files"
     PEER_LINKS = "links between nodes"
+    QUORUM_LINKS = "links from each client to all nodes"
+    """The nodes never talk, and the clients coordinate them.  Partitions then cut these links."""
     CLOCKS = "clocks"
 
 

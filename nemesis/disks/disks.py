@@ -30,6 +30,7 @@ from hearsay.nemesis.conditions import (
 from hearsay.nemesis.disks.crash_points import CrashPoints
 from hearsay.nemesis.disks.damage import DataFiles
 from hearsay.nemesis.disks.faulty_disk import FaultyDisk
+from hearsay.nemesis.disks.outside_files import OutsideFiles
 from hearsay.nemesis.disks.power.shared import SharedSupply
 from hearsay.nemesis.disks.power.supply import PowerSupply, stall_all_syncs
 from hearsay.nemesis.disks.rare_steps import RareSteps
@@ -100,6 +101,8 @@ class Disks(NodeHooks):
         """Prepare for the ``planned`` faults; ``removed`` has the nodes that are no members now."""
         self.absent: Final[set[str]] = set()
         self.has_written = False
+        self._outside_files = OutsideFiles()
+        self._outside_write = ""
         self._baseline_s = 0.0
         self.on_note: Callable[[str], None] = lambda _: None
         self.on_refusal: Callable[[str], None] = lambda _: None
@@ -181,6 +184,26 @@ class Disks(NodeHooks):
         self.has_written = self.has_written or self._has_new_data()
         for supply in self._supplies_of(*self._supplies):
             await asyncio.to_thread(supply.catch_up)
+
+    async def detect_bypasses(self) -> None:
+        """Look for data outside the nodes' directories, while those have none; call this often."""
+        if self.has_written or self._outside_write:
+            return
+        nodes = {node.name: node for node in self._nodes.all}
+        found = await asyncio.to_thread(
+            self._outside_files.find, self._nodes.root_pids(), nodes, self._baseline_s
+        )
+        if found and not self._has_new_data():  # Else it may be a node's first file in there.
+            self._outside_write = found
+
+    def describe_bypass(self) -> str:
+        """Say that the nodes have written only outside their directories; or else return ""."""
+        if self.has_written or not self._outside_write:
+            return ""
+        return (
+            f"{self._outside_write}, and no node wrote in its own directory; keep the data in"
+            " node.directory or node.shared_directory"
+        )
 
     def _has_new_data(self) -> bool:
         nodes = self._nodes.all

@@ -26,6 +26,7 @@ from hearsay.nemesis.faults.target import (
     TriggerNode,
     Victim,
 )
+from hearsay.nemesis.injection.client_quorum import for_client_quorum
 from hearsay.nemesis.injection.outage import Outage
 
 _Result = TypeVar("_Result")
@@ -36,7 +37,7 @@ class InjectedFault:
     """An active fault, and what it hit.
 
     Attributes:
-        fault: The fault as it was scheduled.
+        fault: The fault as it was scheduled, or as ``for_client_quorum`` has adapted it.
         kind: Its name ("partition:isolate", "kill" ...).
         nodes: The nodes that it hit or was aimed at: for example the killed nodes, the side of a
             partition that has fewer nodes, or the node that bridges two sides.
@@ -92,6 +93,9 @@ async def inject(
         ProcessFailed, ProcessControlError: A node could not be paused or killed.
         UserCodeFailed: A method of the system failed.
     """
+    if controls.is_client_quorum():
+        fault = for_client_quorum(fault, controls.names)
+
     # Asking for the leader takes time, which a fault at an event does not have.
     leader = await controls.nodes.leader() if trigger_node is None or _needs_leader(fault) else None
     sources = await _sources(fault, controls)

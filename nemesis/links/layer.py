@@ -18,6 +18,7 @@ from hearsay.nemesis.evidence import Evidence
 from hearsay.nemesis.links.conditions import (
     CUT,
     Condition,
+    Cut,
     Flapping,
 )
 from hearsay.nemesis.links.evidence import describe_counts, evidence_of
@@ -81,6 +82,11 @@ class LinkLayer(ABC):
             for link, state in self._states.items()
             if {CLIENTS, UNIDENTIFIED}.isdisjoint((link.source, link.target))
         )
+
+    def is_cut(self, link: Link) -> bool:
+        """Return whether an active condition cuts ``link``, all the time or again and again."""
+        cuts = (active for active in self._active if isinstance(active.condition, Cut | Flapping))
+        return any(link in cut.links for cut in cuts)
 
     def expect_silence(self, node: str) -> None:
         """Record that ``node`` was just paused, so that it should send nothing from now on."""

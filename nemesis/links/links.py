@@ -33,6 +33,7 @@ class Links:
 
     def __init__(self, layer: LinkLayer, nodes: Nodes) -> None:
         self._layer = layer
+        self._has_smart_clients = nodes.guarded.system.clients.smart
         self._firewall = _Firewall(nodes.guarded, lambda: nodes.all)
         # Only proxies can be bypassed, so no processes are watched in other networks.
         has_proxies = isinstance(layer, ProxyLayer)
@@ -55,6 +56,7 @@ class Links:
                 f" {'proxies' if has_proxies else 'network'}, so it cannot cut their links;"
                 " configure them with the addresses from Node.address_of() or Node.peers"
                 + (f"; or else {USE_HOSTS}; {DECLARE_PORTS}" if has_proxies else "")
+                + "; if your clients coordinate the nodes, declare Clients(smart=True)"
             )
         await self._layer.impose(links, condition)
         self._bypasses.begin(links, condition)
@@ -86,7 +88,26 @@ class Links:
 
     async def detect_bypasses(self) -> None:
         """Look for nodes that talk past the proxies; call this often."""
-        await self._bypasses.scan()
+        if self.has_peer_traffic:
+            await self._bypasses.scan()
+        else:
+            # Only this tells nodes that talk past the proxies from nodes that never talk.  Their
+            # connections may be brief, so it looks as often as it can.
+            await self._bypasses.scan_now()
+
+    def describe_bypass(self) -> str:
+        """Say which nodes have talked past the proxies; return "" if none has, or they may."""
+        if self._firewall.can_cut or not self._bypasses.ever_direct:
+            return ""
+        return _describe_bypass(self._bypasses.ever_direct)
+
+    def is_client_quorum(self) -> bool:
+        """Return whether each client reaches all nodes, and those have never talked."""
+        return self._has_smart_clients and not (self.has_peer_traffic or self._bypasses.ever_direct)
+
+    def is_cut_off_from_quorum(self, node: str) -> bool:
+        """Return whether the clients run the quorum, and cannot reach ``node`` at present."""
+        return self._layer.is_cut(Link(CLIENTS, node)) and self.is_client_quorum()
 
 
 def _between_nodes(links: Collection[Link]) -> bool:
@@ -175,6 +196,7 @@ class _BypassDetector:
 
     def __init__(self, root_pids: Callable[[], Mapping[str, int]]) -> None:
         """Store ``root_pids``, a callback that maps each running node to its top process's PID."""
+        self.ever_direct: Final[set[Link]] = set()
         self._root_pids = root_pids
         self._seen: dict[tuple[frozenset[Link], Condition], set[Link]] = {}
         self._direct: set[Link] = set()
@@ -185,24 +207,31 @@ class _BypassDetector:
 
     async def scan(self) -> None:
         """Look at the sockets of the nodes, if any condition is active."""
-        if self._seen and len(root_pids := self._root_pids()) > 1:
-            if self._is_outdated():
-                pairs = await asyncio.to_thread(connected_pairs, root_pids)
-                self._direct = {Link(*pair) for pair in pairs}
-                self._is_outdated = loop_deadline(SCAN_INTERVAL_S)
-            for (links, _), seen in self._seen.items():
-                seen.update(links & self._direct)
+        if not self._seen:
+            return
+        if self._is_outdated():
+            await self.scan_now()
+        for (links, _), seen in self._seen.items():
+            seen.update(links & self._direct)
+
+    async def scan_now(self) -> None:
+        root_pids = self._root_pids()
+        pairs = await asyncio.to_thread(connected_pairs, root_pids) if len(root_pids) > 1 else ()
+        self._direct = {Link(*pair) for pair in pairs}
+        self.ever_direct.update(self._direct)
+        self._is_outdated = loop_deadline(SCAN_INTERVAL_S)
 
     async def end(self, links: Collection[Link], condition: Condition) -> Evidence | None:
         """Look a last time; return why the condition does not count, or ``None`` if it does."""
         await self.scan()
         seen = self._seen.pop((frozenset(links), condition), ())
-        pairs = sorted({" and ".join(sorted((link.source, link.target))) for link in seen})
-        if not pairs:
-            return None
-        return Evidence(
-            f"{list_names(pairs)} were connected directly, bypassing the proxies; let the nodes"
-            " advertise the addresses from Node.address_of() instead of their own ports, or"
-            f" {USE_HOSTS}; {DECLARE_PORTS}",
-            effect=False,
-        )
+        return Evidence(_describe_bypass(seen), effect=False) if seen else None
+
+
+def _describe_bypass(links: Collection[Link]) -> str:
+    pairs = sorted({" and ".join(sorted((link.source, link.target))) for link in links})
+    return (
+        f"{list_names(pairs)} were connected directly, bypassing the proxies; let the nodes"
+        " advertise the addresses from Node.address_of() instead of their own ports, or"
+        f" {USE_HOSTS}; {DECLARE_PORTS}"
+    )

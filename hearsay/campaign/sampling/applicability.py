@@ -2,7 +2,8 @@
 
 A kind of fault is left out while no node has used, in any run, the ``Resource`` that it breaks.
 Runs measure files and links whatever their faults are, so a kind comes back as soon as one does.
-A fault that has merely missed decides nothing.
+A fault that has merely missed decides nothing.  If nodes use a resource out of Hearsay's reach, its
+faults are left out, too, but the campaign is inconclusive.
 """
 
 from __future__ import annotations
@@ -14,12 +15,14 @@ from hearsay.campaign.sampling.values import FAULTS, Choices
 from hearsay.campaign.task import Task
 from hearsay.checker.metrics.impact import Impact
 from hearsay.histories.cluster.resources import Resource, resource_of
+from hearsay.nemesis.kinds.kinds import without_variant
 
 _REASONS: Final = {
     Resource.FILES: "no node wrote any data in node.directory or node.shared_directory; if your"
     " system has files, keep them there",
     Resource.PEER_LINKS: "the nodes never contacted each other through Hearsay; if they do talk,"
-    " give them the addresses from Node.address_of(), or use --network hosts",
+    " give them the addresses from Node.address_of(), or use --network hosts; if your clients"
+    " coordinate them, declare Clients(smart=True)",
     Resource.CLOCKS: "no node read its clock",
 }
 _SUBSTITUTES: Final = ("kill", "pause")
@@ -28,11 +31,15 @@ _SUBSTITUTES: Final = ("kill", "pause")
 
 def inapplicable(kinds: Iterable[str], impact: Impact) -> dict[str, str]:
     """Return the ``kinds`` that cannot apply to a system with this ``impact``, with the reasons."""
-    return {
-        kind: _REASONS[resource]
-        for kind in kinds
-        if (resource := resource_of(kind)) and impact.used.get(resource) is False
-    }
+    reasons = {}
+    for kind in kinds:
+        resource = resource_of(kind)
+        if without_variant(kind) == "partition" and impact.used.get(Resource.QUORUM_LINKS):
+            continue
+        if resource and impact.used.get(resource) is False:
+            bypassed = f"the {resource.value} are out of Hearsay's reach"
+            reasons[kind] = bypassed if resource in impact.bypassed else _REASONS[resource]
+    return reasons
 
 
 def has_sampled_faults(task: Task, choices: Sequence[Choices]) -> bool:

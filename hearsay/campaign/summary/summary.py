@@ -37,6 +37,7 @@ from hearsay.checker.inconclusive.failover import FailoverAttempt, explain_missi
 from hearsay.checker.metrics.impact import Impact
 from hearsay.checker.verdicts.causes import RULES, Cause
 from hearsay.checker.verdicts.verdict import Inconclusive
+from hearsay.histories.cluster.resources import resource_of
 from hearsay.histories.text.formatting import format_count
 from hearsay.nemesis.kinds.kinds import without_variant
 from hearsay.store.run_warnings import WarningKind
@@ -357,6 +358,7 @@ def _inconclusive_reasons(
         yield InconclusiveReason(Cause.INTERRUPTED, "the campaign was interrupted")
     if end_reason is EndReason.ENOUGH_FAILURES and record.spec.fail_fast:
         return  # It has found a violation, and was not meant to cover more.
+    yield from _bypasses(record.choices, tasks, results)  # This explains most of the others.
     yield from _missing_failovers(record.choices, tasks, results)
 
     wasted = _count_wasted_runs(record.choices, tasks, results)
@@ -413,6 +415,27 @@ def _missing_failovers(
             yield InconclusiveReason(Cause.LITTLE_TESTED, detail, headline=headline)
 
 
+def _bypasses(
+    choices: Sequence[Choices], tasks: Sequence[Task], results: CampaignResults
+) -> Iterator[InconclusiveReason]:
+    """Yield a reason for each resource that faults were to break, but that is out of reach."""
+    impacts: dict[str, Impact] = defaultdict(Impact)
+    kinds: dict[str, set[str]] = defaultdict(set)
+    for result in results.by_task.values():
+        if (task := tasks[result.task]).live:
+            impacts[task.options.system] += result.impact or Impact()
+            kinds[task.options.system].update(task.faults, result.faults)
+            if task.choices_index is not None and has_sampled_faults(task, choices):
+                kinds[task.options.system].update(choices[task.choices_index].kinds)
+
+    for system, impact in impacts.items():
+        for resource, reason in impact.bypassed.items():
+            if resource in map(resource_of, kinds[system]):
+                headline = f"faults could not reach the {resource.value}"
+                detail = f"{headline} of {system}: {reason}"
+                yield InconclusiveReason(Cause.LITTLE_TESTED, detail, headline=headline)
+
+
 def _inapplicable_requests(
     choices: Sequence[Choices], tasks: Sequence[Task], results: CampaignResults
 ) -> Iterator[InconclusiveReason]:
@@ -426,6 +449,8 @@ def _inapplicable_requests(
                 named[task.options.system].update(map(without_variant, task.faults))
     for system, kinds in named.items():
         for kind, reason in inapplicable(sorted(kinds), impacts[system]).items():
+            if resource_of(kind) in impacts[system].bypassed:
+                continue  # That has a reason of its own.
             headline = f"{kind} faults cannot apply"
             detail = f"{headline} to {system}, because {reason}"
             yield InconclusiveReason(Cause.LITTLE_TESTED, detail, headline=headline)

@@ -132,7 +132,7 @@ class NemesisRunner:
         else:
             self._injected[number] = injected
 
-        links = injected.links if isinstance(step.fault, Partition) else ()
+        links = injected.links if isinstance(injected.fault, Partition) else ()
         cuts = sorted((link.source, link.target) for link in links)
         now = self._now()
         began = FaultBegan(

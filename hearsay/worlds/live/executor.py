@@ -227,7 +227,8 @@ class LiveRun:
         self._completions = []
         for at_ns, process, outcome in completions:
             completed = Nanos(at_ns - self._clock.origin_ns)
-            node = self._clients[process].last_node if process in self._clients else ""
+            client = self._clients.get(process)
+            node = self._system.node_of(client, outcome) if client else ""
             effects += self._driver.record_completion(process, outcome, completed, node)
         while True:  # At a high rate, more calls fall due while the driver makes these.
             *due, last = self._driver.poll(self._clock.now())
@@ -368,7 +369,7 @@ class LiveRun:
                 outcome = Failed(reason, code=Code.CLIENT_STARTING)
             else:
                 outcome = Failed("not sent: connect() did not return in time", code=outcome.code)
-        return replace(event, node=client.last_node, outcome=outcome)
+        return replace(event, node=self._system.node_of(client, outcome), outcome=outcome)
 
     def _count_early_crash(self, outcome: Outcome) -> None:
         """End the run if the client keeps crashing before any fault, since it cannot be valid."""

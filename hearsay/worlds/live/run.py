@@ -149,7 +149,7 @@ async def run_live(
                 on_begin(live, live_system)
                 abort_reason = await _run_interruptibly(live)
                 await live_system.polling.finish(may_wait=abort_reason is None)
-                journal.write(*observer.warnings(), live_system.usage_note())
+                journal.write(*observer.warnings(), *live_system.usage_notes())
         _raise_user_error(live_system, is_complete=abort_reason is None)
     except (HarnessInterference, _FailedAtStart) as error:
         return Incomplete(str(error), EarlyEnd.ABORTED)

@@ -19,9 +19,10 @@ from hearsay.base.units import SECOND, Nanos
 from hearsay.base.user_errors import UserCodeFailed
 from hearsay.base.wall_clock import RunClock, loop_deadline, monotonic_ns, pause
 from hearsay.checker.inconclusive.failover import NEVER_ELECTED
+from hearsay.histories.calls.call import Ok, Outcome
 from hearsay.histories.cluster.assertions import Assertion
 from hearsay.histories.cluster.event import Interference, InterferenceKind, Note, Wait
-from hearsay.histories.cluster.resources import Resource
+from hearsay.histories.cluster.resources import Resource, resource_of
 from hearsay.histories.cluster.roles import Roles
 from hearsay.histories.op import FOREVER, ProcessId
 from hearsay.nemesis.clocks.clocks import Clocks
@@ -29,7 +30,7 @@ from hearsay.nemesis.conditions import CLIENTS
 from hearsay.nemesis.controls import Controls
 from hearsay.nemesis.disks.disks import Disks
 from hearsay.nemesis.faults.disk import DiskFull, DiskReadOnly
-from hearsay.nemesis.faults.fault import Fault
+from hearsay.nemesis.faults.fault import Fault, kind_of
 from hearsay.nemesis.injection.operator import Operator
 from hearsay.nemesis.links.links import Links
 from hearsay.nemesis.links.maelstrom.network import StdioNetwork
@@ -194,6 +195,7 @@ class LiveSystem:
         self.disks = Disks(
             nodes, faults, rng, logs=self.logs, alarms=self._alarms, removed=operator.removed
         )
+        self._targeted = {resource_of(kind_of(fault)) for fault in faults}
         self._has_read_only_faults = any(isinstance(fault, DiskReadOnly) for fault in faults)
         self._has_full_disk_faults = any(isinstance(fault, DiskFull) for fault in faults)
         self._clocks = clocks = Clocks(self.names, faults)
@@ -213,6 +215,7 @@ class LiveSystem:
             custom=operator,
             roles=roles,
             reports_leader=knows_leader(system),
+            is_client_quorum=self._links.is_client_quorum,
         )
 
     # --- beginning and end -----------------------------------------------------
@@ -226,7 +229,12 @@ class LiveSystem:
             await self._await_restarts(is_setup_due=False)
             await self.disks.record_baseline()
             self._set_up_ns = monotonic_ns()
-            for poll in (self._report_alarms, self._links.detect_bypasses, self.disks.catch_up):
+            for poll in (
+                self._report_alarms,
+                self._links.detect_bypasses,
+                self.disks.catch_up,
+                self.disks.detect_bypasses,
+            ):
                 self._poll_periodically(poll)
             if self._routing is Contact.LEADER:
                 self._poll_periodically(self.follow_leader)
@@ -341,6 +349,14 @@ class LiveSystem:
         serves = (lambda _: True) if self.guarded.system.clients.smart else self.nodes.is_serving
         choose = self._node_selector(self._client_nodes or self.names, node_index)
         return RoutedClient(self.guarded, nodes, serves, choose, self._pending_connects[node_index])
+
+    def node_of(self, client: RoutedClient, outcome: Outcome) -> str:
+        """Return the node that the journal names for the latest call of ``client``; "" if none."""
+        # A client that asks all nodes may name n0 while that is cut off.  The others have answered,
+        # and their service must not be mistaken for that of a deposed leader.
+        if isinstance(outcome, Ok) and self._links.is_cut_off_from_quorum(client.last_node):
+            return ""
+        return client.last_node
 
     def _node_selector(self, nodes: Sequence[str], node_index: int) -> Callable[[], str]:
         """Return a function that names one of ``nodes`` for each call of a client."""
@@ -540,16 +556,33 @@ class LiveSystem:
 
         self._watch_tasks.append(spawn(watch()))
 
-    def usage_note(self) -> Note:
-        """Return the note that says which resources the nodes have used since they were set up."""
+    def usage_notes(self) -> Iterator[Note]:
+        """Yield a note on each kind of planned faults that the nodes have evaded, and a last one.
+
+        That says which resources the nodes have used since they were set up.
+        """
+        now = self._clock.now()
+        reasons = {
+            Resource.FILES: self.disks.describe_bypass(),
+            Resource.PEER_LINKS: self._links.describe_bypass(),
+        }
+        bypassed = {resource: reason for resource, reason in reasons.items() if reason}
+        for resource, reason in bypassed.items():
+            if resource in self._targeted:
+                text = f"faults could not reach the {resource.value}: {reason}"
+                yield Note(time=now, text=text, topic="bypass")
+
         measured = {
             Resource.FILES: self.disks.has_written,
-            Resource.PEER_LINKS: self._links.has_peer_traffic if self.names[1:] else None,
             Resource.CLOCKS: self._clocks.were_read_since(self._set_up_ns),
         }
-        used = {resource: it for resource, it in measured.items() if it is not None}
-        names = (resource.value if it else f"no {resource.value}" for resource, it in used.items())
-        return Note(time=self._clock.now(), text=f"the nodes used {', '.join(names)}", used=used)
+        if len(self.names) > 1:
+            measured[Resource.PEER_LINKS] = self._links.has_peer_traffic
+            if self._links.is_client_quorum():
+                measured[Resource.QUORUM_LINKS] = True
+        used = {resource: is_used for resource, is_used in measured.items() if is_used is not None}
+        names = ", ".join(f"{'' if used[resource] else 'no '}{resource.value}" for resource in used)
+        yield Note(time=now, text=f"the nodes used {names}", used=used, bypassed=bypassed)
 
     def report_failed_assertions(self) -> None:
         """Pass the new ones to ``on_failed_assertion``; they are kept until that is set."""

@@ -33,6 +33,7 @@ class Workers:
     uses: Callable[[int], bool]
     has_luck: bool = True
     count: int = 1
+    also: Impact = field(default_factory=Impact)
     made: list[Task] = field(default_factory=list)
 
     def imap_unordered(self, items: Iterable[Job]) -> Iterator[tuple[Job, Record]]:
@@ -49,7 +50,7 @@ class Workers:
                     task_result(task.number),
                     verdict="valid" if hit or not task.faults else NO_EFFECT,
                     requested_faults=task.faults,
-                    impact=Impact(injected=dict.fromkeys(hit, 1), used=used),
+                    impact=Impact(injected=dict.fromkeys(hit, 1), used=used) + self.also,
                 ),
             )
 
@@ -87,6 +88,30 @@ def test_faults_that_miss_are_tried_again_and_prove_nothing(tmp_path: Path) -> N
     summary = campaign(tmp_path, workers := Workers(lambda _: True, has_luck=False))
     assert workers.resources(5) >= {Resource.FILES, Resource.PEER_LINKS}
     assert summary.exit_code == ExitCode.INCONCLUSIVE
+
+
+@pytest.mark.parametrize("resource", [Resource.FILES, Resource.PEER_LINKS])
+@pytest.mark.parametrize("is_partly_seen", [False, True])
+def test_a_resource_out_of_reach_makes_a_campaign_inconclusive(
+    tmp_path: Path, resource: Resource, *, is_partly_seen: bool
+) -> None:
+    workers = Workers(lambda _: is_partly_seen, also=Impact(bypassed={resource: "the remedy"}))
+    summary = campaign(tmp_path, workers)
+    assert summary.exit_code == ExitCode.INCONCLUSIVE
+    assert sum("the remedy" in line for line in warnings(summary)) == 1
+
+
+def test_a_resource_that_no_named_fault_needs_may_be_out_of_reach(tmp_path: Path) -> None:
+    workers = Workers(lambda _: False, also=Impact(bypassed={Resource.FILES: "the remedy"}))
+    assert campaign(tmp_path, workers, faults="pause").exit_code == ExitCode.VALID
+
+
+def test_partitions_stay_if_the_clients_run_the_quorum(tmp_path: Path) -> None:
+    workers = Workers(lambda _: False, also=Impact(used={Resource.QUORUM_LINKS: True}))
+    campaign(tmp_path, workers)
+    later = {kind.partition(":")[0] for task in workers.made[1:] for kind in task.faults}
+    assert "partition" in later
+    assert "lossy" not in later
 
 
 def test_a_named_fault_that_cannot_apply_is_never_valid(tmp_path: Path) -> None:

@@ -104,6 +104,10 @@ class System:
         del process, contact
         return Client(self._error)
 
+    def node_of(self, client: Client, outcome: object) -> str:
+        del outcome
+        return client.last_node
+
     def shortages(self, now: Nanos) -> list[Interference]:
         del now
         return []

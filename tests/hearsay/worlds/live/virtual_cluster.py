@@ -105,6 +105,7 @@ class VirtualCluster:
         patch.setattr(Nodes, "_not_listening_reason", not_listening_reason)
         patch.setattr("hearsay.system_under_test.nodes.user_code.guarded.UserLoop", _NoUserLoop)
         patch.setattr("hearsay.nemesis.links.links.Links.detect_bypasses", _do_nothing)
+        patch.setattr("hearsay.nemesis.disks.disks.Disks.detect_bypasses", _do_nothing)
         patch.setattr(
             "hearsay.worlds.live.world.run_live", partial(run_live, on_begin=self._on_begin)
         )
