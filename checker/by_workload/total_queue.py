@@ -179,7 +179,9 @@ def _elements(part: History, tally: Tally) -> tuple[dict[Hashable, _Element], in
 
 def _anomaly(kind: str, key: str, element: _Element, text: str) -> Anomaly:
     message = f"{describe_value(element.value)} {text.format(queue=describe_key(key))}"
-    return anomaly(kind, _LABELS.source, [*element.attempted, *element.dequeues], message)
+    # One dequeue too many proves a duplicate, even if the element came out thousands of times.
+    dequeues = element.dequeues[: len(element.attempted) + 1]
+    return anomaly(kind, _LABELS.source, [*element.attempted, *dequeues], message)
 
 
 def with_lost_enqueues(verdict: Verdict, history: History) -> Verdict:

@@ -12,6 +12,7 @@ from dataclasses import replace
 from typing import Final, NamedTuple
 
 from hearsay.base.units import SECOND
+from hearsay.checker.liveness.aftermath import sole_suspect
 from hearsay.checker.liveness.fault_timeline import FAULT_ONSET_SLACK_NS
 from hearsay.checker.liveness.replication_lag import MEMBER_LAGS, NEVER_CATCHES_UP
 from hearsay.checker.verdicts.causes import Cause
@@ -61,11 +62,12 @@ def fault_at_onset(faults: Sequence[FaultWindow], onset_ns: int) -> FaultWindow 
     A fault is never named only because it was the last one.  If a large write wedges the system at
     40 s, a clock that was wrong until 6 s, or has been wrong since then, is at best a candidate.
     """
-    match faults_around_onset(faults, onset_ns):
-        case [only] if onset_ns <= only.confirmed + _MARGIN_NS:
-            return only
-        case _:
-            return None
+    fault = sole_suspect(faults_around_onset(faults, onset_ns), faults, onset_ns)
+    return fault if fault and began_at_onset(fault, onset_ns) else None
+
+
+def began_at_onset(fault: FaultWindow, onset_ns: int) -> bool:
+    return fault.began - FAULT_ONSET_SLACK_NS <= onset_ns <= fault.confirmed + _MARGIN_NS
 
 
 def faults_around_onset(faults: Sequence[FaultWindow], onset_ns: int) -> list[FaultWindow]:

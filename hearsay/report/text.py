@@ -155,7 +155,7 @@ def _cause_lines(
         yield f"  The rule: {printable(rule)}."
     if diagnosis:
         yield f"  Diagnosis: {printable(diagnosis)}{':' if candidates else '.'}"
-    yield from (_elide_middle(f"    {printable(line)}") for line in candidates)
+    yield from map(_indented, candidates)
     if hint:
         yield f"  Hint: {printable(hint)}."
 

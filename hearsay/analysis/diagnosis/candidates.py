@@ -6,24 +6,20 @@ worker is killed, although only the broker ever answered for it.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from types import MappingProxyType
 from typing import Final
 
 from hearsay.analysis.diagnosis.fault_context import damage_done
-from hearsay.base.units import SECOND, Nanos
+from hearsay.base.units import Nanos
 from hearsay.histories.history import FaultWindow
 from hearsay.histories.text.formatting import describe_duration, format_count, list_names
 from hearsay.histories.text.notation import TimeFormatter
 
-AFTERMATH_NS: Final = 3 * SECOND
-"""A fault stays a candidate for this long after its end, while nodes restart or reconnect.
-
-The value is a guess.  It decides only what is listed, and never a verdict.
-"""
+NO_REMARKS: Final[Mapping[FaultWindow, str]] = MappingProxyType({})
 
 _LISTED_MAX: Final = 8
-_NO_REMARKS: Final[Mapping[FaultWindow, str]] = MappingProxyType({})
 
 
 def active_between(
@@ -33,48 +29,55 @@ def active_between(
     return [fault for fault in faults if fault.began <= until_ns and since_ns <= fault.ended]
 
 
-def with_aftermath(
-    active: Sequence[FaultWindow], faults: Iterable[FaultWindow], at_ns: int
-) -> list[FaultWindow]:
-    """Add to the ``active`` faults those that ended shortly before ``at_ns``.
-
-    A node that is restarted at 5.0 s may wedge the cluster when it rejoins at 5.8 s.  But if the
-    trouble came with a new fault at 5.8 s, the restart is not worth listing.
-    """
-    newest_ns = max((fault.began for fault in active), default=0)
-    since_ns = max(newest_ns, at_ns - AFTERMATH_NS)
-    ended = (fault for fault in faults if since_ns <= fault.ended < at_ns)
-    return list(dict.fromkeys((*ended, *active)))
-
-
 def list_candidates(
-    faults: Iterable[FaultWindow],
+    likely: Sequence[FaultWindow],
+    earlier: Sequence[FaultWindow],
     near_ns: int,
     clock: TimeFormatter,
-    remarks: Mapping[FaultWindow, str] = _NO_REMARKS,
+    remarks: Mapping[FaultWindow, str] = NO_REMARKS,
 ) -> tuple[str, ...]:
-    """Return a line for each of ``faults`` in the order of time, with what it has done.
+    """Return a line for each ``likely`` fault, and one for those that had ended just ``earlier``.
 
-    Of many faults, only those nearest to ``near_ns`` are listed, and a last line counts the others.
+    Of many faults, only those nearest to ``near_ns`` are listed, and one line counts the rest.
     """
+    if not likely:
+        likely, earlier = earlier, ()
+    listed = _choose(likely, near_ns)
+
+    lines = []
+    for fault in listed:
+        links = fault.detail if fault.cuts else ""
+        damage = damage_done(fault, fault.nodes)
+        facts = "; ".join(filter(None, (remarks.get(fault), links, damage and f"it {damage}")))
+        lines.append(f"{_label(fault, clock)}: {facts}" if facts else _label(fault, clock))
+
+    if omitted := len(set(likely)) - len(listed):
+        lines.append(f"and {format_count(omitted, 'more fault')}; the report shows all faults")
+    if others := _choose([fault for fault in earlier if fault not in likely], near_ns):
+        labels = "; ".join(_label(fault, clock) for fault in others)
+        lines.append(f"ended shortly before: {labels}")
+    return tuple(lines)
+
+
+def _choose(faults: Iterable[FaultWindow], near_ns: int) -> list[FaultWindow]:
+    """Return the few faults that are nearest to ``near_ns``, in the order of time."""
 
     def distance_ns(fault: FaultWindow) -> int:
         return max(fault.began - near_ns, near_ns - fault.ended, 0)
 
-    nearest_first = sorted(dict.fromkeys(faults), key=distance_ns)
-    listed = sorted(nearest_first[:_LISTED_MAX], key=lambda fault: fault.began)
+    # Each kind takes its turn, so that twenty pauses do not crowd out the only kill.
+    turns: dict[FaultWindow, int] = {}
+    counts = Counter[str]()
+    for fault in sorted(dict.fromkeys(faults), key=distance_ns):
+        counts[fault.kind] += 1
+        turns[fault] = counts[fault.kind]
+    chosen = sorted(turns, key=turns.__getitem__)[:_LISTED_MAX]
+    return sorted(chosen, key=lambda fault: fault.began)
 
-    lines = []
-    for fault in listed:
-        target = f" of {list_names(fault.nodes)}" if fault.nodes else ""
-        label = f"{fault.kind}{target}, {clock(fault.began)} to {clock(fault.ended)}"
-        damage = damage_done(fault, fault.nodes)
-        links = fault.detail if fault.cuts else ""
-        facts = "; ".join(filter(None, (remarks.get(fault), links, damage and f"it {damage}")))
-        lines.append(f"{label}: {facts}" if facts else label)
-    if omitted := len(nearest_first) - len(listed):
-        lines.append(f"and {format_count(omitted, 'more fault')}, further from that time")
-    return tuple(lines)
+
+def _label(fault: FaultWindow, clock: TimeFormatter) -> str:
+    target = f" of {list_names(fault.nodes)}" if fault.nodes else ""
+    return f"{fault.kind}{target}, {clock(fault.began)} to {clock(fault.ended)}"
 
 
 def describe_calm(faults: Sequence[FaultWindow], at_ns: int, clock: TimeFormatter) -> str:

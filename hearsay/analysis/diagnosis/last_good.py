@@ -15,18 +15,23 @@ from collections.abc import Hashable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Final, NamedTuple, TypeAlias
 
-from hearsay.checker.by_workload.failed_sources import attempted_writes
 from hearsay.checker.interface.observations import elements_of, identities_of
 from hearsay.histories.calls.call import (
+    Add,
+    Append,
     CompareAndSet,
     Dequeue,
+    Enqueue,
     Failed,
     Ok,
+    Poll,
     Read,
+    Send,
     Write,
     item_steps,
-    key_of,
+    written_value,
 )
+from hearsay.histories.calls.op_classes import did_not_swap
 from hearsay.histories.calls.values import fast_value_key
 from hearsay.histories.final_reads import full_key, steps_of
 from hearsay.histories.history import History
@@ -59,7 +64,17 @@ class NeverArrived:
     unseen_tail: Sequence[Op]
 
 
-Miss: TypeAlias = Vanished | NeverArrived
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Intermittent:
+    """The node returned ``write`` after it had lacked it, so a good answer there clears no fault.
+
+    A router that asks a good replica and a stale one in turn does that.
+    """
+
+    write: Op
+
+
+Miss: TypeAlias = Vanished | NeverArrived | Intermittent
 
 
 class _Written(NamedTuple):
@@ -79,7 +94,7 @@ class _Answer(NamedTuple):
 def trace_miss(history: History, evidence: Sequence[Op], read: Op) -> Miss | None:
     """Return what the node of ``read`` had shown of the write in ``evidence`` that it misses.
 
-    Return ``None`` if it is not clear which key lacks a write.
+    Return ``None`` if it is not clear which write that is, or which answers show it.
     """
     found = {answer.key: answer.values for answer in _answers(read)}
     missed = [
@@ -97,31 +112,56 @@ def trace_miss(history: History, evidence: Sequence[Op], read: Op) -> Miss | Non
     answers = [answer for op in witnesses for answer in _answers(op)]
     # The writes that test recovery after the final reads may rightly take time to show.
     writes = [write for op in history.through_final_reads().ops for write in _writes(op)]
-    return _vanished(write, read, writes, answers) or _never_arrived(write, read, writes, answers)
+
+    earlier = [
+        answer
+        for answer in answers
+        if answer.key == write.key and answer.op.invoked <= read.invoked and answer.op is not read
+    ]
+    good_values = _values_that_reflect(write, writes)
+    if all(good_values.isdisjoint(answer.values) for answer in earlier):
+        return _never_arrived(write, read, writes, answers)
+
+    # A value that was written twice does not tell which of the writes a read has seen.
+    counts = Counter(other.value for other in writes if other.key == write.key)
+    unique_values = {value for value in good_values if counts[value] == 1}
+    return _vanished(write, read, found[write.key], unique_values, earlier)
+
+
+def _values_that_reflect(write: _Written, writes: Sequence[_Written]) -> set[Hashable]:
+    """Return the value of ``write`` and, in a register, the values that have replaced it."""
+    if not _replaces(write.op):
+        return {write.value}
+    newer = (other for other in writes if other.key == write.key and precedes(write.op, other.op))
+    return {write.value, *(other.value for other in newer)}
 
 
 def _vanished(
-    write: _Written, read: Op, writes: Sequence[_Written], answers: Sequence[_Answer]
-) -> Vanished | None:
-    rivals = [other for other in writes if other.key == write.key]
-    replaces = any(isinstance(step, Write | CompareAndSet) for step in steps_of(write.op.call))
-    good_values = {write.value}
-    if replaces:
-        good_values.update(other.value for other in rivals if precedes(write.op, other.op))
-    # A value that was written twice does not tell which of the writes a read has seen.
-    counts = Counter(other.value for other in rivals)
-    good_values = {value for value in good_values if counts[value] == 1}
-
-    earlier = [
-        answer for answer in answers if answer.key == write.key and precedes(answer.op, read)
-    ]
+    write: _Written,
+    read: Op,
+    found: tuple[Hashable, ...],
+    good_values: set[Hashable],
+    earlier: Sequence[_Answer],
+) -> Vanished | Intermittent | None:
+    """Find where the ``earlier`` answers turn from ``good_values`` to what ``read`` ``found``."""
     good = [answer.op for answer in earlier if not good_values.isdisjoint(answer.values)]
-    if not good:
+    if not good or not precedes(good[-1], read):
         return None
-    if replaces:  # Another value may be that of a concurrent write, so only ``read`` is known bad.
-        return Vanished(write=write.op, last_good=good[-1], first_bad=read)
-    bad = (answer.op for answer in earlier if precedes(good[-1], answer.op))
-    return Vanished(write=write.op, last_good=good[-1], first_bad=next(bad, read))
+
+    if _replaces(write.op):  # Any other value may be that of a concurrent write.
+        bad = [each.op for each in earlier if each.values == found and precedes(write.op, each.op)]
+    else:
+        later = (answer for answer in earlier if precedes(good[0], answer.op))
+        bad = [answer.op for answer in later if good_values.isdisjoint(answer.values)]
+
+    if bad and precedes(bad[0], good[-1]):
+        return Intermittent(write=write.op)
+    first_bad = next((op for op in bad if precedes(good[-1], op)), read)
+    return Vanished(write=write.op, last_good=good[-1], first_bad=first_bad)
+
+
+def _replaces(op: Op) -> bool:
+    return any(isinstance(step, Write | CompareAndSet) for step in steps_of(op.call))
 
 
 def _never_arrived(
@@ -157,13 +197,23 @@ def _writes_in(answers: Sequence[_Answer], writes: Sequence[_Written]) -> list[O
 
 def _writes(op: Op) -> Iterator[_Written]:
     """Yield the writes of ``op`` that may have taken effect."""
-    for key, value, is_refused in attempted_writes(op):
-        if not is_refused and not isinstance(op.outcome, Failed):
-            yield _Written(op, full_key(op, key), fast_value_key(value))
+    if isinstance(op.outcome, Failed) or did_not_swap(op):
+        return
+    for step in steps_of(op.call):
+        if isinstance(step, Write | CompareAndSet | Add | Append | Enqueue | Send):
+            yield _Written(op, full_key(op, step.key), fast_value_key(written_value(step)))
 
 
 def _answers(op: Op) -> Iterator[_Answer]:
-    if isinstance(op.outcome, Ok):
-        for step, answer in item_steps(op.call, op.outcome):
-            if isinstance(step, Read | CompareAndSet | Dequeue):
-                yield _Answer(op, full_key(op, key_of(step)), identities_of(elements_of(answer)))
+    """Yield what ``op`` found of the writes of other operations."""
+    if not isinstance(op.outcome, Ok):
+        return
+    own = {(write.key, write.value) for write in _writes(op)}
+    for step, answer in item_steps(op.call, op.outcome):
+        if isinstance(step, Read | CompareAndSet | Dequeue | Poll):
+            key, values = full_key(op, step.key), identities_of(elements_of(answer))
+            if isinstance(step, Poll):
+                values = values[1::2]  # The others are offsets.
+            if own:
+                values = tuple(value for value in values if (key, value) not in own)
+            yield _Answer(op, key, values)

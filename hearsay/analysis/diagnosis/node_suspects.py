@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Final
 
 from hearsay.analysis.diagnosis.candidates import (
+    NO_REMARKS,
     active_between,
     describe_calm,
     list_candidates,
-    with_aftermath,
 )
 from hearsay.analysis.diagnosis.fault_context import (
     describe_active_faults,
@@ -18,7 +18,8 @@ from hearsay.analysis.diagnosis.fault_context import (
     destroys_data,
 )
 from hearsay.analysis.diagnosis.suspects import Explanation
-from hearsay.checker.liveness.onsets import fault_at_onset, faults_around_onset
+from hearsay.checker.liveness.aftermath import ended_shortly_before
+from hearsay.checker.liveness.onsets import began_at_onset, fault_at_onset, faults_around_onset
 from hearsay.checker.verdicts.verdict import Anomaly
 from hearsay.histories.cluster.fault_effects import Effect, effects_of
 from hearsay.histories.history import FaultWindow, History
@@ -38,13 +39,14 @@ def explain_node_anomaly(history: History, anomaly: Anomaly) -> Explanation:
     if anomaly.kind not in _SUDDEN:
         return _list(active_between(faults, 0, anomaly.at), faults, anomaly.at)
 
-    recent = with_aftermath(active_between(faults, anomaly.at, anomaly.at), faults, anomaly.at)
-    candidates = {*recent, *_faults_on_files(faults, anomaly.nodes, anomaly.at)}
-    if anomaly.kind == "unexpected death" and len(candidates) == 1:
+    active = active_between(faults, anomaly.at, anomaly.at)
+    recent = active + ended_shortly_before(faults, anomaly.at)
+    on_files = _faults_on_files(faults, anomaly.nodes, anomaly.at)
+    if anomaly.kind == "unexpected death" and len({*recent, *on_files}) == 1:
         failed_restart = describe_restart_crash(recent, anomaly.nodes[-1], 0, anomaly.at)
         if failed_restart:
             return Explanation(failed_restart)
-    return _list([fault for fault in faults if fault in candidates], faults, anomaly.at)
+    return _list(recent + on_files, faults, anomaly.at)
 
 
 def _explain_outage(
@@ -55,8 +57,10 @@ def _explain_outage(
         cuts = describe_active_faults([fault], fault.nodes, fault.began) if fault.cuts else ""
         return Explanation(join_sentences(cuts, describe_damage(fault, fault.nodes)))
 
-    recent = with_aftermath(faults_around_onset(faults, onset_ns), faults, onset_ns)
-    return _list(recent + _faults_on_files(faults, nodes, onset_ns), faults, onset_ns)
+    around = faults_around_onset(faults, onset_ns)
+    fresh = (fault for fault in around if began_at_onset(fault, onset_ns))
+    remarks = dict.fromkeys(fresh, "it began at that time")
+    return _list(around + _faults_on_files(faults, nodes, onset_ns), faults, onset_ns, remarks)
 
 
 def _faults_on_files(
@@ -76,8 +80,12 @@ def _faults_on_files(
 
 
 def _list(
-    candidates: Sequence[FaultWindow], faults: Sequence[FaultWindow], at_ns: int
+    candidates: Sequence[FaultWindow],
+    faults: Sequence[FaultWindow],
+    at_ns: int,
+    remarks: Mapping[FaultWindow, str] = NO_REMARKS,
 ) -> Explanation:
-    if not candidates:
-        return Explanation(describe_calm(faults, at_ns, format_seconds))
-    return Explanation(candidates=list_candidates(candidates, at_ns, format_seconds))
+    earlier = ended_shortly_before(faults, at_ns)
+    if lines := list_candidates(candidates, earlier, at_ns, format_seconds, remarks):
+        return Explanation(candidates=lines)
+    return Explanation(describe_calm(faults, at_ns, format_seconds))

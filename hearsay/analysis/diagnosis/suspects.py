@@ -15,17 +15,22 @@ from itertools import combinations
 from typing import Final, NamedTuple, assert_never
 
 from hearsay.analysis.diagnosis.candidates import (
-    AFTERMATH_NS,
     active_between,
     describe_calm,
     list_candidates,
-    with_aftermath,
 )
 from hearsay.analysis.diagnosis.fault_context import describe_damage
-from hearsay.analysis.diagnosis.last_good import Miss, NeverArrived, Vanished, trace_miss
+from hearsay.analysis.diagnosis.last_good import (
+    Intermittent,
+    Miss,
+    NeverArrived,
+    Vanished,
+    trace_miss,
+)
 from hearsay.base.units import Nanos
 from hearsay.checker.by_workload.failed_sources import attempted_writes
 from hearsay.checker.interface.observations import elements_of, identities_of
+from hearsay.checker.liveness.aftermath import ended_shortly_before, sole_suspect
 from hearsay.checker.liveness.fault_timeline import FAULT_ONSET_SLACK_NS
 from hearsay.checker.losses.missed_writes import (
     LASTING_LOSS,
@@ -57,6 +62,9 @@ from hearsay.histories.text.notation import (
 
 _MISSES: Final = frozenset({LOST_WRITE, STALE_READ, LASTING_LOSS, MISSED_WRITE, "lost-element"})
 """The kinds and symptoms of anomalies in which an answer is older than it may be."""
+
+_PAIRED_OPS_MAX: Final = 20
+"""Only the latest answers of a proof are compared in pairs, since it may have thousands."""
 
 _STOPS: Final = Effect.ENDS_PROCESS | Effect.MAY_END_PROCESS
 
@@ -121,22 +129,25 @@ def explain_by_faults(history: History, anomaly: Anomaly, culprit: Op) -> Explan
         interval = _interval_of_proof(faults, anomaly, evidence, culprit)
     pairs = _pairs_of(history, evidence, culprit)
 
-    if len(interval.faults) == 1 and interval.faults[0].began <= interval.first_bad_ns:
+    only = sole_suspect(interval.faults, faults, interval.since_ns)
+    if only is not None and only.began <= interval.first_bad_ns:
         for pair in pairs:
-            if suspect := pair.suspect(interval.faults[0]):
+            if suspect := pair.suspect(only):
                 has_missed = (is_miss and pair.later is culprit) or pair.is_antidependency(anomaly)
                 story = pair.describe(suspect, clock, has_missed=has_missed)
                 return Explanation(story, pair.blamed)
 
+    earlier = ended_shortly_before(faults, interval.since_ns)
+    lines = list_candidates(
+        interval.faults, earlier, interval.likeliest_ns, clock, interval.remarks
+    )
+    if lines:
+        return Explanation(interval.description, candidates=lines)
+
     if pairs and (text := pairs[0].describe_without_faults(has_missed=is_miss)):
         return Explanation(text, pairs[0].blamed)
-
-    candidates = with_aftermath(interval.faults, faults, interval.since_ns)
-    calm = "" if candidates else describe_calm(history.faults, interval.first_bad_ns, clock)
-    return Explanation(
-        join_sentences(interval.description, calm),
-        candidates=list_candidates(candidates, interval.likeliest_ns, clock, interval.remarks),
-    )
+    calm = describe_calm(history.faults, interval.first_bad_ns, clock)
+    return Explanation(join_sentences(interval.description, calm))
 
 
 def _interval_of_proof(
@@ -176,6 +187,15 @@ def _interval_of_miss(
                 f" {clock(good.completed)} (op {good.index}), and no longer at"
                 f" {clock(bad.completed)} (op {bad.index})",
                 remarks=dict.fromkeys(at_write, "it was active during that write"),
+            )
+        case Intermittent():
+            return _Interval(
+                since_ns=0,
+                first_bad_ns=written_ns,
+                likeliest_ns=written_ns,
+                faults=active_between(faults, 0, read.completed),
+                description=f"some answers{at_node} reflected the write of op {write.index}, and"
+                " others in between did not",
             )
         case NeverArrived(unseen_tail=[_, *_]):
             return _interval_of_unseen_tail(faults, miss, at_node, clock)
@@ -222,6 +242,7 @@ def _pairs_of(history: History, evidence: Sequence[Op], culprit: Op) -> list[_Pa
     nodes = frozenset({op.node for op in history.ops if op.node}.union(named))
     answered = [op for op in evidence if op.node and isinstance(op.outcome, Ok)]
     answered.sort(key=lambda op: (op is culprit, op.completed), reverse=True)
+    del answered[_PAIRED_OPS_MAX:]
     return [_Pair(history, nodes, earlier, later) for later, earlier in combinations(answered, 2)]
 
 
@@ -286,7 +307,7 @@ class _Pair:
 
         is_concurrent = not (precedes(earlier, later) or precedes(later, earlier))
         since_ns = min(earlier.invoked, later.invoked)
-        if is_concurrent and all(fault.ended < since_ns - AFTERMATH_NS for fault in begun):
+        if is_concurrent and all(fault.ended < since_ns for fault in begun):
             return (
                 f"ops {earlier.index} and {later.index} ran at the same time at"
                 f" {join_names(self.blamed)} while no fault was active, which suggests a race"

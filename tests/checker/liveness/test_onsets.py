@@ -95,6 +95,8 @@ LONG_SKEW = replace(kill("n0", began_ms=3_000), kind="clock:skew", ended=Nanos(3
         ([AT_ONSET, kill("n0", began_ms=13_000)], AT_ONSET),
         ([replace(LONG_SKEW, effect=False), AT_ONSET], AT_ONSET),
         ([kill("n0", began_ms=3_000)], None),
+        ([kill("n1", began_ms=7_000), AT_ONSET], AT_ONSET),
+        ([kill("n0", began_ms=7_000), AT_ONSET], None),
         ([LONG_SKEW], None),
         ([LONG_SKEW, AT_ONSET], None),
         ([AT_ONSET, kill("n0", began_ms=12_000)], None),

@@ -74,7 +74,7 @@ def blamed_and_listed(found: Diagnosis) -> tuple[list[float], list[float]]:
     def seconds_in(text: str) -> list[float]:
         return [float(second) for second in re.findall(r", ([\d.]+) s to ", text)]
 
-    return seconds_in(found.description), seconds_in(" ".join(found.candidates))
+    return seconds_in(found.description), sorted(seconds_in(" ".join(found.candidates)))
 
 
 @pytest.mark.parametrize(
@@ -127,19 +127,34 @@ def test_a_candidate_is_listed_with_what_it_did() -> None:
 @pytest.mark.parametrize(
     ("between", "blamed", "listed"),
     [
-        ("2 at n0: read x -> 2 [4.5 s, 4.6 s]", [5], []),
-        ("2 at n0: write x 3 [4.2 s, 4.3 s]\n2 at n0: read x -> 3 [4.5 s, 4.6 s]", [5], []),
-        ("2 at n0: write x 2 [4.2 s, 4.3 s]\n2 at n0: read x -> 2 [4.5 s, 4.6 s]", [], [3, 5]),
-        ("2 at n0: read y -> 2 [4.5 s, 4.6 s]", [], [3, 5]),
-        ("2 at n1: read x -> 2 [4.5 s, 4.6 s]", [], [3, 5]),
+        ("2 at n0: read x -> 2 [7.5 s, 7.6 s]", [8], []),
+        ("2 at n0: write x 3 [7.2 s, 7.3 s]\n2 at n0: read x -> 3 [7.5 s, 7.6 s]", [8], []),
+        ("2 at n0: write x 2 [7.2 s, 7.3 s]\n2 at n0: read x -> 2 [7.5 s, 7.6 s]", [], [3, 8]),
+        ("2 at n0: read y -> 2 [7.5 s, 7.6 s]", [], [3, 8]),
+        ("2 at n1: read x -> 2 [7.5 s, 7.6 s]", [], [3, 8]),
     ],
     ids=["the write", "a newer one", "written twice", "another key", "another node"],
 )
 def test_a_fault_is_cleared_if_the_same_node_returned_the_write_after_it(
     between: str, blamed: list[float], listed: list[float]
 ) -> None:
-    history = lost_write(at(3, "kill"), at(5, "power"), between=between)
+    history = lost_write(at(3, "kill"), at(8, "power"), between=between)
     assert blamed_and_listed(diagnose(history)) == (blamed, listed)
+
+
+@pytest.mark.parametrize(("first", "blamed", "listed"), [("kill", [5], []), ("pause", [], [3, 5])])
+def test_a_different_fault_that_had_just_ended_is_a_rival(
+    first: str, blamed: list[float], listed: list[float]
+) -> None:
+    history = lost_write(at(3, first), at(5, "kill"), between="2 at n0: read x -> 2 [4.5 s, 4.6 s]")
+    assert blamed_and_listed(diagnose(history)) == (blamed, listed)
+
+
+def test_a_good_answer_clears_no_fault_if_a_bad_one_came_before_it() -> None:
+    between = "2 at n0: read x -> 1 [5 s, 5.1 s]\n2 at n0: read x -> 2 [7.5 s, 7.6 s]"
+    found = diagnose(lost_write(at(3, "kill n2"), at(8, "kill"), between=between))
+    assert found.description.endswith("and others in between did not")
+    assert blamed_and_listed(found) == ([], [3, 8])
 
 
 def test_a_fault_during_the_write_is_not_cleared_by_a_later_read() -> None:
@@ -158,13 +173,16 @@ def test_an_element_that_vanished_is_followed_to_the_first_read_without_it() -> 
     found = diagnose_lost_element(
         "0 at n0: add s 1 [1 s, 1.1 s]\n0 at n0: read s -> [1] [4.5 s, 4.6 s]\n"
         "0 at n0: read s -> [] [6.5 s, 6.6 s]\n0 at n0: read s -> [] [20 s, 20.1 s]",
-        *(at(second, "kill n2") for second in (3, 5, 7)),
+        *(at(second, "kill n2") for second in (2, 5, 7)),
     )
     assert found.description == (
         "answers at n0 reflected the write of op 0 until 4.600 s (op 1), and no longer at 6.600 s"
         " (op 2)"
     )
-    assert blamed_and_listed(found) == ([], [5])
+    assert found.candidates == (
+        "kill of n2, 5.000 s to 6.000 s",
+        "ended shortly before: kill of n2, 2.000 s to 3.000 s",
+    )
 
 
 @pytest.mark.parametrize(("read_s", "blamed", "listed"), [(2, [], [3]), (5, [3], [])])
@@ -182,9 +200,9 @@ def test_a_stop_is_not_blamed_for_an_element_that_was_missing_before_it(
 def test_a_write_that_never_arrived_is_followed_back_to_one_that_did() -> None:
     # n0 goes on accepting writes after the partition, until it learns that it has been deposed.
     found = diagnose_lost_element(
-        "0 at n0: add s 1 [4 s, 4.1 s]\n0 at n0: add s 2 [10 s, 10.1 s]\n"
+        "0 at n0: add s 1 [4.5 s, 4.6 s]\n0 at n0: add s 2 [10 s, 10.1 s]\n"
         "0 at n1: read s -> [1] [12 s, 12.1 s]",
-        *(at(1, "kill"), at(5, "partition"), at(10.5, "kill")),
+        *(at(0, "kill"), at(5, "partition"), at(10.5, "kill")),
         add=1,
     )
     assert blamed_and_listed(found) == ([], [5, 10.5])
@@ -192,16 +210,20 @@ def test_a_write_that_never_arrived_is_followed_back_to_one_that_did() -> None:
 
 ADDS = "".join(f"0 at n0: add s {n} [{10 * n} s, {10 * n}.1 s]\n" for n in range(1, 6))
 ENQUEUES = ADDS.replace("add", "enqueue")
+SENDS = re.sub(r"add s (\d)", r"txn { send s \1 } -> nil", ADDS)
+OWN_READS = re.sub(r"add s (\d)", r"txn { append s \1; read s } -> [\1]", ADDS)
 
 
 @pytest.mark.parametrize(
     "text",
     [
         f"{ADDS}0 at n0: read s -> [1, 2] [90 s, 91 s]",
+        f"{SENDS}0 at n0: txn {{ poll s }} -> [0, 1, 1, 2] [90 s, 91 s]",
+        f"{OWN_READS}0 at n0: txn {{ read s }} -> [1, 2] [90 s, 91 s]",
         f"{ENQUEUES}0 at n1: dequeue s -> 1 [80 s, 81 s]\n0 at n1: dequeue s -> 2 [82 s, 83 s]\n"
         "0 at n0: dequeue s: nothing [90 s, 91 s]",
     ],
-    ids=["set", "queue"],
+    ids=["set", "log", "reads of own appends", "queue"],
 )
 def test_if_nothing_got_through_after_some_moment_the_faults_next_to_it_are_listed(
     text: str,
@@ -225,7 +247,15 @@ def test_a_hole_is_not_called_the_end_of_all_writes_and_the_nearest_faults_are_l
     )
     assert "nothing that was written" not in found.description
     assert blamed_and_listed(found) == ([], [22, 27, 32, 37, 42, 47, 52, 57])
-    assert found.candidates[-1] == "and 4 more faults, further from that time"
+    assert found.candidates[-1] == "and 4 more faults; the report shows all faults"
+
+
+def test_many_faults_of_one_kind_do_not_crowd_out_another() -> None:
+    faults = (*(at(second, "pause") for second in range(22, 62, 2)), at(80, "kill n2"))
+    found = diagnose_lost_element(
+        f"{ADDS}0 at n0: read s -> [1, 2, 5] [90 s, 91 s]", *faults, add=2
+    )
+    assert found.candidates[-2] == "kill of n2, 80.000 s to 81.000 s"
 
 
 def test_writes_after_the_final_reads_do_not_count_as_unseen() -> None:
@@ -290,7 +320,8 @@ def test_a_death_right_after_a_restart_is_put_down_to_that_stop() -> None:
         ((at(3, "power"), at(18.5, "kill")), [3, 18.5]),
         ((at(3, "disk"), at(8, "kill")), [3]),
         ((at(18, "kill n2"),), [18]),
-        ((at(17, "kill n2"), at(19.5, "pause"), at(19.6, "partition")), [19.5, 19.6]),
+        ((at(15, "kill n2"), at(19.5, "pause"), at(19.6, "partition")), [19.5, 19.6]),
+        ((at(17, "kill n2"), at(19.9, "pause")), [17, 19.9]),
     ],
 )
 def test_recent_faults_and_those_on_the_files_of_a_failed_node_are_its_candidates(
