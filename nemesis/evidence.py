@@ -19,11 +19,13 @@ class Evidence:
             to say.
         effect: True if the fault took effect on the system; ``None`` if that is unknown.
         lost_files: (node, file) for the files whose unsynced changes a power loss has dropped.
+        outside_files: The data files that it has kept, because they lie outside the directories.
     """
 
     description: str = ""
     effect: bool | None = None
     lost_files: tuple[tuple[str, str], ...] = ()
+    outside_files: tuple[str, ...] = ()
 
 
 NO_TRAFFIC: Final = Evidence("there was no traffic on the affected links", effect=False)
@@ -38,4 +40,5 @@ def merge_evidence(parts: Iterable[Evidence]) -> Evidence:
     # Parts that say the same are mentioned once.
     description = "; ".join(dict.fromkeys(part.description for part in found if part.description))
     lost_files = tuple(file for part in found for file in part.lost_files)
-    return Evidence(description, True in effects if known else None, lost_files)
+    outside_files = tuple(file for part in found for file in part.outside_files)
+    return Evidence(description, True in effects if known else None, lost_files, outside_files)

@@ -46,6 +46,21 @@ def _copy_of(value: Any, copies: dict[int, Any]) -> Any:
     try:
         copied = copy.deepcopy(value, attempt)
     except Exception:  # noqa: BLE001  Locks, files and connections each refuse in their own way.
-        return copy.copy(value) if isinstance(value, dict | list | set) else value
+        return _copy_by_parts(value, copies)
     copies.update(attempt)
+    return copied
+
+
+def _copy_by_parts(value: Any, copies: dict[int, Any]) -> Any:
+    """Copy a container that holds something which cannot be copied; share anything else."""
+    if type(value) is tuple:
+        return tuple(_copy_of(item, copies) for item in value)
+    if not isinstance(value, dict | list | set):
+        return value
+
+    copied = copies[id(value)] = copy.copy(value)
+    if isinstance(copied, dict):
+        copied.update({key: _copy_of(item, copies) for key, item in copied.items()})
+    elif isinstance(copied, list):
+        copied[:] = [_copy_of(item, copies) for item in copied]
     return copied

@@ -250,7 +250,7 @@ _FORMAT_PATTERNS: Final = tuple(
         ("jepsen-text", r":?[\w.-]+[\t ]+:(?:invoke|ok|fail|info)[\t ]"),
         ("isolation-text", r"[rw]\(\d+,"),
         ("jepsen-edn", r"[\[({;]|#[\w.]*\{|\#_"),
-        ("notation", r"process |#|\d"),
+        ("notation", r"process |op \d|#|\d"),
     )
 )
 """The pattern with which the files of each format begin; the first pattern that matches decides."""

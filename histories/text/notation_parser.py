@@ -72,7 +72,8 @@ def parse_history(text: str) -> History:
 
 _TIME: Final = r"(?:\d+(?:\.\d{1,9})?[ ]s|\d+(?:[ ]ns)?)"
 _LINE: Final = re.compile(
-    rf"""(?:process\s+)?(?P<process>\d{{1,30}})(?:\s+at\s+(?P<node>[^\s:]+))?\s*:\s*(?P<what>.*?)
+    rf"""(?:op\s+\d+\s*:\s*)?  # A line that is copied from a proof begins like this.
+         (?:process\s+)?(?P<process>\d{{1,30}})(?:\s+at\s+(?P<node>[^\s:]+))?\s*:\s*(?P<what>.*?)
          \s*\[\s*(?:events\s+)?(?P<invoked>{_TIME})\s*,\s*(?P<completed>{_TIME}|\?)\s*\]""",
     re.VERBOSE,
 )

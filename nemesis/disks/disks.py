@@ -31,6 +31,7 @@ from hearsay.nemesis.disks.crash_points import CrashPoints
 from hearsay.nemesis.disks.damage import DataFiles
 from hearsay.nemesis.disks.faulty_disk import FaultyDisk
 from hearsay.nemesis.disks.outside_files import OutsideFiles
+from hearsay.nemesis.disks.power.page_cache import OUTSIDE_ADVICE
 from hearsay.nemesis.disks.power.shared import SharedSupply
 from hearsay.nemesis.disks.power.supply import PowerSupply, stall_all_syncs
 from hearsay.nemesis.disks.rare_steps import RareSteps
@@ -103,6 +104,7 @@ class Disks(NodeHooks):
         self.has_written = False
         self._outside_files = OutsideFiles()
         self._outside_write = ""
+        self._power_losses: list[Evidence] = []
         self._baseline_s = 0.0
         self.on_note: Callable[[str], None] = lambda _: None
         self.on_refusal: Callable[[str], None] = lambda _: None
@@ -197,13 +199,21 @@ class Disks(NodeHooks):
             self._outside_write = found
 
     def describe_bypass(self) -> str:
-        """Say that the nodes have written only outside their directories; or else return ""."""
-        if self.has_written or not self._outside_write:
-            return ""
-        return (
-            f"{self._outside_write}, and no node wrote in its own directory; keep the data in"
-            " node.directory or node.shared_directory"
-        )
+        """Say that the nodes keep their data outside their directories; or else return ""."""
+        if self._outside_write and not self.has_written:
+            return (
+                f"{self._outside_write}, and no node wrote in its own directory; keep the data in"
+                " node.directory or node.shared_directory"
+            )
+
+        # A node may write a file with its PID in its directory, and its data somewhere else.
+        losses = merge_evidence(self._power_losses)
+        if losses.outside_files and not losses.effect:
+            return (
+                f"no power loss could roll back {losses.outside_files[0]}, which lies outside the"
+                f" node's directory{OUTSIDE_ADVICE}"
+            )
+        return ""
 
     def _has_new_data(self) -> bool:
         nodes = self._nodes.all
@@ -382,7 +392,8 @@ class Disks(NodeHooks):
             parts.append(replace(lost, lost_files=files))
         others = [shared.directory] if hits_shared else []
         parts += [await asyncio.to_thread(self._cut_node, it, torn, others) for it in nodes]
-        return merge_evidence(parts)
+        self._power_losses.append(evidence := merge_evidence(parts))
+        return evidence
 
     def _cut_shared(self, shared: SharedSupply, torn: Tearing) -> Evidence:
         if has_writer_in(os.getpid(), shared.directory):

@@ -17,7 +17,7 @@ from hearsay.nemesis.errors import DECLARE_PORTS, USE_HOSTS, IneffectiveFault
 from hearsay.nemesis.evidence import Evidence
 from hearsay.nemesis.links.conditions import Condition, Cut, Flapping
 from hearsay.nemesis.links.layer import LinkLayer
-from hearsay.nemesis.links.proxy.peers import connected_pairs
+from hearsay.nemesis.links.proxy.peers import connected_pairs, udp_listeners
 from hearsay.nemesis.links.proxy.proxy_layer import ProxyLayer
 from hearsay.system_under_test.interface.node_handle import Node
 from hearsay.system_under_test.interface.system import overrides
@@ -94,16 +94,25 @@ class Links:
             # Only this tells nodes that talk past the proxies from nodes that never talk.  Their
             # connections may be brief, so it looks as often as it can.
             await self._bypasses.scan_now()
+            await self._bypasses.find_udp_listeners()
 
     def describe_bypass(self) -> str:
         """Say which nodes have talked past the proxies; return "" if none has, or they may."""
-        if self._firewall.can_cut or not self._bypasses.ever_direct:
+        if self._firewall.can_cut:
             return ""
-        return _describe_bypass(self._bypasses.ever_direct)
+        if self._bypasses.ever_direct:
+            return _describe_bypass(self._bypasses.ever_direct)
+        # A datagram needs no connection, so nothing shows who sends to such a socket.
+        if self._bypasses.udp_listeners and not self.has_peer_traffic:
+            return (
+                "no node called another through the proxies, which carry only TCP, but UDP sockets"
+                f" are open on {list_names(self._bypasses.udp_listeners)}; {USE_HOSTS}"
+            )
+        return ""
 
     def is_client_quorum(self) -> bool:
         """Return whether each client reaches all nodes, and those have never talked."""
-        return self._has_smart_clients and not (self.has_peer_traffic or self._bypasses.ever_direct)
+        return self._has_smart_clients and not (self.has_peer_traffic or self.describe_bypass())
 
     def is_cut_off_from_quorum(self, node: str) -> bool:
         """Return whether the clients run the quorum, and cannot reach ``node`` at present."""
@@ -197,6 +206,7 @@ class _BypassDetector:
     def __init__(self, root_pids: Callable[[], Mapping[str, int]]) -> None:
         """Store ``root_pids``, a callback that maps each running node to its top process's PID."""
         self.ever_direct: Final[set[Link]] = set()
+        self.udp_listeners: Final[set[str]] = set()
         self._root_pids = root_pids
         self._seen: dict[tuple[frozenset[Link], Condition], set[Link]] = {}
         self._direct: set[Link] = set()
@@ -220,6 +230,10 @@ class _BypassDetector:
         self._direct = {Link(*pair) for pair in pairs}
         self.ever_direct.update(self._direct)
         self._is_outdated = loop_deadline(SCAN_INTERVAL_S)
+
+    async def find_udp_listeners(self) -> None:
+        if len(root_pids := self._root_pids()) > 1:
+            self.udp_listeners.update(await asyncio.to_thread(udp_listeners, root_pids))
 
     async def end(self, links: Collection[Link], condition: Condition) -> Evidence | None:
         """Look a last time; return why the condition does not count, or ``None`` if it does."""

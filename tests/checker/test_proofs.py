@@ -9,10 +9,12 @@ from __future__ import annotations
 import random
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
+from pathlib import Path
 from typing import Any, Final
 
 import pytest
 
+import hearsay
 from hearsay.analysis.checks import run_checker
 from hearsay.base.units import Nanos
 from hearsay.checker.by_workload.failed_sources import attempted_writes
@@ -240,3 +242,10 @@ def test_an_incomplete_proof_is_noticed(dropped: int) -> None:
             return Invalid((replace(anomaly, evidence=(1 - dropped, 3)),))
 
     assert list(false_proofs(Careless(MODELS["register"](None), Condition.REGULAR), OVERWRITTEN))
+
+
+def test_a_proof_can_be_pasted_into_a_file_and_checked(tmp_path: Path) -> None:
+    shown = str(hearsay.check(OVERWRITTEN, model="register")).splitlines()
+    pasted = tmp_path / "proof.txt"
+    pasted.write_text("\n".join(line for line in shown if line.lstrip().startswith("op ")))
+    assert hearsay.check(pasted, model="register").word == "invalid"

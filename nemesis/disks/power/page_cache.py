@@ -36,7 +36,7 @@ _UNSEEN: Final = "not seen being opened"
 _SHARED: Final = "has a name outside the node's directory"
 _NOT_NAMED: Final = "not named by Files(durable=...)"
 _OUTSIDE: Final = "outside the node's directory, or mounted there"
-_OUTSIDE_ADVICE: Final = (
+OUTSIDE_ADVICE: Final = (
     "; let Files(durable=...) name the data, and keep them in node.directory or, if several nodes"
     " open them, in node.shared_directory"
 )
@@ -320,13 +320,14 @@ class PageCache:
         parts += [
             f"kept {self._format_paths(paths)} ({reason})" for reason, paths in skipped.items()
         ]
-        advice = _OUTSIDE_ADVICE if _OUTSIDE in skipped else ""
+        advice = OUTSIDE_ADVICE if _OUTSIDE in skipped else ""
         node = self._directory.name
         lost_paths = dict.fromkeys([*hit, *resized, *undone])
         return Evidence(
             f"{node} {', and '.join(parts)}{advice}",
             bool(reached and not missed),
             tuple((node, self._relative_name(path)) for path in lost_paths),
+            outside_files=tuple(map(self._relative_name, skipped.get(_OUTSIDE, ()))),
         )
 
     def _relative_name(self, path: Path) -> str:

@@ -49,14 +49,26 @@ def connected_pairs(root_pids: Mapping[str, int]) -> set[tuple[str, str]]:
     ``root_pids`` maps each node to the ID of its top process; all its descendants belong to the
     node.
     """
-    owners = {
+    owners = _nodes_by_socket(root_pids)
+    ends = (*_inet_socket_pairs("tcp"), *_inet_socket_pairs("udp"), *_unix_socket_pairs())
+    pairs = {(owners[near], owners[far]) for near, far in ends if {near, far} <= owners.keys()}
+    return {each for a, b in pairs if a != b for each in ((a, b), (b, a))}
+
+
+def udp_listeners(root_pids: Mapping[str, int]) -> set[str]:
+    """Return the nodes that have a UDP socket to which anybody may send."""
+    sockets = [*_query_sockets("udp")] or _read_sockets("udp")
+    inodes = {inode for state, *_, inode in sockets if state == _LISTENING["udp"]}
+    owners = _nodes_by_socket(root_pids) if inodes else {}
+    return {owners[inode] for inode in inodes & owners.keys()}
+
+
+def _nodes_by_socket(root_pids: Mapping[str, int]) -> dict[int, str]:
+    return {
         inode: node
         for process, node in _nodes_by_process(root_pids).items()
         for inode in sockets_of(process.pid)
     }
-    ends = (*_inet_socket_pairs("tcp"), *_inet_socket_pairs("udp"), *_unix_socket_pairs())
-    pairs = {(owners[near], owners[far]) for near, far in ends if {near, far} <= owners.keys()}
-    return {each for a, b in pairs if a != b for each in ((a, b), (b, a))}
 
 
 def _nodes_by_process(root_pids: Mapping[str, int]) -> dict[tree.TreeProcess, str]:

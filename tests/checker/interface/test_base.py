@@ -42,6 +42,15 @@ class BesideLock(Remembers):
         self.seen = [threading.Lock()]
 
 
+class InDictWithLock(Remembers):
+    def __init__(self) -> None:
+        self.state: dict[str, Any] = {"lock": threading.Lock(), "seen": []}
+
+    @property
+    def seen(self) -> Any:
+        return self.state["seen"]
+
+
 class InClass(Remembers):
     seen: ClassVar[list[int]] = []  # type: ignore[misc]
 
@@ -51,7 +60,7 @@ class InSlot(Remembers):
     seen: list[int] = field(default_factory=list)
 
 
-@pytest.mark.parametrize("kind", [InAttribute, BesideLock, InClass, InSlot])
+@pytest.mark.parametrize("kind", [InAttribute, BesideLock, InDictWithLock, InClass, InSlot])
 def test_a_check_does_not_see_the_state_of_an_earlier_one(kind: type[Remembers]) -> None:
     checker = kind()
     assert isinstance(checker.check(HISTORY, Budget()), Valid)

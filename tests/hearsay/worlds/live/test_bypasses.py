@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 import hearsay
-from hearsay import Add, Call, Clients, Indeterminate, Node, Ok, Outcome
+from hearsay import Add, Call, Clients, Files, Indeterminate, Node, Ok, Outcome
 from hearsay.checker.verdicts.verdict import Inconclusive
 from hearsay.histories.cluster.event import Completed
 from tests.system_under_test.sets_on_disk import Client, SetsOnDisk
@@ -25,6 +25,11 @@ while True:
         link.recv(1)
     except (OSError, ValueError):
         time.sleep(0.05)
+"""
+LISTENER = """
+import socket
+(listener := socket.socket(type=socket.SOCK_DGRAM)).bind(("127.0.0.1", 0))
+listener.recv(1)
 """
 
 
@@ -48,6 +53,21 @@ class Direct(SetsOnDisk):
     async def connect(self, node: Node) -> Client:
         host, port = node.address_of("n0").split(":")
         return Client(*await asyncio.open_connection(host, int(port)))
+
+
+class OutsideWithPidFile(Outside):
+    files = Files()
+
+    def command(self, node: Node) -> list[str]:
+        return ["sh", "-c", 'echo $$ > pid; exec "$@"', "sh", *super().command(node)]
+
+
+class Datagrams(Direct):
+    """Each node also has a UDP socket."""
+
+    def command(self, node: Node) -> list[str]:
+        script = '"$0" -c "$1" & shift; exec "$@"'
+        return ["sh", "-c", script, sys.executable, LISTENER, *SetsOnDisk.command(self, node)]
 
 
 class QuorumClient:
@@ -104,12 +124,17 @@ def run(
 
 @pytest.mark.parametrize(
     ("system", "nodes", "kind", "remedy"),
-    [(Outside, 1, "power", "node.directory"), (Direct, 2, "partition:isolate", "address_of")],
+    [
+        (Outside, 1, "power", "node.directory"),
+        (OutsideWithPidFile, 1, "power", "node.directory"),
+        (Direct, 2, "partition:isolate", "address_of"),
+        (Datagrams, 2, "partition:isolate", "UDP"),
+    ],
 )
 def test_a_fault_that_is_evaded_is_not_made_up_for_by_another(
     tmp_path: Path, system: type[SetsOnDisk], nodes: int, kind: str, remedy: str
 ) -> None:
-    done = run(system, tmp_path, "kill", kind, nodes=nodes)
+    done = run(system, tmp_path, kind, "kill", nodes=nodes)
     assert isinstance(verdict := done.verdicts["faults"], Inconclusive)
     assert remedy in verdict.detail
 
