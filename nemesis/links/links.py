@@ -93,8 +93,7 @@ class Links:
         else:
             # Only this tells nodes that talk past the proxies from nodes that never talk.  Their
             # connections may be brief, so it looks as often as it can.
-            await self._bypasses.scan_now()
-            await self._bypasses.find_udp_listeners()
+            await self._bypasses.scan_for_any_contact()
 
     def describe_bypass(self) -> str:
         """Say which nodes have talked past the proxies; return "" if none has, or they may."""
@@ -220,20 +219,23 @@ class _BypassDetector:
         if not self._seen:
             return
         if self._is_outdated():
-            await self.scan_now()
+            self._direct = await self._find_direct_links()
+            self._is_outdated = loop_deadline(SCAN_INTERVAL_S)
         for (links, _), seen in self._seen.items():
             seen.update(links & self._direct)
 
-    async def scan_now(self) -> None:
-        root_pids = self._root_pids()
-        pairs = await asyncio.to_thread(connected_pairs, root_pids) if len(root_pids) > 1 else ()
-        self._direct = {Link(*pair) for pair in pairs}
-        self.ever_direct.update(self._direct)
-        self._is_outdated = loop_deadline(SCAN_INTERVAL_S)
-
-    async def find_udp_listeners(self) -> None:
+    async def scan_for_any_contact(self) -> None:
+        """Look for any sign that nodes talk past the proxies, whatever conditions are active."""
+        await self._find_direct_links()
         if len(root_pids := self._root_pids()) > 1:
             self.udp_listeners.update(await asyncio.to_thread(udp_listeners, root_pids))
+
+    async def _find_direct_links(self) -> set[Link]:
+        root_pids = self._root_pids()
+        pairs = await asyncio.to_thread(connected_pairs, root_pids) if len(root_pids) > 1 else ()
+        direct = {Link(*pair) for pair in pairs}
+        self.ever_direct.update(direct)
+        return direct
 
     async def end(self, links: Collection[Link], condition: Condition) -> Evidence | None:
         """Look a last time; return why the condition does not count, or ``None`` if it does."""

@@ -43,7 +43,7 @@ def test_a_stack_trace_is_mentioned_beside_the_proof(tmp_path: Path) -> None:
         'Traceback (most recent call last):\n  File "log.py", line 3, in f\nKeyError: 7\n'
     )
     screen = hearsay_here("check", run.path).stdout
-    assert screen.startswith("Invalid")
+    assert screen.splitlines()[1].startswith("Invalid")
     assert "warning: n0 logged a stack trace: KeyError: 7" in screen
 
 

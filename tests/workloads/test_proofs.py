@@ -185,10 +185,11 @@ def test_a_proof_for_a_model_is_invalid_by_itself_under_each_condition(
 @pytest.mark.parametrize(
     "seeds",
     [
-        pytest.param(range(20), marks=pytest.mark.full),
+        pytest.param(range(3), marks=pytest.mark.deep),
+        pytest.param(range(3, 20), marks=pytest.mark.full),
         pytest.param(range(20, 200), marks=pytest.mark.soak),
     ],
-    ids=["many", "rest"],
+    ids=["few", "many", "rest"],
 )
 @pytest.mark.parametrize("name", WORKLOADS)
 def test_a_proof_for_a_workload_is_invalid_by_itself(name: str, seeds: range) -> None:
