@@ -81,7 +81,7 @@ def _label(fault: FaultWindow, clock: TimeFormatter) -> str:
 
 
 def describe_calm(faults: Sequence[FaultWindow], at_ns: int, clock: TimeFormatter) -> str:
-    """Say that no fault was active at ``at_ns``, and since when; "" if the run had no fault."""
+    """Say that no fault was in effect at ``at_ns``, and since when; "" if the run had no fault."""
     if not faults:
         return ""
     ends_ns = [fault.ended for fault in faults if fault.ended < at_ns]
@@ -89,6 +89,6 @@ def describe_calm(faults: Sequence[FaultWindow], at_ns: int, clock: TimeFormatte
         return f"no fault had taken effect by {clock(Nanos(at_ns))}"
     # The last fault is not named, because a reader would take it for the cause.
     return (
-        f"no fault was active at {clock(Nanos(at_ns))}: the last one had ended"
+        f"no fault was in effect at {clock(Nanos(at_ns))}: the last one had ended"
         f" {describe_duration(at_ns - max(ends_ns))} earlier"
     )

@@ -1,11 +1,12 @@
 """Find the time in which a write went missing: from the last good to the first bad observation.
 
 The proof of a loss may be an addition at 1 s and a final read at 60 s, with twenty faults between
-them.  The other reads at the same node narrow that down, in one of three ways:
+them.  The other reads at the same node may narrow that down:
 
-1. The node returned the element at 30.1 s, and no longer at 31.4 s.
-2. The node returned nothing that was written after 0.9 s, although it did return older writes.
-3. Neither holds.  Then the last good observation is the newest earlier write that it did return.
+1. The node returned the element at 30.1 s, and no longer at 31.4 s (``Vanished``).
+2. The node never returned it (``NeverArrived``).  The last good observation is then the newest
+   earlier write that the node did return.  Perhaps it returned no later write either.
+3. The node returned it at some times and not at others, which narrows nothing (``Intermittent``).
 """
 
 from __future__ import annotations

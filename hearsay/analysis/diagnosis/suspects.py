@@ -138,10 +138,8 @@ def explain_by_faults(history: History, anomaly: Anomaly, culprit: Op) -> Explan
                 return Explanation(story, pair.blamed)
 
     earlier = ended_shortly_before(faults, interval.since_ns)
-    lines = list_candidates(
-        interval.faults, earlier, interval.likeliest_ns, clock, interval.remarks
-    )
-    if lines:
+    near_ns, remarks = interval.likeliest_ns, interval.remarks
+    if lines := list_candidates(interval.faults, earlier, near_ns, clock, remarks):
         return Explanation(interval.description, candidates=lines)
 
     if pairs and (text := pairs[0].describe_without_faults(has_missed=is_miss)):

@@ -333,7 +333,7 @@ def test_recent_faults_and_those_on_the_files_of_a_failed_node_are_its_candidate
 @pytest.mark.parametrize("anomaly", [DEATH, OUTAGE], ids=["death", "outage"])
 def test_a_fault_is_not_named_just_because_it_was_the_last(anomaly: Anomaly) -> None:
     assert diagnose_nodes(anomaly, at(3, "kill")) == Diagnosis(
-        "no fault was active at 20.000 s: the last one had ended 16.0 s earlier"
+        "no fault was in effect at 20.000 s: the last one had ended 16.0 s earlier"
     )
 
 
