@@ -203,12 +203,14 @@ class Disks(NodeHooks):
         if self._outside_write and not self.has_written:
             return (
                 f"{self._outside_write}, and no node wrote in its own directory; keep the data in"
-                " node.directory or node.shared_directory"
+                " node.directory or node.shared_directory, and print mere messages instead"
             )
 
-        # A node may write a file with its PID in its directory, and its data somewhere else.
+        # A node may write its PID or its messages into its directory, and its data somewhere else.
+        # But if it syncs files in there, those are its data, and the one outside is incidental.
         losses = merge_evidence(self._power_losses)
-        if losses.outside_files and not losses.effect:
+        has_synced = any(supply.has_synced_data for supply in self._supplies_of(*self._supplies))
+        if losses.outside_files and not (losses.effect or has_synced):
             return (
                 f"no power loss could roll back {losses.outside_files[0]}, which lies outside the"
                 f" node's directory{OUTSIDE_ADVICE}"

@@ -80,13 +80,8 @@ def damage_done(fault: FaultWindow, nodes: Collection[str]) -> str:
     """Return the predicate of that sentence: "dropped unsynced data of the file wal on n0"."""
     effects = effects_of(fault.kind)
     if fault.is_power_loss:
-        lost = [(node, file) for node, file in fault.lost_files if node in nodes]
-        if not lost:
-            return ""
-        names = {file for _, file in lost}
-        files, noun = list_names(names), "file" if len(names) == 1 else "files"
-        owners = _format_nodes({node for node, _ in lost})
-        return f"dropped unsynced data of the {noun} {files} on {owners}"
+        return _describe_lost_files([each for each in fault.lost_files if each[0] in nodes])
+
     # These faults learn only when they are undone which system calls they have hit.
     if effects & (Effect.DEGRADES_DISK | Effect.MAY_END_PROCESS):
         record = fault.evidence
@@ -95,6 +90,22 @@ def damage_done(fault: FaultWindow, nodes: Collection[str]) -> str:
     else:
         record = ""
     return record and f"reported: {record}"
+
+
+def _describe_lost_files(lost: Sequence[tuple[str, str]]) -> str:
+    """Say which files lost data on which nodes; ``lost`` has pairs of a node and a file."""
+    owners: dict[str, set[str]] = {}
+    for node, file in lost:
+        owners.setdefault(file, set()).add(node)
+    files_by_owners: dict[str, list[str]] = {}
+    for file, nodes in owners.items():
+        files_by_owners.setdefault(_format_nodes(nodes), []).append(file)
+
+    parts = [
+        f"of the {'file' if len(files) == 1 else 'files'} {list_names(files)} on {nodes}"
+        for nodes, files in files_by_owners.items()
+    ]
+    return f"dropped unsynced data {', and '.join(parts)}" if parts else ""
 
 
 def faults_on_node(

@@ -124,9 +124,16 @@ def trace_miss(history: History, evidence: Sequence[Op], read: Op) -> Miss | Non
         return _never_arrived(write, read, writes, answers)
 
     # A value that was written twice does not tell which of the writes a read has seen.
-    counts = Counter(other.value for other in writes if other.key == write.key)
-    unique_values = {value for value in good_values if counts[value] == 1}
-    return _vanished(write, read, found[write.key], unique_values, earlier)
+    rivals = [other for other in writes if other.key == write.key]
+    counts = Counter(other.value for other in rivals)
+    older = [other.value for other in rivals if precedes(other.op, write.op)]
+    return _vanished(
+        write,
+        read,
+        earlier,
+        good_values={value for value in good_values if counts[value] == 1},
+        stale_answers={found[write.key], *((value,) for value in older if counts[value] == 1)},
+    )
 
 
 def _values_that_reflect(write: _Written, writes: Sequence[_Written]) -> set[Hashable]:
@@ -140,17 +147,19 @@ def _values_that_reflect(write: _Written, writes: Sequence[_Written]) -> set[Has
 def _vanished(
     write: _Written,
     read: Op,
-    found: tuple[Hashable, ...],
-    good_values: set[Hashable],
     earlier: Sequence[_Answer],
+    *,
+    good_values: set[Hashable],
+    stale_answers: set[tuple[Hashable, ...]],
 ) -> Vanished | Intermittent | None:
-    """Find where the ``earlier`` answers turn from ``good_values`` to what ``read`` ``found``."""
+    """Find where the ``earlier`` answers stop showing ``good_values``."""
     good = [answer.op for answer in earlier if not good_values.isdisjoint(answer.values)]
     if not good or not precedes(good[-1], read):
         return None
 
     if _replaces(write.op):  # Any other value may be that of a concurrent write.
-        bad = [each.op for each in earlier if each.values == found and precedes(write.op, each.op)]
+        later = (answer for answer in earlier if precedes(write.op, answer.op))
+        bad = [answer.op for answer in later if answer.values in stale_answers]
     else:
         later = (answer for answer in earlier if precedes(good[0], answer.op))
         bad = [answer.op for answer in later if good_values.isdisjoint(answer.values)]

@@ -66,7 +66,7 @@ _CACHE_BYPASS_TRAPS: Final = (
 """After these calls a node may write pages again unseen, or take what it reads for the disk's."""
 _FALLOC_FL_KEEP_SIZE: Final = 1
 """The only mode of ``fallocate`` that changes no data."""
-_SCRATCH: Final = re.compile(r"^/(proc/|sys/|dev/shm/sem\.)|/hsperfdata_|/__pycache__/")
+_SCRATCH: Final = re.compile(r"^/(proc/|sys/|dev/shm/sem\.)|/hsperfdata_|/__pycache__/|\.pyc$")
 """Files outside a node's directory that its runtime writes, and that hold no data."""
 _NO_IO_URING: Final = (
     "Hearsay refused it io_uring (ENOSYS), because a power loss could not see the syncs in there"
@@ -88,6 +88,7 @@ class PowerSupply:
 
     Attributes:
         opened_beside: The entries beside ``directory`` in which it has opened files for writing.
+        has_synced_data: Whether it has synced a file in ``directory`` while it served.
     """
 
     def __init__(
@@ -106,6 +107,8 @@ class PowerSupply:
         self.traps: Final = (*_TRAPS, *(_CACHE_BYPASS_TRAPS if syncs_fail else ()))
         self.directory: Final = directory.resolve()
         self.opened_beside: Final[set[Path]] = set()
+        self.has_synced_data = False
+        self._is_serving = False
         self._patterns = tuple(files.durable)
         self._cache = PageCache(
             self.directory,
@@ -126,11 +129,12 @@ class PowerSupply:
     def on_start(self) -> None:
         """Call this just before the node starts."""
         with self._lock:
-            self._is_failing = False
+            self._is_failing = self._is_serving = False
             self._cache.on_start(utc_now())
 
     def on_serving(self) -> None:
         """Call this when the node has started: what it writes from now on counts as its data."""
+        self._is_serving = True
         self._cache.on_serving(utc_now())
 
     def on_stop(self) -> None:
@@ -143,7 +147,8 @@ class PowerSupply:
         with self._lock:
             self._cache.find_created()
             self._cache.sync(self._cache.watched, force=True)
-            self._cache.on_serving(utc_now())
+            self._is_serving = True
+        self._cache.on_serving(utc_now())
 
     def catch_up(self) -> None:
         """Make the copies that were put off; call this often."""
@@ -251,6 +256,7 @@ class PowerSupply:
         if self._unnotified_fds and (call.pid(), call.descriptor) in self._unnotified_fds:
             for inode in synced:
                 cache.change(inode, DurableCopy.stop_skipping_pages)
+        self._note_synced(synced)
         cache.sync(synced, force=self._is_failing or self._syncs_fail)
         if self._syncs_file_system(call):
             cache.sync_directory(None)
@@ -265,7 +271,10 @@ class PowerSupply:
         match call.name:
             case name if name in WRITES:
                 self._tracks_writes = True
-                update = partial(DurableCopy.write, call=call, span=call.write_span(status.st_size))
+                span = call.write_span(status.st_size)
+                if span.is_durable:
+                    self._note_synced([inode_of(status)])
+                update = partial(DurableCopy.write, call=call, span=span)
             case "mmap" | "fcntl" | "fadvise64":
                 update = DurableCopy.stop_skipping_pages
             case "fallocate" if second & ~_FALLOC_FL_KEEP_SIZE:
@@ -282,6 +291,10 @@ class PowerSupply:
                 )
         if call.name != "fcntl" or second == fcntl.F_SETFL:
             self._cache.change(inode_of(status), update)
+
+    def _note_synced(self, files: Collection[Inode]) -> None:
+        if self._is_serving and not self.has_synced_data:
+            self.has_synced_data = not set(files).isdisjoint(self._cache.watched)
 
     def _synced_by(self, call: SystemCall) -> Collection[Inode]:
         if self._syncs_file_system(call):

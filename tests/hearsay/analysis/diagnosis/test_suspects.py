@@ -150,6 +150,24 @@ def test_a_different_fault_that_had_just_ended_is_a_rival(
     assert blamed_and_listed(diagnose(history)) == (blamed, listed)
 
 
+def test_any_older_value_of_a_register_is_a_bad_observation() -> None:
+    history = parse_history(
+        "0 at n0: write x 1 [0.5 s, 0.6 s]\n0 at n0: write x 2 [1 s, 1.1 s]\n"
+        "0 at n0: write x 3 [2 s, 2.1 s]\n0 at n0: read x -> 3 [3 s, 3.1 s]\n"
+        "0 at n0: read x -> 2 [4 s, 4.1 s]\n0 at n0: read x -> 1 [9 s, 9.1 s]"
+    )
+    history = replace(history, faults=(at(5, "kill"),))
+    lost = Anomaly("nonlinearizable", "", symptom="lost-write", evidence=(0, 2, 5))
+    assert blamed_and_listed(diagnose_by_faults(history, lost)) == ([], [])
+
+
+def test_each_lost_file_is_named_with_its_own_nodes() -> None:
+    lost = (("n0", "wal"), ("n0", "shared/done"), ("n1", "shared/done"))
+    power = replace(at(3, "power"), nodes=("n0", "n1"), lost_files=lost)
+    (line, _) = diagnose(lost_write(power, at(5, "kill"))).candidates
+    assert line.endswith("of the file wal on n0, and of the file shared/done on n0 and n1")
+
+
 def test_a_good_answer_clears_no_fault_if_a_bad_one_came_before_it() -> None:
     between = "2 at n0: read x -> 1 [5 s, 5.1 s]\n2 at n0: read x -> 2 [7.5 s, 7.6 s]"
     found = diagnose(lost_write(at(3, "kill n2"), at(8, "kill"), between=between))

@@ -62,6 +62,16 @@ class OutsideWithPidFile(Outside):
         return ["sh", "-c", 'echo $$ > pid; exec "$@"', "sh", *super().command(node)]
 
 
+class LogsOutside(SetsOnDisk):
+    """The data are synced in the node's directory, but its messages go to a file elsewhere."""
+
+    files = Files()
+
+    def command(self, node: Node) -> list[str]:
+        script = 'while echo hello >> ../messages; do sleep 0.1; done & exec "$@"'
+        return ["sh", "-c", script, "sh", *super().command(node)]
+
+
 class Datagrams(Direct):
     """Each node also has a UDP socket."""
 
@@ -137,6 +147,12 @@ def test_a_fault_that_is_evaded_is_not_made_up_for_by_another(
     done = run(system, tmp_path, kind, "kill", nodes=nodes)
     assert isinstance(verdict := done.verdicts["faults"], Inconclusive)
     assert remedy in verdict.detail
+
+
+def test_a_file_outside_is_incidental_if_the_node_syncs_its_own(tmp_path: Path) -> None:
+    done = run(LogsOutside, tmp_path, "power", "kill", nodes=1)
+    assert "messages" in done.history.faults[0].detail
+    assert done, done
 
 
 @pytest.mark.full
