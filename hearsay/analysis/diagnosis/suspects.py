@@ -129,7 +129,7 @@ def explain_by_faults(history: History, anomaly: Anomaly, culprit: Op) -> Explan
         interval = _interval_of_proof(faults, anomaly, evidence, culprit)
     pairs = _pairs_of(history, evidence, culprit)
 
-    only = sole_suspect(interval.faults, faults, interval.since_ns)
+    only = sole_suspect(_without_idle_stops(interval.faults), faults, interval.since_ns)
     if only is not None and only.began <= interval.first_bad_ns:
         for pair in pairs:
             if suspect := pair.suspect(only):
@@ -232,6 +232,22 @@ def _interval_of_unseen_tail(
         f"{at_node}, although {format_count(len(miss.unseen_tail), 'write')} were acknowledged",
         remarks=remarks,
     )
+
+
+def _without_idle_stops(faults: Sequence[FaultWindow]) -> list[FaultWindow]:
+    """Leave out the stops that had nothing left to lose.
+
+    n0 acknowledges a write, loses power and with it unsynced data, and is killed later.  A kill
+    loses only what a process has in memory, and the process that took the write was gone by then.
+    """
+
+    def is_idle(stop: FaultWindow) -> bool:
+        if effects_of(stop.kind) != Effect.ENDS_PROCESS or stop.lost_files:
+            return False
+        losses = (fault for fault in faults if fault.lost_files and fault.began < stop.began)
+        return any(set(stop.nodes) <= set(loss.nodes) for loss in losses)
+
+    return [fault for fault in faults if not is_idle(fault)]
 
 
 def _pairs_of(history: History, evidence: Sequence[Op], culprit: Op) -> list[_Pair]:

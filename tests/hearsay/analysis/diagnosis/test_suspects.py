@@ -103,11 +103,30 @@ def test_the_only_fault_is_blamed_if_what_it_did_explains_the_two_answers(
     assert blamed_and_listed(diagnose(lost_write(fault, reader=reader))) == (blamed, listed)
 
 
-@pytest.mark.parametrize("first", ["kill", "kill n2", "power", "pause", "partition"])
+@pytest.mark.parametrize("first", ["kill", "kill n2", "synced power", "pause", "partition"])
 @pytest.mark.parametrize("second", ["kill", "kill n2", "damage"])
 def test_of_two_faults_between_the_observations_neither_is_blamed(first: str, second: str) -> None:
     found = diagnose(lost_write(at(3, first), at(5, second)))
     assert blamed_and_listed(found) == ([], [3, 5])
+
+
+@pytest.mark.parametrize(
+    ("second", "blamed", "listed"),
+    [
+        ("kill", [3], []),
+        ("idle power", [3], []),
+        ("power", [], [3, 5]),
+        ("damage", [], [3, 5]),
+        ("kill n2", [], [3, 5]),
+    ],
+)
+def test_a_power_loss_that_dropped_data_is_not_rivalled_by_a_mere_restart_of_its_node(
+    second: str, blamed: list[float], listed: list[float]
+) -> None:
+    assert blamed_and_listed(diagnose(lost_write(at(3, "power"), at(5, second)))) == (
+        blamed,
+        listed,
+    )
 
 
 def test_a_node_is_not_said_to_have_answered_while_it_was_paused() -> None:
@@ -164,7 +183,7 @@ def test_any_older_value_of_a_register_is_a_bad_observation() -> None:
 def test_each_lost_file_is_named_with_its_own_nodes() -> None:
     lost = (("n0", "wal"), ("n0", "shared/done"), ("n1", "shared/done"))
     power = replace(at(3, "power"), nodes=("n0", "n1"), lost_files=lost)
-    (line, _) = diagnose(lost_write(power, at(5, "kill"))).candidates
+    (line, _) = diagnose(lost_write(power, at(5, "pause"))).candidates
     assert line.endswith("of the file wal on n0, and of the file shared/done on n0 and n1")
 
 
