@@ -41,7 +41,7 @@ EVERY_WORKLOAD = "tests/hearsay/test_every_workload.py"
 PROPERTIES = (
     "tests/nemesis",
     "tests/histories",
-    "tests/hearsay/worlds/simulated",
+    "tests/hearsay/built_in_cluster/simulated",
     "tests/system_under_test/gossip_raft/core",
     "tests/workloads",
     EVERY_WORKLOAD,

@@ -16,6 +16,8 @@ from rich.table import Table
 
 from benchmarks.partitions import outage_s, spread
 from hearsay.base.units import MS, SECOND, Nanos
+from hearsay.built_in_cluster.simulated.plan import SimulatedPlan
+from hearsay.built_in_cluster.simulated.run import simulate
 from hearsay.nemesis.faults.disk import DiskFull
 from hearsay.nemesis.faults.fault import Fault
 from hearsay.nemesis.faults.network import Isolate, LossyLinks, Shun, Sieve
@@ -30,8 +32,6 @@ from hearsay.system_under_test.gossip_raft.simulation.cluster import (
     SimulatedCluster,
 )
 from hearsay.system_under_test.gossip_raft.simulation.network import SimulatedNetwork
-from hearsay.worlds.simulated.plan import SimulatedPlan
-from hearsay.worlds.simulated.run import simulate
 
 FAULT_S: Final = 12
 IDLE_S: Final = 10

@@ -18,15 +18,15 @@ from rich.table import Table
 
 from benchmarks.simulated_polls import SimulatedPolling
 from hearsay.base.garbage_collection import relax_gc
+from hearsay.built_in_cluster.simulated.audits import AUDITS
+from hearsay.built_in_cluster.simulated.checks import trace_checks
+from hearsay.built_in_cluster.simulated.plan import SimulatedPlan
+from hearsay.built_in_cluster.simulated.run import SimulationResult, simulate
 from hearsay.checker.interface.base import Budget
 from hearsay.checker.raft.invariants import check_invariants
 from hearsay.checker.raft.polls.polls import record_polls
 from hearsay.checker.verdicts.verdict import Invalid, Valid, Verdict
 from hearsay.histories.cluster.poll import NodePoll, StatusPoll
-from hearsay.worlds.simulated.audits import AUDITS
-from hearsay.worlds.simulated.checks import trace_checks
-from hearsay.worlds.simulated.plan import SimulatedPlan
-from hearsay.worlds.simulated.run import SimulationResult, simulate
 from tests.zoo.catalogue import CATALOGUE, zoo_installed
 from tests.zoo.guided_swarm import plan_for_mutant
 

@@ -30,8 +30,8 @@ def main() -> None:
     coverage = Coverage(data_file=None, branch=True, include=MEASURED, config_file=False)
     coverage.start()
     # Imported only now, or the lines that define things would count as missed.
-    from hearsay.worlds.simulated.exploration.explorers import explorer_of  # noqa: PLC0415
-    from hearsay.worlds.simulated.run import simulate  # noqa: PLC0415
+    from hearsay.built_in_cluster.simulated.exploration.explorers import explorer_of  # noqa: PLC0415
+    from hearsay.built_in_cluster.simulated.run import simulate  # noqa: PLC0415
 
     relax_gc()
     spec, _ = read_spec(arguments.file)

@@ -16,14 +16,14 @@ from rich.table import Table
 
 from hearsay.base.garbage_collection import relax_gc
 from hearsay.base.wall_clock import cpu_seconds
+from hearsay.built_in_cluster.simulated.faults import SIMULATED_FAULTS
+from hearsay.built_in_cluster.simulated.plan import SimulatedPlan
+from hearsay.built_in_cluster.simulated.run import simulate
 from hearsay.checker.interface.base import Budget
 from hearsay.checker.verdicts.verdict import Valid
 from hearsay.options.options import RunOptions
 from hearsay.planning.faults import plan_faults
 from hearsay.system_under_test.gossip_raft.simulation.cluster import ClusterOptions
-from hearsay.worlds.simulated.faults import SIMULATED_FAULTS
-from hearsay.worlds.simulated.plan import SimulatedPlan
-from hearsay.worlds.simulated.run import simulate
 
 SECONDS = 60.0
 CONCURRENCY = 10

@@ -13,6 +13,7 @@ from .base.errors import EnvironmentFailure as EnvironmentFailure
 from .base.errors import HearsayError as HearsayError
 from .base.errors import ReportError as ReportError
 from .base.user_errors import UserCodeFailed as UserCodeFailed
+from .built_in_cluster.simulated.shrinking.regression import read_regression as read_regression
 from .checker.inconclusive.answers import MalformedAnswer as MalformedAnswer
 from .checker.interface.base import Checker as Checker
 from .checker.interface.model import Choice as Choice

@@ -22,7 +22,7 @@ from hearsay.nemesis.conditions import (
 )
 from hearsay.nemesis.evidence import Evidence
 from hearsay.nemesis.links.conditions import Condition
-from hearsay.system_under_test.nodes.holds import StartHolds
+from hearsay.system_under_test.nodes.start_blockers import StartBlockers
 
 
 class Capability(Enum):
@@ -46,7 +46,7 @@ class NodeControl(Protocol):
     """The processes of the nodes."""
 
     @property
-    def holds(self) -> StartHolds: ...
+    def start_blockers(self) -> StartBlockers: ...
 
     def is_up(self, node: NodeId) -> bool:
         """Return whether the node runs, is paused, or is being started."""

@@ -9,7 +9,7 @@ from hearsay.base.names import NodeId
 from hearsay.nemesis.conditions import Link
 from hearsay.nemesis.evidence import Evidence
 from hearsay.nemesis.links.conditions import Condition, Cut
-from hearsay.system_under_test.nodes.holds import StartHolds
+from hearsay.system_under_test.nodes.start_blockers import StartBlockers
 
 
 def node_names(count: int) -> tuple[NodeId, ...]:
@@ -24,7 +24,7 @@ class FakeSystem:
         self._leader = None if leader is None else NodeId(leader)
         self.failing: frozenset[str] = frozenset()
         self.did: list[str] = []
-        self.holds = StartHolds()
+        self.start_blockers = StartBlockers()
         self.dead: set[NodeId] = set()
         self.paused: set[NodeId] = set()
         self.imposed: list[tuple[Link, Condition]] = []

@@ -14,9 +14,9 @@ from typing import Any
 
 from mkdocs.structure.files import File
 
+from hearsay.built_in_cluster.simulated.world import SimulatedWorld
 from hearsay.store.store import RunStore
 from hearsay.worlds.make_run import make_run
-from hearsay.worlds.simulated.world import SimulatedWorld
 
 PICTURE = Path(__file__).parents[1] / "report.png"
 PAGE = "example-report.html"

@@ -15,7 +15,36 @@ from typing import Any, Final, Literal, Self
 
 from hearsay.base.names import NodeId
 from hearsay.base.wall_clock import deadline_after, pause
+from hearsay.built_in_cluster.adapter.client_log import ClientLog
+from hearsay.built_in_cluster.adapter.client_policy import (
+    GRACE_MS,
+    policy_of,
+    session_timeouts,
+)
+from hearsay.built_in_cluster.adapter.gateway_client import (
+    ACK_PORT,
+    HTTP_PORT,
+    GatewayClient,
+    gateway_problem,
+)
+from hearsay.built_in_cluster.adapter.requests import consistencies_of
+from hearsay.built_in_cluster.adapter.session_client import SessionClient
+from hearsay.built_in_cluster.adapter.settling import (
+    describe_settled,
+    disconnected_reason,
+    pending_waits,
+    unsettled_reason,
+)
+from hearsay.built_in_cluster.adapter.tuning import LIVE_VALUES, Tuning
 from hearsay.built_in_cluster.admin import ClusterAdmin
+from hearsay.built_in_cluster.simulated.faults import (
+    CLOCK_CUT,
+    CLOCK_FAILOVER,
+    GOSSIP_CUT,
+    PAUSE_CUT,
+    PULL_CUT,
+    TRANSFER_CUT,
+)
 from hearsay.nemesis.evidence import Evidence
 from hearsay.options.options import RunOptions
 from hearsay.options.workload_file import client_options_of
@@ -40,41 +69,12 @@ from hearsay.system_under_test.gossip_raft.runtime.disk.write_ahead_log import (
 from hearsay.system_under_test.gossip_raft.runtime.planted_bugs import BUGS
 from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections, GrpcClient
 from hearsay.system_under_test.gossip_raft.runtime.wire.redirect_cache import RedirectCache
-from hearsay.system_under_test.gossip_raft_adapter.client_log import ClientLog
-from hearsay.system_under_test.gossip_raft_adapter.client_policy import (
-    GRACE_MS,
-    policy_of,
-    session_timeouts,
-)
-from hearsay.system_under_test.gossip_raft_adapter.gateway_client import (
-    ACK_PORT,
-    HTTP_PORT,
-    GatewayClient,
-    gateway_problem,
-)
-from hearsay.system_under_test.gossip_raft_adapter.requests import consistencies_of
-from hearsay.system_under_test.gossip_raft_adapter.session_client import SessionClient
-from hearsay.system_under_test.gossip_raft_adapter.settling import (
-    describe_settled,
-    disconnected_reason,
-    pending_waits,
-    unsettled_reason,
-)
-from hearsay.system_under_test.gossip_raft_adapter.tuning import LIVE_VALUES, Tuning
 from hearsay.system_under_test.interface.node_handle import Node
 from hearsay.system_under_test.interface.settings import Campaign, Clients, Defaults, Files, Logs
 from hearsay.system_under_test.interface.system import Reconfigurable, Replicated, Settling
 from hearsay.system_under_test.programs.processes.line_coverage import measured_command
 from hearsay.workloads.options import option
 from hearsay.workloads.stock.register import DELETES_PERCENT
-from hearsay.worlds.simulated.faults import (
-    CLOCK_CUT,
-    CLOCK_FAILOVER,
-    GOSSIP_CUT,
-    PAUSE_CUT,
-    PULL_CUT,
-    TRANSFER_CUT,
-)
 from hearsay.worlds.world import RANDOM, Bug, Simulated, Simulator
 
 POLL_INTERVAL_S: Final = 0.05
@@ -180,7 +180,7 @@ class GossipRaft(Tuning, Replicated, Reconfigurable, Simulated):
         return BUGS
 
     def simulator(self, explore: str = RANDOM) -> Simulator[Any]:
-        from hearsay.worlds.simulated.world import SimulatedWorld  # noqa: PLC0415  Live runs need none.
+        from hearsay.built_in_cluster.simulated.world import SimulatedWorld  # noqa: PLC0415  Live runs need none.
 
         return SimulatedWorld(explore)
 

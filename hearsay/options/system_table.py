@@ -22,6 +22,7 @@ class SystemEntry(Struct, frozen=True, kw_only=True):
 
     Attributes:
         module: The module whose variable ``system`` is the ``System``.
+        commands: The module whose variable ``parent`` has the system's own commands, if any.
         has_inspector: True if it has a ``System.inspector``, and so is loaded to check its runs.
         needs_proxies: True if it cannot run with ``--network hosts``.
         has_one_workload: True if a program that it runs knows only one of its workloads.
@@ -29,6 +30,7 @@ class SystemEntry(Struct, frozen=True, kw_only=True):
     """
 
     module: str
+    commands: str = ""
     has_inspector: bool = False
     needs_proxies: bool = False
     has_one_workload: bool = False
@@ -57,6 +59,7 @@ SYSTEMS: Final[Mapping[str, SystemEntry]] = {
     "zookeeper": SystemEntry(module="hearsay.system_under_test.databases.zookeeper"),
     BUILT_IN: SystemEntry(
         module="hearsay.built_in_cluster.system",
+        commands="hearsay.built_in_cluster.cli.commands",
         has_inspector=True,
         needs_proxies=True,
         nodes_max=9,

@@ -32,8 +32,8 @@ from hearsay.nemesis.disks.damage import DataFiles
 from hearsay.nemesis.disks.faulty_disk import FaultyDisk
 from hearsay.nemesis.disks.outside_files import OutsideFiles
 from hearsay.nemesis.disks.power.page_cache import OUTSIDE_ADVICE
+from hearsay.nemesis.disks.power.power_loss import PowerSupply, stall_all_syncs
 from hearsay.nemesis.disks.power.shared import SharedSupply
-from hearsay.nemesis.disks.power.supply import PowerSupply, stall_all_syncs
 from hearsay.nemesis.disks.rare_steps import RareSteps
 from hearsay.nemesis.disks.refusal import is_cpu_fault, is_refusal, reports_bug, reports_cpu_fault
 from hearsay.nemesis.evidence import Evidence, merge_evidence

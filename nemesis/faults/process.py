@@ -145,7 +145,7 @@ def _describe_restarts(nodes: Sequence[NodeId], controls: Controls) -> Evidence:
     for node in nodes:
         if controls.nodes.is_up(node):
             outcome = "restarted {}"
-        elif node in controls.nodes.holds:
+        elif node in controls.nodes.start_blockers:
             outcome = "{} stays down because of another fault"
         else:
             outcome = "{} died while starting"

@@ -176,12 +176,12 @@ async def _inject_node_fault(
     missed = set(targets)
     if fault.silences:
         # Beforehand: a node may die before ``inject`` returns.
-        controls.nodes.holds.add(fault, *targets)
+        controls.nodes.start_blockers.add(fault, *targets)
     try:
         nodes, evidence = await fault.inject(targets, controls)
         missed.difference_update(nodes)
     finally:
-        controls.nodes.holds.lift(fault, *missed)
+        controls.nodes.start_blockers.lift(fault, *missed)
     return nodes, evidence
 
 
@@ -209,7 +209,7 @@ async def undo(injected: InjectedFault, controls: Controls) -> Evidence:
         case LinkFault():
             evidence = await fault.undo(injected.links, controls)
         case NodeFault():
-            controls.nodes.holds.lift(fault, *injected.nodes)
+            controls.nodes.start_blockers.lift(fault, *injected.nodes)
             evidence = await fault.undo(injected.nodes, controls)
         case HealAll():
             evidence = Evidence()
@@ -244,7 +244,7 @@ async def heal_all(controls: Controls) -> str:
         await _collect_error(controls.disks.cancel_crash(node), errors)
     for node in controls.names:
         await _collect_error(controls.nodes.resume(node), errors)
-    controls.nodes.holds.clear()
+    controls.nodes.start_blockers.clear()
     await _collect_error(controls.nodes.start(*controls.names), errors)
     if controls.custom is not None:
         messages.append(await _collect_error(controls.custom.end_faults(), errors))

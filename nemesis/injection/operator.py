@@ -153,7 +153,7 @@ class Operator(NodeHooks):
                 del self.removed[node]
                 if node in self._exited:
                     self._exited.remove(node)
-                    self._nodes.holds.lift(self, node)
+                    self._nodes.start_blockers.lift(self, node)
                     await self._nodes.start(node)
         return "; ".join(messages)
 
@@ -172,7 +172,7 @@ class Operator(NodeHooks):
         if node not in self.removed or getattr(self._guarded.system, "outlives_removal", False):
             return False
         self._exited.add(node)
-        self._nodes.holds.add(self, node)
+        self._nodes.start_blockers.add(self, node)
         return True
 
     async def transfer(self, target: NodeId) -> Evidence:

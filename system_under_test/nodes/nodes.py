@@ -37,9 +37,9 @@ from hearsay.system_under_test.interface.node_handle import LOG_FILE, Node
 from hearsay.system_under_test.interface.system import overrides
 from hearsay.system_under_test.nodes import launcher
 from hearsay.system_under_test.nodes.failed_starts import RESTART_PAUSE_S, FailedStarts
-from hearsay.system_under_test.nodes.holds import StartHolds
 from hearsay.system_under_test.nodes.hooks import NodeHooks
 from hearsay.system_under_test.nodes.polling import Poller
+from hearsay.system_under_test.nodes.start_blockers import StartBlockers
 from hearsay.system_under_test.nodes.user_code.guarded import GuardedSystem
 from hearsay.system_under_test.programs.assertion_files import OUTPUT_ENV_VAR
 from hearsay.system_under_test.programs.command import Command
@@ -147,7 +147,7 @@ class Nodes:
     """The nodes of one live run.
 
     Attributes:
-        holds: The reasons for which nodes must not be started.
+        start_blockers: The reasons for which nodes must not be started.
         hooks: They are called in this order; the first one's ``start`` surrounds the others'.
         on_death: Called for each crash, while the run lasts.
         on_start: Called for each new process, before that is ready.
@@ -169,7 +169,7 @@ class Nodes:
     ) -> None:
         """``host`` finds a host by name; ``view_of`` gives all nodes as one node sees them."""
         self.guarded: Final = guarded
-        self.holds: Final = StartHolds()
+        self.start_blockers: Final = StartBlockers()
         self.hooks: Sequence[NodeHooks] = ()
         self.on_death: CrashCallback | None = None
         self.on_start: Callable[[NodeId], None] = lambda _: None
@@ -554,7 +554,7 @@ class Nodes:
     # --- starting --------------------------------------------------------------
 
     async def start(self, *nodes: NodeId) -> None:
-        """Start those that are down and not held.  If a one-node system restarts, wait for it.
+        """Start those that are down and not blocked.  If a one-node system restarts, wait for it.
 
         Without that wait, the next fault might hit a system that does not serve yet, and test
         nothing. A larger cluster is not waited for: another fault may keep it from becoming ready.
@@ -562,7 +562,7 @@ class Nodes:
         Raises:
             ProcessFailed: A node does not start.
         """
-        if not (startable := [node for node in nodes if node not in self.holds]):
+        if not (startable := [node for node in nodes if node not in self.start_blockers]):
             return
         self._bootstrap_after_outage()
         starts = [self._begin_start(node) for node in startable]
@@ -585,8 +585,8 @@ class Nodes:
             await self._wait_unless_skipped(self._await_recovery(*startable))
 
     def restart(self, node: NodeId) -> bool:
-        """Let ``node`` start by itself, unless it is held or the run is over; return if it does."""
-        if may_start := self.on_death is not None and node not in self.holds:
+        """Start ``node`` unless it is blocked or the run is over; return whether it starts."""
+        if may_start := self.on_death is not None and node not in self.start_blockers:
             self._members[node].failed_starts = None
             self._begin_start(node).add_done_callback(_report_error)
             self.on_starting()
@@ -664,7 +664,7 @@ class Nodes:
         member = self._members[node]
         if member.process is None or not self._is_by_design(failure.last_log_lines):
             return False
-        if self._is_closing or node in self.holds:
+        if self._is_closing or node in self.start_blockers:
             return False
         lifetime_s = asyncio.get_running_loop().time() - member.launched_s
         failed = member.failed_starts or FailedStarts(failure, self._start_timeout_s())

@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from benchmarks.levels import LEVELS, levels_that_object, polled, run_check
+from hearsay.built_in_cluster.simulated.exploration.swarm import sample_plan
+from hearsay.built_in_cluster.simulated.run import simulate
 from hearsay.checker.verdicts.verdict import Valid
-from hearsay.worlds.simulated.exploration.swarm import sample_plan
-from hearsay.worlds.simulated.run import simulate
 from tests.zoo.renewal import failing_plan
 
 

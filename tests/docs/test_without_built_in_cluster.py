@@ -14,14 +14,7 @@ from tests.processes import ROOT
 
 pytestmark = pytest.mark.live
 
-FOLDERS = (
-    "hearsay/built_in_cluster",
-    "hearsay/cli/cluster",
-    "hearsay/worlds/simulated",
-    "protos",
-    "system_under_test/gossip_raft",
-    "system_under_test/gossip_raft_adapter",
-)
+FOLDERS = ("hearsay/built_in_cluster", "protos", "system_under_test/gossip_raft")
 REGISTRATION = re.compile(r"    BUILT_IN: SystemEntry\(\n.*?\n    \),\n", re.DOTALL)
 
 

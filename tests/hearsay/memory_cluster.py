@@ -24,6 +24,7 @@ from hearsay.analysis.checks import Evidence, run_checks
 from hearsay.base.errors import BadInput
 from hearsay.base.seeds import derive_rng
 from hearsay.base.units import MS, SECOND, Nanos
+from hearsay.built_in_cluster.adapter.requests import outcome_of, request_of
 from hearsay.checker.interface.base import Budget
 from hearsay.checker.verdicts.verdict import Verdict
 from hearsay.histories.calls.call import (
@@ -64,7 +65,6 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     LogIndex,
     Term,
 )
-from hearsay.system_under_test.gossip_raft_adapter.requests import outcome_of, request_of
 from hearsay.workloads.catalogue import options
 from hearsay.workloads.options import Option, Setting
 from hearsay.worlds.live.plan import resolve

@@ -5,9 +5,9 @@ from __future__ import annotations
 from dataclasses import replace
 from pathlib import Path
 
+from hearsay.built_in_cluster.simulated.run import SimulationResult
 from hearsay.store.provenance import new_record
 from hearsay.store.store import RunDirectory, RunStore
-from hearsay.worlds.simulated.run import SimulationResult
 
 
 def without_audits(simulated: SimulationResult) -> SimulationResult:

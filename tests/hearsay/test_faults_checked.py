@@ -10,6 +10,8 @@ from hearsay import check
 from hearsay.analysis.stored_run import analyze
 from hearsay.base.exit_codes import ExitCode
 from hearsay.base.units import SECOND, Nanos
+from hearsay.built_in_cluster.simulated.plan import SimulatedPlan
+from hearsay.built_in_cluster.simulated.run import SimulationResult, simulate
 from hearsay.checker.interface.base import Budget
 from hearsay.checker.verdicts.causes import Cause
 from hearsay.checker.verdicts.verdict import Inconclusive, Valid
@@ -21,8 +23,6 @@ from hearsay.nemesis.faults.target import Leader
 from hearsay.nemesis.schedules.schedule import Schedule, TimedFault, heal_at
 from hearsay.options.options import RunOptions
 from hearsay.system_under_test.gossip_raft.simulation.cluster import ClusterOptions
-from hearsay.worlds.simulated.plan import SimulatedPlan
-from hearsay.worlds.simulated.run import SimulationResult, simulate
 from tests.hearsay.stored import store_run
 
 NEVER = CrashAt(Leader(), count=1_000_000)

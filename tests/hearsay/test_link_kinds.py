@@ -6,6 +6,9 @@ import re
 
 import pytest
 
+from hearsay.built_in_cluster.simulated.faults import NODES_MIN, SIMULATED_FAULTS
+from hearsay.built_in_cluster.simulated.plan import SimulatedPlan
+from hearsay.built_in_cluster.simulated.run import simulate
 from hearsay.checker.interface.base import Budget
 from hearsay.checker.verdicts.verdict import Valid
 from hearsay.histories.cluster.event import FaultBegan, FaultEnded
@@ -14,9 +17,6 @@ from hearsay.nemesis.kinds.kinds import faults_of, is_default_variant
 from hearsay.options.options import RunOptions
 from hearsay.planning.faults import plan_faults
 from hearsay.system_under_test.gossip_raft.simulation.cluster import ClusterOptions
-from hearsay.worlds.simulated.faults import NODES_MIN, SIMULATED_FAULTS
-from hearsay.worlds.simulated.plan import SimulatedPlan
-from hearsay.worlds.simulated.run import simulate
 from tests.tiers import full_after
 
 ON_LINKS = [

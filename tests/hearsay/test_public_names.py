@@ -9,7 +9,8 @@ from hearsay import generators
 from tests.processes import ROOT, python
 
 PUBLIC = """
-check run Result RunResult System Node Client fault Step in_steps STEP_WORKLOADS find_program
+check run read_regression Result RunResult
+System Node Client fault Step in_steps STEP_WORKLOADS find_program
 Model Inconclusive Inconsistent Choice Workload Shape option Checker Anomaly Metric
 History Op Call freeze Outcome Ok Failed
 Indeterminate Read Write CompareAndSet Put Append Add Remove Contains Enqueue Dequeue Increment

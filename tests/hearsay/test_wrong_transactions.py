@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
+from hearsay.built_in_cluster.simulated.exploration.swarm import sample_plan
+from hearsay.built_in_cluster.simulated.run import simulate
 from hearsay.checker.interface.base import Budget
 from hearsay.checker.verdicts.verdict import Invalid, Valid
-from hearsay.worlds.simulated.exploration.swarm import sample_plan
-from hearsay.worlds.simulated.run import simulate
 
 pytestmark = pytest.mark.deep
 

@@ -17,7 +17,6 @@ from tests.tidy.source_tree import ROOT, imports, module_name, nodes, parsed, py
 
 NEMESIS, RAFT = "hearsay.nemesis", "hearsay.system_under_test.gossip_raft"
 SIMULATION, TABLE = f"{RAFT}.simulation", "hearsay.options.system_table"
-AROUND_RAFT = (f"{RAFT}_adapter", "hearsay.built_in_cluster", "hearsay.worlds.simulated")
 FOR_ALL = {"msgspec", *sys.stdlib_module_names}
 PUBLIC = {f"hearsay.{name}" for name in dir(hearsay)}
 DRIVERS = {"duckdb", "grpc", "psycopg", "redis"}
@@ -27,9 +26,7 @@ MAY_IMPORT = {
     "benchmarks": {"hearsay", "tests", "google.protobuf", "grpc", "grpc_tools", "numpy"}
     | {"coverage", "playwright", "pysyncobj", "rich", "typer"},
 }
-BY_NAME = re.compile(
-    r"(hearsay\.)?(built_in_cluster|worlds\.simulated|system_under_test\.gossip_raft\w*)\.[\w.:]*"
-)
+BY_NAME = re.compile(r"(hearsay\.)?(built_in_cluster|system_under_test\.gossip_raft)\.[\w.:]*")
 
 
 def _under(name: str, *prefixes: str) -> bool:
@@ -61,7 +58,7 @@ def test_only_the_table_of_systems_has_import_paths_of_the_built_in_cluster() ->
     found = {
         module_name(path)
         for path in python_files()
-        if not _under(module_name(path), RAFT, *AROUND_RAFT, "benchmarks", "tests")
+        if not _under(module_name(path), RAFT, "hearsay.built_in_cluster", "benchmarks", "tests")
         for node in ast.walk(parsed(path))
         if isinstance(node, ast.Constant) and BY_NAME.fullmatch(str(node.value))
     }

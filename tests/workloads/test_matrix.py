@@ -14,6 +14,9 @@ import pytest
 from hearsay import check
 from hearsay.analysis.checks import run_checker
 from hearsay.base.units import SECOND
+from hearsay.built_in_cluster.simulated.faults import NODES_MIN, SIMULATED_FAULTS
+from hearsay.built_in_cluster.simulated.plan import SimulatedPlan
+from hearsay.built_in_cluster.simulated.run import SimulationResult, simulate
 from hearsay.checker.interface.base import Budget
 from hearsay.checker.verdicts.anomalies import rule_broken_by
 from hearsay.checker.verdicts.causes import Cause
@@ -29,9 +32,6 @@ from hearsay.system_under_test.gossip_raft.runtime.planted_bugs import CORRECT
 from hearsay.system_under_test.gossip_raft.simulation.cluster import ClusterOptions
 from hearsay.workloads.catalogue import WORKLOADS, all_checkers
 from hearsay.workloads.options import Setting
-from hearsay.worlds.simulated.faults import NODES_MIN, SIMULATED_FAULTS
-from hearsay.worlds.simulated.plan import SimulatedPlan
-from hearsay.worlds.simulated.run import SimulationResult, simulate
 from tests.hearsay.stored import store_run
 from tests.tiers import full_after
 from tests.zoo.catalogue import CATALOGUE
@@ -218,7 +218,7 @@ def failing_run(workload: str) -> SimulationResult | None:
 @pytest.mark.usefixtures("zoo")
 def test_a_workload_finds_its_bug_by_itself(workload: str, monkeypatch: pytest.MonkeyPatch) -> None:
     # Some bugs keep the cluster from ever settling, so shorten the wait.
-    monkeypatch.setattr("hearsay.worlds.simulated.plan.SimulatedPlan.settle_max", 5 * SECOND)
+    monkeypatch.setattr(SimulatedPlan, "settle_max", 5 * SECOND)
     control = CONTROLS[workload]
     assert rule_broken_by(control.seen), (
         f"say in checker/verdicts/anomalies.py which rule {control.seen} breaks"

@@ -10,9 +10,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from hearsay.base.units import MS, Nanos
+from hearsay.built_in_cluster.adapter.client_policy import policy_of
 from hearsay.histories.calls.call import Call, CompareAndSet, Increment, Ok, Read, Txn, Write
 from hearsay.system_under_test.gossip_raft.core.client_session import ClientPolicy, Retries
-from hearsay.system_under_test.gossip_raft_adapter.client_policy import policy_of
 from hearsay.workloads.base import Workload
 from hearsay.workloads.catalogue import (
     WORKLOADS,

@@ -8,7 +8,7 @@ import pytest
 
 from hearsay.base.units import SECOND
 from hearsay.campaign.failures.known_failures import LOST_WRITE, STALE_READ
-from hearsay.campaign.failures.subtraction import Subtraction
+from hearsay.campaign.failures.weaker_guarantees import Subtraction
 from hearsay.checker.interface.base import Budget
 from hearsay.checker.verdicts.verdict import Invalid, Valid, Verdict, combine
 from hearsay.histories.calls.call import Outcome

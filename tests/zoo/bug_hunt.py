@@ -11,13 +11,13 @@ from dataclasses import dataclass
 from statistics import median
 from typing import Final
 
+from hearsay.built_in_cluster.simulated.exploration.explorers import Explorer
+from hearsay.built_in_cluster.simulated.exploration.swarm import sample_plan
+from hearsay.built_in_cluster.simulated.plan import SimulatedPlan
+from hearsay.built_in_cluster.simulated.run import simulate
 from hearsay.checker.interface.base import Budget
 from hearsay.store.verdict_file import anomaly_labels
 from hearsay.system_under_test.gossip_raft.runtime.planted_bugs import CORRECT as NO_MUTANT
-from hearsay.worlds.simulated.exploration.explorers import Explorer
-from hearsay.worlds.simulated.exploration.swarm import sample_plan
-from hearsay.worlds.simulated.plan import SimulatedPlan
-from hearsay.worlds.simulated.run import simulate
 from tests.zoo.catalogue import ZOO
 from tests.zoo.guided_swarm import plan_for_mutant
 

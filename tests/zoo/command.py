@@ -19,15 +19,15 @@ from hearsay.base.exit_codes import ExitCode
 from hearsay.base.files import wrap_os_errors
 from hearsay.base.operating_system import cpu_count
 from hearsay.base.wall_clock import cpu_seconds, deadline_after
+from hearsay.built_in_cluster.simulated.exploration.explorers import explorer_of
+from hearsay.built_in_cluster.simulated.shrinking.regression import (
+    read_regression,
+)
 from hearsay.checker.interface.base import Budget
 from hearsay.cli.output.terminal import Terminal
 from hearsay.histories.text.formatting import format_count
 from hearsay.options.limits import unknown_bug_message
 from hearsay.worlds.pool import imap_unordered
-from hearsay.worlds.simulated.exploration.explorers import explorer_of
-from hearsay.worlds.simulated.shrinking.regression import (
-    read_regression,
-)
 from tests.directed.checking import check_schedule
 from tests.zoo.bug_hunt import (
     CORRECT,

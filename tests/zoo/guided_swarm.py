@@ -17,6 +17,18 @@ from msgspec import structs
 
 from hearsay.base.seeds import derive_rng
 from hearsay.base.units import MS, SECOND
+from hearsay.built_in_cluster.simulated.exploration.explorers import Explorer
+from hearsay.built_in_cluster.simulated.exploration.sampled_settings import (
+    COMPACTION_SETTINGS,
+    PlanDraft,
+    sample_byte_limits,
+    sample_compaction,
+    with_large_drift_bound,
+    with_large_entries,
+)
+from hearsay.built_in_cluster.simulated.exploration.swarm import sample_plan
+from hearsay.built_in_cluster.simulated.exploration.systematic_runs import degraded
+from hearsay.built_in_cluster.simulated.plan import SimulatedPlan
 from hearsay.nemesis.planning.plan import FaultTiming
 from hearsay.options.options import GivenOptions
 from hearsay.options.system_table import BUILT_IN, SYSTEMS
@@ -25,18 +37,6 @@ from hearsay.system_under_test.gossip_raft.simulation.disk import DiskOptions
 from hearsay.system_under_test.gossip_raft.simulation.network import NetworkOptions
 from hearsay.system_under_test.gossip_raft.simulation.route import LinkNoise
 from hearsay.workloads.options import Setting
-from hearsay.worlds.simulated.exploration.draft import (
-    COMPACTION_SETTINGS,
-    PlanDraft,
-    sample_byte_limits,
-    sample_compaction,
-    with_large_drift_bound,
-    with_large_entries,
-)
-from hearsay.worlds.simulated.exploration.explorers import Explorer
-from hearsay.worlds.simulated.exploration.ordered import degraded
-from hearsay.worlds.simulated.exploration.swarm import sample_plan
-from hearsay.worlds.simulated.plan import SimulatedPlan
 from tests.zoo.catalogue import CATALOGUE
 from tests.zoo.mutant import Mutant, Need
 

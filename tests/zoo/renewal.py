@@ -15,16 +15,16 @@ from msgspec.structs import replace
 
 from hearsay.base.errors import BadInput
 from hearsay.base.wall_clock import cpu_deadline_after
-from hearsay.store.store import RunStore
-from hearsay.worlds.make_run import make_run
-from hearsay.worlds.simulated.plan import SimulatedPlan
-from hearsay.worlds.simulated.shrinking.regression import (
+from hearsay.built_in_cluster.simulated.plan import SimulatedPlan
+from hearsay.built_in_cluster.simulated.shrinking.regression import (
     Regression,
     read_regression,
     regression_of,
     write_regression,
 )
-from hearsay.worlds.simulated.world import SimulatedWorld
+from hearsay.built_in_cluster.simulated.world import SimulatedWorld
+from hearsay.store.store import RunStore
+from hearsay.worlds.make_run import make_run
 from hearsay.worlds.world import ShrinkOptions
 from tests.processes import ROOT
 

@@ -8,7 +8,10 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from hearsay.worlds.simulated.shrinking.regression import read_regression, write_regression
+from hearsay.built_in_cluster.simulated.shrinking.regression import (
+    read_regression,
+    write_regression,
+)
 from tests.processes import ROOT, TIMEOUT_S
 from tests.zoo.renewal import SHRUNK, Renewal, failing_plan, renew_shrunk_run
 

@@ -7,14 +7,14 @@ from pathlib import Path
 import pytest
 
 from hearsay.base.units import PPM, Nanos
+from hearsay.built_in_cluster.simulated.exploration.swarm import sample_plan
+from hearsay.built_in_cluster.simulated.guarantees import guarantees_of
+from hearsay.built_in_cluster.simulated.plan import SimulatedPlan
 from hearsay.checker.interface.base import Budget
 from hearsay.nemesis.faults.clock import ClockRate
 from hearsay.nemesis.faults.fault import kind_of
 from hearsay.nemesis.faults.target import Leader
 from hearsay.nemesis.schedules.schedule import Schedule, TimedFault, encode, heal_at
-from hearsay.worlds.simulated.exploration.swarm import sample_plan
-from hearsay.worlds.simulated.guarantees import guarantees_of
-from hearsay.worlds.simulated.plan import SimulatedPlan
 from tests.tiers import soak_after
 from tests.zoo.bug_hunt import CORRECT, HuntBudget, hunt
 from tests.zoo.catalogue import CATALOGUE

@@ -10,9 +10,9 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from hearsay.worlds.simulated.run import simulate
-from hearsay.worlds.simulated.shrinking.regression import encode, read_regression
-from hearsay.worlds.simulated.shrinking.shrink import describe_steps
+from hearsay.built_in_cluster.simulated.run import simulate
+from hearsay.built_in_cluster.simulated.shrinking.regression import encode, read_regression
+from hearsay.built_in_cluster.simulated.shrinking.shrink import describe_steps
 from tests.golden_files import GoldenFiles
 from tests.tiers import deep_after, full_after
 from tests.zoo.renewal import SHRUNK, failing_plan

@@ -9,6 +9,12 @@ from typing import Final
 from hearsay.analysis.diagnosis.diagnosis import Diagnosis
 from hearsay.analysis.diagnosis.messages import Messages, nearest_messages
 from hearsay.analysis.inspector import Inspector
+from hearsay.built_in_cluster.adapter.client_log import (
+    Attempt,
+    by_operation,
+    check_indexes,
+    read_attempts,
+)
 from hearsay.built_in_cluster.diagnosis.message_capture import capture
 from hearsay.built_in_cluster.diagnosis.messages import WriteId, infer_messages
 from hearsay.built_in_cluster.diagnosis.routes import (
@@ -18,6 +24,10 @@ from hearsay.built_in_cluster.diagnosis.routes import (
 )
 from hearsay.built_in_cluster.diagnosis.trace_files import read_traces
 from hearsay.built_in_cluster.diagnosis.wrong_answers import TraceDiagnoser
+from hearsay.built_in_cluster.simulated.audits import AUDITS, check_stored_audits
+from hearsay.built_in_cluster.simulated.checks import trace_checks
+from hearsay.built_in_cluster.simulated.exercised import count_exercised
+from hearsay.built_in_cluster.simulated.plan import read_plan, simulation_options_of
 from hearsay.checker.inconclusive.answers import check_answers
 from hearsay.checker.interface.base import Budget
 from hearsay.checker.liveness.leadership_transfers import check_transfers
@@ -25,16 +35,6 @@ from hearsay.checker.verdicts.causes import Cause
 from hearsay.checker.verdicts.verdict import Anomaly, Inconclusive, Verdict
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.store.store import RunDirectory
-from hearsay.system_under_test.gossip_raft_adapter.client_log import (
-    Attempt,
-    by_operation,
-    check_indexes,
-    read_attempts,
-)
-from hearsay.worlds.simulated.audits import AUDITS, check_stored_audits
-from hearsay.worlds.simulated.checks import trace_checks
-from hearsay.worlds.simulated.exercised import count_exercised
-from hearsay.worlds.simulated.plan import read_plan, simulation_options_of
 
 CAPTURED_REMARK: Final = (
     "Messages sent within two seconds of a violation (or of a fault, if there is no violation)."

@@ -8,6 +8,9 @@ from functools import partial
 from typing import Any, Final
 
 from hearsay.analysis.diagnosis.messages import CLIENTS, Arrow
+from hearsay.built_in_cluster.adapter.client_log import Attempt, describe_reply
+from hearsay.built_in_cluster.simulated.plan import SimulatedPlan
+from hearsay.built_in_cluster.simulated.run import SimulationResult, simulate
 from hearsay.system_under_test.gossip_raft.core.describe import body
 from hearsay.system_under_test.gossip_raft.core.messages import (
     CLIENT_REQUESTS,
@@ -28,9 +31,6 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
 )
 from hearsay.system_under_test.gossip_raft.simulation.network import SimulatedNetwork
 from hearsay.system_under_test.gossip_raft.simulation.route import Deliver
-from hearsay.system_under_test.gossip_raft_adapter.client_log import Attempt, describe_reply
-from hearsay.worlds.simulated.plan import SimulatedPlan
-from hearsay.worlds.simulated.run import SimulationResult, simulate
 
 CAPTURE_WINDOW_NS: Final = 2_000_000_000
 """A message is recorded if sent within this time of a moment of interest, such as a violation."""

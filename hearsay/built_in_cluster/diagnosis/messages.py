@@ -11,6 +11,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Final, TypeAlias
 
 from hearsay.analysis.diagnosis.messages import CLIENTS, Arrow, Messages, nearest_messages
+from hearsay.built_in_cluster.adapter.client_log import Attempt
 from hearsay.histories.cluster.trace import (
     Answered,
     Appended,
@@ -22,7 +23,6 @@ from hearsay.histories.cluster.trace import (
 )
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER
-from hearsay.system_under_test.gossip_raft_adapter.client_log import Attempt
 
 WriteId: TypeAlias = tuple[str, int]
 """The ID of a write: its client and sequence number. Nodes use it to detect retries."""

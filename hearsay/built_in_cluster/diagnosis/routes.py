@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from types import MappingProxyType
 
+from hearsay.built_in_cluster.adapter.client_log import Attempt
+from hearsay.built_in_cluster.adapter.requests import request_of
 from hearsay.built_in_cluster.diagnosis.messages import WriteId
 from hearsay.histories.cluster.trace import Answered, NodeEvent
 from hearsay.histories.history import History
 from hearsay.options.options import RunOptions
 from hearsay.options.workload_file import client_options_of
 from hearsay.system_under_test.gossip_raft.core.client_session import Execute
-from hearsay.system_under_test.gossip_raft_adapter.client_log import Attempt
-from hearsay.system_under_test.gossip_raft_adapter.requests import request_of
 from hearsay.workloads.client_options import Contact
 
 

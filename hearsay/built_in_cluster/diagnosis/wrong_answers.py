@@ -14,6 +14,7 @@ from hearsay.analysis.diagnosis.diagnosis import (
     culprit_of,
     diagnose_by_faults,
 )
+from hearsay.built_in_cluster.adapter.client_log import ANSWERED, Attempt
 from hearsay.built_in_cluster.diagnosis.node_anomalies import NodeDiagnoser
 from hearsay.checker.linearizability.explanation.phrases import OpDescriber
 from hearsay.checker.symptoms import DUPLICATE
@@ -34,7 +35,6 @@ from hearsay.histories.history import History
 from hearsay.histories.op import Op, precedes
 from hearsay.histories.text.formatting import format_times, join_sentences
 from hearsay.histories.text.notation import time_formatter_for
-from hearsay.system_under_test.gossip_raft_adapter.client_log import ANSWERED, Attempt
 
 RULE_DEFINITE_FAILURE: Final = (
     "a client may report a write as failed only if each of its requests was refused or never sent"

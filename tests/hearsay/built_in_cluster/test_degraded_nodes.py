@@ -11,10 +11,10 @@ import hearsay
 from hearsay.base.names import NodeId
 from hearsay.base.seeds import derive_rng
 from hearsay.base.units import MS, SECOND
+from hearsay.built_in_cluster.simulated.exploration.degradations import SCENARIOS, Degradations
 from hearsay.checker.liveness.stalls import STALLS
 from hearsay.checker.verdicts.verdict import Invalid, Valid
 from hearsay.nemesis.schedules.schedule import Schedule, heal_at
-from hearsay.worlds.simulated.exploration.degradations import SCENARIOS, Degradations
 from tests.tiers import full_after, soak_after
 from tests.zoo.process import planted_live
 

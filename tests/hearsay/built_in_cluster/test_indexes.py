@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+from hearsay.built_in_cluster.adapter.client_log import Attempt, check_indexes
 from hearsay.checker.verdicts.verdict import Invalid, Valid, Verdict
-from hearsay.system_under_test.gossip_raft_adapter.client_log import Attempt, check_indexes
 
 
 def checked(*indexes: int | None) -> Verdict | None:

@@ -14,17 +14,17 @@ from msgspec import structs
 import hearsay
 from hearsay.base.seeds import derive_rng
 from hearsay.base.units import MS, SECOND
+from hearsay.built_in_cluster.simulated.exploration.sampled_settings import NodeSettings, PlanDraft
+from hearsay.built_in_cluster.simulated.exploration.swarm import sample_plan
+from hearsay.built_in_cluster.simulated.guarantees import stall_max_s
+from hearsay.built_in_cluster.simulated.plan import SimulatedPlan
+from hearsay.built_in_cluster.simulated.run import simulate
 from hearsay.checker.interface.base import Budget
 from hearsay.checker.liveness.stalls import STALLS
 from hearsay.checker.verdicts.verdict import Invalid, Valid, Verdict
 from hearsay.nemesis.planning.plan import FaultTiming
 from hearsay.system_under_test.gossip_raft.simulation.disk import DiskOptions
 from hearsay.system_under_test.gossip_raft.simulation.network import NetworkOptions
-from hearsay.worlds.simulated.exploration.draft import NodeSettings, PlanDraft
-from hearsay.worlds.simulated.exploration.swarm import sample_plan
-from hearsay.worlds.simulated.guarantees import stall_max_s
-from hearsay.worlds.simulated.plan import SimulatedPlan
-from hearsay.worlds.simulated.run import simulate
 from tests.tiers import deep_after, full_after, soak_after
 from tests.zoo.catalogue import CATALOGUE
 from tests.zoo.process import planted_live

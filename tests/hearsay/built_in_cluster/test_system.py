@@ -17,13 +17,13 @@ from hearsay.system_under_test.gossip_raft.core.messages import GetStatus, Messa
 from hearsay.system_under_test.gossip_raft.core.types import Membership, RequestId, Term
 from tests.directed.env import InteractionEnv
 from tests.directed.transcript import Stanza
+from tests.hearsay.built_in_cluster.adapter.test_settling import A, B, status
 from tests.system_under_test.gossip_raft.records import at
 from tests.system_under_test.gossip_raft.runtime.wire.test_client import (
     RESULTS,
     FakeNode,
     counting_connections,
 )
-from tests.system_under_test.gossip_raft_adapter.test_settling import A, B, status
 
 
 @pytest.mark.parametrize(

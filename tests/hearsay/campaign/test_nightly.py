@@ -11,6 +11,7 @@ from unittest.mock import MagicMock, Mock
 import pytest
 
 from hearsay.base.units import Nanos
+from hearsay.built_in_cluster.simulated.exploration.systematic_runs import VARIANTS, alone
 from hearsay.built_in_cluster.system import system
 from hearsay.campaign.spec import Spec, choices_of, read_spec, tasks_of
 from hearsay.histories.calls.call import Indeterminate, Ok, Transfer
@@ -19,7 +20,6 @@ from hearsay.nemesis.kinds.kinds import variants_of, with_variants
 from hearsay.nemesis.kinds.supported import catalogue_of
 from hearsay.workloads.catalogue import WORKLOADS
 from hearsay.workloads.generators.base import Completion, Context, Invoke
-from hearsay.worlds.simulated.exploration.ordered import VARIANTS, alone
 from tests.commands import hearsay
 from tests.processes import ROOT
 from tests.test_setup_and_nox import load_noxfile

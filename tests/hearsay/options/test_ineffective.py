@@ -9,15 +9,15 @@ import pytest
 
 import hearsay
 from hearsay.base.errors import BadInput
+from hearsay.built_in_cluster.adapter.requests import request_of
+from hearsay.built_in_cluster.simulated.exploration.explorers import EXPLORERS
+from hearsay.built_in_cluster.simulated.exploration.swarm import sample_plan
+from hearsay.built_in_cluster.simulated.run import simulate
 from hearsay.campaign.spec import choices_of, default_spec, read_spec, tasks_of
 from hearsay.options.ineffective import PLAIN_READ_WORKLOADS, ineffective_options
 from hearsay.options.options import RunOptions
 from hearsay.system_under_test.gossip_raft.core.messages import Consistency
-from hearsay.system_under_test.gossip_raft_adapter.requests import request_of
 from hearsay.workloads.catalogue import WORKLOADS
-from hearsay.worlds.simulated.exploration.explorers import EXPLORERS
-from hearsay.worlds.simulated.exploration.swarm import sample_plan
-from hearsay.worlds.simulated.run import simulate
 from tests.commands import hearsay_here
 from tests.hearsay.stored import store_run
 from tests.tiers import deep_after

@@ -8,11 +8,11 @@ from pathlib import Path
 
 import pytest
 
+from hearsay.built_in_cluster.adapter.requests import consistencies_of
 from hearsay.cli.output.check_progress import EXPLAINING_MESSAGE
 from hearsay.options.parsing import READ_MODES
 from hearsay.options.system_table import BUILT_IN, SYSTEMS
 from hearsay.system_under_test.gossip_raft.core.messages import Consistency
-from hearsay.system_under_test.gossip_raft_adapter.requests import consistencies_of
 from tests.processes import ROOT, TIMEOUT_S
 
 STORE = ROOT / "docs" / "store" / "system.py"

@@ -11,12 +11,12 @@ import pytest
 from hearsay.analysis.stored_run import Analysis, analyze
 from hearsay.built_in_cluster.diagnosis import inspector
 from hearsay.built_in_cluster.diagnosis.inspector import CAPTURED_REMARK
+from hearsay.built_in_cluster.simulated.exploration.swarm import sample_plan
+from hearsay.built_in_cluster.simulated.run import simulate
 from hearsay.checker.interface.base import Budget
 from hearsay.report import writing
 from hearsay.report.writing import messages_of, store_verdict
 from hearsay.store.store import RunDirectory, RunStore
-from hearsay.worlds.simulated.exploration.swarm import sample_plan
-from hearsay.worlds.simulated.run import simulate
 from tests.commands import hearsay_here
 from tests.hearsay.stored import store_run
 

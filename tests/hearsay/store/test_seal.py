@@ -8,12 +8,12 @@ from pathlib import Path
 import pytest
 
 from hearsay.analysis.stored_run import analyze
+from hearsay.built_in_cluster.simulated.exploration.swarm import sample_plan
+from hearsay.built_in_cluster.simulated.run import simulate
 from hearsay.checker.interface.base import Budget
 from hearsay.checker.verdicts.causes import Cause
 from hearsay.checker.verdicts.verdict import Inconclusive, Valid
 from hearsay.store.store import RunDirectory, RunStore
-from hearsay.worlds.simulated.exploration.swarm import sample_plan
-from hearsay.worlds.simulated.run import simulate
 from tests.hearsay.stored import store_run
 
 GIVEN = {"workload": "register", "faults": (), "time_s": 5.0, "nodes": 3}

@@ -12,6 +12,8 @@ from msgspec import structs
 
 from hearsay.analysis.checker_choice.check_spec import DEFAULT_CHECK_OPTIONS, check_spec_of
 from hearsay.analysis.checks import run_checker
+from hearsay.built_in_cluster.simulated.exploration.swarm import sample_plan
+from hearsay.built_in_cluster.simulated.run import simulate
 from hearsay.checker.interface.base import Budget
 from hearsay.checker.verdicts.verdict import Invalid, Valid, Verdict, combine
 from hearsay.cli.inspecting.export import export_target
@@ -21,8 +23,6 @@ from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.formats.read import ParsedHistory, read_header, read_history
 from hearsay.histories.journal.journal import encode_event
 from hearsay.workloads.catalogue import WORKLOADS
-from hearsay.worlds.simulated.exploration.swarm import sample_plan
-from hearsay.worlds.simulated.run import simulate
 from tests.tiers import full_after
 
 

@@ -177,7 +177,7 @@ def test_a_start_that_fails_after_a_side_effect_is_inconclusive(tmp_path: Path) 
 async def test_a_node_need_not_start_on_a_broken_disk(tmp_path: Path) -> None:
     async with with_faults(tmp_path, fault := DiskReadOnly(All())) as system:
         injected = await inject(fault, system.controls, random.Random(1))
-        system.nodes.holds.clear()
+        system.nodes.start_blockers.clear()
         await system.nodes.kill(N0)
         await system.nodes.start(N0)
         assert await system.probe_connectivity() is not None

@@ -106,7 +106,8 @@ async def test_the_same_rng_does_the_same(fault: Fault) -> None:
     assert await inject(fault, Controls.of(one), rng()) == await inject(
         fault, Controls.of(other), rng()
     )
-    assert vars(one) | {"holds": None} == vars(other) | {"holds": None}
+    ignored = {"start_blockers": None}
+    assert vars(one) | ignored == vars(other) | ignored
 
 
 async def test_isolating_the_leader_cuts_its_links_to_nodes_but_not_to_clients() -> None:

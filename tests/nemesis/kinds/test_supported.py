@@ -11,6 +11,7 @@ import pytest
 from hearsay import Files, Node, System, fault
 from hearsay.base.errors import BadInput, EnvironmentFailure
 from hearsay.base.units import SECOND, Nanos
+from hearsay.built_in_cluster.simulated.faults import SIMULATED_FAULTS
 from hearsay.nemesis.controls import Capability
 from hearsay.nemesis.errors import ImpossiblePlan, MalformedSchedule
 from hearsay.nemesis.faults.custom import Custom
@@ -29,7 +30,6 @@ from hearsay.options.options import RunOptions
 from hearsay.options.system_table import BUILT_IN
 from hearsay.planning.faults import describe_omitted_faults
 from hearsay.planning.system_file import load_catalogue, load_system
-from hearsay.worlds.simulated.faults import SIMULATED_FAULTS
 from tests.fake_system import node_names
 from tests.skips import require_clock_faults, require_supervisor
 from tests.system_under_test.interface.test_definition import Base, method, system

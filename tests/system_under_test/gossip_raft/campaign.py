@@ -7,14 +7,14 @@ from dataclasses import dataclass, field, replace
 from typing import Final
 
 from hearsay.base.units import MS, SECOND
+from hearsay.built_in_cluster.simulated.exploration.swarm import sample_plan
+from hearsay.built_in_cluster.simulated.faults import SIMULATED_FAULTS
+from hearsay.built_in_cluster.simulated.run import SimulationResult, simulate
 from hearsay.checker.interface.base import Budget
 from hearsay.checker.verdicts.verdict import Invalid, Valid
 from hearsay.nemesis.planning.plan import FaultTiming
 from hearsay.planning.faults import plan_faults
 from hearsay.system_under_test.gossip_raft.runtime.planted_bugs import CORRECT, PlantedBug
-from hearsay.worlds.simulated.exploration.swarm import sample_plan
-from hearsay.worlds.simulated.faults import SIMULATED_FAULTS
-from hearsay.worlds.simulated.run import SimulationResult, simulate
 
 RESTLESS: Final = FaultTiming(
     first_ns=SECOND,

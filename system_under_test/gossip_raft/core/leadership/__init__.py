@@ -1,0 +1,1 @@
+"""How a node becomes and stays the leader: elections, commits, leases and membership changes."""

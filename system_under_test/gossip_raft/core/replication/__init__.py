@@ -1,0 +1,1 @@
+"""How entries and snapshots reach followers, which choose a sync source and pull from it."""

@@ -1,0 +1,1 @@
+"""How a node admits, executes and answers the reads and writes of clients."""

@@ -1,0 +1,1 @@
+"""The HTTP gateway, which turns requests into gRPC calls to the cluster."""

@@ -1,0 +1,1 @@
+"""The gRPC clients and servers, and the conversion between messages and protobuf."""

@@ -9,9 +9,11 @@ import pytest
 
 from hearsay.analysis.diagnosis.diagnosis import Diagnosis, add_diagnoses, diagnose_by_faults
 from hearsay.base.units import Nanos
+from hearsay.built_in_cluster.adapter.client_log import Attempt
 from hearsay.built_in_cluster.diagnosis.blame import RULE_REPORT_MISMATCH
 from hearsay.built_in_cluster.diagnosis.stalls import RULE_SEND_ENTRIES
 from hearsay.built_in_cluster.diagnosis.wrong_answers import RULE_DEFINITE_FAILURE, TraceDiagnoser
+from hearsay.built_in_cluster.simulated.run import simulate
 from hearsay.campaign.task import Task
 from hearsay.checker.interface.base import Budget
 from hearsay.checker.linearizability.check import check
@@ -26,10 +28,8 @@ from hearsay.histories.op import replace_fields
 from hearsay.histories.text.notation_parser import parse_history
 from hearsay.report.data import span_of
 from hearsay.store.store import RunStore
-from hearsay.system_under_test.gossip_raft_adapter.client_log import Attempt
 from hearsay.worlds.make_run import make_run
 from hearsay.worlds.run_result import analyze_run
-from hearsay.worlds.simulated.run import simulate
 from tests.fake_system import cuts_in
 from tests.golden_files import GoldenFiles
 from tests.hearsay.stored import store_run, without_audits

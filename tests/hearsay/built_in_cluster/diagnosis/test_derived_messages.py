@@ -8,6 +8,7 @@ import pytest
 
 from hearsay.analysis.diagnosis import messages
 from hearsay.analysis.diagnosis.messages import CLIENTS, Arrow, nearest_messages
+from hearsay.built_in_cluster.adapter.client_log import Attempt
 from hearsay.built_in_cluster.diagnosis.messages import infer_arrows, infer_messages
 from hearsay.histories.calls.call import Indeterminate, Ok, Write
 from hearsay.histories.cluster.trace import (
@@ -20,7 +21,6 @@ from hearsay.histories.cluster.trace import (
     VoteSent,
 )
 from hearsay.histories.history import History
-from hearsay.system_under_test.gossip_raft_adapter.client_log import Attempt
 from tests.ops import op_of
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from hearsay.analysis.diagnosis.messages import CLIENTS
+from hearsay.built_in_cluster.adapter.client_log import by_operation
 from hearsay.built_in_cluster.diagnosis.message_capture import (
     CAPTURE_WINDOW_NS,
     CapturedMessages,
@@ -15,11 +16,10 @@ from hearsay.built_in_cluster.diagnosis.routes import (
     routes_from_traces,
     writes_of,
 )
+from hearsay.built_in_cluster.simulated.exploration.swarm import sample_plan
+from hearsay.built_in_cluster.simulated.run import SimulationResult, simulate
 from hearsay.histories.calls.call import Ok, Read
 from hearsay.histories.cluster.trace import SourceChosen
-from hearsay.system_under_test.gossip_raft_adapter.client_log import by_operation
-from hearsay.worlds.simulated.exploration.swarm import sample_plan
-from hearsay.worlds.simulated.run import SimulationResult, simulate
 
 PLAN = sample_plan(11, {"workload": "register", "nodes": 3, "time_s": 6.0})
 MOMENT = 3_000_000_000

@@ -13,6 +13,8 @@ import pytest
 from msgspec.structs import replace
 
 from hearsay.base.errors import BadInput
+from hearsay.built_in_cluster.simulated.exploration.systematic_runs import pairs
+from hearsay.built_in_cluster.simulated.run import simulate
 from hearsay.campaign.code_changes.changed_lines import CLUSTER, ChangedLines, changed_lines
 from hearsay.campaign.code_changes.line_tracker import LineTracker, summarize_lines
 from hearsay.campaign.coordinator import Coordinator, open_campaign
@@ -20,8 +22,6 @@ from hearsay.campaign.spec import read_spec
 from hearsay.campaign.summary.wording import overview_lines
 from hearsay.campaign.workers.jobs import RunJob
 from hearsay.system_under_test.programs.processes.line_coverage import Line, measuring
-from hearsay.worlds.simulated.exploration.ordered import pairs
-from hearsay.worlds.simulated.run import simulate
 from tests.hearsay.campaign.findings import task, task_result
 from tests.hearsay.campaign.summary.test_summary import summary
 from tests.hearsay.campaign.test_coordinator import TEXT, Nobody, PretendingWorkers

@@ -11,7 +11,7 @@ from hearsay.analysis.checks import Evidence, run_checks
 from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.campaign.failures.fault_recovery import recovery_windows
 from hearsay.campaign.failures.known_failures import LOST_WRITE
-from hearsay.campaign.failures.subtraction import Subtraction
+from hearsay.campaign.failures.weaker_guarantees import Subtraction
 from hearsay.checker.by_workload.sets import SetFullChecker
 from hearsay.checker.interface.base import Budget
 from hearsay.checker.verdicts.verdict import Invalid

@@ -16,6 +16,7 @@ from msgspec.structs import replace
 
 from hearsay.base.errors import BadInput
 from hearsay.base.units import SECOND, Nanos
+from hearsay.built_in_cluster.adapter.tuning import LIVE_VALUES
 from hearsay.campaign.coordinator import CannotRun, Coordinator, open_campaign
 from hearsay.campaign.records import TOLERATED, CampaignResults, Record, ShrinkJobResult, TaskResult
 from hearsay.campaign.sampling.choices import choices_for
@@ -49,7 +50,6 @@ from hearsay.nemesis.kinds.kinds import (
 from hearsay.nemesis.planning.plan import plan
 from hearsay.nemesis.schedules.schedule import TimedFault
 from hearsay.store.store import RunStore
-from hearsay.system_under_test.gossip_raft_adapter.tuning import LIVE_VALUES
 from hearsay.worlds.live.plan import resolve
 from hearsay.worlds.live.world import LIVE
 from tests.checker.verdicts.verdicts import valid

@@ -10,6 +10,8 @@ import pytest
 from hearsay.analysis.checks import run_checker
 from hearsay.base.exit_codes import ExitCode
 from hearsay.base.units import Nanos
+from hearsay.built_in_cluster.simulated.exploration.swarm import sample_plan
+from hearsay.built_in_cluster.simulated.run import simulate
 from hearsay.checker.interface.base import Budget, Checker
 from hearsay.checker.verdicts.verdict import Verdict
 from hearsay.histories.calls.call import Indeterminate, Ok, Outcome, Read, Write
@@ -17,8 +19,6 @@ from hearsay.histories.cluster.event import Completed, Invoked
 from hearsay.histories.history import History
 from hearsay.histories.journal.journal import JournalWriter
 from hearsay.histories.op import ProcessId
-from hearsay.worlds.simulated.exploration.swarm import sample_plan
-from hearsay.worlds.simulated.run import simulate
 from tests.commands import hearsay_here
 from tests.hearsay.stored import store_run
 from tests.processes import python
@@ -226,7 +226,7 @@ NEVER_NEEDED = (
     *(
         "hearsay.cli.running",
         "hearsay.built_in_cluster",
-        "hearsay.worlds.simulated",
+        "hearsay.built_in_cluster.simulated",
         "hearsay.checker.raft",
     ),
     *("hearsay.analysis.stored_run", "hearsay.nemesis", "hearsay.workloads.stock.bank"),

@@ -9,9 +9,9 @@ from typer.main import get_command
 
 from hearsay.base.errors import BadInput
 from hearsay.base.exit_codes import ExitCode
+from hearsay.built_in_cluster.simulated.exploration.swarm import sample_plan
+from hearsay.built_in_cluster.simulated.run import simulate
 from hearsay.cli.main import create_app
-from hearsay.worlds.simulated.exploration.swarm import sample_plan
-from hearsay.worlds.simulated.run import simulate
 from tests.hearsay.stored import store_run, without_audits
 
 COMMANDS = get_command(create_app())

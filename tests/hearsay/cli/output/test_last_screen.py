@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.worlds.simulated.exploration.swarm import sample_plan
-from hearsay.worlds.simulated.run import simulate
+from hearsay.built_in_cluster.simulated.exploration.swarm import sample_plan
+from hearsay.built_in_cluster.simulated.run import simulate
 from tests.commands import hearsay_here
 from tests.hearsay.stored import store_run
 

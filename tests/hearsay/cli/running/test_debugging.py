@@ -11,6 +11,15 @@ import pytest
 from msgspec.structs import replace
 
 from hearsay.base.units import SECOND
+from hearsay.built_in_cluster.simulated.exploration.swarm import sample_plan
+from hearsay.built_in_cluster.simulated.in_memory import InMemory
+from hearsay.built_in_cluster.simulated.plan import SimulatedPlan
+from hearsay.built_in_cluster.simulated.shrinking.simpler_plans import (
+    calls_of,
+    faults_of,
+    with_faults,
+    without_bug,
+)
 from hearsay.nemesis.faults.network import Isolate
 from hearsay.nemesis.faults.target import Leader
 from hearsay.options.options import RunOptions
@@ -21,17 +30,8 @@ from hearsay.system_under_test.gossip_raft.core.types import InvariantViolation
 from hearsay.system_under_test.gossip_raft.simulation.audits.auditor import Auditor
 from hearsay.worlds.make_run import make_run
 from hearsay.worlds.run_result import RunResult
-from hearsay.worlds.simulated.exploration.swarm import sample_plan
-from hearsay.worlds.simulated.in_memory import InMemory
-from hearsay.worlds.simulated.plan import SimulatedPlan
-from hearsay.worlds.simulated.shrinking.simpler_plans import (
-    calls_of,
-    faults_of,
-    with_faults,
-    without_bug,
-)
 from tests.commands import hearsay_here
-from tests.hearsay.worlds.simulated.shrinking.test_regression import killed_leader
+from tests.hearsay.built_in_cluster.simulated.shrinking.test_regression import killed_leader
 from tests.processes import ROOT
 from tests.zoo.renewal import failing_plan
 

@@ -11,9 +11,9 @@ from typing import Final
 import pytest
 
 from hearsay.base.exit_codes import ExitCode
+from hearsay.built_in_cluster.simulated.exploration.systematic_runs import CASES
+from hearsay.built_in_cluster.simulated.plan import read_plan
 from hearsay.store.store import RunStore
-from hearsay.worlds.simulated.exploration.ordered import CASES
-from hearsay.worlds.simulated.plan import read_plan
 from tests.commands import command, hearsay, hearsay_here
 from tests.processes import ROOT, TIMEOUT_S
 

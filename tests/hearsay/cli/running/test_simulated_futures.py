@@ -12,12 +12,12 @@ from msgspec import structs
 from hearsay.base.errors import BadInput
 from hearsay.base.exit_codes import ExitCode
 from hearsay.base.files import read_json
+from hearsay.built_in_cluster.simulated.exploration.swarm import sample_plan
+from hearsay.built_in_cluster.simulated.run import simulate
 from hearsay.cli.running.futures import run_futures
 from hearsay.shrinking.bisection import Bisection
 from hearsay.store.provenance import new_record
 from hearsay.store.store import RunDirectory, RunStore
-from hearsay.worlds.simulated.exploration.swarm import sample_plan
-from hearsay.worlds.simulated.run import simulate
 from tests.commands import hearsay_here
 from tests.hearsay.stored import store_run
 

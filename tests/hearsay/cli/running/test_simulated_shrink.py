@@ -7,11 +7,11 @@ from pathlib import Path
 
 import pytest
 
+from hearsay.built_in_cluster.simulated.exploration.swarm import sample_plan
+from hearsay.built_in_cluster.simulated.run import simulate
+from hearsay.built_in_cluster.simulated.shrinking.regression import read_regression
 from hearsay.store.provenance import new_record
 from hearsay.store.store import RunDirectory, RunStore
-from hearsay.worlds.simulated.exploration.swarm import sample_plan
-from hearsay.worlds.simulated.run import simulate
-from hearsay.worlds.simulated.shrinking.regression import read_regression
 from tests.commands import hearsay_here
 from tests.hearsay.stored import store_run
 from tests.processes import python

@@ -11,6 +11,8 @@ import msgspec
 import pytest
 
 from hearsay.base.units import Nanos
+from hearsay.built_in_cluster.simulated.exploration.swarm import sample_plan
+from hearsay.built_in_cluster.simulated.run import simulate
 from hearsay.checker.verdicts.verdict import Anomaly, Invalid
 from hearsay.cli.web.app import create_app
 from hearsay.cli.web.campaign_page import render_campaign_page
@@ -20,8 +22,6 @@ from hearsay.histories.journal.journal import JournalWriter
 from hearsay.histories.op import ProcessId
 from hearsay.options.options import RunOptions
 from hearsay.store.store import RunDirectory
-from hearsay.worlds.simulated.exploration.swarm import sample_plan
-from hearsay.worlds.simulated.run import simulate
 from tests.checker.verdicts.verdicts import valid
 from tests.commands import hearsay_here
 from tests.hearsay.campaign.findings import task_result

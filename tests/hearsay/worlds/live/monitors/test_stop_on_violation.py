@@ -7,6 +7,8 @@ from typing import Any
 import pytest
 
 from hearsay.base.units import Nanos
+from hearsay.built_in_cluster.simulated.exploration.swarm import sample_plan
+from hearsay.built_in_cluster.simulated.run import simulate
 from hearsay.checker.interface.base import Budget
 from hearsay.checker.interface.model import Model
 from hearsay.checker.linearizability.monitor import LinearizabilityMonitor
@@ -19,8 +21,6 @@ from hearsay.histories.cluster.event import Completed, Event, Invoked
 from hearsay.histories.op import ProcessId
 from hearsay.workloads.catalogue import all_checkers, workload
 from hearsay.worlds.live.monitors.online_check import StopOnViolation, monitor_for
-from hearsay.worlds.simulated.exploration.swarm import sample_plan
-from hearsay.worlds.simulated.run import simulate
 
 
 class RecordingWatcher:

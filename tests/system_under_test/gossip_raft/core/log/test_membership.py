@@ -1,6 +1,7 @@
 """The log determines the members, and rules restrict how they may change.
 
-Membership changes under faults are tested in ``tests/hearsay/worlds/simulated/test_campaigns.py``.
+Membership changes under faults are tested in
+``tests/hearsay/built_in_cluster/simulated/test_campaigns.py``.
 """
 
 from __future__ import annotations

@@ -11,6 +11,15 @@ from typing import Any, Final, NamedTuple
 import pytest
 
 from hearsay.base.units import MS, SECOND, Nanos
+from hearsay.built_in_cluster.simulated.audits import AUDITS
+from hearsay.built_in_cluster.simulated.exploration.systematic_runs import (
+    PAIRED,
+    alone,
+    long_faults,
+    pairs,
+)
+from hearsay.built_in_cluster.simulated.in_memory import InMemory
+from hearsay.built_in_cluster.simulated.run import simulate
 from hearsay.checker.interface.base import Budget
 from hearsay.checker.verdicts.causes import Cause
 from hearsay.checker.verdicts.verdict import Inconclusive, Invalid
@@ -51,10 +60,6 @@ from hearsay.system_under_test.gossip_raft.simulation.audits.catalogue import Au
 from hearsay.system_under_test.gossip_raft.simulation.audits.gossip import GossipAudit
 from hearsay.worlds.make_run import make_run
 from hearsay.worlds.run_result import analyze_run
-from hearsay.worlds.simulated.audits import AUDITS
-from hearsay.worlds.simulated.exploration.ordered import PAIRED, alone, long_faults, pairs
-from hearsay.worlds.simulated.in_memory import InMemory
-from hearsay.worlds.simulated.run import simulate
 from tests.golden_files import GoldenFiles
 from tests.system_under_test.gossip_raft.watched import WatchedCluster, done
 from tests.tiers import full_after, soak_after

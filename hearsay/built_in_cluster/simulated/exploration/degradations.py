@@ -1,0 +1,137 @@
+"""Sample faults that leave nodes sick but not dead (Huang et al., "Gray Failure", HotOS 2017).
+
+Such faults do harm only in a narrow range: a leader that is a little slow is worse than one that is
+very slow, and is replaced.  So their strength is sampled around the election time-out, and they
+last for longer than the cluster may stall.
+"""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from typing import Final
+
+from hearsay.base.names import NodeId
+from hearsay.base.units import MS, Nanos
+from hearsay.built_in_cluster.simulated.faults import DROP_HEARTBEATS, DROP_PULLS
+from hearsay.nemesis.faults.disk import DiskFailSync, DiskFull, DiskReadOnly, DiskSlow
+from hearsay.nemesis.faults.fault import Fault
+from hearsay.nemesis.faults.network import (
+    Direction,
+    Hub,
+    Isolate,
+    LossyLinks,
+    OneWay,
+    Shun,
+    SlowLinks,
+    SlowRandom,
+)
+from hearsay.nemesis.faults.process import Kill
+from hearsay.nemesis.faults.target import All, Follower, Leader, Named, Relay, Target, minority_size
+from hearsay.nemesis.links.conditions import RpcFault, RpcFaultKind, Slow, Throttled
+from hearsay.nemesis.schedules.schedule import TimedFault
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Degradations:
+    """Samples the faults of one run.  Each public method returns the steps of one scenario.
+
+    Attributes:
+        election_ns: The shortest election time-out.
+        lasting_ns: The time for which the last fault of a scenario stays, with those before it.
+    """
+
+    rng: random.Random
+    nodes: Sequence[NodeId]
+    election_ns: int
+    lasting_ns: int
+
+    def slow_leader(self) -> list[TimedFault]:
+        """Delay the leader's messages so much that they are late, but not overdue."""
+        return self._in_turn(SlowLinks(Leader(), self._elections(0.25, 0.6)))
+
+    def full_leader(self) -> list[TimedFault]:
+        return self._in_turn(DiskFull(Leader(), reclaims=True))
+
+    def sick_minority(self) -> list[TimedFault]:
+        """Degrade the leader in any way, and up to a minority of nodes with it."""
+        count = self.rng.randint(1, minority_size(len(self.nodes)))
+        # Those that are hit at once cannot take over; those hit later may just have done so.
+        others = [self.rng.choice((Leader(), Follower(), Relay())) for _ in range(count - 1)]
+        gap_ns = self._elections(0.1, 6)
+        return self._in_turn(*map(self._sickness, (Leader(), *others)), gap_ns=gap_ns)
+
+    def sick_relay(self) -> list[TimedFault]:
+        """Let a follower pull from another one, which then gets no more entries."""
+        source_fails = DiskFull(Relay(), reclaims=True)
+        return self._in_turn(Shun(Follower()), source_fails, gap_ns=self._elections(4, 5))
+
+    def distant_hub(self) -> list[TimedFault]:
+        """Let a node miss a snapshot, and then be the only one that reaches a majority."""
+        center = Named((self.rng.choice(self.nodes),))
+        away = TimedFault(
+            at_ns=self._first_ns, duration_ns=self._elections(8, 10), fault=Kill(center)
+        )
+        hub = TimedFault(
+            at_ns=Nanos(away.end_ns - MS),
+            duration_ns=Nanos(self.lasting_ns),
+            fault=Hub(center, isolates_leader=True),
+        )
+        return [away, hub]
+
+    @property
+    def _first_ns(self) -> Nanos:
+        return Nanos(4 * self.election_ns)
+
+    def _in_turn(self, *faults: Fault, gap_ns: int = 0) -> list[TimedFault]:
+        """Begin ``faults`` one after the other, and end them together."""
+        starts_ns = [self._first_ns + number * gap_ns for number in range(len(faults))]
+        end_ns = starts_ns[-1] + self.lasting_ns
+        return [
+            TimedFault(at_ns=Nanos(at_ns), duration_ns=Nanos(end_ns - at_ns), fault=fault)
+            for at_ns, fault in zip(starts_ns, faults, strict=True)
+        ]
+
+    def _sickness(self, target: Target) -> Fault:
+        rng = self.rng
+        delay_ns = self._elections(0.1, 3)
+        direction = rng.choice(tuple(Direction))
+        share = round(rng.uniform(0.2, 0.95), 2)
+        narrow = Throttled(rng.choice((1_000, 3_000, 10_000, 30_000)))
+        choices: tuple[Fault, ...] = (
+            SlowLinks(target, delay_ns, direction=direction),
+            SlowRandom(target, delay_ns, delay_ns, direction=direction),
+            LossyLinks(target, loss=share),
+            Isolate(target, how=Slow(delay_ns)),
+            Isolate(target, how=narrow),
+            rng.choice((OneWay(target, All(), how=narrow), OneWay(All(), target, how=narrow))),
+            Isolate(
+                target, how=RpcFault(RpcFaultKind.DELAY, probability=share, latency_ns=delay_ns)
+            ),
+            Isolate(target, how=RpcFault(RpcFaultKind.DROP_REPLY, probability=share)),
+            Isolate(target, how=DROP_PULLS),
+            Isolate(target, how=DROP_HEARTBEATS),
+            DiskSlow(target, delay_ns),
+            DiskSlow(target, delay_ns),
+            DiskFull(target, reclaims=rng.random() < 0.5),
+            rng.choice((DiskReadOnly(target), DiskFailSync(target))),
+        )
+        return rng.choice(choices)
+
+    def _elections(self, least: float, most: float) -> Nanos:
+        """Sample a multiple of the election time-out; each order of magnitude is equally likely."""
+        factor = least * (most / least) ** self.rng.random()
+        return Nanos(int(factor * self.election_ns) // MS * MS)
+
+
+Scenario = Callable[[Degradations], list[TimedFault]]
+SCENARIOS: Final[tuple[tuple[Scenario, tuple[int, ...]], ...]] = (
+    (Degradations.slow_leader, (3,)),
+    (Degradations.sick_minority, (3, 4)),
+    (Degradations.sick_relay, (5,)),
+    (Degradations.full_leader, (3,)),
+    (Degradations.distant_hub, (5,)),
+    (Degradations.sick_minority, (5, 5, 7, 9)),
+)
+"""The scenarios that consecutive seeds go through, each with the sizes of its cluster."""

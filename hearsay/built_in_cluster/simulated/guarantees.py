@@ -1,0 +1,128 @@
+"""Compute how much time and memory a correct simulated cluster may need, from its configuration.
+
+Checkers need these bounds (``Guarantees``) as input, since traces do not record them.
+"""
+
+from __future__ import annotations
+
+import math
+from dataclasses import dataclass
+from typing import Final
+
+from hearsay.base.units import SECOND
+from hearsay.built_in_cluster.simulated.plan import SimulatedPlan
+from hearsay.checker.liveness.cluster_state import is_clock_jump
+from hearsay.checker.liveness.simulated_traces import StepLimits
+from hearsay.nemesis.faults.fault import kind_of
+from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
+from hearsay.system_under_test.gossip_raft.core.rules import DELAY_GAIN_MIN
+from hearsay.system_under_test.gossip_raft.simulation.cluster import ClusterOptions
+
+ELECTION_ROUNDS_MIN: Final = 8
+"""The time limit for electing a leader allows for at least this many failed elections."""
+FALSE_ALARM_PROBABILITY: Final = 1e-5
+"""The accepted probability that split votes make a correct cluster miss its election deadline."""
+FOLLOWER_LAG_MAX: Final = 1_000
+"""The number of entries or snapshot parts by which a follower is assumed to lag at most.
+
+A commit may have to wait for a follower to catch up. So the liveness check extends its deadline for
+commits by the time needed to fetch this many.
+"""
+ENTRY_BYTES_MIN: Final = 32
+"""Every log entry counts as at least this many bytes toward ``uncommitted_bytes_max``."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Guarantees:
+    """Bounds that a cluster guarantees; ``None`` means that there is no bound to check by.
+
+    Attributes:
+        time_limits: The time limits for electing a leader, for an isolated leader to step down, and
+            for committing an entry.
+        backlog_max: The number of uncommitted entries of its own term that a leader may hold.
+    """
+
+    time_limits: StepLimits | None = None
+    backlog_max: int | None = None
+
+
+NO_GUARANTEES: Final = Guarantees()
+
+
+def guarantees_of(simulation: ClusterOptions | None) -> Guarantees:
+    """Return the limits on time and uncommitted entries that a simulated cluster must keep.
+
+    ``simulation`` is ``None`` for a live cluster, which has no such limits: its machine may be
+    slow.
+    """
+    if simulation is None:
+        return NO_GUARANTEES
+    node = simulation.node_config(simulation.node_names[0])
+    backlog_max = None
+    if "uncommitted_bytes_max" in simulation.node:
+        # Three entries may exceed the byte limit: a leader's first entry, one that is always
+        # accepted, and one that changes the membership.
+        backlog_max = node.uncommitted_bytes_max // ENTRY_BYTES_MIN + 3
+    return Guarantees(time_limits=_time_limits(simulation, node), backlog_max=backlog_max)
+
+
+def stall_max_s(plan: SimulatedPlan) -> float | None:
+    """Return the longest stall that a correct cluster may have in this run; ``None`` if unbounded.
+
+    In the worst case a leader steps down, the others elect a new one, and that commits an entry.
+    """
+    limits = guarantees_of(plan.simulation).time_limits
+    # A simulated node has only one clock, so its timers stand still when that is set back.
+    if limits is None or any(is_clock_jump(kind_of(it.fault)) for it in plan.schedule.steps):
+        return None
+    return round((limits.step_down_ns + limits.election_ns + limits.commit_ns) / SECOND, 1)
+
+
+def _time_limits(simulation: ClusterOptions, node: NodeConfig) -> StepLimits | None:
+    network, disk = simulation.network, simulation.disk
+    if simulation.rare or disk.hiccup or not network.link_noise.is_zero:
+        return None  # Chance alone may delay nodes without any bound.
+    if simulation.churn is not None:
+        return None  # Leaders change, and refuse writes, without any fault.
+    # A step is the longest time to deliver a message and sync it to the receiver's disk.
+    step_ns = int(network.latency_max_ns * (1 + network.jitter)) + disk.sync_max_ns
+    for bytes_per_s in (network.bytes_per_s, disk.bytes_per_s):
+        step_ns += simulation.padding_bytes * SECOND // bytes_per_s
+    timeout_ns = node.election_timeout_max_ns
+    if timeout_ns < 10 * step_ns:
+        return None  # Raft needs timeouts much longer than messages take (its paper, section 5.6).
+    rounds = _election_rounds(simulation, node)
+    if rounds is None:
+        return None
+    # Before it can commit, a node may have to fetch ``FOLLOWER_LAG_MAX`` entries: two steps per
+    # batch.
+    return StepLimits(
+        election_ns=rounds * timeout_ns,
+        step_down_ns=2 * timeout_ns + node.heartbeat_interval_ns,
+        commit_ns=timeout_ns
+        + node.request_timeout_ns
+        + node.pull_wait_ns
+        + (20 + 2 * FOLLOWER_LAG_MAX // node.entries_max) * step_ns,
+        may_resign=2 * step_ns >= DELAY_GAIN_MIN,
+    )
+
+
+def _election_rounds(simulation: ClusterOptions, node: NodeConfig) -> int | None:
+    """Return how many consecutive split votes to tolerate; ``None`` if there is no bound.
+
+    Votes are not split if the first candidate's request reaches the others before the election
+    timeout of any of them ends.  Reaching them takes a round trip for the pre-vote, a disk sync for
+    the candidate's own vote, and one more message for the request.
+    """
+    network, disk = simulation.network, simulation.disk
+    one_way_ns = (network.latency_min_ns + network.latency_max_ns) * (1 + network.jitter / 3) / 2
+    vote_request_ns = 3 * one_way_ns + (disk.sync_min_ns + disk.sync_max_ns) / 2
+    spread_ns = node.election_timeout_max_ns - node.election_timeout_min_ns
+    if vote_request_ns >= spread_ns:
+        return None
+    p_no_split = (1 - vote_request_ns / spread_ns) ** (simulation.nodes - 1)
+    if p_no_split == 1:  # As with a single node.
+        return ELECTION_ROUNDS_MIN
+    return max(
+        ELECTION_ROUNDS_MIN, math.ceil(math.log(FALSE_ALARM_PROBABILITY) / math.log1p(-p_no_split))
+    )

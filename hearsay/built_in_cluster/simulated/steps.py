@@ -1,0 +1,220 @@
+"""Find the step of a simulated run that caused a violation, and stop a debugger before it.
+
+A *step* is a call from the simulator into the cluster's own code: ``Node.step`` with a message,
+``Node.tick``, a write of the storage, and so on. A step shows only afterwards that it was wrong. So
+one simulation records all steps, and a second one, which is the same, stops before that one.
+Both use Python's hook for debuggers, so that no other run pays for this.
+"""
+
+from __future__ import annotations
+
+import pdb  # noqa: T100  The user has asked for it.
+import sys
+from bdb import BdbQuit
+from collections import Counter
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field
+from functools import partial
+from inspect import CO_COROUTINE
+from types import CodeType, FrameType
+from typing import Any, Final, NamedTuple, TypeAlias
+
+from msgspec.structs import replace
+
+from hearsay.analysis.diagnosis.diagnosis import culprit_of
+from hearsay.built_in_cluster.simulated.plan import SimulatedPlan
+from hearsay.built_in_cluster.simulated.run import SimulationResult, simulate
+from hearsay.checker.verdicts.verdict import Anomaly
+from hearsay.histories.cluster.event import NodeDied
+from hearsay.histories.cluster.trace import UNSTAMPED, NodeEvent
+from hearsay.histories.op import FOREVER
+from hearsay.system_under_test import gossip_raft
+from hearsay.system_under_test.gossip_raft import simulation
+from hearsay.system_under_test.gossip_raft.core.node import Node
+from hearsay.system_under_test.gossip_raft.core.ready import Ready
+from hearsay.system_under_test.gossip_raft.simulation.audits.auditor import Auditor
+from hearsay.system_under_test.gossip_raft.simulation.audits.catalogue import Audit, Broken
+from hearsay.system_under_test.gossip_raft.simulation.cluster import SimulatedCluster
+from hearsay.system_under_test.gossip_raft.simulation.scheduler import Scheduler
+
+TraceFunction: TypeAlias = Callable[[FrameType, str, Any], Any]
+
+_AUDITED_FUNCTIONS: Final = {
+    Audit.FILES_HOLD_WRITES: "FileStorage._write",
+    Audit.CODEC: "Codec.encode",
+}
+"""These audits check an earlier step of the same instant, and not the latest one."""
+
+
+class StepId(NamedTuple):
+    """A step: the ``number``-th call in its instant of the function with this ``code``."""
+
+    at_ns: int
+    code: CodeType
+    number: int
+
+
+@dataclass(slots=True)
+class Step:
+    """A step and its results.
+
+    Attributes:
+        node: The node, if the step is a method of ``Node``.
+        events: The events that the node has made for its trace.
+        targets: The nodes and clients to which it has decided to send a message.
+        error: The last exception that came up in this step, and in no step before.
+        broken: The audit that it has failed.
+        is_helper: True if it has returned, and was neither the node's nor a part of a task.
+    """
+
+    id: StepId
+    node: str = ""
+    events: list[NodeEvent] = field(default_factory=list)
+    targets: list[str] = field(default_factory=list)
+    error: Exception | None = None
+    broken: Audit | None = None
+    is_helper: bool = False
+
+
+def find_step(plan: SimulatedPlan, anomaly: Anomaly) -> tuple[StepId, str] | None:
+    """Return the step to blame for ``anomaly``, and words that say why; ``None`` if none is."""
+    recorder = _Tracer(anomaly.until or anomaly.at or 0)
+    simulated = recorder.simulate(plan)
+    return next(_suspects(recorder.steps[::-1], anomaly, simulated), None)
+
+
+def debug(plan: SimulatedPlan, step: StepId) -> None:
+    """Simulate ``plan``, and enter pdb at the first line of ``step``."""
+    with suppress(BdbQuit):
+        _Tracer(step.at_ns, stop_at=step).simulate(plan)
+
+
+def _suspects(
+    latest_first: Sequence[Step], anomaly: Anomaly, simulated: SimulationResult
+) -> Iterator[tuple[StepId, str]]:
+    """Yield the steps that may have caused ``anomaly``, the most certain one first."""
+
+    def between(since_ns: int, until_ns: int) -> Iterator[Step]:
+        return (step for step in latest_first if since_ns <= step.id.at_ns <= until_ns)
+
+    at_ns = anomaly.at or 0
+    for step in latest_first:
+        if step.broken is not None:
+            yield step.id, f"the step that fails the audit '{step.broken.title}'"
+    for death in (event for event in simulated.events if isinstance(event, NodeDied)):
+        for step in between(0, death.time):
+            if step.error is not None and death.status.endswith(f": {step.error}"):
+                yield step.id, f"the step in which {death.node} raises {type(step.error).__name__}"
+    for node, event in sorted(anomaly.node_events, key=lambda it: it[1].at)[-1:]:
+        for step in between(0, event.at):
+            if step.node == node and replace(event, at=UNSTAMPED) in step.events:
+                yield step.id, f"the step in which {node} breaks the invariant '{anomaly.kind}'"
+    ops = map(simulated.history().op, anomaly.evidence)
+    if op := culprit_of(anomaly, [op for op in ops if op.completed != FOREVER]):
+        for step in between(op.invoked, min(op.completed, at_ns)):
+            if f"p{op.process}" in step.targets:
+                yield step.id, f"the step in which {step.node} answers op {op.index}"
+    for step in between(0, at_ns):
+        if step.node in anomaly.nodes and (step.events or step.targets):
+            yield step.id, f"the last action of {step.node}, since no single step is proven wrong"
+
+
+class _Tracer:
+    """Records the ``steps`` of one simulation until ``until_ns``, or hands ``stop_at`` to pdb."""
+
+    def __init__(self, until_ns: int, stop_at: StepId | None = None) -> None:
+        self.steps: Final[list[Step]] = []
+        self._until_ns = until_ns
+        self._stop_at = stop_at
+        self._scheduler = Scheduler()  # Nodes boot before the cluster's own scheduler is known.
+        self._counts: Counter[tuple[int, CodeType]] = Counter()
+        self._is_auditing = False
+        self._seen: dict[int, object] = {}
+        """The results of earlier steps by ``id``, which is not reused while they are here."""
+
+    def simulate(self, plan: SimulatedPlan) -> SimulationResult:
+        def observe(cluster: SimulatedCluster) -> None:
+            self._scheduler = cluster.scheduler
+
+        outer = sys.gettrace()
+        sys.settrace(self._on_call)
+        try:
+            return simulate(plan, observe=observe)
+        finally:
+            sys.settrace(outer)
+
+    def _on_call(self, frame: FrameType, _event: str, _value: object) -> TraceFunction | None:
+        now, code = self._scheduler.now, frame.f_code
+        if now > self._until_ns:
+            sys.settrace(None)
+            return None
+        if code is Auditor.run.__code__:
+            self._is_auditing = True
+            return self._in_audit
+        if self._is_auditing or not _is_step(frame):
+            return None
+        self._counts[now, code] += 1
+        step = Step(StepId(now, code, self._counts[now, code]))
+        if step.id == self._stop_at:
+            pdb.Pdb().set_trace(frame)
+            return frame.f_trace
+        self.steps.append(step)
+        return partial(self._in_step, step)
+
+    def _in_audit(self, frame: FrameType, event: str, value: Any) -> TraceFunction | None:
+        if event == "return":
+            self._is_auditing = False
+        elif event == "exception" and isinstance(broken := value[1], Broken):
+            self._audited_step(broken.audit).broken = broken.audit
+        return frame.f_trace
+
+    def _audited_step(self, audit: Audit) -> Step:
+        recent = [it for it in self.steps if it.id.at_ns == self._scheduler.now]
+        named = [it for it in recent if it.id.code.co_qualname == _AUDITED_FUNCTIONS.get(audit)]
+        return (named or [it for it in recent if not it.is_helper] or self.steps)[-1]
+
+    def _in_step(
+        self, step: Step, frame: FrameType, event: str, value: Any
+    ) -> TraceFunction | None:
+        if event == "exception":
+            error = value[1]
+            # Every ``await`` ends with a ``StopIteration``.
+            is_error = isinstance(error, Exception) and not isinstance(error, StopIteration)
+            if is_error and self._is_new(error):
+                step.error = error
+        elif event == "return" and step.error is None:
+            if isinstance(node := frame.f_locals.get("self"), Node):
+                self._note_output(step, node, value)
+            else:
+                step.is_helper = not frame.f_code.co_flags & CO_COROUTINE
+        return frame.f_trace
+
+    def _note_output(self, step: Step, node: Node, result: object) -> None:
+        outbox = node.state.outbox
+        events = [*outbox.state_events, *outbox.send_events]
+        sends = [(target, body) for target, _, body in outbox.sends]
+        if isinstance(result, Ready):
+            events += filter(
+                None, (*result.state_events, result.persisted_event, *result.send_events)
+            )
+            sends += [(message.target, message.body) for message in result.messages]
+        step.node = node.config.id
+        step.events = [event for event in events if self._is_new(event)]
+        step.targets = [target for target, body in sends if self._is_new(body)]
+
+    def _is_new(self, result: object) -> bool:
+        is_new = id(result) not in self._seen
+        self._seen[id(result)] = result
+        return is_new
+
+
+def _is_step(frame: FrameType) -> bool:
+    def is_in(package: str, it: FrameType | None) -> bool:
+        return it is not None and it.f_globals.get("__name__", "").startswith(f"{package}.")
+
+    return (
+        is_in(simulation.__name__, frame.f_back)
+        and is_in(gossip_raft.__name__, frame)
+        and not is_in(simulation.__name__, frame)
+    )

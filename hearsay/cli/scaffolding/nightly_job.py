@@ -1,0 +1,181 @@
+"""Write the files of a nightly job: campaign, known failures, nox session and GitHub workflow."""
+
+from __future__ import annotations
+
+import glob
+import json
+import os
+import re
+import shlex
+import shutil
+import subprocess
+import sys
+from contextlib import suppress
+from importlib import metadata
+from importlib.util import find_spec
+from pathlib import Path
+from typing import Final
+
+from hearsay.base.errors import BadInput, BadOption
+from hearsay.base.exit_codes import ExitCode
+from hearsay.cli.output.printing import print_text
+from hearsay.cli.scaffolding.starters import DEFAULT_STARTER, install_commands, starter_files
+from hearsay.cli.scaffolding.system_discovery import NamedSystem, find_system
+from hearsay.cli.scaffolding.wheel import install_url, pack_wheel, wheel_name
+
+_TEMPLATES: Final = Path(__file__).with_name("templates")
+
+
+def write_nightly(
+    given: str | None, *, starter: str | None = None, deterministic: bool = False
+) -> ExitCode:
+    """Write the missing files of a nightly job for the system ``given``, and say what to do next.
+
+    Raises:
+        BadInput: There is no such system, or a file cannot be written.
+    """
+    target = find_system(given)
+    folder = target.folder
+    root = _repository_root(target.folder)
+    file = target.file
+    if not (subdir := str(folder.relative_to(root))).isprintable() or "${{" in subdir:
+        raise BadInput(f"{subdir!r}: a workflow cannot name this folder; rename it")
+    if starter is not None and (file is None or file.exists()):
+        raise BadOption("--starter", f"the system {target.system} exists already; leave it out")
+    starter = starter or DEFAULT_STARTER
+    steps = []
+    if file is None:
+        steps.append(f"Install {given}, here and at the workflow's TODO.")
+    elif not file.exists():
+        for path, text in starter_files(starter, Path(_display_path(file))).items():
+            _write_if_absent(path, text)
+        steps += (f"Install what the starter needs: {it}" for it in install_commands(starter))
+        steps.append(f"Fill in what is marked with TODO in {_display_path(file)}.")
+
+    label = re.sub(r"[^A-Za-z0-9]+", "_", f"{subdir}/{target.system.replace('.py', '')}").strip("_")
+    system = json.dumps(target.system, ensure_ascii=False)
+    campaign = _choose_path(folder / "nightly.toml", f"nightly-{label}.toml", marker=system)
+    _write_if_absent(
+        campaign, _render("campaign", system=system, deterministic=json.dumps(deterministic))
+    )
+    _write_if_absent(known := folder / "known-failures.toml", _render("known"))
+    campaign_name = json.dumps(campaign.name)
+    noxfile = _choose_path(folder / "noxfile.py", f"noxfile_{label}.py", marker=campaign_name)
+    _write_if_absent(noxfile, _render("noxfile", campaign=campaign_name))
+    kernel = _render("kernel").decode() if deterministic else ""
+    install_notes = _write_workflow(target, root, noxfile, label, kernel)
+
+    if deterministic:
+        steps.append("Build the kernel, unless you have: hearsay kernel")
+    if not shutil.which("nox") and not find_spec("nox"):
+        steps.append("Install nox: pip install nox")
+    steps.append(f"Try it for one minute:\n     {_nox_command(noxfile, Path.cwd())} -- --budget 1m")
+    needed = (*filter(None, [file]), campaign, known, noxfile, *root.glob(".github/**/hearsay*"))
+    if ignored := [_display_path(path) for path in needed if _is_ignored(path)]:
+        command = shlex.join(("git", "add", "--force", *ignored))
+        steps.append(f"Git ignores files that the job needs, so add them:\n     {command}")
+    steps.append("Commit these files and push them to GitHub; see 'hearsay docs ci'.")
+    lines = (f"{number}. {step}" for number, step in enumerate(steps, start=1))
+    print_text("\n".join(("", *install_notes, "Next:", *lines)))
+    return ExitCode.VALID
+
+
+def _repository_root(folder: Path) -> Path:
+    """Return the root of the git repository around ``folder``, or the likely root of a new one."""
+    fallback = Path.cwd() if folder.is_relative_to(Path.cwd()) else folder
+    return next((it for it in (folder, *folder.parents) if (it / ".git").exists()), fallback)
+
+
+def _write_workflow(
+    target: NamedSystem, root: Path, noxfile: Path, label: str, kernel: str
+) -> list[str]:
+    """Write the workflow, and the wheel if it needs one; return lines on how it gets Hearsay.
+
+    ``kernel`` has the steps that deterministic runs need.
+    """
+    installed = metadata.distribution("hearsay")
+    subdir = target.folder.relative_to(root)
+    url = install_url(installed)
+    wheel = f".github/{wheel_name(installed)}"
+    driver = "" if target.file else target.system.partition("_")[0]
+    extra = f"[{driver}]" if driver in installed.metadata.get_all("Provides-Extra", ()) else ""
+    nox = _nox_command(noxfile, root)
+    workflow = _choose_path(
+        root / ".github/workflows/hearsay.yml", f"hearsay-{label}.yml", marker=nox
+    )
+    requirements = dict.fromkeys(str(it / "requirements.txt") for it in (Path(), subdir))
+    projects = dict.fromkeys(str(it / "pyproject.toml") for it in (Path(), subdir))
+    found = shlex.join(name for name in projects if (root / name).is_file())
+    text = _render(
+        "workflow",
+        name=json.dumps(workflow.stem),
+        python=f"{sys.version_info.major}.{sys.version_info.minor}",
+        requirement=shlex.quote(f"hearsay{extra} @ {url}" if url else f"./{wheel}{extra}"),
+        requirements=shlex.join(requirements),
+        pyproject=_render("pyproject", files=found).decode() if found else "",
+        nox=nox,
+        kernel=kernel,
+        folder=shlex.quote(str(subdir)),
+        runs=shlex.quote(str(subdir / "runs")),
+        store=glob.escape(str(subdir / "runs")),
+    )
+    _write_if_absent(workflow, text)
+    # A workflow that was kept may get Hearsay in another way.
+    if url and _file_contains(workflow, url):
+        return [f"The workflow installs Hearsay from {url}, which the runner must reach.", ""]
+    if _file_contains(workflow, wheel):
+        _write_if_absent(root / wheel, pack_wheel(installed))
+        return ["The workflow installs Hearsay from that wheel, because it is not on PyPI.", ""]
+    return []
+
+
+def _is_ignored(path: Path) -> bool:
+    """Return whether ``git add`` would leave ``path`` out; false without git or a repository."""
+    command = ("git", "-C", path.parent, "check-ignore", "--", path.name)
+    with suppress(OSError):
+        return subprocess.run(command, capture_output=True, check=False).returncode == 0  # noqa: S603  The path is only an argument.
+    return False
+
+
+def _choose_path(default: Path, fallback: str, *, marker: str) -> Path:
+    """Return ``default``, unless a file there serves something else: it lacks ``marker``."""
+    if not os.path.lexists(default) or _file_contains(default, marker):
+        return default
+    print_text(f"kept   {_display_path(default)} (it serves something else)")
+    return default.with_name(fallback)
+
+
+def _file_contains(path: Path, text: str) -> bool:
+    with suppress(OSError):
+        return text in path.read_text("utf-8", "replace")
+    return False
+
+
+def _nox_command(noxfile: Path, start: Path) -> str:
+    """Return the command that runs the campaign from the directory ``start``."""
+    path = os.path.relpath(noxfile, start)
+    return "nox -s nightly" if path == "noxfile.py" else f"nox -f {shlex.quote(path)} -s nightly"
+
+
+def _render(template: str, /, **values: str) -> bytes:
+    """Return a template with each ``<<name>>`` replaced; braces and dollars belong to GitHub."""
+    text = (_TEMPLATES / f"{template}.txt").read_text(encoding="utf-8")
+    return re.sub(r"<<(\w+)>>", lambda found: values[found[1]], text).encode()
+
+
+def _write_if_absent(path: Path, content: bytes) -> None:
+    """Create a file unless its name is taken, even by a dangling link; print which it was."""
+    if os.path.lexists(path):
+        print_text(f"kept   {_display_path(path)}")
+        return
+    try:
+        path.parent.mkdir(parents=True, exist_ok=True)
+        with path.open("xb") as file:
+            file.write(content)
+    except OSError as error:
+        raise BadInput(f"{_display_path(path)}: cannot write it: {error.strerror}") from error
+    print_text(f"wrote  {_display_path(path)}")
+
+
+def _display_path(path: Path) -> str:
+    return os.path.relpath(path)
