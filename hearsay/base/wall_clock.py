@@ -16,10 +16,10 @@ STARTED: Final = datetime.now(UTC)
 
 
 class RunClock:
-    """The clock for journal timestamps: monotonic nanoseconds since this object was created."""
+    """The clock for journal timestamps: monotonic nanoseconds since ``origin_ns``, or now."""
 
-    def __init__(self) -> None:
-        self.origin_ns = time.monotonic_ns()
+    def __init__(self, origin_ns: int | None = None) -> None:
+        self.origin_ns = time.monotonic_ns() if origin_ns is None else origin_ns
 
     def now(self) -> Nanos:
         return Nanos(time.monotonic_ns() - self.origin_ns)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import random
 from collections.abc import Callable, Collection, Sequence
 from typing import assert_never
 
@@ -25,6 +26,7 @@ from hearsay.workloads.generators.base import (
     Stagger,
     Step,
 )
+from hearsay.workloads.generators.rng import reseed
 
 
 class Caller:
@@ -67,6 +69,10 @@ class Caller:
         self.is_exhausted = False
         self.repeats_reads = repeats_reads
 
+    def reseed(self, rng: random.Random) -> None:
+        """Make the generator use ``rng`` from now on."""
+        self.generator = reseed(self.generator, rng)
+
     def new_final_generator(self) -> Generator:
         """Return a generator of the final reads for all calls so far."""
         try:
@@ -88,6 +94,12 @@ class Caller:
             self._state.abort_for_error("the generator", error)
             return EXHAUSTED, generator
         return step, successor
+
+    def advance(self, step: Step, successor: Generator) -> None:
+        """Go past a ``step`` that ``peek`` has returned with this ``successor``."""
+        self.generator = successor
+        if isinstance(step, Exhausted):
+            self.is_exhausted = True
 
     def invoke_due(self, *, timeout_ns: int = 0) -> None:
         """Make all calls that are due; ``timeout_ns`` may give them more time than usual."""

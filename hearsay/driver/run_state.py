@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from enum import Enum
 from typing import Final, TypeAlias
 
@@ -67,6 +67,10 @@ class RunState:
     def is_aborted(self) -> bool:
         return self.abort_reason is not None
 
+    def start_clock(self, now: Nanos) -> None:
+        assert self.phase is None, "a driver drives one run"
+        self.now = now
+
     def advance_clock(self, now: Nanos) -> None:
         assert self.phase is not None, "start comes first"
         assert now >= self.now, "the clock went backwards"
@@ -81,6 +85,16 @@ class RunState:
         # An aborted run only passes through its phases, so its journal must not claim them.
         if not self.is_aborted:
             self.note(phase.value, topic)
+
+    def postpone(self, postponed: Callable[[Nanos], Nanos], *, aftermath_until: Nanos) -> None:
+        """Move the deadline to ``postponed(deadline)``, because Hearsay itself did not run."""
+        self.deadline = postponed(self.deadline)
+        self.aftermath_until = aftermath_until
+
+    def finish(self) -> None:
+        """End the run with the effect ``Finished``."""
+        self.phase = Phase.FINISHED
+        self._outbox.finish(self.abort_reason)
 
     def sleep(self, duration_ns: int) -> Waiting:
         self.deadline = Nanos(self.now + duration_ns)

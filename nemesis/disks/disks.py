@@ -48,6 +48,7 @@ from hearsay.system_under_test.interface.system import overrides
 from hearsay.system_under_test.nodes.hooks import LaunchOptions, NodeHooks
 from hearsay.system_under_test.nodes.logs import AlarmScanner, LogFollower, LoggedLine
 from hearsay.system_under_test.nodes.nodes import POLL_INTERVAL_S, Nodes
+from hearsay.system_under_test.nodes.run_channel import RunChannel
 from hearsay.system_under_test.programs.processes.child import ChildProcess, UnexpectedExit
 from hearsay.system_under_test.programs.processes.errors import ProcessFailed
 from hearsay.system_under_test.programs.processes.tree import has_writer_in
@@ -85,8 +86,6 @@ class Disks(NodeHooks):
     Attributes:
         absent: The nodes that are down because of their damaged files; the run goes on without.
         has_written: True once a node is seen to have written data since ``record_baseline``.
-        on_note: Gets what the journal should say about a node's start or exit.
-        on_refusal: Gets a message with what a node logged, when it has refused its damaged files.
     """
 
     def __init__(
@@ -98,6 +97,7 @@ class Disks(NodeHooks):
         logs: LogFollower,
         alarms: AlarmScanner,
         removed: Container[str],
+        channel: RunChannel,
     ) -> None:
         """Prepare for the ``planned`` faults; ``removed`` has the nodes that are no members now."""
         self.absent: Final[set[str]] = set()
@@ -106,8 +106,7 @@ class Disks(NodeHooks):
         self._outside_write = ""
         self._power_losses: list[Evidence] = []
         self._baseline_s = 0.0
-        self.on_note: Callable[[str], None] = lambda _: None
-        self.on_refusal: Callable[[str], None] = lambda _: None
+        self._channel = channel
         self._nodes = nodes
         self._settings = nodes.guarded.system.files
         self._log_patterns = nodes.guarded.system.logs
@@ -132,7 +131,6 @@ class Disks(NodeHooks):
         self._start_attempts: dict[str, _StartAttempt] = {}
         self._start_messages: dict[NodeId, str] = {}
         """Says for each node that ``start_damaged`` is starting how that went."""
-        nodes.blocks_clients_until_ready = bool(self._moments)
 
     # --- starts and exits ------------------------------------------------------
 
@@ -312,10 +310,10 @@ class Disks(NodeHooks):
         if node in self._start_messages:
             self._start_messages[node] = message
         else:
-            self.on_note(message)
+            self._channel.listener.on_note(message)
 
     def _report_refusal(self, node: NodeId, message: str) -> None:
-        self.on_refusal(message)
+        self._channel.listener.on_note(message, "refusal")
         if node in self._start_messages:
             self._start_messages[node] = message
 

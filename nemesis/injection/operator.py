@@ -47,12 +47,12 @@ class Operator(NodeHooks):
 
     Attributes:
         removed: The nodes that may be out of the cluster, and whether they certainly are.
-        transfer_timeout_s: How long a transfer waits for another leader.
     """
 
-    def __init__(self, nodes: Nodes) -> None:
+    def __init__(self, nodes: Nodes, *, time_scale: float) -> None:
+        """``time_scale`` shortens the wait of a transfer, for a system that fails over fast."""
         self.removed: Final[dict[str, bool]] = {}
-        self.transfer_timeout_s = TRANSFER_TIMEOUT_S
+        self._transfer_timeout_s = TRANSFER_TIMEOUT_S * time_scale
         self._nodes = nodes
         self._guarded = nodes.guarded
         self._active: dict[tuple[str, NodeId], _ActiveFault] = {}
@@ -205,7 +205,7 @@ class Operator(NodeHooks):
             return evidence
         if before == target:
             return Evidence(f"{target} was the leader already", effect=False)
-        expired = loop_deadline(self.transfer_timeout_s)
+        expired = loop_deadline(self._transfer_timeout_s)
         while (leader := await self._nodes.leader()) in (None, before) and not expired():
             await pause(_LEADER_INTERVAL_S)
         if leader == target:

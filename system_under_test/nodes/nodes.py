@@ -39,6 +39,7 @@ from hearsay.system_under_test.nodes import launcher
 from hearsay.system_under_test.nodes.failed_starts import RESTART_PAUSE_S, FailedStarts
 from hearsay.system_under_test.nodes.hooks import NodeHooks
 from hearsay.system_under_test.nodes.polling import Poller
+from hearsay.system_under_test.nodes.run_channel import RunChannel
 from hearsay.system_under_test.nodes.start_blockers import StartBlockers
 from hearsay.system_under_test.nodes.user_code.guarded import GuardedSystem
 from hearsay.system_under_test.programs.assertion_files import OUTPUT_ENV_VAR
@@ -81,9 +82,6 @@ DEGRADED_START_WAIT_S: Final = 5.0
 
 RECOVERY_MAX_S: Final = 10.0
 """The time, in seconds, to wait for the node of a one-node system to be ready after a restart."""
-
-CrashCallback: TypeAlias = Callable[[str, str, tuple[str, ...], int | str | None], None]
-"""A callback for a node's death; it gets the node, the cause in words, last lines, exit status."""
 
 
 class State(Enum):
@@ -148,16 +146,9 @@ class Nodes:
 
     Attributes:
         start_blockers: The reasons for which nodes must not be started.
-        hooks: They are called in this order; the first one's ``start`` surrounds the others'.
-        on_death: Called for each crash, while the run lasts.
-        on_start: Called for each new process, before that is ready.
-        on_starting: Called when a node restarts by itself, and when any start is over.
         skip_start_wait: While it is set, ``start`` returns at once, and the nodes go on starting.
         restart_timeout_min_s: The least time limit for coming back after a fault.
         is_set_up: True once the first start is over.
-        blocks_clients_until_ready: If true, clients are kept from a system of one node until it is
-            ready again. Writes that queue up meanwhile would overtake reads, and so hide what a
-            crash has lost.
     """
 
     def __init__(
@@ -166,18 +157,31 @@ class Nodes:
         polling: Poller,
         host: Callable[[str], Host | None],
         view_of: Callable[[Node], Sequence[Node]],
+        *,
+        channel: RunChannel,
+        on_start: Callable[[NodeId], None],
+        blocks_clients_until_ready: bool,
     ) -> None:
-        """``host`` finds a host by name; ``view_of`` gives all nodes as one node sees them."""
+        """Prepare to run nodes; ``add`` says which.
+
+        Args:
+            host: Finds a host by its name.
+            view_of: Gives all nodes as one node sees them.
+            channel: Is told of each crash while the run lasts.
+            on_start: Called for each new process, before that is ready.
+            blocks_clients_until_ready: If true, clients are kept from a system of one node until it
+                is ready again.  Writes that queue up meanwhile would overtake reads, and so hide
+                what a crash has lost.
+        """
         self.guarded: Final = guarded
         self.start_blockers: Final = StartBlockers()
-        self.hooks: Sequence[NodeHooks] = ()
-        self.on_death: CrashCallback | None = None
-        self.on_start: Callable[[NodeId], None] = lambda _: None
-        self.on_starting: Callable[[], None] = lambda: None
         self.skip_start_wait: Final = asyncio.Event()
         self.restart_timeout_min_s = 0.0
         self.is_set_up = False
-        self.blocks_clients_until_ready = False
+        self._channel = channel
+        self._on_start = on_start
+        self._blocks_clients_until_ready = blocks_clients_until_ready
+        self._hooks: Sequence[NodeHooks] = ()
         self._polling = polling
         self._host = host
         self._view_of = view_of
@@ -187,13 +191,16 @@ class Nodes:
         self._is_in_setup = False
         self._is_closing = False
 
-    async def add(self, nodes: Sequence[Node]) -> None:
+    async def add(self, nodes: Sequence[Node], hooks: Sequence[NodeHooks]) -> None:
         """Ask the system how to run or reach each of ``nodes``, without starting them.
+
+        The ``hooks`` are called in their order; the first one's ``start`` surrounds the others'.
 
         Raises:
             BadInput: ``System.user`` does not exist, or cannot reach a node's directory.
             UserCodeFailed: A method of the system failed.
         """
+        self._hooks = hooks
         self._members = {node.name: _Member(node, State.DOWN) for node in nodes}
         await wait_all(map(self._prepare, self._members.values()))
 
@@ -210,17 +217,26 @@ class Nodes:
             member.node = replace(node, host=host, ports=ports, prefix=prefix, starts=1)
             member.transition("launch")
             return
+
         if node.user is not None:
             _chown_files(node, node.user)
         member.first_command = await self._command(node)
         options = ["--listens", f"{node.host}:{node.port()}", "--directory", str(node.directory)]
-        options += [] if node.user is None else ["--user", node.user]
+        if node.user is not None:
+            options += ["--user", node.user]
         log = node.directory.resolve() / LOG_FILE
-        member.process = ChildProcess(name, launcher.__name__, options, log, self._on_exit)
-        member.process.on_start = lambda: self.on_start(name)
-        if overrides(self.guarded.system, "ready"):
-            member.process.wait_until_ready = partial(self._wait_until_ready, name)
-        for hook in self.hooks:
+        has_ready = overrides(self.guarded.system, "ready")
+        member.process = ChildProcess(
+            name,
+            launcher.__name__,
+            options,
+            log,
+            self._on_exit,
+            on_start=partial(self._on_start, name),
+            wait_until_ready=partial(self._wait_until_ready, name) if has_ready else None,
+        )
+
+        for hook in self._hooks:
             hook.prepare(node)
 
     async def _command(self, node: Node) -> Command:
@@ -237,9 +253,10 @@ class Nodes:
             )
         return command
 
-    def finish_set_up(self) -> None:
+    def finish_set_up(self, *, restart_timeout_min_s: float) -> None:
         """Note that the first start is over, and has succeeded."""
         self.is_set_up = True
+        self.restart_timeout_min_s = restart_timeout_min_s
         for member in (it for it in self._members.values() if it.is_in_image):
             log = decode_log((member.node.directory / LOG_FILE).read_bytes())
             member.harmless_errors = _read_only_errors(log.splitlines())
@@ -497,7 +514,7 @@ class Nodes:
         return f"{node} {end.cause}" if status not in (0, -signal.SIGTERM) else None
 
     async def _notify_stopped(self, node: NodeId) -> None:
-        for hook in self.hooks:
+        for hook in self._hooks:
             await hook.on_stop(node)
 
     async def _wait_for_port_closed(self, node: NodeId) -> None:
@@ -581,22 +598,27 @@ class Nodes:
                 start.add_done_callback(_report_error)
         # A start is cancelled if a crash point has killed its node meanwhile.
         await asyncio.gather(*(it for it in starts if it.done() and not it.cancelled()))
-        if self.is_set_up and len(self._members) == 1 and not self.blocks_clients_until_ready:
+        if self.is_set_up and len(self._members) == 1 and not self._blocks_clients_until_ready:
             await self._wait_unless_skipped(self._await_recovery(*startable))
 
     def restart(self, node: NodeId) -> bool:
         """Start ``node`` unless it is blocked or the run is over; return whether it starts."""
-        if may_start := self.on_death is not None and node not in self.start_blockers:
-            self._members[node].failed_starts = None
-            self._begin_start(node).add_done_callback(_report_error)
-            self.on_starting()
-        return may_start
+        if not self._channel.is_running or node in self.start_blockers:
+            return False
+        self._members[node].failed_starts = None
+        self._begin_start(node).add_done_callback(_report_error)
+        self._report_starting()
+        return True
+
+    def _report_starting(self) -> None:
+        if self._channel.is_running:
+            self._channel.listener.on_starting()
 
     def _begin_start(self, node: NodeId) -> asyncio.Task[None]:
         member = self._members[node]
         if member.start_task is None or member.start_task.done():
             member.start_task = asyncio.create_task(self._start(node))
-            member.start_task.add_done_callback(lambda _: self.on_starting())
+            member.start_task.add_done_callback(lambda _: self._report_starting())
         return member.start_task
 
     async def _wait_unless_skipped(self, waiting: Coroutine[Any, Any, object]) -> None:
@@ -627,37 +649,41 @@ class Nodes:
         async def default_start() -> None:
             is_restart = self.is_set_up and not self.is_running(node)
             await self.launch(node)
-            if is_restart and self.blocks_clients_until_ready and len(self._members) == 1:
+            if is_restart and self._blocks_clients_until_ready and len(self._members) == 1:
                 await self._await_recovery(node)
             self.admit_clients(node)
 
         if self._bootstrap is not None:
             await asyncio.shield(self._bootstrap)  # A kill ends this start, but not the others.
         start: Callable[[], Awaitable[None]] = default_start
-        for hook in reversed(self.hooks):
+        for hook in reversed(self._hooks):
             start = partial(hook.start, node, start)
         try:
             await start()
         except ProcessFailed as failure:
             if not isinstance(failure, NotReady) and self._retry_start(node, failure):
                 return
-            problem = self._give_up(node, failure)
-            lines, info = failure.last_log_lines, self[node]
-            if isinstance(failure, NotReady) and self._members[node].process is not None:
-                problem = f"{problem}: nothing listens on {info.host}:{info.port()}"
-                if others := failure.ports - set(info.ports.values()):
-                    problem += (
-                        f"; it listens on port {min(others)}, but must use node.port(), unless your"
-                        " system class declares its fixed ports in loopback_ports"
-                    )
-            error = self._start_error(node, problem, lines)
-            if self.on_death is None:
-                self._early_failure = self._early_failure or error
-            else:
-                self._members[node].has_died = True
-                cause = f"did not start again: {problem}"
-                self.on_death(node, cause, lines, failure.exit_status)
-            raise error from failure
+            raise self._fail_start(node, failure) from failure
+
+    def _fail_start(self, node: NodeId, failure: ProcessFailed) -> ProcessFailed:
+        """Give up starting ``node``, report that, and return the error to raise."""
+        problem = self._give_up(node, failure)
+        if isinstance(failure, NotReady) and self._members[node].process is not None:
+            info = self[node]
+            problem = f"{problem}: nothing listens on {info.host}:{info.port()}"
+            if others := failure.ports - set(info.ports.values()):
+                problem += (
+                    f"; it listens on port {min(others)}, but must use node.port(), unless your"
+                    " system class declares its fixed ports in loopback_ports"
+                )
+
+        error = self._start_error(node, problem, failure.last_log_lines)
+        if self._channel.is_running:
+            cause = f"did not start again: {problem}"
+            self._report_death(node, cause, failure.last_log_lines, failure.exit_status)
+        else:
+            self._early_failure = self._early_failure or error
+        return error
 
     def _retry_start(self, node: NodeId, failure: ProcessFailed) -> bool:
         """Start ``node`` again soon if it exited by design and has time left; return if it will."""
@@ -678,7 +704,7 @@ class Nodes:
             await self._start(node)
 
         member.start_task = asyncio.create_task(start_later())
-        member.start_task.add_done_callback(lambda _: self.on_starting())
+        member.start_task.add_done_callback(lambda _: self._report_starting())
         member.start_task.add_done_callback(_report_error)
         return True
 
@@ -712,7 +738,7 @@ class Nodes:
             if member.process is None:
                 await self.guarded.start(before)
                 member.transition("launch")
-                self.on_start(node)
+                self._on_start(node)
             else:
                 member.process.start_timeout_s = timeout_s
                 await self._spawn(member, member.process, before)
@@ -735,7 +761,7 @@ class Nodes:
         arguments = ["--sandboxed"] if member.is_in_image else []
         descriptors: list[int] = []
         async with AsyncExitStack() as launching:
-            for hook in self.hooks:
+            for hook in self._hooks:
                 extra = await launching.enter_async_context(hook.launching(name, process))
                 arguments += extra.arguments
                 descriptors += extra.descriptors
@@ -759,7 +785,7 @@ class Nodes:
     def admit_clients(self, node: NodeId) -> None:
         member = self._members[node]
         member.transition("serve")
-        if self.on_death is not None:
+        if self._channel.is_running:
             member.failed_starts = None  # During the run, any later exit begins a new series.
         elif member.failed_starts is not None:
             member.failed_starts.record_ready()
@@ -786,15 +812,21 @@ class Nodes:
         node = NodeId(death.name)
         self._members[node].transition("end")
         _require_launched(node, death.last_log_lines)
-        if any(hook.handle_exit(death) for hook in self.hooks):
+        if any(hook.handle_exit(death) for hook in self._hooks):
             return
-        if self.on_death is None:
+        if not self._channel.is_running:
             self._on_early_exit(node, death)
         elif self.is_expected_exit(death):
             self.restart(node)
         else:
-            self._members[node].has_died = True
-            self.on_death(node, death.cause, death.last_log_lines, death.exit_status)
+            self._report_death(node, death.cause, death.last_log_lines, death.exit_status)
+
+    def _report_death(
+        self, node: NodeId, cause: str, lines: tuple[str, ...], exit_status: int | str | None
+    ) -> None:
+        self._members[node].has_died = True
+        self.guarded.record_node_death()
+        self._channel.listener.on_death(node, cause, lines, exit_status)
 
     def _on_early_exit(self, node: NodeId, death: UnexpectedExit) -> None:
         lines = death.last_log_lines

@@ -97,16 +97,27 @@ class Poller:
     """Polls each node in a task of its own, if the system has ``status`` or ``log``.
 
     Attributes:
-        on_poll: Gets every answer.
         lag: Knows which nodes are behind.
         roles_seen: Every role that a status has had.
-        next_fault_ns: Returns the time at which the next fault is due, if that is known.  The nodes
-            are asked right before it, so that no fault has to wait for them.
     """
 
-    def __init__(self, guarded: GuardedSystem, now: Callable[[], Nanos]) -> None:
-        self.on_poll: Callable[[NodePoll], None] = lambda _: None
-        self.next_fault_ns: Callable[[], int] = lambda: FOREVER
+    def __init__(
+        self,
+        guarded: GuardedSystem,
+        now: Callable[[], Nanos],
+        *,
+        on_poll: Callable[[NodePoll], None],
+        next_fault_ns: Callable[[], int] = lambda: FOREVER,
+    ) -> None:
+        """Prepare to poll the nodes of ``guarded``.
+
+        Args:
+            on_poll: Gets every answer.
+            next_fault_ns: Returns the time at which the next fault is due, if that is known.  The
+                nodes are asked right before it, so that no fault has to wait for them.
+        """
+        self._on_poll = on_poll
+        self._next_fault_ns = next_fault_ns
         self.lag: Final = LagTracker()
         self.roles_seen: Final[set[str]] = set()
         self._guarded = guarded
@@ -236,7 +247,9 @@ class Poller:
             if incarnation.member.is_active:
                 await self._poll_once(incarnation)
             done.set()
-            is_fault_near = abs(self.next_fault_ns() - self._now()) < INTERVAL_NS + FAST_INTERVAL_NS
+            is_fault_near = (
+                abs(self._next_fault_ns() - self._now()) < INTERVAL_NS + FAST_INTERVAL_NS
+            )
             with suppress(TimeoutError):
                 async with asyncio.timeout(
                     (FAST_INTERVAL_NS if is_fault_near else INTERVAL_NS) / 1e9
@@ -271,7 +284,7 @@ class Poller:
                 status=status,
             )
             self.lag.record(poll)
-            self.on_poll(poll)
+            self._on_poll(poll)
 
     async def _poll_log(self, incarnation: _Incarnation) -> None:
         node = incarnation.member.node.name
@@ -280,13 +293,13 @@ class Poller:
         now = self._now()
         backoff_ns = LOG_BACKOFF_FACTOR * (now - sent_ns)
         incarnation.log_due_ns = now + max(LOG_INTERVAL_NS, backoff_ns)
-        if now + backoff_ns < (latest_ns := self.next_fault_ns() - INTERVAL_NS):
+        if now + backoff_ns < (latest_ns := self._next_fault_ns() - INTERVAL_NS):
             incarnation.log_due_ns = min(incarnation.log_due_ns, latest_ns)
         if log is None:
             return
 
         if disorder := self._disorders.record(node, log):
-            self.on_poll(
+            self._on_poll(
                 DisorderedLogPoll(
                     node=node,
                     incarnation=incarnation.number,
@@ -304,7 +317,7 @@ class Poller:
         kept, added = diff_logs(self._logs.get(node, ()), log)
         self._logs[node] = log
         self._suspects.record_log(node, log)
-        self.on_poll(
+        self._on_poll(
             LogPoll(
                 node=node,
                 incarnation=incarnation.number,

@@ -118,9 +118,9 @@ class Prober:
     def _invoke_due(self) -> None:
         state, processes, caller = self._state, self._processes, self._caller
         while (ready := self._ready_processes()) and not self._waits_for_turn():
-            step, caller.generator = self._next_step(ready)
+            step, successor = self._next_step(ready)
+            caller.advance(step, successor)
             if isinstance(step, Exhausted):
-                caller.is_exhausted = True
                 return
             if not isinstance(step, Invoke):
                 break

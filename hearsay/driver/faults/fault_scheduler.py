@@ -36,14 +36,13 @@ class FaultScheduler:
     Attributes:
         start: The start of the run, from which ``queue`` and the pacing count.  All other times are
             those of the driver's clock.
-        begins_faults: False if the faults that have not begun are to be left out.
         injection_steps: How often an ``Inject`` has been issued or confirmed.
         undo_count: How often an ``Undo`` has been issued.
     """
 
     def __init__(self, faults: Sequence[FaultTime], options: DriverOptions, outbox: Outbox) -> None:
         self.start = Nanos(0)
-        self.begins_faults = True
+        self._begins_faults = True
         self.injection_steps = 0
         self.undo_count = 0
         self._faults = faults
@@ -89,6 +88,14 @@ class FaultScheduler:
     def is_stalled(self) -> bool:
         """Return whether a paced run has tried reads or writes in vain for more than a moment."""
         return self._stalls.is_stalled
+
+    def begin(self, now: Nanos) -> None:
+        """Count the times of the schedule from ``now``."""
+        self.start = now
+
+    def allow_new_faults(self, *, is_allowed: bool) -> None:
+        """Say whether the faults that have not begun may still begin, or are to be left out."""
+        self._begins_faults = is_allowed
 
     def next_due(self) -> Nanos:
         """Return when the next fault is due; ``FOREVER`` or later if that is not known."""
@@ -234,7 +241,7 @@ class FaultScheduler:
             )
 
     def _inject(self, at: Nanos, number: int, now: Nanos) -> None:
-        if not self.begins_faults:
+        if not self._begins_faults:
             self.record_miss(number, "was skipped, because no new fault begins in a bisection", now)
             return
 

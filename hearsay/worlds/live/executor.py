@@ -49,6 +49,7 @@ from hearsay.histories.journal.journal import JournalWriter
 from hearsay.histories.op import ProcessId
 from hearsay.nemesis.schedules.schedule import Schedule
 from hearsay.nemesis.schedules.trigger import TriggerEvent
+from hearsay.system_under_test.nodes.run_channel import RunListener
 from hearsay.system_under_test.nodes.user_code.client import RoutedClient
 from hearsay.system_under_test.nodes.user_code.guarded import SETUP_TIMEOUT_S
 from hearsay.worlds.live.run_loop import paused_ns
@@ -65,6 +66,7 @@ so the limit is longer than a usual start; a slower one goes on by itself.  The 
 """
 
 EARLY_CRASHES_MAX: Final = 30
+"""A run ends once its client has crashed in this many calls before the first fault."""
 
 _CLIENT_TROUBLES: Final = {
     Code.CLIENT_STARTING: (
@@ -75,8 +77,12 @@ _CLIENT_TROUBLES: Final = {
 }
 
 
-class LiveRun:
-    """One live run, which happens in a single event loop."""
+class LiveRun(RunListener):
+    """One live run, which happens in a single event loop.
+
+    Args:
+        before_batch: Called each time before the driver chooses calls and faults.
+    """
 
     def __init__(
         self,
@@ -88,15 +94,15 @@ class LiveRun:
         clock: RunClock,
         streams: RandomStreams,
         watcher: Watcher,
+        before_batch: Callable[[LiveRun], None] = lambda _: None,
     ) -> None:
         self._driver = driver
         self._system = system
         self._journal = journal
         self._clock = clock
         self._streams = streams
-        self.watcher = watcher
-        self.before_batch: Callable[[], None] = lambda: None
-        """Called each time before the driver chooses calls and faults."""
+        self._watcher = watcher
+        self._before_batch = before_batch
         self._clients: dict[ProcessId, RoutedClient] = {}
         self._completions: list[tuple[int, ProcessId, Outcome]] = []
         self._closing: set[asyncio.Task[None]] = set()
@@ -142,12 +148,11 @@ class LiveRun:
             EnvironmentFailure: The driver gave up by itself, because a stock generator raised.
         """
         nemesis = self._spawn(self._run_nemesis())
-        self._system.nodes.on_death = self._on_node_death
-        self._system.nodes.on_starting = self._record_starting
+        self._system.channel.begin(self)
         try:
             self._apply_effects(self._driver.start(self._clock.now(), is_live=True))
             while not self._driver.finished:
-                self.before_batch()
+                self._before_batch(self)
                 self._apply_effects(self._next_batch())
                 self._announce_phase()
                 await self._wait_for_input()
@@ -156,8 +161,7 @@ class LiveRun:
                 if self._preemption is not None:
                     await self._preemption()
         finally:
-            self._system.nodes.on_death = None
-            self._system.nodes.on_starting = lambda: None
+            self._system.channel.end()
             nemesis.cancel()
             for client in self._clients.values():
                 client.abandon()
@@ -191,7 +195,7 @@ class LiveRun:
         self._streams.reseed(seed)
         self._driver.reseed(derive_rng(seed, "workload"), new_faults=new_faults)
 
-    def record_note(self, text: str, topic: Topic = "") -> None:
+    def on_note(self, text: str, topic: Topic = "") -> None:
         """Write ``text`` into the journal."""
         self._apply_and_wake(self._driver.record_note(text, self._clock.now(), topic))
 
@@ -241,10 +245,10 @@ class LiveRun:
         phase, deadline = self._driver.phase, self._driver.phase_deadline
         if phase is Phase.FINISHED:  # Of all that stops the nodes, only ``teardown`` may be slow.
             deadline = Nanos(self._clock.now() + round(SETUP_TIMEOUT_S * SECOND))
-        is_news = phase is not self._announced_phase or deadline > self._announced_deadline
-        if phase is not None and is_news:
+        has_changed = phase is not self._announced_phase or deadline > self._announced_deadline
+        if phase is not None and has_changed:
             self._announced_phase, self._announced_deadline = phase, deadline
-            self.watcher.enter_phase(phase, deadline)
+            self._watcher.enter_phase(phase, deadline)
 
     def _check_disk(self) -> None:
         """Journal a full disk even if all calls succeed, because a node may ignore its errors."""
@@ -281,12 +285,10 @@ class LiveRun:
         calls: dict[ProcessId, Call] = {}
         for effect in effects:
             match effect:
+                case WriteEvent(event=Completed() as completed):
+                    events += self._completion_events(completed)
                 case WriteEvent():
-                    if type(event := effect.event) is Completed:
-                        event = self._with_client_state(event)
-                        events += (*self._connect_hang_notes(event), *self._interferences(event))
-                        self._count_early_crash(event.outcome)
-                    events.append(event)
+                    events.append(effect.event)
                 case Dispatch():
                     calls[effect.process] = effect.call
                 case OpenClient(process=process, node_index=node_index):
@@ -295,7 +297,8 @@ class LiveRun:
                     calls.pop(process, None)
                     self._close_client(process)
                 case Inject() | Undo() | HealCluster() | ProbeConnectivity() | AwaitCatchUp():
-                    self._has_injected |= type(effect) is Inject
+                    if type(effect) is Inject:
+                        self._has_injected = True
                     self._steps.put_nowait(effect)
                 case ExpediteUndo():
                     self._system.nodes.skip_start_wait.set()
@@ -306,13 +309,13 @@ class LiveRun:
                 case _:
                     assert_never(effect)
         self._journal.write(*events)
-        self._system.cut_off = self._driver.cut_off
+
         sent_ns = monotonic_ns()
         for process, call in calls.items():
             self._clients[process].send(call, partial(self._on_completion, process, call, sent_ns))
             self._record_route(process)
         for event in events:
-            self.watcher.on_event(event)
+            self._watcher.on_event(event)
 
     def _record_route(self, process: ProcessId) -> None:
         client = self._clients.get(process)
@@ -359,6 +362,16 @@ class LiveRun:
         self._completions.append((at_ns, process, outcome))
         self._wakeup.set()
 
+    def _completion_events(self, completed: Completed) -> list[Event]:
+        """Return what the journal gets for the end of a call; the completion itself comes last."""
+        completed = self._with_client_state(completed)
+        remarks: list[Event] = [
+            *self._connect_hang_notes(completed),
+            *self._interferences(completed),
+        ]
+        self._count_early_crash(completed.outcome)
+        return [*remarks, completed]
+
     def _with_client_state(self, event: Completed) -> Completed:
         """Add what only the client knows: which node got the call, and whether any did."""
         client, outcome = self._clients[event.process], event.outcome
@@ -383,15 +396,18 @@ class LiveRun:
 
     def _connect_hang_notes(self, completed: Completed) -> list[Note]:
         """Return a note, once, if the calls of all clients in a row have timed out connecting."""
-        is_stuck = self._clients[completed.process].connecting
-        self._connect_hangs = 0 if type(completed.outcome) is Ok else self._connect_hangs + is_stuck
-        if (
-            self._connect_hangs < len(self._clients)
-            or self._has_warned
-            or self._driver.phase is not Phase.MAIN
-            or self._system.is_down_or_paused()
-        ):
+        if type(completed.outcome) is Ok:
+            self._connect_hangs = 0
+        elif self._clients[completed.process].connecting:
+            self._connect_hangs += 1
+
+        if self._has_warned or self._connect_hangs < len(self._clients):
             return []
+        if self._driver.phase is not Phase.MAIN:
+            return []
+        if self._system.is_down_or_paused():
+            return []  # No client could connect, so the clients are not to blame.
+
         self._has_warned = True
         when = f"at {completed.time / 1e9:.1f} s, so nothing was tested meanwhile"
         text = (
@@ -446,7 +462,7 @@ class LiveRun:
                     self._system.polling.lag.record_healing()
                 await self._nemesis.execute(step)
                 self._system.nodes.skip_start_wait.clear()
-                self._record_starting()
+                self.on_starting()
             case ProbeConnectivity():
                 problem = await self._system.probe_connectivity()
                 if problem is None and self._system.guarded.has_client_programs:
@@ -465,16 +481,15 @@ class LiveRun:
             case _:
                 assert_never(step)
 
-    def _record_starting(self) -> None:
+    def on_starting(self) -> None:
         if (starting := self._system.nodes.starting()) != self._starting:
             self._starting = starting
             self._apply_and_wake(self._driver.record_starting(starting, self._clock.now()))
 
-    def _on_node_death(
+    def on_death(
         self, node: str, status: str, last_lines: tuple[str, ...], exit_status: int | str | None
     ) -> None:
         now = self._record_interference(NodeId(node))
-        self._system.guarded.has_node_died = True
         self._record_absent()
         self._apply_and_wake(
             self._driver.record_node_death(node, status, last_lines, now, exit_status=exit_status)

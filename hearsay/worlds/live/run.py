@@ -27,6 +27,7 @@ from hearsay.histories.journal.journal import JournalWriter, append_poll
 from hearsay.nemesis.errors import NeedsHosts, ProxyUnavailable
 from hearsay.nemesis.schedules import schedule as schedules
 from hearsay.nemesis.schedules.schedule import Schedule
+from hearsay.nemesis.schedules.trigger import Trigger
 from hearsay.options.options import RunOptions
 from hearsay.options.workload_file import client_options_of
 from hearsay.planning.driver_setup import actual_schedule, make_driver
@@ -37,7 +38,7 @@ from hearsay.store.incomplete import EarlyEnd, Incomplete
 from hearsay.store.store import RunDirectory
 from hearsay.store.trace_digests import write_trace_digests
 from hearsay.system_under_test.interface.definition import recovery_timeout_s
-from hearsay.system_under_test.interface.system import System, overrides
+from hearsay.system_under_test.interface.system import System
 from hearsay.system_under_test.nodes.user_code.guarded import QUERY_TIMEOUT_S
 from hearsay.system_under_test.programs.processes.errors import (
     HarnessInterference,
@@ -64,6 +65,7 @@ async def run_live(
     stop_on_violation: bool = False,
     start_delay_s: float = 0,
     on_begin: Callable[[LiveRun, LiveSystem], None] = lambda *_: None,
+    before_batch: Callable[[LiveRun], None] = lambda _: None,
 ) -> Incomplete | None:
     """Run a cluster with clients and faults; write the journal and the traces to ``run``.
 
@@ -73,6 +75,7 @@ async def run_live(
         stop_on_violation: If true, end the run as soon as a violation is certain.
         start_delay_s: How long the nodes are left alone after their start.
         on_begin: Called when the nodes are ready, before the first call.
+        before_batch: See ``LiveRun``.
 
     Returns:
         The reason why the run is incomplete ("interrupted"), or ``None`` if it is complete.
@@ -90,41 +93,22 @@ async def run_live(
     monitor = monitor_for(workload.name, plan.checkers) if stop_on_violation else None
     run.schedule.write_bytes(schedules.encode(schedule))
     streams = RandomStreams(options.seed)
-    driver = make_driver(
-        options,
-        workload,
-        schedule,
-        recovery_max=Nanos(round(recovery_timeout_s(system) * 1e9)),
-        workload_rng=streams.get("workload"),
-        first_read=workload.first_read,
-        grace_ms=system.clients.grace_ms,
-        interleaves_transactions=system.clients.interleaves_transactions,
-        serving_nodes_min=system.serving_nodes_min or 0,
-    )
-    header = journal_header(
-        options,
-        schedule,
-        is_live=True,
-        has_smart_clients=system.clients.smart,
-        file_checks=("raft", "inspector") if system.inspector else ("raft",),
-    )
-    stopper: StopOnViolation | None = None
+    driver = _make_driver(plan, system, streams)
+
     resources = ExitStack()
     try:
+        rng = streams.get("system")
         live_system = _make_live_system(
-            plan, run, system, clock=clock, rng=streams.get("system"), resources=resources
+            plan, run, system, driver=driver, clock=clock, rng=rng, resources=resources
         )
-        live_system.polling.next_fault_ns = driver.next_fault_ns
+        stopper = None
+        if monitor is not None:
+            stopper = StopOnViolation(watcher, monitor, live_system.channel.interrupt)
+
         with (
-            JournalWriter(run.journal, header) as journal,
-            _journaling_state(workload, journal, clock),
-            _journaling_user_error(driver, live_system, journal, clock),
-            _journaling_last_assertions(live_system, journal, clock),
-            _journaling_starvation(journal, clock),
+            _open_journal(plan, run, driver, live_system, clock) as journal,
             LoopErrors() as errors,
         ):
-            notes = describe_omitted_faults(options, plan.catalogue)
-            journal.write(*(Note(time=Nanos(0), text=line) for line in notes))
             async with AsyncExitStack() as stack, errors.cancel_on_error():
                 observer = Observer(live_system, run.observations, clock.now)
                 await stack.enter_async_context(observer.watching_nodes())
@@ -132,6 +116,7 @@ async def run_live(
                 await pause(start_delay_s)
                 await _await_first_settling(options, run, live_system)
                 await live_system.connect_first_clients(driver.concurrency)
+
                 live = LiveRun(
                     driver=driver,
                     system=live_system,
@@ -139,14 +124,14 @@ async def run_live(
                     journal=journal,
                     clock=clock,
                     streams=streams,
-                    watcher=watcher,
+                    watcher=stopper or watcher,
+                    before_batch=before_batch,
                 )
-                if monitor is not None:
-                    live.watcher = stopper = StopOnViolation(watcher, monitor, live.interrupt)
-                _wire_callbacks(live, live_system, schedule)
-                if live_system.polling.knows_roles() or overrides(system, "leader"):
+                live_system.events.start(_trigger_types(schedule), live.fire_triggers)
+                if live_system.nodes.reports_leader():
                     await stack.enter_async_context(observer.watching_leader(live.on_leader))
                 on_begin(live, live_system)
+
                 abort_reason = await _run_interruptibly(live)
                 await live_system.polling.finish(may_wait=abort_reason is None)
                 journal.write(*observer.warnings(), *live_system.usage_notes())
@@ -160,14 +145,65 @@ async def run_live(
     finally:
         resources.close()
         _store_actual_schedule(plan, run, driver)
+
     write_trace_digests(run)
     if user_error := driver.user_error or (stopper and stopper.user_error):
         raise user_error
+    return _early_end(live, live_system, abort_reason)
+
+
+def _make_driver(plan: LivePlan, system: System, streams: RandomStreams) -> Driver:
+    return make_driver(
+        plan.options,
+        plan.workload,
+        plan.schedule,
+        recovery_max=Nanos(round(recovery_timeout_s(system) * 1e9)),
+        workload_rng=streams.get("workload"),
+        first_read=plan.workload.first_read,
+        grace_ms=system.clients.grace_ms,
+        interleaves_transactions=system.clients.interleaves_transactions,
+        serving_nodes_min=system.serving_nodes_min or 0,
+    )
+
+
+def _trigger_types(schedule: Schedule) -> set[type[Trigger]]:
+    return {type(step.when) for step in schedule.steps if step.when is not None}
+
+
+def _early_end(
+    live: LiveRun, live_system: LiveSystem, abort_reason: str | None
+) -> Incomplete | None:
+    """Return why the run is incomplete, or ``None`` if it is complete."""
     if live_system.guarded.user_error is not None:
         return Incomplete(live_system.guarded.user_error, EarlyEnd.USER_ERROR)
     if abort_reason is None:
         return None
     return Incomplete(abort_reason, EarlyEnd.INTERRUPTED if live.is_signalled else EarlyEnd.ABORTED)
+
+
+@contextmanager
+def _open_journal(
+    plan: LivePlan, run: RunDirectory, driver: Driver, live_system: LiveSystem, clock: RunClock
+) -> Iterator[JournalWriter]:
+    """Open the run's journal; before it is closed, add what is known only at the end."""
+    system = live_system.guarded.system
+    header = journal_header(
+        plan.options,
+        plan.schedule,
+        is_live=True,
+        has_smart_clients=system.clients.smart,
+        file_checks=("raft", "inspector") if system.inspector else ("raft",),
+    )
+    with (
+        JournalWriter(run.journal, header) as journal,
+        _journaling_state(plan.workload, journal, clock),
+        _journaling_user_error(driver, live_system, journal, clock),
+        _journaling_last_assertions(live_system, journal, clock),
+        _journaling_starvation(journal, clock),
+    ):
+        notes = describe_omitted_faults(plan.options, plan.catalogue)
+        journal.write(*(Note(time=Nanos(0), text=line) for line in notes))
+        yield journal
 
 
 class _FailedAtStart(Exception):
@@ -182,10 +218,10 @@ def _journaling_last_assertions(
     try:
         yield
     except (LiveError, EnvironmentFailure) as error:
-        has_begun = live_system.on_failed_assertion is not None
+        has_begun = live_system.channel.has_begun
         if has_begun or not (violations := live_system.assertions.new_violations()):
             raise
-        journal.write(*(it.as_event(node, clock.now()) for node, it in violations))
+        journal.write(*(failed.as_event(node, clock.now()) for node, failed in violations))
         raise _FailedAtStart(str(error)) from error
     live_system.report_failed_assertions()
 
@@ -239,17 +275,6 @@ def _store_actual_schedule(plan: LivePlan, run: RunDirectory, driver: Driver) ->
             write_atomically(run.schedule, schedules.encode(actual_schedule(plan.schedule, driver)))
 
 
-def _wire_callbacks(live: LiveRun, live_system: LiveSystem, schedule: Schedule) -> None:
-    """Let ``live`` learn of what happens at the nodes from now on."""
-    live_system.guarded.on_user_error = live.interrupt
-    live_system.disks.on_note = live.record_note
-    live_system.disks.on_refusal = lambda text: live.record_note(text, "refusal")
-    live_system.on_alarm = live.on_log_alarm
-    live_system.on_failed_assertion = live.on_failed_assertion
-    trigger_types = {type(step.when) for step in schedule.steps if step.when is not None}
-    live_system.events.start(trigger_types, live.fire_triggers)
-
-
 async def _await_first_settling(options: RunOptions, run: RunDirectory, system: LiveSystem) -> None:
     """Wait until ``system`` has settled: a system that never worked cannot be tested.
 
@@ -287,6 +312,7 @@ def _make_live_system(
     run: RunDirectory,
     system: System,
     *,
+    driver: Driver,
     clock: RunClock,
     rng: random.Random,
     resources: ExitStack,
@@ -305,13 +331,14 @@ def _make_live_system(
         messages=run.messages,
         images=plan.images,
         system_directory=system_directory(options.system),
+        shapes=shapes_of(workload.answers),
+        connect_client=workload.connect_client,
+        time_scale=scale_of(options),
+        on_poll=partial(append_poll, run.polls),
+        next_fault_ns=driver.next_fault_ns,
+        cut_off=lambda: driver.cut_off,
     )
     resources.callback(live_system.release_ports)
-    live_system.operator.transfer_timeout_s *= scale_of(options)
-    live_system.guarded.shapes = shapes_of(workload.answers)
-    if workload.connect_client:
-        live_system.guarded.connect_client = workload.connect_client
-    live_system.polling.on_poll = partial(append_poll, run.polls)
     return live_system
 
 

@@ -20,8 +20,8 @@ from hearsay.base.user_errors import UserCodeFailed
 from hearsay.base.wall_clock import RunClock, loop_deadline, monotonic_ns, pause
 from hearsay.checker.inconclusive.failover import NEVER_ELECTED
 from hearsay.histories.calls.call import Ok, Outcome
-from hearsay.histories.cluster.assertions import Assertion
 from hearsay.histories.cluster.event import Interference, InterferenceKind, Note, Wait
+from hearsay.histories.cluster.poll import NodePoll
 from hearsay.histories.cluster.resources import Resource, resource_of
 from hearsay.histories.cluster.roles import Roles
 from hearsay.histories.op import FOREVER, ProcessId
@@ -29,8 +29,9 @@ from hearsay.nemesis.clocks.clocks import Clocks
 from hearsay.nemesis.conditions import CLIENTS
 from hearsay.nemesis.controls import Controls
 from hearsay.nemesis.disks.disks import Disks
-from hearsay.nemesis.faults.disk import DiskFull, DiskReadOnly
+from hearsay.nemesis.faults.disk import CrashTorn, DiskFull, DiskReadOnly
 from hearsay.nemesis.faults.fault import Fault, kind_of
+from hearsay.nemesis.faults.process import CrashAt
 from hearsay.nemesis.injection.operator import Operator
 from hearsay.nemesis.links.links import Links
 from hearsay.nemesis.links.maelstrom.network import StdioNetwork
@@ -43,9 +44,11 @@ from hearsay.system_under_test.interface.definition import nodes_by_role
 from hearsay.system_under_test.interface.maelstrom_network import MaelstromNetwork
 from hearsay.system_under_test.interface.node_handle import LOG_FILE
 from hearsay.system_under_test.interface.system import Settling, System, knows_leader, overrides
+from hearsay.system_under_test.nodes.hooks import NodeHooks
 from hearsay.system_under_test.nodes.logs import AlarmScanner, LogFollower
 from hearsay.system_under_test.nodes.nodes import POLL_INTERVAL_S, Nodes
 from hearsay.system_under_test.nodes.polling import Poller
+from hearsay.system_under_test.nodes.run_channel import RunChannel
 from hearsay.system_under_test.nodes.user_code.client import Connections, RoutedClient
 from hearsay.system_under_test.nodes.user_code.guarded import GuardedSystem
 from hearsay.system_under_test.nodes.user_code.threads import logging_to
@@ -53,6 +56,7 @@ from hearsay.system_under_test.programs.hosts.host import HARNESS
 from hearsay.system_under_test.programs.images.image import Image
 from hearsay.system_under_test.programs.processes.errors import HarnessInterference, ProcessFailed
 from hearsay.workloads.client_options import Contact
+from hearsay.workloads.shapes import Answers
 from hearsay.worlds.live.monitors.trigger_events import TriggerEventWatcher
 
 WATCH_INTERVAL_S: Final = 0.25
@@ -74,11 +78,9 @@ class LiveSystem:
     Attributes:
         controls: What faults act on.
         harness_host: The host from which all nodes can be reached, if there are hosts.
-        cut_off: The latest ``Driver.cut_off``, for the clients that follow the leader.
+        channel: Tells the run what happens at the nodes.
         names_nodes_of_calls: False if clients look for a node that serves them, so that the node
             that answers says nothing about the others.
-        on_alarm: Gets the node, the line and the pattern of each alarm in a log.
-        on_failed_assertion: Gets the node and each of its own assertions that it has violated.
     """
 
     def __init__(
@@ -95,6 +97,12 @@ class LiveSystem:
         messages: Path = Path(os.devnull),
         images: Mapping[str, Image] | None = None,
         system_directory: Path | None = None,
+        shapes: Answers | None = None,
+        connect_client: Callable[..., Any] | None = None,
+        time_scale: float = 1.0,
+        on_poll: Callable[[NodePoll], None] = lambda _: None,
+        next_fault_ns: Callable[[], int] = lambda: FOREVER,
+        cut_off: Callable[[], Collection[str]] = tuple,
     ) -> None:
         """Make the network, without starting anything.
 
@@ -110,39 +118,25 @@ class LiveSystem:
             messages: The file for the record of all messages, if they pass a router.
             images: The unpacked ``System.images``.
             system_directory: The directory of the system file; by default the current one.
+            shapes, connect_client: See ``GuardedSystem``.
+            time_scale: See ``Operator``.
+            on_poll, next_fault_ns: See ``Poller``.
+            cut_off: Returns ``Driver.cut_off``, for the clients that follow the leader.
 
         Raises:
             BadInput: Clients must follow the leader, but the system cannot name its leader.
         """
-        self._routing = Contact.PINNED if system.clients.smart else routing
-        if self._routing is Contact.LEADER and not knows_leader(system):
-            raise BadInput(
-                f"--option clients=leader: {type(system).__name__} has no method leader(); add one"
-            )
-        if self._routing is not Contact.PINNED and system.locks_end_with_holder:
-            raise BadInput(
-                f"--option clients={routing.value}: {type(system).__name__} has"
-                " locks_end_with_holder, so each client must stay at its node; leave this out"
-            )
+        self._routing = _effective_routing(system, routing)
         self.names_nodes_of_calls: Final = (
             not system.clients.smart and routing is not Contact.LEADER
         )
         self.names: Final = tuple(NodeId(f"n{number}") for number in range(nodes))
-        self.on_alarm: Callable[[str, str, str], None] | None = None
-        self.on_failed_assertion: Callable[[NodeId, Assertion], None] | None = None
+        self.channel: Final = RunChannel()
         self._directory = directory.resolve()
-        self._clock = clock = clock or RunClock()
-        network: Network
-        if isinstance(routed := system.messages, MaelstromNetwork):
-            network = StdioNetwork(
-                routed, self.names, workload, rng, clock=clock, messages_path=messages
-            )
-        elif uses_hosts(system):
-            fixed = fixed_addresses(system, nodes_by_role(system))
-            network = HostNetwork(self.names, system.ports, rng, fixed)
-        else:
-            network = ProxyNetwork(system, self.names, rng, self._processes)
-        self._network = network
+        self._clock = clock or RunClock()
+        self._cut_off = cut_off
+
+        self._network = network = self._make_network(system, workload, rng, messages)
         self._views = NodeViews(
             network,
             system,
@@ -153,27 +147,62 @@ class LiveSystem:
             system_directory=system_directory or Path.cwd(),
         )
         self.harness_host: Final = network.host(HARNESS)
-        self.guarded: Final = GuardedSystem(system, self.harness_host, network.host(CLIENTS))
-        self.polling: Final = Poller(self.guarded, clock.now)
-        self.nodes: Final = Nodes(self.guarded, self.polling, network.host, self._views.of_node)
+        self.assertions = self._views.assertions
+
+        self.guarded: Final = GuardedSystem(
+            system,
+            self.harness_host,
+            network.host(CLIENTS),
+            shapes=shapes,
+            connect_client=connect_client,
+            on_user_error=self.channel.interrupt,
+        )
+        self.polling: Final = Poller(
+            self.guarded, self._clock.now, on_poll=on_poll, next_fault_ns=next_fault_ns
+        )
+        self.nodes: Final = Nodes(
+            self.guarded,
+            self.polling,
+            network.host,
+            self._views.of_node,
+            channel=self.channel,
+            on_start=self._on_node_start,
+            blocks_clients_until_ready=any(
+                isinstance(fault, CrashAt | CrashTorn) for fault in faults
+            ),
+        )
+
         self.logs: Final = LogFollower({name: directory / name / LOG_FILE for name in self.names})
         self.events: Final = TriggerEventWatcher(
             directory, self.logs, self.nodes.leader, self.nodes.is_running
         )
-        self.nodes.on_start = self.events.on_node_start
         self._alarms = AlarmScanner(self.logs, system.logs.alarms)
-        self.assertions = self._views.assertions
-        self._attach_injectors(faults, rng)
+        self._make_injectors(faults, rng, time_scale)
+
         self._pending_connects: dict[int, list[Connections]] = {n: [] for n in range(nodes)}
         """The connections that closed clients were still making, by their contact node."""
         self._first_clients: dict[ProcessId, RoutedClient] = {}
         self._leader: str | None = None
         self._set_up_ns = 0
-        self.cut_off: frozenset[str] = frozenset()
         self._is_rebootstrap_due: Callable[[], bool] | None = None
         self._was_rebootstrapped = self._was_disk_full = False
         self._watch_tasks: list[asyncio.Task[None]] = []
         self._logging = ExitStack()
+
+    def _make_network(
+        self, system: System, workload: str, rng: random.Random, messages: Path
+    ) -> Network:
+        if isinstance(routed := system.messages, MaelstromNetwork):
+            return StdioNetwork(
+                routed, self.names, workload, rng, clock=self._clock, messages_path=messages
+            )
+        if uses_hosts(system):
+            fixed = fixed_addresses(system, nodes_by_role(system))
+            return HostNetwork(self.names, system.ports, rng, fixed)
+        return ProxyNetwork(system, self.names, rng, self._processes)
+
+    def _on_node_start(self, node: NodeId) -> None:
+        self.events.on_node_start(node)  # The nodes are made before their watcher.
 
     def _processes(self) -> dict[str, int]:
         return self.nodes.root_pids()  # The proxies are made before the nodes.
@@ -188,20 +217,27 @@ class LiveSystem:
             return {}
         return {node: self._network.ip_address(node) for node in self.names}
 
-    def _attach_injectors(self, faults: Collection[Fault], rng: random.Random) -> None:
+    def _make_injectors(
+        self, faults: Collection[Fault], rng: random.Random, time_scale: float
+    ) -> None:
         nodes, system = self.nodes, self.guarded.system
         self._links = Links(self._network.links, nodes)
-        self.operator = operator = Operator(nodes)
+        self.operator = operator = Operator(nodes, time_scale=time_scale)
         self.disks = Disks(
-            nodes, faults, rng, logs=self.logs, alarms=self._alarms, removed=operator.removed
+            nodes,
+            faults,
+            rng,
+            logs=self.logs,
+            alarms=self._alarms,
+            removed=operator.removed,
+            channel=self.channel,
         )
         self._targeted = {resource_of(kind_of(fault)) for fault in faults}
         self._has_read_only_faults = any(isinstance(fault, DiskReadOnly) for fault in faults)
         self._has_full_disk_faults = any(isinstance(fault, DiskFull) for fault in faults)
         self._clocks = clocks = Clocks(self.names, faults)
         self._supervisors = Supervisors(self.disks.handlers, clocks.handlers)
-        network_hooks = [self._network] if isinstance(self._network, StdioNetwork) else []
-        nodes.hooks = (operator, self.disks, self._supervisors, *network_hooks)
+
         roles = nodes_by_role(system)
         self._client_nodes = [node for role in system.clients.roles for node in roles[role]]
         self.controls = Controls(
@@ -239,8 +275,9 @@ class LiveSystem:
             if self._routing is Contact.LEADER:
                 self._poll_periodically(self.follow_leader)
         except BaseException as error:  # Even if cancelled: no process may outlive a failed start.
-            is_start = isinstance(error, ProcessFailed)
-            cause = next(self.side_effects(self.names if is_start else (), self._clock.now()), None)
+            cause = None
+            if isinstance(error, ProcessFailed):
+                cause = next(self.side_effects(self.names, self._clock.now()), None)
             await self.__aexit__()
             if cause is not None:
                 raise HarnessInterference(f"{error}\n{cause.description}") from error
@@ -251,7 +288,11 @@ class LiveSystem:
         """Start all nodes, wait until they are ready, and learn how long that takes here."""
         nodes = self.nodes
         began = self._clock.now()
-        await nodes.add([self._views.own_view(name) for name in self.names])
+        hooks: list[NodeHooks] = [self.operator, self.disks, self._supervisors]
+        if isinstance(self._network, StdioNetwork):
+            hooks.append(self._network)
+        await nodes.add([self._views.own_view(name) for name in self.names], hooks)
+
         # The proxies lead to these ports even while a node is down.  A node that starts may look
         # for itself at its advertised address at once, long before we see that it listens.
         for node in nodes.all:
@@ -259,10 +300,9 @@ class LiveSystem:
         await nodes.start(*self.names)
         await self._await_ready()
         await self._await_restarts(is_setup_due=overrides(self.guarded.system, "setup"))
-        nodes.restart_timeout_min_s = RESTART_TIMEOUT_FACTOR * round(
-            (self._clock.now() - began) / 1e9
-        )
-        nodes.finish_set_up()
+
+        start_s = round((self._clock.now() - began) / 1e9)
+        nodes.finish_set_up(restart_timeout_min_s=RESTART_TIMEOUT_FACTOR * start_s)
 
     async def _await_ready(self) -> None:
         """Wait until all nodes are ready, except those that keep exiting by design."""
@@ -385,8 +425,12 @@ class LiveSystem:
     def _leader_for(self, own: str) -> str:
         """Return the node that a client of the node ``own`` takes for the leader."""
         # Both sides of a fault need calls: one to move on, and the other to show stale answers.
-        stays = self._leader in self.cut_off or (own in self.cut_off and self.nodes.is_serving(own))
-        return own if stays else self._leader or own
+        cut_off = self._cut_off()
+        if self._leader in cut_off:
+            return own
+        if own in cut_off and self.nodes.is_serving(own):
+            return own
+        return self._leader or own
 
     async def follow_leader(self) -> None:
         """Send clients to the leader from now on, if it is known and serves clients."""
@@ -499,10 +543,8 @@ class LiveSystem:
 
     async def settle(self, seconds: float) -> Settling:
         """Wait for at most ``seconds`` until the system is at rest, and say how it is then."""
-        is_expired, is_degraded_expired = (
-            loop_deadline(seconds),
-            loop_deadline(DEGRADED_SETTLING_S),
-        )
+        is_expired = loop_deadline(seconds)
+        is_degraded_expired = loop_deadline(DEGRADED_SETTLING_S)
         while True:
             user_code_failed = gives_up = False
             try:
@@ -512,28 +554,31 @@ class LiveSystem:
                 user_code_failed = True
             self.nodes.require_no_early_death()
             await self._report_alarms()
-            dead = self.nodes.crashed()
+
             if lagging := self._lagging():
-                reasons = (state.reason, *(f"{it.node} {it.reason}" for it in lagging))
+                reasons = (state.reason, *(f"{wait.node} {wait.reason}" for wait in lagging))
                 state = Settling(reason="; ".join(filter(None, reasons)), waits=tuple(lagging))
-            elif dead:
+            elif dead := self.nodes.crashed():
+                # The system will never be whole again, so wait only while the others may yet agree.
                 gives_up = state.reason is None or self.lacks_quorum() or is_degraded_expired()
                 state = Settling(reason=f"{', '.join(dead)} died for good", waits=state.waits)
                 user_code_failed = False
+
             if state.reason is None:
-                if down := ", ".join(sorted(self.disks.absent)):
-                    return Settling(summary=f"left down with damaged files: {down}")
-                suffix = (
-                    ", after a restart of all nodes and a bootstrap"
-                    if self._was_rebootstrapped
-                    else ""
-                )
-                return replace(state, summary=state.summary + suffix, waits=())
+                return self._describe_settled(state)
             if gives_up or is_expired() or self.guarded.user_error is not None:
                 if user_code_failed:  # The user's code failed, so the system is not to blame.
                     self.guarded.report_user_error(state.reason)
                 return state
             await pause(POLL_INTERVAL_S)
+
+    def _describe_settled(self, state: Settling) -> Settling:
+        if down := ", ".join(sorted(self.disks.absent)):
+            return Settling(summary=f"left down with damaged files: {down}")
+        summary = state.summary
+        if self._was_rebootstrapped:
+            summary += ", after a restart of all nodes and a bootstrap"
+        return replace(state, summary=summary, waits=())
 
     def _lagging(self) -> list[Wait]:
         """Return the members that are behind, unless a death has left them without a leader."""
@@ -585,16 +630,32 @@ class LiveSystem:
         yield Note(time=now, text=f"the nodes used {names}", used=used, bypassed=bypassed)
 
     def report_failed_assertions(self) -> None:
-        """Pass the new ones to ``on_failed_assertion``; they are kept until that is set."""
-        if self.on_failed_assertion is not None:
+        """Tell the run of the new ones; they are kept until it has begun."""
+        if self.channel.has_begun:
             for node, assertion in self.assertions.new_violations():
-                self.on_failed_assertion(node, assertion)
+                self.channel.listener.on_failed_assertion(node, assertion)
 
     async def _report_alarms(self) -> None:
         self.report_failed_assertions()
         self.logs.catch_up()
         for node in self.names:
             self.disks.skip_explained_alarms(node)
-        if self.on_alarm is not None:  # Before the run begins, alarms cannot be journaled.
+        if self.channel.has_begun:  # Before the run begins, alarms cannot be journaled.
             for alarm in self._alarms.new_alarms():
-                self.on_alarm(alarm.node, alarm.line, alarm.pattern)
+                self.channel.listener.on_log_alarm(alarm.node, alarm.line, alarm.pattern)
+
+
+def _effective_routing(system: System, requested: Contact) -> Contact:
+    """Return how clients choose a node; raise ``BadInput`` if ``system`` does not allow that."""
+    if system.clients.smart:
+        return Contact.PINNED  # Such a client chooses its nodes by itself.
+    if requested is Contact.LEADER and not knows_leader(system):
+        raise BadInput(
+            f"--option clients=leader: {type(system).__name__} has no method leader(); add one"
+        )
+    if requested is not Contact.PINNED and system.locks_end_with_holder:
+        raise BadInput(
+            f"--option clients={requested.value}: {type(system).__name__} has"
+            " locks_end_with_holder, so each client must stay at its node; leave this out"
+        )
+    return requested

@@ -60,28 +60,39 @@ class GuardedSystem:
     Attributes:
         system: The system itself.
         user_error: A description of the first bug found in the user's code; ``None`` until then.
-        on_user_error: A callback that gets this description as soon as the bug is found.
         shapes: The shapes that the workload demands of answers.
         has_answered: True if any call of any client has ended with ``Ok``.
         has_node_died: True once a node has died by itself, which explains a client's crashes.
         sent_kinds: The unusual kinds of values in calls so far, which answers may hold too.
         programs: The client programs of the run.
-        connect_client: Makes a client; it is ``System.connect`` unless the workload has its own.
     """
 
     def __init__(
-        self, system: System, harness_host: Host | None = None, clients_host: Host | None = None
+        self,
+        system: System,
+        harness_host: Host | None = None,
+        clients_host: Host | None = None,
+        *,
+        shapes: Answers | None = None,
+        connect_client: Callable[..., Any] | None = None,
+        on_user_error: Callable[[str], None] = lambda _: None,
     ) -> None:
-        """Guard ``system``; in a network of hosts, its methods and its clients have one each."""
+        """Guard ``system``; in a network of hosts, its methods and its clients have one each.
+
+        Args:
+            connect_client: The workload's own function that makes a client, in place of
+                ``System.connect``.
+            on_user_error: Gets the description of the first bug, as soon as that is found.
+        """
         self.system: Final = system
         self._harness_host = harness_host
         self.clients_host: Final = clients_host
         self.user_error: str | None = None
-        self.on_user_error: Callable[[str], None] | None = None
+        self._on_user_error = on_user_error
         self.has_answered = self.has_node_died = False
         self._is_error_fatal = False
-        self.shapes: Answers = {}
-        self.connect_client: Callable[..., Any] = system.connect
+        self.shapes: Final = shapes or {}
+        self._connect_client = connect_client or system.connect
         self.sent_kinds = SentKinds()
         self._broken_client = BrokenClientDetector()
         self.programs: Final = ProgramPool(
@@ -257,7 +268,7 @@ class GuardedSystem:
         Raises:
             UserException: ``System.connect`` raised, or returned something that is not a client.
         """
-        method = self.connect_client
+        method = self._connect_client
         client = await self.run_client(method, *node_arguments(method, node, nodes), thread=thread)
         if not (
             callable(getattr(client, "call", None)) and callable(getattr(client, "close", None))
@@ -399,6 +410,9 @@ class GuardedSystem:
         if user_error is not None:
             self.report_crashes(self._broken_client.problem())
 
+    def record_node_death(self) -> None:
+        self.has_node_died = True
+
     def report_crashes(self, problem: str | None) -> None:
         """Blame the user's code if its clients keep crashing, unless a node has died."""
         if problem is not None and not self.has_node_died:
@@ -408,8 +422,7 @@ class GuardedSystem:
         """Record the first bug in the user's code, and pass it to ``on_user_error``."""
         if self.user_error is None:
             self.user_error = problem
-            if self.on_user_error is not None:
-                self.on_user_error(self.user_error)
+            self._on_user_error(problem)
 
     def report_fatal_user_error(self, problem: str) -> None:
         """Do as ``report_user_error`` for a method of a fault or of the polls, or a client program.

@@ -97,18 +97,25 @@ class ChildProcess:
         arguments: Sequence[str],
         log: Path,
         on_death: Callable[[UnexpectedExit], None],
+        *,
+        on_start: Callable[[], None] = lambda: None,
+        wait_until_ready: Callable[[], Coroutine[Any, Any, object]] | None = None,
     ) -> None:
-        """Prepare the process without starting it."""
+        """Prepare the process without starting it.
+
+        Args:
+            on_start: Called whenever there is a new process, before that is ready.
+            wait_until_ready: Returns when the child that the process has named is ready, even if
+                it stays silent.
+        """
         self.name: Final = name
         self._command = (*module_command(module), *arguments)
         self._log = log
         self._log_start_offset = 0
         """The size in bytes of the child's output file when the child was last started."""
         self._on_death = on_death
-        self.on_start: Callable[[], None] = lambda: None
-        """Called whenever there is a new process, before that is ready."""
-        self.wait_until_ready: Callable[[], Coroutine[Any, Any, object]] | None = None
-        """Returns when the child that the process has named is ready, even if it stays silent."""
+        self._on_start = on_start
+        self._wait_until_ready = wait_until_ready
         self.start_timeout_s = START_TIMEOUT_S
         self._process: asyncio.subprocess.Process | None = None
         self._pid = 0
@@ -175,7 +182,7 @@ class ChildProcess:
         self._is_ready = self._expects_exit = False
         self._exit_watcher = spawn(self._watch_exit(process))
         try:
-            self.on_start()
+            self._on_start()
             while "ready" not in (message := await self._next_line(process)):
                 self._pid = message["pid"]
         except BaseException:  # Also if cancelled.
@@ -305,9 +312,9 @@ class ChildProcess:
 
     async def _read_line(self, process: asyncio.subprocess.Process) -> bytes:
         assert process.stdout is not None
-        if self.wait_until_ready is None or self._pid == process.pid:
+        if self._wait_until_ready is None or self._pid == process.pid:
             return await process.stdout.readline()
-        line = await wait_first(process.stdout.readline(), self.wait_until_ready())
+        line = await wait_first(process.stdout.readline(), self._wait_until_ready())
         return line if isinstance(line, bytes) else b'{"ready": true}'
 
     async def _watch_exit(self, process: asyncio.subprocess.Process) -> None:

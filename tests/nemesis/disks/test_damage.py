@@ -32,6 +32,7 @@ from hearsay.system_under_test.interface.definition import with_settings
 from hearsay.system_under_test.programs.processes.errors import ProcessFailed
 from hearsay.worlds.live.system import LiveSystem
 from tests.commands import hearsay_here
+from tests.listeners import begin_run
 from tests.processes import ROOT
 from tests.system_under_test.sets_on_disk import SetsOnDisk
 
@@ -80,7 +81,7 @@ async def sets(
         def died(node: str, status: str, *_: object) -> None:
             running.deaths += (f"{node} {status}",)
 
-        running.nodes.on_death = died
+        begin_run(running.channel, on_death=died)
         for number in range(nodes):
             assert await running.add(number, *ELEMENTS)
         yield running
@@ -137,9 +138,13 @@ async def test_a_node_that_does_not_start_is_dead_unless_it_refuses_damaged_file
 ) -> None:
     fragile, rng, refusals, deaths = Fragile(), random.Random(1), list[str](), list[object]()
     fragile.last_words = last_words
+
+    def on_note(text: str, topic: str = "") -> None:
+        if topic == "refusal":
+            refusals.append(text)
+
     async with Watched(fragile, 1, tmp_path, rng) as system:
-        system.nodes.on_death = lambda *death: deaths.append(death)
-        system.disks.on_refusal = refusals.append
+        begin_run(system.channel, on_death=lambda *death: deaths.append(death), on_note=on_note)
         assert await system.add(0, *ELEMENTS)
         with pytest.raises(ProcessFailed, match=last_words):
             await undo(await inject(fault(All()), system.controls, rng), system.controls)
@@ -158,7 +163,7 @@ class Removable(SetsOnDisk, Reconfigurable):
 async def test_a_removed_node_may_refuse_its_damaged_files_too(tmp_path: Path) -> None:
     n1, rng, deaths = Named((NodeId("n1"),)), random.Random(1), list[object]()
     async with Watched(Removable(), 2, tmp_path, rng) as system:
-        system.nodes.on_death = lambda *death: deaths.append(death)
+        begin_run(system.channel, on_death=lambda *death: deaths.append(death))
         assert await system.add(1, *ELEMENTS)
         removed = await inject(RemoveNode(n1), system.controls, rng)
         did = await undo(
@@ -233,7 +238,12 @@ async def test_a_damaged_node_may_die_later(
 ) -> None:
     async with sets(tmp_path, nodes=2, checksums="no") as system:
         notes = asyncio.Queue[str]()
-        system.disks.on_refusal = notes.put_nowait
+
+        def on_note(text: str, topic: str = "") -> None:
+            if topic == "refusal":
+                notes.put_nowait(text)
+
+        begin_run(system.channel, on_death=system.channel.listener.on_death, on_note=on_note)
         await undo(
             await inject(fault(Named((NodeId("n1"),))), system.controls, random.Random(1)),
             system.controls,

@@ -28,6 +28,7 @@ from hearsay.nemesis.injection.inject import inject, undo
 from hearsay.system_under_test.programs.processes.child import ChildProcess
 from hearsay.worlds.live.system import LiveSystem
 from tests.commands import hearsay_here
+from tests.listeners import begin_run
 from tests.skips import require_supervisor
 from tests.system_under_test.sets_on_disk import SetsOnDisk
 
@@ -51,8 +52,11 @@ async def with_faults(directory: Path, fault: Fault) -> AsyncIterator[LiveSystem
     require_supervisor()
     blamed: list[object] = []
     async with LiveSystem(Fragile(), 1, directory, random.Random(1), faults=[fault]) as system:
-        system.nodes.on_death = lambda *reason: blamed.append(reason)
-        system.on_alarm = lambda *reason: blamed.append(reason)
+        begin_run(
+            system.channel,
+            on_death=lambda *reason: blamed.append(reason),
+            on_log_alarm=lambda *reason: blamed.append(reason),
+        )
         assert await request(system, Add("k1", 1)) == Ok()
         yield system
         await system.settle(0)
@@ -111,8 +115,11 @@ async def test_a_disk_error_excuses_a_node_until_it_has_recovered(
     fault, blamed, stays = DiskFull(All()), list[str](), Fragile()
     stays.stays = True
     async with LiveSystem(stays, 1, tmp_path, random.Random(1), faults=[fault]) as system:
-        system.nodes.on_death = lambda *_: blamed.append("death")
-        system.on_alarm = lambda *_: blamed.append("alarm")
+        begin_run(
+            system.channel,
+            on_death=lambda *_: blamed.append("death"),
+            on_log_alarm=lambda *_: blamed.append("alarm"),
+        )
         injected = await inject(fault, system.controls, random.Random(1))
         assert await request(system, Add("k1", 1)) != Ok()
         sent_ns = monotonic_ns()
@@ -145,10 +152,11 @@ async def test_a_disk_error_explains_an_abort_but_no_segmentation_fault(
     fault, blamed, stays = DiskFull(All()), list[str](), Fragile()
     stays.stays = True
     async with LiveSystem(stays, 1, tmp_path, random.Random(1), faults=[fault]) as system:
-        system.nodes.on_death = lambda *_: blamed.append(
-            "excused" if is_excused(system) else "death"
+        begin_run(
+            system.channel,
+            on_death=lambda *_: blamed.append("excused" if is_excused(system) else "death"),
+            on_log_alarm=lambda *_: blamed.append("alarm"),
         )
-        system.on_alarm = lambda *_: blamed.append("alarm")
         await inject(fault, system.controls, random.Random(1))
         assert await request(system, Add("k1", 1)) != Ok()
         process_of(system).append_to_log(line)

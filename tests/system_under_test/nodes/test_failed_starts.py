@@ -14,6 +14,7 @@ from hearsay import Logs, Node, System
 from hearsay.base.names import NodeId
 from hearsay.system_under_test.programs.processes.errors import ProcessFailed
 from hearsay.worlds.live.system import LiveSystem
+from tests.listeners import begin_run
 
 pytestmark = pytest.mark.deep
 
@@ -62,7 +63,7 @@ async def test_a_restart_after_a_kill_may_fail_by_design_too(tmp_path: Path) -> 
     n1, deaths = NodeId("n1"), []
     async with LiveSystem(Pair(), 2, tmp_path, random.Random(1)) as system:
         nodes = system.nodes
-        nodes.on_death = lambda *death: deaths.append(death)
+        begin_run(system.channel, on_death=lambda *death: deaths.append(death))
         await nodes.kill(n1)
         (nodes[n1].shared_directory / "n1.tried").unlink()
         await nodes.start(n1)

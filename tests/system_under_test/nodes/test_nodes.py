@@ -40,6 +40,7 @@ from hearsay.system_under_test.nodes import nodes
 from hearsay.workloads.client_options import Contact
 from hearsay.worlds.live import system as live_system
 from hearsay.worlds.live.system import LiveSystem
+from tests.listeners import begin_run
 
 WAITS_FOR_ALL = """
 import os, socket, sys, time
@@ -103,7 +104,7 @@ async def test_a_restart_that_waits_for_a_dead_node_holds_nothing_up(
     monkeypatch.setattr(nodes, "DEGRADED_START_WAIT_S", 0.2)
     deaths: list[object] = []
     async with LiveSystem(Together(), 2, tmp_path, random.Random(1)) as system:
-        system.nodes.on_death = lambda *death: deaths.append(death)
+        begin_run(system.channel, on_death=lambda *death: deaths.append(death))
         first, second = system.names
         await system.nodes.kill(first)
         await system.nodes.kill(second)
@@ -141,7 +142,10 @@ async def test_clients_of_the_leader_call_both_sides_of_a_fault(tmp_path: Path) 
             return leaders[-1]
 
     leaders: list[str | None] = [None]
-    async with LiveSystem(Led(), 3, tmp_path, random.Random(1), routing=Contact.LEADER) as system:
+    sides: list[list[str]] = []
+    async with LiveSystem(
+        Led(), 3, tmp_path, random.Random(1), routing=Contact.LEADER, cut_off=lambda: sides[-1]
+    ) as system:
         for leader, cut_off, contacts in (
             ("n0", "", "n0 n0 n0"),
             ("n0", "n0", "n0 n1 n2"),
@@ -150,7 +154,7 @@ async def test_clients_of_the_leader_call_both_sides_of_a_fault(tmp_path: Path) 
             (None, "", "n0 n1 n2"),
         ):
             leaders.append(leader)
-            system.cut_off = frozenset(cut_off.split())
+            sides.append(cut_off.split())
             await system.follow_leader()
             for number, contact in enumerate(contacts.split()):
                 client = system.client(ProcessId(number), number)
@@ -343,6 +347,6 @@ async def test_only_an_exit_by_design_is_followed_by_a_restart(
             return [sys.executable, "-Sc", exits + WAITS_FOR_ALL, str(node.port())]
 
     async with LiveSystem(Exiting(), 1, tmp_path, random.Random(1)) as system:
-        system.nodes.on_death = lambda *_: outcomes.put_nowait("crash")
+        begin_run(system.channel, on_death=lambda *_: outcomes.put_nowait("crash"))
         os.kill(system.nodes.root_pids()["n0"], signal.SIGUSR1)
         assert await asyncio.wait_for(outcomes.get(), 60) == outcome

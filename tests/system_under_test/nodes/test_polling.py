@@ -46,9 +46,8 @@ class Cluster:
         own = {name: staticmethod(it) if callable(it) else it for name, it in methods.items()}
         self.guarded = GuardedSystem(type("Mine", (Replicated,), {"connect": None, **own})())
         ticks = itertools.count(step=SECOND)
-        self.polling = Poller(self.guarded, lambda: Nanos(next(ticks)))
         self.polls: list[NodePoll] = []
-        self.polling.on_poll = self.polls.append
+        self.polling = Poller(self.guarded, lambda: Nanos(next(ticks)), on_poll=self.polls.append)
         nodes = (Node(name=name, ports={}, directory=Path()) for name in ("n0", "n1"))
         self.members = [Member(node) for node in nodes]
 

@@ -39,7 +39,7 @@ class VirtualClock(RunClock):
     """The time of a run in a machine, as far as the machine has reported it."""
 
     def __init__(self) -> None:
-        self.origin_ns = START_NS
+        super().__init__(origin_ns=START_NS)
         self._now_ns = 0
 
     def now(self) -> Nanos:

@@ -92,8 +92,7 @@ def guest_main(argument: str) -> Incomplete | tuple[str, int | None] | None:
     require_environment(plan)
     send_to_host("attributes", describe_attributes(plan))
     run = RunDirectory(GUEST_DIR)
-    clock = RunClock()
-    clock.origin_ns = START_NS
+    clock = RunClock(origin_ns=START_NS)
     run.nodes.mkdir()
     mailbox = Mailbox()
 
@@ -102,7 +101,6 @@ def guest_main(argument: str) -> Incomplete | tuple[str, int | None] | None:
         seconds = (request.until_ns - clock.now()) / 1e9
         execute = partial(_exec_command, request.command, live_system)
         asyncio.get_running_loop().call_later(seconds, live.preempt, execute)
-        live.before_batch = partial(_take_branch, mailbox, live)
 
     live = partial(
         run_live,
@@ -112,6 +110,7 @@ def guest_main(argument: str) -> Incomplete | tuple[str, int | None] | None:
         stop_on_violation=request.stop_on_violation,
         start_delay_s=request.rest_s,
         on_begin=on_begin,
+        before_batch=partial(_take_branch, mailbox),
     )
     watcher = ForwardingWatcher(partial(send_to_host, "news"))
     await_start()

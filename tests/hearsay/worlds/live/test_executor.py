@@ -38,6 +38,7 @@ from hearsay.nemesis.faults.process import Kill
 from hearsay.nemesis.faults.target import Leader
 from hearsay.nemesis.schedules.schedule import Schedule, TimedFault
 from hearsay.system_under_test.nodes.lag import LagTracker
+from hearsay.system_under_test.nodes.run_channel import RunChannel
 from hearsay.system_under_test.nodes.user_code.client import DoneCallback, OperationClient
 from hearsay.system_under_test.nodes.user_code.guarded import QUERY_TIMEOUT_S
 from hearsay.system_under_test.programs.processes.errors import ProcessFailed
@@ -97,6 +98,7 @@ class System:
             system=SimpleNamespace(stop_timeout_s=0), has_client_programs=False
         )
         self.operator = SimpleNamespace(removed=())
+        self.channel = RunChannel()
         self.names_nodes_of_calls = False
         self._error = error
 

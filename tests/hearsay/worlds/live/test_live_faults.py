@@ -38,6 +38,7 @@ from hearsay.nemesis.faults.target import All, Follower, Leader, Named
 from hearsay.nemesis.injection.inject import heal_all, inject, undo
 from hearsay.options.options import RunOptions
 from hearsay.worlds.live.system import LiveSystem
+from tests.listeners import begin_run
 from tests.skips import require_supervisor
 
 pytestmark = [pytest.mark.live, pytest.mark.asyncio(loop_scope="module"), pytest.mark.deep]
@@ -52,11 +53,12 @@ class Watched:
         self.statuses = raft.control.statuses
         self.system = system
         self.deaths: list[str] = []
-        system.nodes.on_death = lambda node, status, lines, _: self.deaths.append(
-            "\n".join((node, status, *lines))
-        )
+        begin_run(system.channel, on_death=self._on_death)
         self.directory = directory
         self._writes = 0
+
+    def _on_death(self, node: str, status: str, lines: tuple[str, ...], _: object) -> None:
+        self.deaths.append("\n".join((node, status, *lines)))
 
     async def settle(self) -> None:
         """Wait until all nodes have the same log, and none is recovering from a lost disk."""

@@ -34,6 +34,7 @@ from hearsay.system_under_test.programs.processes.errors import ProcessControlEr
 from hearsay.workloads.generators.base import Stagger
 from hearsay.worlds.live import run as live
 from hearsay.worlds.live.system import LiveSystem
+from tests.listeners import begin_run
 from tests.processes import TIMEOUT_S
 
 pytestmark = pytest.mark.live
@@ -247,7 +248,7 @@ def test_a_program_that_cannot_be_launched_again_is_not_blamed(tmp_path: Path) -
 async def test_a_node_that_does_not_come_back_stays_the_systems_fault(tmp_path: Path) -> None:
     deaths: list[tuple[object, ...]] = []
     async with LiveSystem(Idle(), 1, tmp_path, random.Random(1)) as system:
-        system.nodes.on_death = lambda *death: deaths.append(death)
+        begin_run(system.channel, on_death=lambda *death: deaths.append(death))
         await system.nodes.kill(*system.names)
         (tmp_path / "n0" / "broken").touch()
         with pytest.raises(ProcessFailed):

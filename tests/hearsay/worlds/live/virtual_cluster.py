@@ -50,7 +50,7 @@ class FakeProcess:
     name: str
     log: Path
     on_death: Callable[[UnexpectedExit], None]
-    on_start: Callable[[], None] = lambda: None
+    on_start: Callable[[], None]
     running: bool = False
     is_broken: bool = False
     start_s: float = 0.01
@@ -94,8 +94,10 @@ class VirtualCluster:
         async def not_listening_reason(nodes: Nodes, node: str) -> str | None:
             return None if nodes.is_running(node) else "nothing listens"
 
-        def new_process(name: str, _: str, __: object, log: Path, on_death: Any) -> FakeProcess:
-            self.processes[name] = FakeProcess(name, log, on_death)
+        def new_process(
+            name: str, _: str, __: object, log: Path, on_death: Any, **hooks: Any
+        ) -> FakeProcess:
+            self.processes[name] = FakeProcess(name, log, on_death, hooks["on_start"])
             return self.processes[name]
 
         clock = SimpleNamespace(monotonic_ns=lambda: self.now_ns, process_time=time.process_time)

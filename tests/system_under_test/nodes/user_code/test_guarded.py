@@ -121,8 +121,8 @@ async def never(begun: asyncio.Event, loop: asyncio.AbstractEventLoop) -> None:
 
 
 @asynccontextmanager
-async def guarded(user_system: System) -> AsyncIterator[GuardedSystem]:
-    system = GuardedSystem(user_system)
+async def guarded(user_system: System, **options: Any) -> AsyncIterator[GuardedSystem]:
+    system = GuardedSystem(user_system, **options)
     system.open()
     try:
         yield system
@@ -286,8 +286,8 @@ async def test_values_in_one_tuple_get_the_right_spelling(
     workload: str, before: Call, call: Call, values: tuple[object, ...], *, is_declared: bool
 ) -> None:
     answers = iter([Failed("busy"), Ok(*values), Ok(values)])
-    async with guarded(StandIn(call=lambda: next(answers))) as system:
-        system.shapes = shapes_of(WORKLOADS[workload].answers) if is_declared else {}
+    shapes = shapes_of(WORKLOADS[workload].answers) if is_declared else {}
+    async with guarded(StandIn(call=lambda: next(answers)), shapes=shapes) as system:
         client = GuardedClient(system, NODE, ())
         await client.call(before)
         assert await client.call(call) == Ok(*values)
@@ -299,8 +299,8 @@ async def test_values_in_one_tuple_get_the_right_spelling(
 @pytest.mark.parametrize("elements", [(5,), [5], ()])
 async def test_a_short_list_is_an_answer(elements: list[int], *, is_declared: bool) -> None:
     answers = iter([Ok(), Ok(elements)])
-    async with guarded(StandIn(call=lambda: next(answers))) as system:
-        system.shapes = shapes_of(WORKLOADS["set"].answers) if is_declared else {}
+    shapes = shapes_of(WORKLOADS["set"].answers) if is_declared else {}
+    async with guarded(StandIn(call=lambda: next(answers)), shapes=shapes) as system:
         client = GuardedClient(system, NODE, ())
         await client.call(Add("x", 5))
         assert await client.call(Read("x")) == Ok(tuple(elements))
@@ -333,8 +333,9 @@ async def test_a_list_that_was_read_is_as_good_as_a_tuple() -> None:
 
 async def test_a_client_that_is_simply_wrong_is_blamed_after_its_first_calls() -> None:
     heard: list[str] = []
-    async with guarded(StandIn(call=raising(AttributeError("'Client' has no 'ask'")))) as system:
-        system.on_user_error = heard.append
+    async with guarded(
+        StandIn(call=raising(AttributeError("'Client' has no 'ask'"))), on_user_error=heard.append
+    ) as system:
         for number in range(FIRST_CALLS):
             assert system.user_error is None, number
             await GuardedClient(system, NODE, ()).call(Write("x", 1))
@@ -540,8 +541,7 @@ async def test_code_that_blocks_the_event_loop_is_named_and_nobody_else_is_block
         return Ok(1)
 
     wrong = asyncio.get_running_loop().create_future()
-    async with guarded(StandIn(call=spin)) as system:
-        system.on_user_error = wrong.set_result
+    async with guarded(StandIn(call=spin), on_user_error=wrong.set_result) as system:
         call = asyncio.create_task(GuardedClient(system, NODE, ()).call(Read("x")))
         async with asyncio.timeout(60):
             message = await wrong

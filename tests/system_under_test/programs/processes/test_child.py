@@ -34,9 +34,8 @@ async def test_a_child_is_not_paused_before_it_can_notice_our_end(
     program = """import signal; print('{"ready": true}', flush=True); signal.pause()"""
     (tmp_path / "program.py").write_text(f"open({str(tmp_path / 'began')!r}, 'w'); {program}")
     monkeypatch.setenv("PYTHONPATH", str(tmp_path))
-    child = ChildProcess("n0", "program", (), tmp_path / "log", print)
     exists = asyncio.Event()
-    child.on_start = exists.set
+    child = ChildProcess("n0", "program", (), tmp_path / "log", print, on_start=exists.set)
     starting = asyncio.create_task(child.start())
     await exists.wait()
     try:
@@ -57,11 +56,16 @@ async def test_an_end_that_is_announced_during_the_start_is_no_death(
     (tmp_path / "program.py").write_text(program)
     monkeypatch.setenv("PYTHONPATH", str(tmp_path))
     deaths: list[UnexpectedExit] = []
-    child = ChildProcess("n0", "program", (), tmp_path / "log", deaths.append)
+    is_killed_at_start = False
+
+    def on_start() -> None:
+        if is_killed_at_start:
+            child.expect_exit()
+
+    child = ChildProcess("n0", "program", (), tmp_path / "log", deaths.append, on_start=on_start)
     await child.start()
     await child.kill()  # This must not excuse the end of the next process.
-    if is_ours:
-        child.on_start = child.expect_exit
+    is_killed_at_start = is_ours
     await child.start()
     os.kill(child.pid, signal.SIGKILL)
     await child.wait()
