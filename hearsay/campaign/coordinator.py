@@ -11,7 +11,7 @@ import math
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import closing
-from itertools import chain
+from itertools import islice
 from operator import attrgetter
 from pathlib import Path
 from statistics import median_high
@@ -32,6 +32,7 @@ from hearsay.campaign.records import (
     CampaignLocked,
     CampaignRecord,
     CampaignResults,
+    EndReason,
     Record,
     ShrinkJobResult,
     TaskResult,
@@ -52,7 +53,7 @@ from hearsay.campaign.spec import (
     raw_run_options,
     tasks_of,
 )
-from hearsay.campaign.summary.summary import EndReason, is_finished, planned_tasks
+from hearsay.campaign.summary.summary import is_finished, planned_tasks
 from hearsay.campaign.task import Task, required_tasks
 from hearsay.campaign.workers.jobs import (
     CanaryJob,
@@ -76,12 +77,16 @@ SHRINK_MARGIN_S: Final = 2.0
 """Shrinking ends this long before the time limit, since its result must still be stored."""
 KNOWN_RUNS_KEPT_MAX: Final = 3
 """Only this many runs with the same known failures stay in the store; there may be hundreds."""
+_FAILURES_SAMPLED_MAX: Final = 100
+"""This many invalid runs are enough to estimate the number of their causes."""
 
 
-class _OutOfTime(Exception): ...
+class _OutOfTime(Exception):
+    """The campaign has overrun its time limit while it shrank or repeated failed runs."""
 
 
-class _FailedFast(Exception): ...
+class _FailedFast(Exception):
+    """A campaign with ``fail_fast`` has found a violation, and is done with shrinking it."""
 
 
 class CannotRun(Exception):
@@ -180,35 +185,47 @@ class Coordinator:
         self._directory = directory
         self._workers = workers
         self._watcher = watcher
+        self._earlier = record.earlier
+        self._choices = record.choices
+
         self._clock = RunClock()
         last_s = max((result.at for result in self.results.by_task.values()), default=0.0)
         self._prior_elapsed_s = max(last_s, self.results.seconds / workers.count)
-        self._overheads_s: list[float] = []
-        """The seconds that each random run took beyond what was expected."""
+
         self._end_reason = EndReason.COMPLETE
         self._failure_count = sum(result.has_failed for result in self.results.by_task.values())
         self._is_search_over = False
+        """True once a campaign that fails fast has found a violation."""
         self._urgent_signatures: set[str] = set()
+        """The failures whose shrinking was handed out before all runs had ended."""
+
         self._required = required_tasks(self.tasks)
-        self._startup = StartupTracker(self.tasks, self.results)
         self._started = set(self.results.by_task)
+        self._startup = StartupTracker(self.tasks, self.results)
         self._shares = TimeShares(record.spec.matrix)
         self._lines = LineTracker(record.changes)
         self._waiting = self._runnable_tasks()
+
+        self._overheads_s: list[float] = []
+        """The seconds that each random run took beyond what was expected."""
         self._slowest_s = [0.0] * len(record.spec.matrix)
         """The duration in seconds of the slowest run of each matrix so far."""
-        self._earlier = record.earlier
-        self._durations: dict[int, dict[str, float]] = {}
+        self._sizes: dict[int, dict[str, float]] = {}
+        """The ``TaskResult.sizes`` of the runs that are under way."""
         self._rates = RateLimits()
-        self._choices = record.choices
         self._impacts: dict[str, Impact] = defaultdict(Impact)
         """What the faults of the live runs have done so far, by ``Task.configuration``."""
+
         for result in self.results.by_task.values():
-            task = self.tasks[result.task].with_options(result.sizes)
-            if result.requested_faults and has_sampled_faults(task, record.choices):
-                task = task.with_faults(result.requested_faults)
-            self.tasks[result.task] = task
-            self._update_estimates(result)
+            self._resume_from(result)
+
+    def _resume_from(self, result: TaskResult) -> None:
+        """Learn from a run that was made before the campaign was resumed."""
+        task = self.tasks[result.task].with_options(result.sizes)
+        if result.requested_faults and has_sampled_faults(task, self._choices):
+            task = task.with_faults(result.requested_faults)
+        self.tasks[result.task] = task
+        self._update_estimates(result)
 
     @property
     def elapsed_s(self) -> float:
@@ -252,26 +269,26 @@ class Coordinator:
         the shrinking with which a campaign fails fast, which has a time limit of its own.
         """
         limit_s = self.spec.budget.seconds or math.inf
+        have_runs_ended = self._started <= self.results.by_task.keys()
         if (
             self.elapsed_s > OVERRUN_FACTOR * limit_s
-            and self._started <= self.results.by_task.keys()
+            and have_runs_ended
             and not self._is_search_over
         ):
             raise _OutOfTime
 
     def _run_tasks(self) -> None:
         self._waiting = self._runnable_tasks()
-        total = sum(not task.is_probe for task in pending_tasks(self.tasks, self.results))
+        total = sum(not task.is_startup_check for task in pending_tasks(self.tasks, self.results))
         self._run_phase("running", _PollingIterator(self._next_job), total)
 
     def _next_job(self) -> Job | None:
         if self._is_search_over:
             return None if self._urgent_signatures else self._first_shrink()
-        due = (task for task in self._startup.probes_due() if task.number not in self._started)
-        # However late it is, the user must learn whether the system starts at all.
-        probes = (task for task in due if self.is_unable_to_start or self._has_time_for(task))
-        if (task := next(chain(probes, self._waiting), None)) is None:
+        task = self._next_startup_check() or next(self._waiting, None)
+        if task is None:
             return self._urgent_shrink()
+
         self._started.add(task.number)
         self._shares.on_start(task)
         limit_s = self.spec.budget.seconds
@@ -281,47 +298,65 @@ class Coordinator:
             lines=self._lines.on_start(task),
         )
 
+    def _next_startup_check(self) -> Task | None:
+        for check in self._startup.checks_due():
+            if check.number in self._started:
+                continue
+            # However late it is, the user must learn whether the system starts at all.
+            if self.is_unable_to_start or self._has_time_for(check):
+                return check
+        return None
+
     def groups(self) -> list[Group]:
         return group_findings(self.results)
 
     def _run_phase(self, phase: str, items: Iterable[Job], total: int = 1) -> None:
         self._watcher.on_phase(phase, total)
-        for _, result in self._workers.imap_unordered(items):
-            record = result
+        for _, record in self._workers.imap_unordered(items):
             if isinstance(record, TaskResult):
-                durations = self._durations.pop(record.task, {})
-                record = msgspec.structs.replace(
-                    record, at=round(self.elapsed_s, 1), sizes=durations
-                )
-                if self._is_redundant_known(record):  # ``delete_orphan_runs`` deletes it.
-                    record = msgspec.structs.replace(record, run="")
-            if self.results.add(record):
-                self._directory.append(record)
-                if isinstance(record, TaskResult):
-                    self._update_estimates(record)
-                    self._failure_count += record.has_failed
-                    self._is_search_over |= self.spec.fail_fast and record.verdict == "invalid"
-                self._watcher.on_record(record)
-                if isinstance(record, TaskResult):
-                    self._record_startup(record)
-                elif self._is_search_over and isinstance(record, ShrinkJobResult):
-                    raise _FailedFast  # The runs that are under way are not waited for.
+                self._record_run(record)
+            else:
+                self._record_other_job(record)
+
+    def _record_run(self, result: TaskResult) -> None:
+        sizes = self._sizes.pop(result.task, {})
+        result = msgspec.structs.replace(result, at=round(self.elapsed_s, 1), sizes=sizes)
+        if self._is_redundant_known(result):  # ``delete_orphan_runs`` deletes it.
+            result = msgspec.structs.replace(result, run="")
+        if not self.results.add(result):
+            return  # The job was performed twice, and only its first result counts.
+
+        self._directory.append(result)
+        self._update_estimates(result)
+        if result.has_failed:
+            self._failure_count += 1
+        if self.spec.fail_fast and result.verdict == "invalid":
+            self._is_search_over = True
+        self._watcher.on_record(result)
+        self._record_startup(result)
+
+    def _record_other_job(self, record: Record) -> None:
+        if not self.results.add(record):
+            return
+        self._directory.append(record)
+        self._watcher.on_record(record)
+        if self._is_search_over and isinstance(record, ShrinkJobResult):
+            raise _FailedFast  # The runs that are under way are not waited for.
 
     def _record_startup(self, result: TaskResult) -> None:
-        self._startup.record(task := self.tasks[result.task], result)
-        if task.is_probe and self.is_unable_to_start:
+        task = self.tasks[result.task]
+        self._startup.record(task, result)
+        if task.is_startup_check and self.is_unable_to_start:
             raise CannotRun(result)
-        if task.is_probe:
+        if task.is_startup_check:
             self._waiting = self._runnable_tasks()  # Those that had to wait for it come first.
 
     def _is_redundant_known(self, new: TaskResult) -> bool:
         """Return whether ``new`` shows only known failures, of which enough runs are kept."""
         if new.verdict != KNOWN or self.spec.keep == "all":
             return False
-        return (
-            sum(result.known == new.known for result in self.results.by_task.values())
-            >= KNOWN_RUNS_KEPT_MAX
-        )
+        alike = sum(result.known == new.known for result in self.results.by_task.values())
+        return alike >= KNOWN_RUNS_KEPT_MAX
 
     def _update_estimates(self, result: TaskResult) -> None:
         """Update the estimates of how long the next run, and the next failover, will take."""
@@ -330,6 +365,7 @@ class Coordinator:
         self._lines.on_end(task, result)
         if task.live and result.impact is not None:
             self._impacts[task.configuration] += result.impact
+
         if result.is_overloaded:
             self._rates.record_overload(task)  # The next run will not take as long as this one.
         elif task.is_random:
@@ -348,42 +384,52 @@ class Coordinator:
         Time is reserved for shrinking and repeating failures, and that reserve grows as failures
         are found. So this is lazy: whether a run fits is decided only when a worker is free.
         """
-        waiting = [it for it in self.tasks if not it.is_probe and it.number not in self._started]
-        retries = filter(self._is_retry_due, waiting)
-        others = self._shares.in_turn(it for it in waiting if it.retries is None)
-        useful = (
-            adapted(it, self._choices, self._impacts[it.configuration]) if it.is_random else it
-            for it in others
-        )
-        for task in filter(self._startup.allows, chain(retries, filter(None, useful))):
+        for task in filter(self._startup.allows, self._waiting_tasks()):
             if self._failure_count >= (self.spec.budget.failures or math.inf):
                 self._end_reason = EndReason.ENOUGH_FAILURES
                 return
+
             # Sizing only lengthens a run, and takes too long for thousands that will not fit.
-            durations = self._durations_for(task) if task.live and self._has_time_for(task) else {}
-            if self._has_time_for(sized := task.with_options(durations)):
-                self.tasks[task.number], self._durations[task.number] = sized, durations
+            sizes = self._sizes_for(task) if task.live and self._has_time_for(task) else {}
+            sized = task.with_options(sizes)
+            if self._has_time_for(sized):
+                self.tasks[task.number] = sized
+                self._sizes[task.number] = sizes
                 yield sized
             elif not task.is_extra:
                 self._end_reason = EndReason.BUDGET_SPENT
 
+    def _waiting_tasks(self) -> Iterator[Task]:
+        """Yield the runs that have not begun: retries of earlier failures, and then the others."""
+        runs = (task for task in self.tasks if not task.is_startup_check)
+        waiting = [task for task in runs if task.number not in self._started]
+        yield from filter(self._is_retry_due, waiting)
+
+        for task in self._shares.in_turn(task for task in waiting if task.retries is None):
+            if not task.is_random:
+                yield task
+            elif useful := adapted(task, self._choices, self._impacts[task.configuration]):
+                yield useful
+
     def _is_retry_due(self, task: Task) -> bool:
+        """Return whether ``task`` repeats an earlier campaign's failure, and is still of use."""
         if task.retries is None:
             return False
-        signature = self._earlier[task.retries].signature
-        if not (task.is_extra and self._started):
+        if not task.is_extra:  # The campaign has planned this very run anyway.
             return True
-        retries = [
-            task,
-            *(self.tasks[n] for n in self._started if self.tasks[n].retries is not None),
-        ]
-        results = self.results.by_task
-        spent_s = sum(
-            results[it.number].seconds if it.number in results else it.expected_seconds
-            for it in retries
-        )
+        if not self._started:  # The first retry is always made.
+            return True
+        if self.results.has_come_back(self._earlier[task.retries].signature, task, self.tasks):
+            return False
+
+        started = (self.tasks[number] for number in self._started)
+        retries = [task, *(other for other in started if other.retries is not None)]
         allowed_s = (self.spec.budget.reserve_s or math.inf) * self._workers.count
-        return spent_s <= allowed_s and not self.results.has_come_back(signature, task, self.tasks)
+        return sum(map(self._actual_or_expected_s, retries)) <= allowed_s
+
+    def _actual_or_expected_s(self, task: Task) -> float:
+        result = self.results.by_task.get(task.number)
+        return task.expected_seconds if result is None else result.seconds
 
     def _has_time_for(self, task: Task) -> bool:
         is_first_retry = task.retries is not None and not self._started
@@ -396,29 +442,38 @@ class Coordinator:
             return False
         return any(result.is_overloaded for result in self.results.by_task.values())
 
-    def _durations_for(self, task: Task) -> dict[str, float]:
+    def _sizes_for(self, task: Task) -> dict[str, float]:
+        """Return the rate and the times that suit the system, going by the runs so far."""
         if task.retries is not None:  # With other times, it would have other faults.
             return {}
+
         budget = self.spec.budget
-        has_time = TIME in task.fixed if task.is_random else "time_s" in task.explicit
-        return self._rates.options_for(task) | durations_for(
+        seconds_left = min((budget.seconds or math.inf) - self.elapsed_s, budget.task_seconds / 2)
+        has_chosen_time = TIME in task.fixed if task.is_random else "time_s" in task.explicit
+        durations = durations_for(
             task,
             self._impacts[task.configuration].attempts,
-            seconds_left=min(
-                (budget.seconds or math.inf) - self.elapsed_s, budget.task_seconds / 2
-            ),
-            may_lengthen=not has_time,
+            seconds_left=seconds_left,
+            may_lengthen=not has_chosen_time,
         )
+        return self._rates.options_for(task) | durations
 
     def _first_shrink(self) -> Job:
         """Return the shrinking of the violation that has ended the search, however late it is."""
-        for result in pending_shrinks(self.groups(), self.spec.budget.groups):
-            signature, jobs = result.found[0], min(self._workers.count, default_jobs())
-            self._urgent_signatures.add(signature)
-            return ShrinkJob(
-                task=self.tasks[result.task], signature=signature, run=result.run, jobs=jobs
-            )
-        raise _FailedFast
+        pending = pending_shrinks(self.groups(), self.spec.budget.groups)
+        if not pending:
+            raise _FailedFast
+
+        result, signature = pending[0], pending[0].found[0]
+        self._urgent_signatures.add(signature)
+        task = self.tasks[result.task]
+        return ShrinkJob(
+            task=task, signature=signature, run=result.run, jobs=self._trials_at_once()
+        )
+
+    def _trials_at_once(self) -> int:
+        """Return how many live trials all shrinking together may make at the same time."""
+        return min(self._workers.count, default_jobs())
 
     def _urgent_shrink(self) -> Job | None:
         """Return a shrinking that cannot wait for the last runs, since its time has begun."""
@@ -431,9 +486,10 @@ class Coordinator:
         return None
 
     def _triage_jobs(self, groups: list[Group]) -> list[Job]:
+        """Return the jobs that shrink and repeat failed runs, as far as they fit into the time."""
         tasks = {task.number: task for task in self.tasks}
         chosen = self._shrinkable(groups)
-        parallelism = max(1, min(self._workers.count, default_jobs()) // max(1, len(chosen)))
+        parallelism = max(1, self._trials_at_once() // max(1, len(chosen)))
         items: list[Job] = [
             ShrinkJob(
                 task=tasks[result.task], signature=result.found[0], run=result.run, jobs=parallelism
@@ -469,14 +525,13 @@ class Coordinator:
             return 0.0
         # Trials that need the whole reserve would no longer fit by the time that they could begin.
         chosen = self._shrinkable(group_findings(self._failures()), reserve_s - SHRINK_MARGIN_S)
-        tasks = [self.tasks[result.task] for result in chosen]
-        needed_s = sum(
+
+        budget, needed_s = self.spec.budget, 0.0
+        for result in chosen:
+            task = self.tasks[result.task]
             # Live trials keep all workers busy.
-            self.spec.budget.shrink_s
-            * (1 if shrinks_in_simulator(task.options) else self._workers.count)
-            + self.spec.budget.reruns * task.expected_seconds
-            for task in tasks
-        )
+            busy_workers = 1 if shrinks_in_simulator(task.options) else self._workers.count
+            needed_s += budget.shrink_s * busy_workers + budget.reruns * task.expected_seconds
         return min(reserve_s, needed_s / self._workers.count)
 
     def _shrinkable(self, groups: list[Group], seconds: float = math.inf) -> list[TaskResult]:
@@ -485,25 +540,21 @@ class Coordinator:
         budget = self.spec.budget
         seconds = min(seconds, (budget.seconds or math.inf) - self.elapsed_s)
         for result in pending_shrinks(groups, budget.groups):
-            trials_s = TRIALS_MIN * result.seconds / min(self._workers.count, default_jobs())
-            needed_s = (
-                0
-                if shrinks_in_simulator(self.tasks[result.task].options)
-                else min(trials_s, budget.shrink_s)
-            )
+            needed_s = 0.0
+            if not shrinks_in_simulator(self.tasks[result.task].options):
+                trials_s = TRIALS_MIN * result.seconds / self._trials_at_once()
+                needed_s = min(trials_s, budget.shrink_s)
+
             if needed_s <= seconds:
                 chosen.append(result)
                 seconds -= needed_s
         return chosen
 
     def _failures(self) -> CampaignResults:
-        """Return the first hundred invalid runs: enough to estimate the number of causes."""
-        failing = {
-            n: result for n, result in self.results.by_task.items() if result.verdict == "invalid"
-        }
-        return CampaignResults(
-            by_task=dict(list(failing.items())[:100]), shrunk=self.results.shrunk
-        )
+        """Return the first invalid runs."""
+        invalid = (run for run in self.results.by_task.values() if run.verdict == "invalid")
+        by_task = {run.task: run for run in islice(invalid, _FAILURES_SAMPLED_MAX)}
+        return CampaignResults(by_task=by_task, shrunk=self.results.shrunk)
 
     def _expected_s(self, job: Job) -> float:
         match job:

@@ -16,6 +16,7 @@ import fcntl
 import os
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
+from enum import Enum
 from pathlib import Path
 from typing import Final, Self, TypeAlias, assert_never
 
@@ -52,6 +53,15 @@ TOLERATED: Final = "inconclusive (tolerated)"
 
 KNOWN: Final = "known"
 """The verdict of an invalid run, whose signatures are all known, and whose checks all ended."""
+
+
+class EndReason(Enum):
+    """Why a campaign has ended."""
+
+    COMPLETE = "complete"
+    BUDGET_SPENT = "budget spent"
+    ENOUGH_FAILURES = "enough failures"
+    INTERRUPTED = "interrupted"
 
 
 class TaskResult(Struct, frozen=True, kw_only=True, tag="Ran"):
@@ -275,10 +285,13 @@ class CampaignResults:
     @property
     def seconds(self) -> float:
         """Return the seconds spent so far on runs, repetitions, shrinking and the canary."""
-        canary = [] if self.canary is None else [self.canary.seconds]
-        reruns = (one.seconds for attempts in self.reruns.values() for one in attempts)
-        runs = (one.seconds for one in self.by_task.values())
-        return sum((*runs, *reruns, *(one.seconds for one in self.shrunk.values()), *canary))
+        records: list[Record] = [*self.by_task.values()]
+        for attempts in self.reruns.values():
+            records += attempts
+        records += self.shrunk.values()
+        if self.canary is not None:
+            records.append(self.canary)
+        return sum(record.seconds for record in records)
 
 
 class CampaignDirectory:
@@ -362,9 +375,11 @@ class CampaignDirectory:
             data = read_input(self.records)
         except FileNotFoundError:
             return results
+
         complete_bytes = data.rfind(b"\n") + 1
         if complete_bytes < len(data):
             os.truncate(self.records, complete_bytes)
+
         decoder = msgspec.json.Decoder(Record)
         for number, line in enumerate(data[:complete_bytes].splitlines(), start=1):
             try:

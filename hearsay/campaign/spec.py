@@ -9,7 +9,7 @@ import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import chain, product
 from pathlib import Path
-from typing import Any, Final, Literal, get_origin
+from typing import Any, Final, Literal, NamedTuple, get_origin
 
 from msgspec import Struct, defstruct
 from msgspec.structs import replace
@@ -20,7 +20,7 @@ from hearsay.base.seeds import derive_rng
 from hearsay.campaign.failures.known_failures import KnownFailure, read_known_failures
 from hearsay.campaign.sampling.choices import choices_for, prepare
 from hearsay.campaign.sampling.sampling import sample
-from hearsay.campaign.sampling.values import Choices, pairs_in, startup_probes, to_raw_options
+from hearsay.campaign.sampling.values import Choices, pairs_in, startup_checks, to_raw_options
 from hearsay.campaign.task import Task
 from hearsay.campaign.workers.jobs import CampaignBudget
 from hearsay.options.ineffective import without_ineffective
@@ -155,34 +155,56 @@ def read_spec(path: Path, raw_options: Mapping[str, Any] | None = None) -> tuple
     )
     if (first_error := next(_spec_errors(spec), None)) is not None:
         raise file.error_at(*first_error)
-    has_live = any(matrix.is_live for matrix in spec.matrix)
-    # Simulated runs lack some options.  Those are an error only if no run would have them.
-    shared = {
-        name: it for name, it in raw_options.items() if not (has_live and _is_live_only(name))
-    }
-    matrices = (_with_options(it, raw_options if it.is_live else shared) for it in spec.matrix)
-    spec = replace(spec, matrix=tuple(matrices))
+
+    spec = _with_command_line(spec, raw_options)
     for number, matrix in enumerate(spec.matrix):
-        try:
-            check_matrix(matrix)
-            # The file is not to blame for an option that the command line has made ineffective.
-            if raw_options.keys().isdisjoint(("faults", "schedule", "workload", "set")):
-                in_file = {it.identifier for it in OPTIONS.values()} - raw_options.keys()
-                refuse_ineffective(*_typed_options(matrix), among=in_file)
-        except BadOption as error:
-            option, _, setting = error.option.removeprefix("--").partition(" ")
-            if setting in parse_system_settings(raw_options) or (
-                not setting and option.replace("-", "_") in raw_options
-            ):
-                raise
-            names = {one.name: name for one, name, _ in _axes(matrix)}
-            field = ("matrix", number, names.get(option, option))
-            raise file.error_at(field, str(error) if setting else error.problem) from error
-        except BadInput as error:
-            raise file.error_at(("matrix", number), str(error)) from error
+        _check_matrix_in_file(file, number, matrix, raw_options)
     refuse_ineffective(*chain.from_iterable(map(_typed_options, spec.matrix)), among=raw_options)
+
     canary = spec.canary or _default_canary(raw_run_options(spec))
     return replace(spec, canary=canary), file.text + json.dumps(raw_options, sort_keys=True)
+
+
+def _with_command_line(spec: Spec, raw_options: Mapping[str, Any]) -> Spec:
+    """Put the options of the command line into every matrix that can have them."""
+    # Simulated runs lack some options.  Those are an error only if no run would have them.
+    for_simulated = dict(raw_options)
+    if any(matrix.is_live for matrix in spec.matrix):
+        for name in filter(_is_live_only, raw_options):
+            del for_simulated[name]
+
+    matrices = (
+        _with_options(matrix, raw_options if matrix.is_live else for_simulated)
+        for matrix in spec.matrix
+    )
+    return replace(spec, matrix=tuple(matrices))
+
+
+def _check_matrix_in_file(
+    file: TomlFile, number: int, matrix: Matrix, raw_options: Mapping[str, Any]
+) -> None:
+    """Raise ``BadInput`` for a wrong option, naming its line unless the command line has set it."""
+    try:
+        check_matrix(matrix)
+        # The file is not to blame for an option that the command line has made ineffective.
+        if raw_options.keys().isdisjoint(("faults", "schedule", "workload", "set")):
+            in_file = {option.identifier for option in OPTIONS.values()} - raw_options.keys()
+            refuse_ineffective(*_typed_options(matrix), among=in_file)
+    except BadOption as error:
+        # The error names either an option ("--nodes") or one of its settings ("--set batch_size").
+        option, _, setting = error.option.removeprefix("--").partition(" ")
+        if setting:
+            is_from_command_line = setting in parse_system_settings(raw_options)
+        else:
+            is_from_command_line = option.replace("-", "_") in raw_options
+        if is_from_command_line:
+            raise
+
+        spellings = {axis.option.name: axis.spelling for axis in _axes(matrix)}
+        field = ("matrix", number, spellings.get(option, option))
+        raise file.error_at(field, str(error) if setting else error.problem) from error
+    except BadInput as error:
+        raise file.error_at(("matrix", number), str(error)) from error
 
 
 def _default_canary(runs: Iterable[Mapping[str, Any]]) -> str:
@@ -228,12 +250,12 @@ def choices_of(spec: Spec) -> tuple[Choices, ...]:
         BadInput: An option is wrong; the message names it.
     """
     limit_s = min(spec.budget.seconds or math.inf, spec.budget.task_seconds)
-    for fault_time in filter(
-        None, (raw_options.get("fault_time") for raw_options in raw_run_options(spec))
-    ):
-        if parse_fault_time(fault_time)[1] >= limit_s:
+    for raw_options in raw_run_options(spec):
+        fault_time = raw_options.get("fault_time")
+        if fault_time and parse_fault_time(fault_time)[1] >= limit_s:
             reason = f"{fault_time} does not fit into {limit_s:g} s; raise --budget or task_seconds"
             raise BadOption("--fault-time", reason)
+
     return tuple(
         replace(choices, matrix=number, budget_s=spec.budget.seconds)
         for number, matrix in enumerate(spec.matrix)
@@ -258,8 +280,10 @@ def known_failures_of(spec: Spec) -> tuple[KnownFailure, ...]:
 
 def first_seed(spec: Spec, first_fresh_seed: int) -> int | None:
     """Return the ``--seed`` that generates the same runs again; ``None`` if the file lists all."""
-    generated = (it for it in spec.matrix if _is_random(it) or isinstance(it.seeds, FreshSeeds))
-    return next((_seeds(matrix.seeds, first_fresh_seed)[0] for matrix in generated), None)
+    for matrix in spec.matrix:
+        if _is_random(matrix) or isinstance(matrix.seeds, FreshSeeds):
+            return _seeds(matrix.seeds, first_fresh_seed)[0]
+    return None
 
 
 def tasks_of(
@@ -275,22 +299,19 @@ def tasks_of(
             one campaign to the next.
         choices: The result of ``choices_of``.
     """
-    runs = (
-        replace(task, matrix=number)
-        for number, matrix in enumerate(spec.matrix)
-        for seeds in [_seeds(matrix.seeds, first_fresh_seed)]
-        for task in (
-            _random_tasks(number, seeds, choices)
-            if _is_random(matrix)
-            else _listed_tasks(matrix, seeds)
-        )
-    )
-    probes = (
-        replace(sampled_task(choices, index, sampled, first_fresh_seed), is_probe=True)
-        for index, one in enumerate(choices)
-        for sampled in startup_probes(one)
-    )
-    tasks = chain(runs, probes)
+    tasks: list[Task] = []
+    for number, matrix in enumerate(spec.matrix):
+        seeds = _seeds(matrix.seeds, first_fresh_seed)
+        if _is_random(matrix):
+            runs = _random_tasks(number, seeds, choices)
+        else:
+            runs = _listed_tasks(matrix, seeds)
+        tasks += (replace(task, matrix=number) for task in runs)
+
+    for index, one in enumerate(choices):
+        for sampled in startup_checks(one):
+            check = sampled_task(choices, index, sampled, first_fresh_seed)
+            tasks.append(replace(check, is_startup_check=True))
     return tuple(replace(task, number=number) for number, task in enumerate(tasks))
 
 
@@ -303,8 +324,8 @@ def combinations(matrix: Matrix) -> list[GivenOptions]:
 def _typed_options(matrix: Matrix) -> list[GivenOptions]:
     """Return the ``combinations`` without the defaults of options that the campaign varies."""
     varied = {"faults", "workload"} if _is_random(matrix) else set()
-    varied -= {option.field for option, _, _ in _axes(matrix)}
-    return [{it: given[it] for it in given.keys() - varied} for given in combinations(matrix)]
+    varied -= {axis.option.field for axis in _axes(matrix)}
+    return [{name: given[name] for name in given.keys() - varied} for given in combinations(matrix)]
 
 
 def raw_run_options(spec: Spec) -> Iterator[dict[str, Any]]:
@@ -331,7 +352,9 @@ def _resolve_paths(matrix: Matrix, folder: Path) -> Matrix:
 def _is_live_only(name: str) -> bool:
     """Return whether only live runs can have this option of the command line."""
     # Another system stays an error: simulated runs would test the wrong one.
-    return name != "system" and any(it.only_live for it in OPTIONS.values() if name in it.spellings)
+    if name == "system":
+        return False
+    return any(option.only_live for option in OPTIONS.values() if name in option.spellings)
 
 
 def _with_options(matrix: Matrix, raw_options: Mapping[str, Any]) -> Matrix:
@@ -343,12 +366,14 @@ def _with_options(matrix: Matrix, raw_options: Mapping[str, Any]) -> Matrix:
         changes.setdefault("failover_time", None)  # It would pace the faults in another way.
     if (seed := changes.pop("seed", None)) is not None and isinstance(matrix.seeds, str):
         changes["seeds"] = f"{seed}..{seed + len(parse_seeds(matrix.seeds)) - 1}"
+
     for option, name, values in _axes(matrix):
         if (value := raw_options.get(option.identifier)) is None:
             continue
         if isinstance(value, list):
             names = set(map(setting_key, value))
-            value = [it for it in pairs_in(values[0]) if setting_key(it) not in names] + value
+            kept = [pair for pair in pairs_in(values[0]) if setting_key(pair) not in names]
+            value = kept + value
         changes |= {name: None, option.identifier: value}
     return replace(matrix, **changes)
 
@@ -363,29 +388,38 @@ def _is_random(matrix: Matrix) -> bool:
 
 
 def _choices(matrix: Matrix) -> list[Choices]:
-    combined = _raw_combinations(matrix) if _is_random(matrix) else ()
-    return [choices_for(fixed, matrix.fault_pool or ()) for fixed in combined]
+    if not _is_random(matrix):
+        return []
+    return [choices_for(fixed, matrix.fault_pool or ()) for fixed in _raw_combinations(matrix)]
 
 
-def _axes(matrix: Matrix) -> Iterator[tuple[RunOption, str, tuple[Any, ...]]]:
-    """Yield (option, its name as written in the file, its values) for each option that is set."""
+class _Axis(NamedTuple):
+    """An option that a matrix sets, its name as it is written in the file, and its values."""
+
+    option: RunOption
+    spelling: str
+    values: tuple[Any, ...]
+
+
+def _axes(matrix: Matrix) -> Iterator[_Axis]:
     for option in OPTIONS.values():
         for name in option.spellings:
             if (value := getattr(matrix, name, None)) is not None:
-                yield option, name, value if isinstance(value, tuple) else (value,)
+                yield _Axis(option, name, value if isinstance(value, tuple) else (value,))
 
 
 def _listed_tasks(matrix: Matrix, seeds: range) -> Iterator[Task]:
     options = zip(_raw_combinations(matrix), combinations(matrix), strict=True)
     for seed, (fixed, given) in product(seeds, options):
+        # Fresh seeds only fill the time, but each live combination must be run at least once.
+        is_first_live = matrix.is_live and seed == seeds[0]
         yield Task.of(
             seed,
             without_ineffective(given),
             live=matrix.is_live,
             fixed=fixed,
             explore=matrix.explore,
-            is_extra=isinstance(matrix.seeds, FreshSeeds)
-            and (seed != seeds[0] or not matrix.is_live),
+            is_extra=isinstance(matrix.seeds, FreshSeeds) and not is_first_live,
         )
 
 
@@ -424,6 +458,25 @@ def _seeds(seeds: str | FreshSeeds, first_fresh_seed: int) -> range:
 
 def _spec_errors(spec: Spec) -> Iterator[tuple[FieldPath, str]]:
     """Yield (field, message) for each error in ``spec``; run options are checked elsewhere."""
+    yield from _top_level_errors(spec)
+    yield from _budget_errors(spec.budget)
+
+    total = 0
+    for number, matrix in enumerate(spec.matrix):
+        for problem in _seed_errors(matrix.seeds):
+            yield ("matrix", number, "seeds"), problem
+            return  # The runs cannot be counted.
+        for field, problem in _matrix_errors(matrix):
+            yield ("matrix", number, field), problem
+
+        combination_count = math.prod(len(axis.values) for axis in _axes(matrix))
+        total += len(_seeds(matrix.seeds, 0)) * combination_count
+        if total > TASKS_MAX:
+            problem = f"brings the total to {total:,} runs, more than {TASKS_MAX:,}"
+            yield ("matrix", number, "seeds"), problem
+
+
+def _top_level_errors(spec: Spec) -> Iterator[tuple[FieldPath, str]]:
     if not _NAME.fullmatch(spec.name):
         yield ("name",), f"{spec.name!r} may contain only letters, digits, '_', '.' and '-'"
     if spec.canary not in ("", NO_CANARY) and spec.canary not in (bugs := planted_bugs()):
@@ -434,40 +487,36 @@ def _spec_errors(spec: Spec) -> Iterator[tuple[FieldPath, str]]:
         yield ("no_effect_percent",), f"{spec.no_effect_percent:g} must be at least 0 and below 100"
     if not spec.matrix:
         yield ("matrix",), "is missing, so there is nothing to run"
+
+
+def _budget_errors(budget: CampaignBudget) -> Iterator[tuple[FieldPath, str]]:
     for name in CampaignBudget.__struct_fields__:
-        value = getattr(spec.budget, name)
+        value = getattr(budget, name)
         minimum = 0 if name in {"shrink_seconds", "groups", "reruns"} else 1
+        limit = LIMITS["budget" if name.endswith("seconds") else "runs"]
         if value is not None and value < minimum:
             yield ("budget", name), f"{value:g} is too small"
-        elif value and (problem := LIMITS["budget" if "second" in name else "runs"].problem(value)):
+        elif value and (problem := limit.problem(value)):
             yield ("budget", name), problem
-    total = 0
-    for number, matrix in enumerate(spec.matrix):
-        location: FieldPath = ("matrix", number)
-        for problem in _seed_errors(matrix.seeds):
-            yield (*location, "seeds"), problem
-            return
-        if not 0 < matrix.share < math.inf:
-            yield (*location, "share"), f"{matrix.share:g} must be a number above 0"
-        if matrix.fault_pool == ():
-            yield (
-                (*location, "fault_pool"),
-                "is empty; name kinds of faults, or leave it out for all",
-            )
-        if matrix.fault_pool and (not _is_random(matrix) or matrix.faults or matrix.schedule):
-            needs = 'world = "live" and randomize = true, and neither faults nor a schedule'
-            yield (*location, "fault_pool"), f"needs {needs}"
-        for option, name, values in _axes(matrix):
-            if name == option.plural and getattr(matrix, option.identifier) is not None:
-                yield (*location, name), f"is the same option as {option.identifier}; give only one"
-            if not values:
-                yield (*location, name), "is empty, so there is nothing to run"
-        total += len(_seeds(matrix.seeds, 0)) * math.prod(len(one) for _, _, one in _axes(matrix))
-        if total > TASKS_MAX:
-            yield (
-                (*location, "seeds"),
-                f"brings the total to {total:,} runs, more than {TASKS_MAX:,}",
-            )
+
+
+def _matrix_errors(matrix: Matrix) -> Iterator[tuple[str, str]]:
+    """Yield (field, message) for each error in ``matrix``, apart from its seeds."""
+    if not 0 < matrix.share < math.inf:
+        yield "share", f"{matrix.share:g} must be a number above 0"
+
+    chooses_faults = _is_random(matrix) and not (matrix.faults or matrix.schedule)
+    if matrix.fault_pool == ():
+        yield "fault_pool", "is empty; name kinds of faults, or leave it out for all"
+    if matrix.fault_pool and not chooses_faults:
+        needs = 'world = "live" and randomize = true, and neither faults nor a schedule'
+        yield "fault_pool", f"needs {needs}"
+
+    for option, name, values in _axes(matrix):
+        if name == option.plural and getattr(matrix, option.identifier) is not None:
+            yield name, f"is the same option as {option.identifier}; give only one"
+        if not values:
+            yield name, "is empty, so there is nothing to run"
 
 
 def _seed_errors(seeds: str | FreshSeeds) -> Iterator[str]:

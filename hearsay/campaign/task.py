@@ -25,6 +25,7 @@ LIVE_OVERHEAD_S: Final = 12.0
 final reads and the checks."""
 
 SIMULATED_RUN_S: Final = 2.0
+"""The seconds that a simulated run is expected to take, until some have been measured."""
 
 SETTING_SHORTCUTS: Final = ("bug", "reads")
 """These options are short for settings of the built-in cluster."""
@@ -44,7 +45,7 @@ class Task(Struct, frozen=True, kw_only=True):
             them.
         explore: The explorer of a simulated run.
         is_extra: True if it only fills the time, so that the campaign is complete without it.
-        is_probe: True if it is made only to learn whether the system starts with its values.
+        is_startup_check: True if it only finds out whether the system starts with its values.
         retries: If it repeats a failure of an earlier campaign: its index among those.
     """
 
@@ -58,7 +59,7 @@ class Task(Struct, frozen=True, kw_only=True):
     choices_index: int | None = None
     explore: str = RANDOM
     is_extra: bool = False
-    is_probe: bool = False
+    is_startup_check: bool = False
     retries: int | None = None
 
     @classmethod
@@ -94,7 +95,8 @@ class Task(Struct, frozen=True, kw_only=True):
         formatted = option_strings(self.given)
         shown = ("workload", "deterministic")
         pairs = [f"{option.name}={text}" for option, text in formatted if option.name not in shown]
-        pairs += [] if self.explore == RANDOM else [f"explore={self.explore}"]
+        if self.explore != RANDOM:
+            pairs.append(f"explore={self.explore}")
         return " ".join((mode, workload, *pairs, f"seed={self.options.seed}"))
 
     @property
@@ -114,10 +116,9 @@ class Task(Struct, frozen=True, kw_only=True):
     @property
     def settings(self) -> dict[str, str]:
         """Return the settings of the system that the user has chosen."""
-        shortcuts = {it: self.given.get(it) for it in SETTING_SHORTCUTS if it in self.fixed}
-        return {name: it for name, it in shortcuts.items() if it} | parse_system_settings(
-            self.fixed
-        )
+        typed = (name for name in SETTING_SHORTCUTS if name in self.fixed)
+        shortcuts = {name: self.given[name] for name in typed if self.given.get(name)}
+        return shortcuts | parse_system_settings(self.fixed)
 
     @property
     def configuration(self) -> str:
@@ -131,7 +132,8 @@ class Task(Struct, frozen=True, kw_only=True):
         For example: "live store.py nodes=3".
         """
         parts = [self.mode, PurePath(self.options.system).name]
-        parts += [] if self.explore == RANDOM else [f"explore={self.explore}"]
+        if self.explore != RANDOM:
+            parts.append(f"explore={self.explore}")
         for name, value in sorted(self.fixed.items()):
             if name in ("option", "machine"):
                 parts += sorted(pairs_in(value))
@@ -174,13 +176,11 @@ def required_tasks(tasks: Sequence[Task]) -> set[int]:
     Other live runs that fill the time count as one such set: quick simulations must not crowd them
     out.
     """
-    order = sorted(
-        (it for it in tasks if not it.is_probe and it.retries is None),
-        key=lambda task: not task.faults,
-    )
-    fills_time = any(task.live and task.is_extra and not task.is_random for task in order)
+    ordinary = [task for task in tasks if not task.is_startup_check and task.retries is None]
+    fills_time = any(task.live and task.is_extra and not task.is_random for task in ordinary)
+
     first: dict[int | None, int] = {}
-    for task in order:
+    for task in sorted(ordinary, key=lambda task: not task.faults):
         if task.is_random or (task.live and fills_time):
             first.setdefault(task.choices_index, task.number)
     return set(first.values())

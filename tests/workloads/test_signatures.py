@@ -8,7 +8,7 @@ import pytest
 
 from hearsay.base.units import SECOND
 from hearsay.campaign.failures.known_failures import LOST_WRITE, STALE_READ
-from hearsay.campaign.failures.weaker_guarantees import Subtraction
+from hearsay.campaign.failures.weaker_guarantees import SecondCheck
 from hearsay.checker.interface.base import Budget
 from hearsay.checker.verdicts.verdict import Invalid, Valid, Verdict, combine
 from hearsay.histories.calls.call import Outcome
@@ -75,8 +75,8 @@ def remainder(flaw: str, workload: str, known: str, seed: int = 1) -> Verdict:
     verdicts = fake.verdicts()
     assert isinstance(combine(verdicts.values()), Invalid)
     budget = Budget(on_violation=lambda: lambda: True, is_thorough=True)
-    subtraction = Subtraction(all_checkers(fake._workload), pair_events(fake.journal()), 3, budget)
-    return combine(subtraction.remainders(verdicts, [known]).values())
+    second_check = SecondCheck(all_checkers(fake._workload), pair_events(fake.journal()), 3, budget)
+    return combine(second_check.remainders(verdicts, [known]).values())
 
 
 LOSING = ["register", "append", "set-full", "mini", "counter", "queue", "kafka", "bank", "log"]

@@ -60,10 +60,11 @@ def changed_lines(base: str | None, checkout: Path = CHECKOUT) -> ChangedLines |
     if base == NO_BASE:
         return None
     # An installed copy may lie in the repository of a user's project.
-    names = ((base,) if base else _DEFAULT_BASES) if (checkout / ".git").exists() else ()
-    for name in names:
-        if commit := git_output(checkout, "merge-base", "--end-of-options", name, "HEAD"):
-            return _changes_since(checkout, name, commit)
+    if (checkout / ".git").exists():
+        for name in (base,) if base else _DEFAULT_BASES:
+            if commit := git_output(checkout, "merge-base", "--end-of-options", name, "HEAD"):
+                return _changes_since(checkout, name, commit)
+
     if base:
         raise BadOption("--base", f"{base!r} is not in the git history of {checkout}")
     return None
@@ -78,10 +79,12 @@ def _changes_since(checkout: Path, base: str, commit: str) -> ChangedLines | Non
     digest = hashlib.sha256()
     for name in sorted(untracked | files(*_DIFF, "--name-only", commit)):
         if (path := checkout / name).is_file():
-            digest.update(source := path.read_bytes())
+            source = path.read_bytes()
+            digest.update(source)
             code = _code_lines(source)
             numbers = code if name in untracked else _added_lines(checkout, commit, name)
             lines.update((str(path), code[number]) for number in numbers if number in code)
+
     if not lines:
         return None
     return ChangedLines(
@@ -112,13 +115,14 @@ def _code_lines(source: bytes) -> dict[int, int]:
         reported = set(_instruction_lines(compile(tree, "", "exec", dont_inherit=True)))
     except SyntaxError:  # None of its lines can run.
         return {number: number for number in written}
+
     code: dict[int, int] = {}
     for node in ast.walk(tree):  # Inner expressions come later, and so they win.
         if isinstance(node, ast.stmt) and _is_unreachable(node, reported):
             code[node.lineno] = node.lineno
         if isinstance(node, ast.Expr | ast.expr):
             span = range(node.lineno, (node.end_lineno or 0) + 1)
-            if isinstance(node, ast.Expr) and isinstance(node.value, ast.Constant):
+            if isinstance(node, ast.Expr) and isinstance(node.value, ast.Constant):  # A docstring.
                 written.difference_update(span)
             elif node.lineno in reported:
                 code |= dict.fromkeys(span, node.lineno)

@@ -44,34 +44,54 @@ def code_under_test(file: Path | None, runs: Iterable[Mapping[str, Any]]) -> Cod
 
     The repository is the first that holds a system's file, ``file``, or the current directory.
     """
-    reported: dict[str, dict[str, None]] = {}
-    for name, settings in dict.fromkeys(
+    systems = dict.fromkeys(
         (system_in(raw_options), tuple(parse_system_settings(raw_options).items()))
         for raw_options in runs
-    ):
-        reported.setdefault(name, {})[_version_of(name, dict(settings))] = None
-    versions = {
-        name: text for name, texts in reported.items() if (text := ", ".join(filter(None, texts)))
-    }
-    paths = [*(Path(name.split(":")[0]) for name in reported), *([] if file is None else [file])]
-    files = [path.resolve() for path in paths if path.is_file()]
+    )
+    versions = _versions(systems)
+
+    paths = [Path(name.split(":")[0]) for name, _ in systems]
+    if file is not None:
+        paths.append(file)
+    files = [path.resolve() for path in dict.fromkeys(paths) if path.is_file()]
+
     for folder in (*(path.parent for path in files), None):
-        if not (top := git_output(folder, "rev-parse", "--show-toplevel")):
-            continue
-        repo_files = [str(path) for path in files if path.is_relative_to(top)]
-        changes = git_output(folder, "diff", "--no-ext-diff", "--no-textconv", "HEAD", "--")
-        # Other files that git does not track, such as the run store, are no change.
-        changes += (
-            git_output(folder, "ls-files", "--others", "--", *repo_files) if repo_files else ""
-        )
-        head = git_output(folder, "rev-parse", "--verify", "--short=12", "HEAD")
-        return CodeUnderTest(
-            commit=head + ("+" if changes else "") if head else None,
-            changes=hashlib.sha256(os.fsencode(changes)).hexdigest() if changes else "",
-            repository=top,
-            versions=versions,
-        )
+        if top := git_output(folder, "rev-parse", "--show-toplevel"):
+            changes = _uncommitted_changes(folder, top, files)
+            return CodeUnderTest(
+                commit=_describe_commit(folder, is_changed=bool(changes)),
+                changes=hashlib.sha256(os.fsencode(changes)).hexdigest() if changes else "",
+                repository=top,
+                versions=versions,
+            )
     return CodeUnderTest(versions=versions)
+
+
+def _uncommitted_changes(folder: Path | None, top: str, files: Iterable[Path]) -> str:
+    """Return the diff of the repository at ``top``, and those of ``files`` that it lacks."""
+    changes = git_output(folder, "diff", "--no-ext-diff", "--no-textconv", "HEAD", "--")
+    # Other files that git does not track, such as the run store, are no change.
+    if own_files := [str(path) for path in files if path.is_relative_to(top)]:
+        changes += git_output(folder, "ls-files", "--others", "--", *own_files)
+    return changes
+
+
+def _describe_commit(folder: Path | None, *, is_changed: bool) -> str | None:
+    head = git_output(folder, "rev-parse", "--verify", "--short=12", "HEAD")
+    if not head:
+        return None
+    return f"{head}+" if is_changed else head
+
+
+def _versions(systems: Iterable[tuple[str, Iterable[tuple[str, str]]]]) -> dict[str, str]:
+    """Map each system's name to its versions, of which other settings may select another."""
+    versions: dict[str, list[str]] = {}
+    for name, settings in systems:
+        known = versions.setdefault(name, [])
+        version = _version_of(name, dict(settings))
+        if version and version not in known:
+            known.append(version)
+    return {name: ", ".join(known) for name, known in versions.items() if known}
 
 
 def _version_of(name: str, settings: Mapping[str, str]) -> str:
@@ -81,9 +101,11 @@ def _version_of(name: str, settings: Mapping[str, str]) -> str:
     except UserException as error:  # If the server is missing, the first run will say so.
         version = f"unknown: {error}"
     version = shorten(version.strip().partition("\n")[0], _VERSION_CHARACTERS_MAX)
+
     directory = system_directory(name)
     images = (
-        f"{key}@{load_image(str(it), directory).digest:.19}" for key, it in system.images.items()
+        f"{key}@{load_image(str(source), directory).digest:.19}"
+        for key, source in system.images.items()
     )
     return " ".join(filter(None, (version, *images)))
 

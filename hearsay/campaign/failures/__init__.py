@@ -1,1 +1,1 @@
-"""The failures of a campaign: how they are grouped, excused as known, and tried again later."""
+"""The failures of a campaign: how they are grouped, recognised as known, and tried again."""

@@ -98,13 +98,15 @@ def update_failures(
     """Store what a campaign has learned; raise ``EnvironmentFailure`` if that fails."""
     failures = {}
     with suppress(BadInput):  # Read it again, since another campaign may have written to it.
-        failures = {it.key: it for it in read_failures(file)}
+        failures = {failure.key: failure for failure in read_failures(file)}
+
     for one in retried:
         if one.recurrence is not Recurrence.UNDECIDED:
             misses = 0 if one.recurrence is Recurrence.CAME_BACK else one.failure.misses + 1
             failures[one.failure.key] = replace(one.failure, misses=misses)
-    failures |= {it.key: it for it in new}
-    kept = [it for it in failures.values() if it.misses < MISSES_MAX]
+    failures |= {failure.key: failure for failure in new}
+
+    kept = [failure for failure in failures.values() if failure.misses < MISSES_MAX]
     if kept or file.exists():
         with wrap_os_errors(file):
             write_atomically(file, msgspec.json.format(msgspec.json.encode(kept)) + b"\n")
@@ -116,38 +118,59 @@ def with_retries(
     """Return ``tasks``, followed by the repetitions of ``failures``, which take turns."""
     if not failures:
         return list(tasks)
-    models = {(it.matrix, repr(it.fixed)): it for it in tasks if not it.is_probe}.values()
+    # One run stands for each combination of the user's options.
+    runs = (task for task in tasks if not task.is_startup_check)
+    models = list({(task.matrix, repr(task.fixed)): task for task in runs}.values())
+
     retries = []
     for index, failure in enumerate(failures):
-        # A change of settings may be the fix, so other settings will do if the old ones are gone.
-        closest = sorted(models, key=lambda it: it.settings != failure.settings)
-        if retry := next(filter(None, (_retry(failure, it, choices) for it in closest)), None):
-            others = [it for it in tasks if it.is_random or _identity(it) != _identity(retry)]
-            # If the campaign plans this very run anyway, the repetition takes its place.
-            retries.append(replace(retry, retries=index, is_extra=len(others) == len(tasks)))
-            tasks = others
-    by_chance = [it for it in retries if it.is_extra and not it.is_exact]
+        retry = _closest_retry(failure, models, choices)
+        if retry is None:
+            continue
+        # If the campaign plans this very run anyway, the repetition takes its place.
+        others = [task for task in tasks if not _is_same_run(task, retry)]
+        retries.append(replace(retry, retries=index, is_extra=len(others) == len(tasks)))
+        tasks = others
+
+    by_chance = [retry for retry in retries if retry.is_extra and not retry.is_exact]
     every = (*tasks, *retries, *by_chance * (TRIES - 1))
     return [replace(task, number=number) for number, task in enumerate(every)]
 
 
-def _identity(task: Task) -> tuple[object, ...]:
-    return task.options.seed, task.matrix, task.fixed
+def _is_same_run(planned: Task, retry: Task) -> bool:
+    if planned.is_random:  # Its seed alone does not determine its options.
+        return False
+    has_same_options = (planned.matrix, planned.fixed) == (retry.matrix, retry.fixed)
+    return has_same_options and planned.options.seed == retry.options.seed
+
+
+def _closest_retry(
+    failure: EarlierFailure, models: Iterable[Task], choices: Sequence[Choices]
+) -> Task | None:
+    # A change of settings may be the fix, so other settings will do if the old ones are gone.
+    for model in sorted(models, key=lambda model: model.settings != failure.settings):
+        if retry := _retry(failure, model, choices):
+            return retry
+    return None
 
 
 def _retry(failure: EarlierFailure, model: Task, choices: Sequence[Choices]) -> Task | None:
     """Return the run like ``model`` that repeats ``failure``, or ``None`` if there is none."""
     if model.scope != failure.scope:
         return None
+
     try:
         if (index := model.choices_index) is None:
             task = replace(model, options=replace(model.options, seed=failure.seed))
-        elif all(_may_choose(choices[index], *it) for it in failure.sampled.items()):
+        elif all(_may_choose(choices[index], *value) for value in failure.sampled.items()):
             task = sampled_task(choices, index, failure.sampled, failure.seed)
         else:
             return None
-        durations = {name: it for name, it in failure.durations.items() if name in _DURATIONS}
-        check_task(task := task.with_options(durations))
+
+        # The file is not trusted, so it may set no other option in this way.
+        durations = {name: size for name, size in failure.durations.items() if name in _DURATIONS}
+        task = task.with_options(durations)
+        check_task(task)
     except BadInput:  # The system has changed since.
         return None
     return task

@@ -8,7 +8,7 @@ what it has acknowledged after the partition is lost, too::
     n1                  ok  ok  ok  ok  ok  ok  ok  ok
                                       ^ recovered
 
-The system has recovered once only one of the nodes that acknowledged changes still serves.  If
+The system has recovered once only one of the nodes that acknowledged writes still serves.  If
 followers pass calls on, all nodes keep serving.  It has then recovered once they read each other's
 writes again.
 """
@@ -29,8 +29,8 @@ from hearsay.histories.calls.values import fast_value_key
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.op import FOREVER, Op
 
-_RIVAL_CHANGES_MIN: Final = 10
-"""A node whose changes fail has stepped down once the others have acknowledged this many.
+_RIVAL_WRITES_MIN: Final = 10
+"""A node whose writes fail has stepped down once the others have acknowledged this many.
 
 One failure is too little, because a leader may abort a transaction, too.
 """
@@ -49,7 +49,7 @@ def recovery_windows(history: History, faults: Iterable[FaultWindow]) -> list[tu
     # who wrote it.  Such nodes always look apart, so their answers say nothing about a recovery.
     sources = _unique_writes(history)
     healthy = [op for op in history.ops if op.completed < spans[0][0]]
-    writers = {op.node for op in healthy if _is_acknowledged_change(op)}
+    writers = {op.node for op in healthy if _is_acknowledged_write(op)}
     if not writers or _reunited_ns(writers, healthy, sources, since_ns=0) == FOREVER:
         return spans
 
@@ -86,25 +86,25 @@ def _merged(faults: Iterable[FaultWindow]) -> list[tuple[int, int]]:
 
 @dataclass(slots=True)
 class _Writer:
-    """A node that acknowledges changes; the last two fields count from its latest one."""
+    """A node that acknowledges writes; the last two fields count from its latest one."""
 
     last_answer_ns: int
     has_failed: bool = False
-    rival_changes: int = 0
+    rival_writes: int = 0
 
     @property
     def has_stepped_down(self) -> bool:
-        return self.has_failed and self.rival_changes >= _RIVAL_CHANGES_MIN
+        return self.has_failed and self.rival_writes >= _RIVAL_WRITES_MIN
 
 
 def _last_answers_ns(ops: Sequence[Op], takeover_ns: int) -> dict[str, int]:
-    """Return until when each node served that has acknowledged a change by ``takeover_ns``."""
+    """Return until when each node served that has acknowledged a write by ``takeover_ns``."""
     writers: dict[str, _Writer] = {}
     for op in ops:
         writer = writers.get(op.node)
-        if _is_acknowledged_change(op):
+        if _is_acknowledged_write(op):
             for other in writers.values():
-                other.rival_changes += 1
+                other.rival_writes += 1
             if op.invoked <= takeover_ns or (writer and not writer.has_stepped_down):
                 writers[op.node] = _Writer(op.completed)
         elif writer is None or writer.has_failed:
@@ -156,5 +156,5 @@ def _unique_writes(history: History) -> dict[tuple[str, Hashable], Op]:
     return {written: op for written, op in writes if counts[written] == 1}
 
 
-def _is_acknowledged_change(op: Op) -> bool:
+def _is_acknowledged_write(op: Op) -> bool:
     return isinstance(op.outcome, Ok) and class_of(op.call, op.outcome) == "changes"

@@ -62,14 +62,15 @@ def group_findings(results: CampaignResults) -> list[Group]:
         group = groups.setdefault(signature, new)
         group.members.append(failure)
         group.reruns += results.reruns.get(failure.task, [])
+
     return sorted(
         groups.values(),
-        key=lambda it: (
-            not it.is_violation,
-            it.first.severity,
-            it.fault_kinds is None,
-            -len(it.members),
-            it.signature,
+        key=lambda group: (
+            not group.is_violation,
+            group.first.severity,
+            group.fault_kinds is None,
+            -len(group.members),
+            group.signature,
         ),
     )
 
@@ -78,7 +79,8 @@ def pending_shrinks(groups: Iterable[Group], groups_max: int) -> list[TaskResult
     """Return the failed runs to shrink next: one of each group, until ``groups_max`` are shrunk."""
     proven = [group for group in groups if group.is_violation]
     waiting = [group.first for group in proven if group.shrunk is None]
-    return waiting[: max(groups_max - (len(proven) - len(waiting)), 0)]
+    shrunk_count = len(proven) - len(waiting)
+    return waiting[: max(groups_max - shrunk_count, 0)]
 
 
 def pending_reruns(
@@ -92,13 +94,13 @@ def pending_reruns(
     chosen: list[tuple[TaskResult, int]] = []
     for group in groups:
         completed = {(one.task, one.attempt) for one in group.reruns}
-        inexact = [it for it in group.members if not tasks[it.task].is_exact and group.is_violation]
-        chosen += [
-            (result, attempt)
-            for result in inexact[:1]
-            for attempt in range(1, reruns + 1)
-            if (result.task, attempt) not in completed and len(completed) < reruns
-        ]
+        if not group.is_violation or len(completed) >= reruns:
+            continue
+
+        first = next((run for run in group.members if not tasks[run.task].is_exact), None)
+        if first is not None:
+            attempts = range(1, reruns + 1)
+            chosen += [(first, n) for n in attempts if (first.task, n) not in completed]
     return chosen
 
 

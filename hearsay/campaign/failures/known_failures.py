@@ -33,7 +33,7 @@ from hearsay.workloads.catalogue import WORKLOADS
 
 LOST_WRITE: Final = "any: lost-write"
 STALE_READ: Final = "any: stale-read"
-"""The general signatures, which fit all workloads; ``subtraction`` says what they allow."""
+"""The general signatures, which fit all workloads; ``weaker_guarantees`` says what they allow."""
 
 _UNIQUE_FAULTS: Final = frozenset({"power", "disk", "damage", "clock", "upgrade"})
 """No other kind of fault does what one of these does.
@@ -78,12 +78,24 @@ class KnownFailure(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True
             **{f"set.{name}": value for name, value in self.set.items()},
             **{f"option.{name}": value for name, value in self.option.items()},
         }
-        return {
-            name: f"{name} = {_toml(it)}" for name, it in fields.items() if it not in (None, ())
-        }
+        given = {name: value for name, value in fields.items() if value not in (None, ())}
+        return {name: f"{name} = {_toml(value)}" for name, value in given.items()}
 
     def differences(self, options: RunOptions, faults: Collection[str]) -> list[str]:
         """Describe each condition that a run misses; ``faults`` were injected, by its journal."""
+        actual = self._compare(options, faults)
+        differences = []
+        for name, condition in self.conditions.items():
+            found, is_met = actual[name]
+            if not is_met:
+                had = "the default" if found is None else _toml(found)
+                differences.append(f"{condition}, and this run had {had}")
+        return differences
+
+    def _compare(
+        self, options: RunOptions, faults: Collection[str]
+    ) -> dict[str, tuple[object, bool]]:
+        """Map the name of each condition to what the run had, and to whether that meets it."""
         injected = {name for fault in faults for name in _fault_aliases(fault, options.faults)}
         workloads = (options.workload, options.workload_alias)
         actual: dict[str, tuple[object, bool]] = {
@@ -92,20 +104,16 @@ class KnownFailure(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True
             "faults": (list(faults), injected.issuperset(self.faults)),
             "nodes": (options.nodes, self.nodes == options.nodes),
         }
+
         settings = {name: getattr(options, name) for name in SETTING_SHORTCUTS} | options.settings
         tables = (("set", self.set, settings), ("option", self.option, options.workload_options))
         for table, wanted, given in tables:
-            values = {setting_key(name): it for name, it in given.items()}
+            values = {setting_key(name): value for name, value in given.items()}
             for name, value in wanted.items():
                 found = values.get(setting_key(name))
                 is_met = found is not None and _normalize(found) == _normalize(value)
                 actual[f"{table}.{name}"] = (found, is_met)
-        return [
-            f"{text}, and this run had {'the default' if found is None else _toml(found)}"
-            for name, text in self.conditions.items()
-            for found, is_met in [actual[name]]
-            if not is_met
-        ]
+        return actual
 
     def matches_system(self, system: str) -> bool:
         name = Path(system).name
@@ -132,6 +140,7 @@ def read_known_failures(
             raise file.error_at(("known", number, "signature"), problem)
         if not entry.reason.strip():
             raise file.error_at(("known", number, "reason"), "is empty; say why this is accepted")
+
         if not any(map(entry.matches_system, systems)):
             continue
         if entry.workload is not None and entry.workload not in workloads:
@@ -187,6 +196,7 @@ def near_misses(
     for entry in entries:
         differences = entry.differences(options, faults)
         if set(found).union(*found.values()).isdisjoint(entry.signatures):
+            # A signature reads "CHECKER: KIND: SYMPTOM", and only another symptom is a near miss.
             kinds = [signature.split(": ")[:2] for signature in entry.signatures]
             other = next((own for own in found if own.split(": ")[:2] in kinds), None)
             if other is None:
@@ -194,6 +204,7 @@ def near_misses(
             wanted = _toml(entry.signature)
             differences.append(f"signature = {wanted}, and this run had {_toml(other)}")
         misses.append((len(differences), entry.reason, "; and it has ".join(differences)))
+
     return tuple(
         f'It resembles the known failure "{reason}", but that has {text}.'
         for _, reason, text in sorted(set(misses))[:_NEAR_MISSES_MAX]
@@ -230,6 +241,8 @@ def _conditions_of(task: Task, signatures: Sequence[str], faults: tuple[str, ...
     given = task.given
     chosen = set(map(setting_key, pairs_in(task.fixed.get("option"))))
     options = given.get("workload_options", {})
+
+    # This symptom only says that some answer is wrong, so the entry is limited to one workload.
     is_vague = any(f": {IMPOSSIBLE}" in signature for signature in signatures)
     entry = KnownFailure(
         signature=tuple(signatures),
@@ -246,12 +259,18 @@ def _conditions_of(task: Task, signatures: Sequence[str], faults: tuple[str, ...
 
 def _fault_aliases(fault: str, requested: Collection[str]) -> Iterator[str]:
     """Yield the names of an injected ``fault``, in a run that was ``requested`` for these kinds."""
+    # These kinds may inject such a fault: "kill" comes from "kill", but also from "kill:loop".
     kinds = {
-        it for it in FAULT_KINDS if fault in names_in(templates_of(it, SAMPLE_NODES, FAULT_KINDS))
+        kind
+        for kind in FAULT_KINDS
+        if fault in names_in(templates_of(kind, SAMPLE_NODES, FAULT_KINDS))
     }
     yield fault
     yield from _UNIQUE_FAULTS & {without_variant(fault)}
-    yield from (it for it in kinds if it == without_variant(fault) or is_default_variant(it))
+    yield from (
+        kind for kind in kinds if kind == without_variant(fault) or is_default_variant(kind)
+    )
+
     # A journal does not say that a kill is part of "kill:loop", so that counts only if it must be.
     if len(sources := {fault, *kinds}.intersection(requested)) == 1:
         yield from sources

@@ -35,7 +35,7 @@ def inapplicable(kinds: Iterable[str], impact: Impact) -> dict[str, str]:
     for kind in kinds:
         resource = resource_of(kind)
         if without_variant(kind) == "partition" and impact.used.get(Resource.QUORUM_LINKS):
-            continue
+            continue  # The nodes never talk, but a partition cuts the clients that coordinate them.
         if resource and impact.used.get(resource) is False:
             bypassed = f"the {resource.value} are out of Hearsay's reach"
             reasons[kind] = bypassed if resource in impact.bypassed else _REASONS[resource]
@@ -62,8 +62,11 @@ def adapted(task: Task, choices: Sequence[Choices], impact: Impact) -> Task | No
     useless = inapplicable(task.faults, impact)
     if not useless or task.choices_index is None or not has_sampled_faults(task, choices):
         return task
+
     own = choices[task.choices_index]
     conflicting = {kind for value, (_, kind) in own.conflicts if value in task.sampled.items()}
-    kinds = [it for it in task.faults if it not in useless]
-    kinds += [it for it in _SUBSTITUTES if it in own.kinds and it not in {*kinds, *conflicting}]
+    kinds = [kind for kind in task.faults if kind not in useless]
+    for substitute in _SUBSTITUTES:
+        if substitute in own.kinds and substitute not in {*kinds, *conflicting}:
+            kinds.append(substitute)
     return task.with_faults(kinds) if kinds else None

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import math
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping, Sequence
-from functools import partial
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from itertools import chain
 from typing import Any, Final
 
 from msgspec.structs import replace
@@ -90,8 +90,9 @@ def prepare(plan: LivePlan) -> tuple[System, RunOptions]:
     require_environment(plan)
     with_images(plan)  # Now, so that unpacking does not count against the time of a run.
     system, options, schedule = plan.system, plan.options, plan.schedule
-    is_random = options.schedule is None and any(is_damage(it.fault) for it in schedule.steps)
-    if is_random and not system.files.tolerated:
+
+    has_damage = any(is_damage(step.fault) for step in schedule.steps)
+    if has_damage and options.schedule is None and not system.files.tolerated:
         raise BadOption(
             "--faults",
             "a campaign only damages the files of a system that claims to survive damage; if"
@@ -122,32 +123,32 @@ class _ChoicesBuilder:
         self._forbidden: tuple[str, ...] = ()
 
     def choices(self) -> Choices:
+        listed_workloads = self._workloads()
         values = {
-            WORKLOAD: self._supported_values(WORKLOAD, listed := self._workloads()),
+            WORKLOAD: self._supported_values(WORKLOAD, listed_workloads),
             NODES: self._supported_values(NODES, self._cluster_sizes()),
             **self._variants(),
             **self._client_choices(),
             **self._machine_choices(),
         }
-        workloads = values[WORKLOAD] or listed
-        kinds: dict[str, tuple[str, ...]] = {}
+        workloads = values[WORKLOAD] or listed_workloads
         conflicts = list(self._conflicts_of_variants(values, workloads))
+
+        kinds: dict[str, tuple[str, ...]] = {}
         if not self._fixed.keys() & {FAULTS, "schedule"}:
             kinds = self._fault_kinds(values, conflicts)
             # A pool's runs name variants, so the summary must not miss their kinds.
             variants = tuple(kind for kind in kinds if with_variants(kind) == [kind])
             values[FAULTS] = variants if self._fault_pool else (NO_FAULTS, *kinds)
             values[AT_ONCE] = ("1", "2", "3") if kinds else ()
-        if "schedule" not in self._fixed and (kinds or self._options.faults):
-            some = {FAULTS: next(iter(kinds))} if kinds else {}
-            values[AT_EVENTS] = (
-                () if self._unsupported_reason({**some, AT_EVENTS: "yes"}) else ("no", "yes")
-            )
-            if self._may_press_leader() and not self._unsupported_reason(
-                {**some, AT_LEADER: "yes"}
-            ):
-                values[AT_LEADER] = ("no", "yes")
-                conflicts += [((AT_LEADER, "yes"), it) for it in ((AT_EVENTS, "yes"), (NODES, "1"))]
+
+        has_random_faults = "schedule" not in self._fixed and bool(kinds or self._options.faults)
+        if has_random_faults:
+            values |= self._aiming_choices(kinds)
+        if AT_LEADER in values:
+            conflicts.append(((AT_LEADER, "yes"), (AT_EVENTS, "yes")))
+            conflicts.append(((AT_LEADER, "yes"), (NODES, "1")))
+
         return Choices(
             fixed=self._fixed,
             values={name: some for name, some in values.items() if some and self._may_vary(name)},
@@ -163,7 +164,22 @@ class _ChoicesBuilder:
             forbidden=self._forbidden,
         )
 
-    def _may_press_leader(self) -> bool:
+    def _aiming_choices(self, kinds: Collection[str]) -> dict[str, tuple[str, ...]]:
+        """Return the values of ``--at-events`` and ``--at-leader``, if the system allows them."""
+        # These options are refused in a run without faults, so they are tried with some fault.
+        some_fault = {FAULTS: next(iter(kinds))} if kinds else {}
+
+        def is_supported(option: str) -> bool:
+            return not self._unsupported_reason({**some_fault, option: "yes"})
+
+        values: dict[str, tuple[str, ...]] = {}
+        if is_supported(AT_EVENTS):
+            values[AT_EVENTS] = ("no", "yes")
+        if self._may_aim_at_leader() and is_supported(AT_LEADER):
+            values[AT_LEADER] = ("no", "yes")
+        return values
+
+    def _may_aim_at_leader(self) -> bool:
         system = self._system
         if self._fault_pool or not system.automatic_failover:
             return False
@@ -189,19 +205,16 @@ class _ChoicesBuilder:
 
     def _may_vary(self, name: str) -> bool:
         """Return whether the user has left the option or setting ``name`` to the campaign."""
-        if name.startswith(SETTING_PREFIX):
-            given = {
-                SETTING_PREFIX + it.replace("-", "_") for it in parse_system_settings(self._fixed)
-            }
-            # These two settings of the built-in cluster can be given in another way, too.
-            given |= {SETTING_PREFIX + "reads"} if "reads" in self._fixed else set()
-            given |= (
-                {SETTING_PREFIX + "retries"}
-                if "retries" in self._options.workload_options
-                else set()
-            )
-            return name.replace("-", "_") not in given
-        return name not in self._fixed and name not in self._options.workload_options
+        if not name.startswith(SETTING_PREFIX):
+            return name not in self._fixed and name not in self._options.workload_options
+
+        given = {setting.replace("-", "_") for setting in parse_system_settings(self._fixed)}
+        # These two settings of the built-in cluster can be given in another way, too.
+        if "reads" in self._fixed:
+            given.add("reads")
+        if "retries" in self._options.workload_options:
+            given.add("retries")
+        return name.removeprefix(SETTING_PREFIX).replace("-", "_") not in given
 
     def _supported_values(self, name: str, values: Iterable[str]) -> tuple[str, ...]:
         possible = []
@@ -215,67 +228,78 @@ class _ChoicesBuilder:
 
     def _workloads(self) -> list[str]:
         """Return the default workload, and then the others that the system lists."""
-        listed = list(workloads_of(self._system))
-        entry = SYSTEMS.get(self._options.system)
-        if self._options.system == BUILT_IN:
-            listed = [*_BUILT_IN_FIRST_WORKLOADS, *STEP_WORKLOADS, *WORKLOADS]
-            if needs_plain_reads({"reads": self._options.reads}):
-                listed = [name for name in listed if name in PLAIN_READ_WORKLOADS]
+        listed = self._listed_workloads()
         first = self._fixed.get(WORKLOAD) or self._system.defaults.workload
         first = first or next(iter(listed), self._options.workload)
         if WORKLOAD in self._fixed:
             return [first]
-        if not listed or (entry is not None and entry.has_one_workload):
-            reason = (
-                "name one with --workload"
-                if listed
-                else "the system lists none in System.workloads"
-            )
-            self._excluded[reason] = ["other workloads"]
+
+        if not listed:
+            self._excluded["the system lists none in System.workloads"] = ["other workloads"]
+            return [first]
+        if self._has_one_workload():
+            self._excluded["name one with --workload"] = ["other workloads"]
             return [first]
         return [first, *(name for name in listed if name != stock_name(first))]
 
+    def _listed_workloads(self) -> list[str]:
+        if self._options.system != BUILT_IN:
+            return list(workloads_of(self._system))
+        listed = [*_BUILT_IN_FIRST_WORKLOADS, *STEP_WORKLOADS, *WORKLOADS]
+        if needs_plain_reads({"reads": self._options.reads}):
+            return [name for name in listed if name in PLAIN_READ_WORKLOADS]
+        return listed
+
+    def _has_one_workload(self) -> bool:
+        entry = SYSTEMS.get(self._options.system)
+        return entry is not None and entry.has_one_workload
+
     def _cluster_sizes(self) -> list[str]:
-        usual = self._options.nodes
+        if has_fixed_size(self._system):
+            return []
+        sizes = [self._options.nodes]
         # A system whose members can change must get its majorities right for an even number, too.
-        even = (usual + 1,) if usual == 3 and overrides(self._system, "remove_node") else ()
-        sizes = (usual, *even, *self._system.campaign.nodes)
-        return [] if has_fixed_size(self._system) else [str(size) for size in sizes]
+        if sizes == [3] and overrides(self._system, "remove_node"):
+            sizes.append(4)
+        return [str(size) for size in (*sizes, *self._system.campaign.nodes)]
 
     def _variants(self) -> dict[str, tuple[str, ...]]:
         """Return the values of each setting that may vary, the default among them."""
-        defaults = {it.attribute: it for it in options_of(self._system, System)}
+        options = {option.attribute: option for option in options_of(self._system, System)}
         variants = {}
-        for name, texts in variants_of(self._system).items():
-            option = defaults[name.replace("-", "_")]
+        for setting, texts in variants_of(self._system).items():
+            name = SETTING_PREFIX + setting
+            option = options[setting.replace("-", "_")]
             default = getattr(self._system, option.attribute)
+
             others = [text for text in texts if option.parse(text) != default]
-            others = [
-                text for text in others if self._tolerates_fixed_faults(SETTING_PREFIX + name, text)
-            ]
-            if others and self._may_vary(SETTING_PREFIX + name):
-                variants[SETTING_PREFIX + name] = (others[0], DEFAULT, *others[1:])
+            others = [text for text in others if self._tolerates_fixed_faults(name, text)]
+            if others and self._may_vary(name):
+                variants[name] = (others[0], DEFAULT, *others[1:])
         return variants
 
     def _tolerates_fixed_faults(self, name: str, text: str) -> bool:
         """Return whether a variant tolerates the user's faults as well as the system itself."""
         variant, baseline = self._variant(name, text).campaign, self._system.campaign
-        kinds = (it for kind in self._options.faults for it in with_variants(kind))
+        kinds = chain.from_iterable(map(with_variants, self._options.faults))
         return all(variant.allows(kind) or not baseline.allows(kind) for kind in kinds)
 
     def _client_choices(self) -> dict[str, tuple[str, ...]]:
-        routings = ["pinned", "roaming", *(["leader"] if knows_leader(self._system) else [])]
-        if self._system.locks_end_with_holder:
+        routings = ["pinned", "roaming"]
+        if knows_leader(self._system):
+            routings.append("leader")
+        if self._system.locks_end_with_holder:  # Each client must stay at its node.
             routings = []
+
         guarantee = self._options.consistency_model or self._system.promises
         if any(word in guarantee for word in _STICKY_GUARANTEES):
-            self._excluded[f"{guarantee} only holds for a client that stays with one node"].append(
-                "roaming clients"
-            )
+            reason = f"{guarantee} only holds for a client that stays with one node"
+            self._excluded[reason].append("roaming clients")
             routings = []
+
         return {
             TIMEOUT: tuple(f"{ms}ms" for ms in dict.fromkeys(self._timeouts_ms())),
-            RATE: _RATES_HZ[:1] if self._is_starved_by_floods() else _RATES_HZ,
+            RATE: _RATES_HZ[:1] if self._is_too_slow_for_high_rates() else _RATES_HZ,
             CLIENTS: tuple(routings),
         }
 
@@ -295,18 +319,16 @@ class _ChoicesBuilder:
         # With less time than its own default, a slow system would seem to stall.
         return [max(default_ms, min(ms, longest_ms)) for ms in wanted_ms]
 
-    def _is_starved_by_floods(self) -> bool:
+    def _is_too_slow_for_high_rates(self) -> bool:
         """Return whether the nodes are mere exercises, or calls are as slow as test programs."""
-        entry = SYSTEMS.get(self._options.system)
-        has_slow_calls = any(
-            not isinstance(it, str) and it.call_timeout_s
-            for it in workloads_of(self._system).values()
-        )
-        return has_slow_calls or (entry is not None and entry.has_one_workload)
+        workloads = workloads_of(self._system).values()
+        own_workloads = (workload for workload in workloads if not isinstance(workload, str))
+        has_slow_calls = any(workload.call_timeout_s for workload in own_workloads)
+        return has_slow_calls or self._has_one_workload()
 
     def _burst_clients(self) -> int:
         clients = self._system.campaign.clients_max
-        may_vary = self._may_vary(CONCURRENCY) and not self._is_starved_by_floods()
+        may_vary = self._may_vary(CONCURRENCY) and not self._is_too_slow_for_high_rates()
         return clients if may_vary and clients > self._options.concurrency else 0
 
     def _machine_choices(self) -> dict[str, tuple[str, ...]]:
@@ -339,7 +361,8 @@ class _ChoicesBuilder:
     def _tuning_settings(self, values: Mapping[str, tuple[str, ...]]) -> tuple[str, ...]:
         """Return the settings that have no variant with another guarantee."""
         variants = _non_default_settings(values)
-        others = {it[0] for it in variants if self._variant(*it).promises != self._system.promises}
+        usual = self._system.promises
+        others = {name for name, text in variants if self._variant(name, text).promises != usual}
         return tuple(dict.fromkeys(name for name, _ in variants if name not in others))
 
     def _variant(self, name: str, text: str) -> System:
@@ -351,29 +374,31 @@ class _ChoicesBuilder:
         conflicts: list[tuple[OptionValue, OptionValue]],
     ) -> dict[str, tuple[str, ...]]:
         """Return the possible kinds of faults; add the sizes and variants that rule one out."""
+        candidates = self._candidates()
         sized = {size: replace(self._options, nodes=int(size)) for size in values[NODES]}
-        largest = max(sized.values(), key=lambda it: it.nodes, default=self._options)
-        tolerated = partial(_tolerated_faults, self._candidates())
-        baseline, reasons = tolerated(self._system, largest)
-        catalogue = catalogue_of(self._system)
-        self._forbidden = tuple(it for it in reasons if catalogue.forbids(it, node_names(largest)))
-        if self._fault_pool and self._forbidden:
-            raise EnvironmentFailure(f"{self._forbidden[0]}: {reasons[self._forbidden[0]]}")
-        if self._fault_pool and not baseline:
-            raise BadOption("--fault_pool", ": ".join(next(iter(reasons.items()))))
-        by_value = {(NODES, size): tolerated(self._system, it)[0] for size, it in sized.items()}
-        for value in _non_default_settings(values):
-            if _fault_traits(variant := self._variant(*value)) != _fault_traits(self._system):
-                by_value[value] = tolerated(variant, largest)[0]
-        conflicts += [
-            (value, (FAULTS, kind))
-            for value, kinds in by_value.items()
-            for kind in baseline
-            if kind not in kinds
-        ]
+        largest = max(sized.values(), key=lambda options: options.nodes, default=self._options)
+        possible, reasons = _tolerated_faults(candidates, self._system, largest)
         for kind, reason in reasons.items():
             self._excluded[reason].append(kind)
-        return baseline
+
+        catalogue, nodes = catalogue_of(self._system), node_names(largest)
+        self._forbidden = tuple(kind for kind in reasons if catalogue.forbids(kind, nodes))
+        # The user has asked for the faults of a pool, so they are not left out in silence.
+        if self._fault_pool and self._forbidden:
+            raise EnvironmentFailure(f"{self._forbidden[0]}: {reasons[self._forbidden[0]]}")
+        if self._fault_pool and not possible:
+            raise BadOption("--fault_pool", ": ".join(next(iter(reasons.items()))))
+
+        # A smaller cluster, or a variant of the system, may tolerate fewer of these kinds.
+        setups = {(NODES, size): (self._system, options) for size, options in sized.items()}
+        for value in _non_default_settings(values):
+            variant = self._variant(*value)
+            if _fault_traits(variant) != _fault_traits(self._system):
+                setups[value] = variant, largest
+        for value, (system, options) in setups.items():
+            tolerated, _ = _tolerated_faults(candidates, system, options)
+            conflicts += [(value, (FAULTS, kind)) for kind in possible if kind not in tolerated]
+        return possible
 
     def _candidates(self) -> list[str]:
         """Return the kinds and variants among which runs choose, if the system supports them."""
@@ -381,9 +406,9 @@ class _ChoicesBuilder:
         for kind in self._fault_pool:
             if kind not in catalogue.kinds:
                 raise BadOption("--fault_pool", unknown_kind_message(kind, catalogue.kinds))
-        return [
-            it for kind in self._fault_pool for it in with_variants(kind)
-        ] or catalogue.distinct_kinds()
+        if not self._fault_pool:
+            return catalogue.distinct_kinds()
+        return list(chain.from_iterable(map(with_variants, self._fault_pool)))
 
 
 def _non_default_settings(values: Mapping[str, tuple[str, ...]]) -> list[OptionValue]:
@@ -424,6 +449,7 @@ def _why_not_tolerated(kind: str, system: System, options: RunOptions, catalogue
     faults = faults_of(catalogue.templates(kind, nodes))
     if not all(map(system.campaign.allows, {kind, *names_in(faults)})):
         return f"{name} does not claim to survive them"
+
     for fault in faults:
         tears = isinstance(fault, CrashTorn) and not system.files.tolerated
         if tears or (is_damage(fault) and not catalogue.tolerates(fault)):

@@ -24,8 +24,9 @@ FAILOVERS_PER_RUN: Final = 3
 """A run whose length is open lasts as long as this many failovers."""
 _DEFAULT_FAILOVER_TIME_S: Final = FAILOVER_TIME_NS / 1e9
 _FAST_FAILOVERS: Final = 7
+"""A fast system gets a ``--failover-time`` of this many failovers, which shortens its faults."""
 _FAST_MIN_S: Final = 2
-"""A fast system gets a ``--failover-time`` of so many failovers, which shortens all its faults."""
+"""However fast a system is, its ``--failover-time`` is at least this long."""
 
 
 def durations_for(
@@ -47,13 +48,20 @@ def durations_for(
     durations: dict[str, float] = {}
 
     # A fault waits for a majority by itself, but for the standby of a pair only --failover-time.
-    standby_s = min(available_s, max(2 * slowest_s, 0 if is_known else limit_s))
+    # Until each way of losing the leader has been measured, the standby gets the whole limit.
+    standby_s = 2 * slowest_s
+    if not is_known:
+        standby_s = max(standby_s, limit_s)
+    standby_s = min(standby_s, available_s)
+
     fast_s = max(_FAST_MIN_S, math.ceil(_FAST_FAILOVERS * slowest_s))
+    is_fast = is_known and slowest_s > 0 and fast_s < _DEFAULT_FAILOVER_TIME_S
+
     if options.failover_time_s:
         pass  # The user has chosen it.
     elif _has_pair(task) and standby_s > _DEFAULT_FAILOVER_TIME_S:
         durations["failover_time_s"] = float(math.ceil(standby_s))
-    elif is_known and slowest_s and fast_s < _DEFAULT_FAILOVER_TIME_S and _may_speed_up(task):
+    elif is_fast and _may_speed_up(task):
         durations["failover_time_s"] = float(fast_s)
 
     wanted_s = FAILOVERS_PER_RUN * slowest_s
@@ -90,7 +98,11 @@ def _has_pair(task: Task) -> bool:
 
 
 def _may_speed_up(task: Task) -> bool:
-    """Return False if the user chose the run, or it is after the answers that end a long fault."""
+    """Return whether the faults of ``task`` may be shortened.
+
+    They may not if the user has chosen the run, or if its clients wait long for the answers that
+    come at the end of a long fault.
+    """
     options = task.options
     waits_long = options.operation_timeout_ms >= LONG_TIMEOUT_MS and (options.at_once or 1) == 1
     return task.is_random and not waits_long

@@ -1,62 +1,76 @@
-"""Find the values with which a system cannot start, so that a campaign stops trying them."""
+"""Find the values with which a system cannot start, so that a campaign stops trying them.
+
+Suppose that a run with nodes=5 and batch_size=1 does not start, and that neither value has been in
+a run that did.  Both are then *suspects*.  Runs with a suspect wait, while a short *startup check*
+tries each suspect alone.  If the check of batch_size=1 fails, that value is dropped.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from typing import TypeAlias
+from typing import NamedTuple
 
 from hearsay.campaign.records import CampaignResults, TaskResult
 from hearsay.campaign.sampling.values import OptionValue, startup_values
 from hearsay.campaign.task import Task
 
-_ProbeKey: TypeAlias = tuple[int | None, OptionValue | None]
-"""The index of a campaign's ``Choices``, and one of their values; ``None`` for the defaults."""
+
+class _Setting(NamedTuple):
+    """One ``value`` of the ``Choices`` with this index; ``None`` stands for their defaults."""
+
+    choices_index: int | None
+    value: OptionValue | None
 
 
 class StartupTracker:
-    """Tracks which runs could start.  A value is a *suspect* if no run that had it could."""
+    """Tracks which runs could start.  A value is a suspect if no run that had it could."""
 
     def __init__(self, tasks: Sequence[Task], results: CampaignResults) -> None:
-        self._findings = results
-        self._probes = {_probe_keys(task)[-1]: task for task in tasks if task.is_probe}
-        self._started: set[_ProbeKey] = set()
-        self._failed: dict[_ProbeKey, None] = {}
+        self._results = results
+        # The last setting of a check is the one that it tries.
+        self._checks = {_settings_of(task)[-1]: task for task in tasks if task.is_startup_check}
+        self._started: set[_Setting] = set()
+        self._failed: dict[_Setting, None] = {}
         for result in results.by_task.values():
             self.record(tasks[result.task], result)
 
     def record(self, task: Task, result: TaskResult) -> None:
         if result.verdict == "environment":
-            self._failed |= dict.fromkeys(_probe_keys(task))
+            self._failed |= dict.fromkeys(_settings_of(task))
         else:
-            self._started.update(_probe_keys(task))
+            self._started.update(_settings_of(task))
 
     def allows(self, task: Task) -> bool:
-        """Return whether ``task`` is no probe, and has no suspect among its values."""
-        return not task.is_probe and not any(map(self._is_suspect, _probe_keys(task)[1:]))
+        """Return whether ``task`` is an ordinary run, and has no suspect among its values."""
+        if task.is_startup_check:
+            return False
+        return not any(self._is_suspect(setting) for setting in _settings_of(task) if setting.value)
 
-    def probes_due(self) -> Iterator[Task]:
-        """Yield the probes that try suspects alone; the defaults must have started first."""
-        for (index, value), probe in self._suspects():
-            is_pending = probe.number not in self._findings.by_task
-            if is_pending and (value is None or (index, None) in self._started):
-                yield probe
+    def checks_due(self) -> Iterator[Task]:
+        """Yield the checks that try suspects alone; the defaults must have started first."""
+        for suspect in self._suspects():
+            check = self._checks[suspect]
+            if check.number in self._results.by_task:
+                continue
+            if suspect.value is None or _Setting(suspect.choices_index, None) in self._started:
+                yield check
 
-    def dropped(self, choices: int) -> Iterator[tuple[OptionValue | None, TaskResult]]:
-        """Yield each value of these ``choices`` that has failed alone, with that result."""
-        for (index, value), probe in self._suspects():
-            if (
-                index == choices
-                and (result := self._findings.by_task.get(probe.number)) is not None
-            ):
-                yield value, result
+    def dropped(self, choices_index: int) -> Iterator[tuple[OptionValue | None, TaskResult]]:
+        """Yield each value of these ``Choices`` that has failed alone, with that result."""
+        for suspect in self._suspects():
+            result = self._results.by_task.get(self._checks[suspect].number)
+            if suspect.choices_index == choices_index and result is not None:
+                yield suspect.value, result
 
-    def _suspects(self) -> list[tuple[_ProbeKey, Task]]:
-        return [(it, self._probes[it]) for it in self._failed if self._is_suspect(it)]
+    def _suspects(self) -> list[_Setting]:
+        return list(filter(self._is_suspect, self._failed))
 
-    def _is_suspect(self, key: _ProbeKey) -> bool:
-        return key in self._failed and key not in self._started
+    def _is_suspect(self, setting: _Setting) -> bool:
+        return setting in self._failed and setting not in self._started
 
 
-def _probe_keys(task: Task) -> list[_ProbeKey]:
-    values = (None, *startup_values(task.sampled)) if task.is_random else ()
-    return [(task.choices_index, value) for value in values]
+def _settings_of(task: Task) -> list[_Setting]:
+    """Return all that may keep a random run from starting: the defaults, and then its values."""
+    if not task.is_random:
+        return []
+    return [_Setting(task.choices_index, value) for value in (None, *startup_values(task.sampled))]

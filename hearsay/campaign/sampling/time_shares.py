@@ -28,7 +28,7 @@ class TimeShares:
         for task in tasks:
             queues[task.matrix].append(task)
         while queues:
-            number = min(queues, key=lambda it: self._rank(queues[it][0]))
+            number = min(queues, key=lambda matrix: self._rank(queues[matrix][0]))
             yield queues[number].popleft()
             if not queues[number]:
                 del queues[number]
@@ -44,11 +44,18 @@ class TimeShares:
             self._measured_count[task.matrix] += 1
 
     def _rank(self, task: Task) -> tuple[float, float]:
+        """Return the seconds per share that the task's world, and its matrix, have had."""
         own = self._matrices[task.matrix]
-        world = [it for it, matrix in enumerate(self._matrices) if matrix.world == own.world]
-        world_load = sum(map(self._spent_s, world)) / sum(self._matrices[it].share for it in world)
+        shares = {
+            number: matrix.share
+            for number, matrix in enumerate(self._matrices)
+            if matrix.world == own.world
+        }
+        world_load = sum(map(self._spent_s, shares)) / sum(shares.values())
+
         # Half of the run counts in advance, so that a small share does not delay the first runs.
-        return world_load, (self._spent_s(task.matrix) + self._expected_s(task) / 2) / own.share
+        own_load = (self._spent_s(task.matrix) + self._expected_s(task) / 2) / own.share
+        return world_load, own_load
 
     def _spent_s(self, number: int) -> float:
         """Return the seconds that a matrix has had, with the whole of its runs under way."""

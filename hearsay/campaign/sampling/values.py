@@ -37,6 +37,8 @@ DEFAULT: Final = "(default)"
 NO_FAULTS: Final = "none"
 LONG_TIMEOUT_MS: Final = FaultTiming().duration_max_ns // MS + 3000
 """A client that waits this long hears what a node answers when a fault is over."""
+_NEVER_TYPED: Final = ((AT_ONCE, "1"), (AT_EVENTS, "no"), (AT_LEADER, "no"), (CLIENTS, "pinned"))
+"""A run has these values unless it is told otherwise."""
 
 
 class Choices(Struct, frozen=True, kw_only=True):
@@ -48,7 +50,7 @@ class Choices(Struct, frozen=True, kw_only=True):
         fixed: The options that the user has set, as they were typed.
         values: The values of each thing that varies, the most promising first.
         kinds: For each kind of fault in ``values``, the names that its faults have in journals.
-        has_pool: True if the user has named ``kinds``; the first is then part of every mix.
+        has_pool: True if the user has named ``kinds``; the first is then part of most runs.
         conflicts: Pairs of values that no run can have together.
         tuning: The settings whose variants leave the system's guarantee as it is.
         contended: The workloads that can be told how many keys to use.
@@ -90,17 +92,25 @@ def startup_values(sampled: Mapping[str, str]) -> list[OptionValue]:
     return [(name, sampled[name]) for name in names if sampled[name] != DEFAULT]
 
 
-def startup_probes(choices: Choices) -> Iterator[dict[str, str]]:
+def startup_checks(choices: Choices) -> Iterator[dict[str, str]]:
     """Yield the values of a short run without any of those, and then of one with each alone."""
-    baseline = {TIME: "2"} | ({FAULTS: NO_FAULTS} if FAULTS in choices.values else {})
+    baseline = {TIME: "2"}
+    if FAULTS in choices.values:
+        baseline[FAULTS] = NO_FAULTS
     yield baseline
+
     for name, texts in choices.values.items():
-        for text in (text for text in texts if startup_values({name: text})):
-            workloads = choices.values.get(WORKLOAD, ())
-            compatible = [
-                it for it in workloads if ((name, text), (WORKLOAD, it)) not in choices.conflicts
-            ]
-            yield ({WORKLOAD: compatible[0]} if compatible else {}) | baseline | {name: text}
+        for text in texts:
+            if startup_values({name: text}):
+                yield _compatible_workload(choices, (name, text)) | baseline | {name: text}
+
+
+def _compatible_workload(choices: Choices, value: OptionValue) -> dict[str, str]:
+    """Return the first workload that can run with ``value``, if the campaign chooses workloads."""
+    for workload in choices.values.get(WORKLOAD, ()):
+        if (value, (WORKLOAD, workload)) not in choices.conflicts:
+            return {WORKLOAD: workload}
+    return {}
 
 
 def to_raw_options(fixed: Mapping[str, Any], sampled: Mapping[str, str]) -> dict[str, Any]:
@@ -108,20 +118,25 @@ def to_raw_options(fixed: Mapping[str, Any], sampled: Mapping[str, str]) -> dict
     lists = {name: pairs_in(fixed.get(name)) for name in ("set", "machine", "option")}
     scalars: dict[str, Any] = {}
     for name, text in sampled.items():
+        if text == DEFAULT or (name, text) in _NEVER_TYPED:
+            continue
         if name.startswith((SETTING_PREFIX, MACHINE_PREFIX)):
             option, setting = name.split(" ", 1)
-            lists[option] += [] if text == DEFAULT else [f"{setting}={text}"]
+            lists[option].append(f"{setting}={text}")
         elif name in (CLIENTS, KEYS):
-            lists["option"] += [] if text == "pinned" else [f"{name}={text}"]
+            lists["option"].append(f"{name}={text}")
         elif name in (WORKLOAD, FAULTS, TIMEOUT):
             scalars[name] = text
-        elif (name, text) not in ((AT_ONCE, "1"), (AT_EVENTS, "no"), (AT_LEADER, "no")):
-            scalars[name] = True if name in (AT_EVENTS, AT_LEADER) else int(text)
-    if CONCURRENCY in sampled:  # A campaign chooses only numbers of clients that press the nodes.
+        elif name in (AT_EVENTS, AT_LEADER):
+            scalars[name] = True
+        else:
+            scalars[name] = int(text)
+
+    if CONCURRENCY in sampled:  # A campaign sets the number of clients only to make a crowd.
         scalars["overload"] = True
     if fault_time := fixed.get("fault_time"):
-        needed_s = math.ceil(parse_fault_time(fault_time)[1] + FAULT_MARGIN_S)
-        scalars[TIME] = max(scalars.get(TIME, 0), needed_s)
+        _, longest_s = parse_fault_time(fault_time)
+        scalars[TIME] = max(scalars.get(TIME, 0), math.ceil(longest_s + FAULT_MARGIN_S))
     return {**scalars, **fixed, **{name: pairs or None for name, pairs in lists.items()}}
 
 

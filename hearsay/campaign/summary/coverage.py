@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 
 from msgspec import Struct
 
@@ -12,7 +12,7 @@ from hearsay.campaign.records import (
 )
 from hearsay.campaign.sampling.applicability import inapplicable
 from hearsay.campaign.sampling.startup import StartupTracker
-from hearsay.campaign.sampling.values import FAULTS, RATE, WORKLOAD, Choices, pairs_in
+from hearsay.campaign.sampling.values import FAULTS, RATE, WORKLOAD, Choices, OptionValue, pairs_in
 from hearsay.campaign.task import Task
 from hearsay.checker.metrics.impact import Impact
 from hearsay.nemesis.kinds.kinds import is_default_variant, without_variant
@@ -59,7 +59,6 @@ def coverage_of(
 def _coverage(
     system: str, numbered: Mapping[int, Choices], tasks: Sequence[Task], results: CampaignResults
 ) -> Coverage:
-    startup = StartupTracker(tasks, results)
     all_choices = list(numbered.values())
     runs = [
         result
@@ -67,66 +66,109 @@ def _coverage(
         if tasks[result.task].choices_index in numbered
         or tasks[result.task].options.system == system
     ]
-    seen = {
-        value
-        for result in runs
-        if result.is_conclusive
-        for value in (*tasks[result.task].sampled.items(), (WORKLOAD, result.workload))
-        if not (value[0] == RATE and "rate_hz" in result.sizes)  # The run got a lower rate.
-    }
-    dropped = {
-        value: result.cause for it in numbered for value, result in startup.dropped(it) if value
-    }
-    values = dict.fromkeys(
-        (name, text) for it in all_choices for name, texts in it.values.items() for text in texts
-    )
-    reached: dict[str, tuple[str, ...]] = {}
-    not_reached: dict[str, tuple[str, ...]] = {}
-    for name, text in (value for value in values if value not in dropped and value[0] != FAULTS):
-        listed = reached if (name, text) in seen else not_reached
-        option = name.replace("_", "-")
-        listed[option] = (*listed.get(option, ()), text)
+    values = _possible_values(all_choices)
+    dropped = _dropped_values(numbered, StartupTracker(tasks, results))
+
+    open_values = [value for value in values if value not in dropped and value[0] != FAULTS]
+    tried = _tried_values(runs, tasks)
+    reached = _by_option(value for value in open_values if value in tried)
+    not_reached = _by_option(value for value in open_values if value not in tried)
     if system == BUILT_IN:  # It can run any workload, but no campaign sets out to run them all.
         not_reached.pop(WORKLOAD, None)
-    kinds = {
-        kind: names
-        for choices in all_choices
-        for kind, names in choices.kinds.items()
-        if (FAULTS, kind) in values
-    }
-    sampled = (kind for it in all_choices if not it.has_pool for kind in it.kinds)
-    useless = inapplicable(sampled, sum(filter(None, (it.impact for it in runs)), Impact()))
-    families = [
-        it for it in useless if it == without_variant(it) or without_variant(it) not in useless
-    ]
-    first = all_choices[0]
+
+    # The user has named the faults of a pool, so only the others are ever left out as useless.
+    without_pool = (choices for choices in all_choices if not choices.has_pool)
+    impact = sum((result.impact for result in runs if result.impact), Impact())
+    useless = inapplicable((kind for choices in without_pool for kind in choices.kinds), impact)
+    missing = (kind for kind in _not_injected(all_choices, runs) if (FAULTS, kind) in values)
+
     return Coverage(
-        fixed=" ".join(
-            f"{name}={_format_value(value)}"
-            for name, value in first.fixed.items()
-            if all(it.fixed.get(name) == value for it in all_choices)
-        ),
+        fixed=_shared_options(all_choices),
         reached=reached,
         not_reached=not_reached,
-        not_injected=tuple(
-            kind
-            for kind, names in kinds.items()
-            if kind not in useless
-            and not any(_has_injected(result, kind, names) for result in runs)
-        ),
-        left_out={
-            reason: never
-            for choices in all_choices
-            for reason, names in choices.left_out.items()
-            if (never := tuple(it for it in names if (FAULTS, it) not in values))
-        },
-        forbidden=tuple(dict.fromkeys(kind for it in all_choices for kind in it.forbidden)),
-        inapplicable={
-            reason: tuple(it for it in families if useless[it] == reason)
-            for reason in useless.values()
-        },
+        not_injected=tuple(kind for kind in missing if kind not in useless),
+        left_out=_left_out(all_choices, values),
+        forbidden=tuple(dict.fromkeys(kind for one in all_choices for kind in one.forbidden)),
+        inapplicable=_families_by_reason(useless),
         dropped={"=".join(value): reason for value, reason in dropped.items()},
     )
+
+
+def _possible_values(all_choices: Iterable[Choices]) -> list[OptionValue]:
+    values = []
+    for choices in all_choices:
+        for name, texts in choices.values.items():
+            values += [(name, text) for text in texts]
+    return list(dict.fromkeys(values))
+
+
+def _dropped_values(indexes: Iterable[int], startup: StartupTracker) -> dict[OptionValue, str]:
+    """Map each value with which the system does not start to the error."""
+    dropped = {}
+    for index in indexes:
+        for value, result in startup.dropped(index):
+            if value is not None:
+                dropped[value] = result.cause
+    return dropped
+
+
+def _tried_values(runs: Iterable[TaskResult], tasks: Sequence[Task]) -> set[OptionValue]:
+    """Return the values of the runs that have reached a verdict."""
+    tried: set[OptionValue] = set()
+    for result in runs:
+        if not result.is_conclusive:
+            continue
+        sampled = dict(tasks[result.task].sampled)
+        if "rate_hz" in result.sizes:  # The run got a lower rate than was chosen for it.
+            sampled.pop(RATE, None)
+        tried.update(sampled.items(), [(WORKLOAD, result.workload)])
+    return tried
+
+
+def _by_option(values: Iterable[OptionValue]) -> dict[str, tuple[str, ...]]:
+    by_option: dict[str, tuple[str, ...]] = {}
+    for name, text in values:
+        option = name.replace("_", "-")
+        by_option[option] = (*by_option.get(option, ()), text)
+    return by_option
+
+
+def _not_injected(all_choices: Iterable[Choices], runs: Sequence[TaskResult]) -> Iterator[str]:
+    journal_names = {kind: names for one in all_choices for kind, names in one.kinds.items()}
+    for kind, names in journal_names.items():
+        if not any(_has_injected(result, kind, names) for result in runs):
+            yield kind
+
+
+def _shared_options(all_choices: Sequence[Choices]) -> str:
+    """Describe the options that the user has set alike in all of these matrices."""
+    return " ".join(
+        f"{name}={_format_value(value)}"
+        for name, value in all_choices[0].fixed.items()
+        if all(choices.fixed.get(name) == value for choices in all_choices)
+    )
+
+
+def _left_out(
+    all_choices: Iterable[Choices], values: Collection[OptionValue]
+) -> dict[str, tuple[str, ...]]:
+    left_out = {}
+    for choices in all_choices:
+        for reason, names in choices.left_out.items():
+            # One matrix may leave out a fault that another one tries, with more nodes for example.
+            if never := tuple(name for name in names if (FAULTS, name) not in values):
+                left_out[reason] = never
+    return left_out
+
+
+def _families_by_reason(reasons: Mapping[str, str]) -> dict[str, tuple[str, ...]]:
+    """Group kinds of faults by their ``reasons``; "disk" stands for "disk:full" and its like."""
+    by_reason: dict[str, tuple[str, ...]] = dict.fromkeys(reasons.values(), ())
+    for kind, reason in reasons.items():
+        family = without_variant(kind)
+        if kind == family or family not in reasons:
+            by_reason[reason] += (kind,)
+    return by_reason
 
 
 def _has_injected(result: TaskResult, kind: str, journal_names: Collection[str]) -> bool:

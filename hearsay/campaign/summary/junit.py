@@ -34,12 +34,16 @@ def junit(summary: Summary, tasks: Sequence[Task], results: CampaignResults) -> 
         made = runs.setdefault(" ".join((task.scope, *pairs_in(task.settings))), [])
         if result := results.by_task.get(task.number):
             made.append((task, result))
+
     suite = summary.campaign.partition("/")[0]
     cases = [_test_case(summary, suite, name, runs[name]) for name in sorted(runs)]
+
     problem = ""
+    has_failed_case = any(result.verdict in _TAGS for result in results.by_task.values())
     # Otherwise a campaign that made too few runs, or missed its canary, would look green.
-    if summary.exit_code and not any(it.verdict in _TAGS for it in results.by_task.values()):
+    if summary.exit_code and not has_failed_case:
         problem = f"{wording.headline(summary)} {wording.describe_end_reason(summary)}"
+
     properties = {"campaign": summary.campaign, **wording.versions(summary)}
     notes = [*wording.earlier_lines(summary), *wording.warnings(summary)]
     return _junit_xml(suite, [*cases, _campaign_case(problem)], properties, notes)
@@ -93,23 +97,11 @@ def _test_case(
     seconds = sum(result.seconds for result in results)
     case = ET.Element("testcase", classname=suite, name=printable(name), time=f"{seconds:.3f}")
     counts = Counter(result.verdict for result in results)
-    failed = [(task, it) for verdict in _TAGS for task, it in runs if it.verdict == verdict]
-    if failed:
-        examples: dict[str, tuple[Task, TaskResult]] = {}
-        for task, result in failed:
-            examples.setdefault(signature_of(result), (task, result))
-        planted = describe_planted_bugs(task.options.bug for task, _ in failed)
-        lines = [planted] if planted else []
-        for task, result in examples.values():
-            lines += (result.sentence, *result.evidence, *result.near_misses)
-            lines += (f"run: {result.run or 'not kept'}", f"repeat: {task.command()}", "")
-        worst = failed[0][1]
-        kind = printable(worst.found[0] if worst.found else worst.verdict)
-        problem = ET.SubElement(
-            case, _TAGS[worst.verdict], type=kind, message=printable(worst.sentence)
-        )
-        problem.text = "\n".join(map(printable, (*lines, wording.format_counts(counts))))
-    elif known := dict.fromkeys(summary.known[number] for it in results for number in it.known):
+    known = dict.fromkeys(summary.known[number] for result in results for number in result.known)
+
+    if not counts.keys().isdisjoint(_TAGS):
+        case.append(_problem(runs, counts))
+    elif known:
         message = "; ".join(
             f"known failure ({wording.describe_known(one)}): {one.reason}" for one in known
         )
@@ -117,3 +109,27 @@ def _test_case(
     elif not counts["valid"]:
         ET.SubElement(case, "skipped", message=wording.format_counts(counts))
     return case
+
+
+def _problem(runs: Sequence[tuple[Task, TaskResult]], counts: Mapping[str, int]) -> ET.Element:
+    """Return the failure or the error of a case, with one example for each signature."""
+    failed = []
+    for verdict in _TAGS:  # The worst come first.
+        failed += [(task, result) for task, result in runs if result.verdict == verdict]
+    examples: dict[str, tuple[Task, TaskResult]] = {}
+    for task, result in failed:
+        examples.setdefault(signature_of(result), (task, result))
+
+    lines = []
+    if planted := describe_planted_bugs(task.options.bug for task, _ in failed):
+        lines.append(planted)
+    for task, result in examples.values():
+        lines += (result.sentence, *result.evidence, *result.near_misses)
+        lines += (f"run: {result.run or 'not kept'}", f"repeat: {task.command()}", "")
+    lines.append(wording.format_counts(counts))
+
+    _, worst = failed[0]
+    kind = printable(worst.found[0] if worst.found else worst.verdict)
+    problem = ET.Element(_TAGS[worst.verdict], type=kind, message=printable(worst.sentence))
+    problem.text = "\n".join(map(printable, lines))
+    return problem

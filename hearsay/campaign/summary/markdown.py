@@ -10,8 +10,9 @@ import re
 from collections.abc import Iterable, Iterator
 from typing import Final
 
+from hearsay.campaign.records import EndReason
 from hearsay.campaign.summary import wording
-from hearsay.campaign.summary.summary import EndReason, FailureGroup, Summary
+from hearsay.campaign.summary.summary import FailureGroup, Summary
 from hearsay.report.wording import printable
 
 SECTION_BYTES_MAX: Final = 100_000
@@ -23,31 +24,15 @@ _VERDICT_ICONS: Final = {"valid": "✅", "known": "☑️", "invalid": "❌"}
 
 def markdown(summary: Summary) -> str:
     """Return the verdict, the new failures, warnings, known failures, and what was covered."""
-    tested = (
-        f"{_escape(name)} {_code_span(value)}" for name, value in wording.versions(summary).items()
-    )
-    head = [
-        _escape(wording.planted_bugs(summary)),
-        f"## {_VERDICT_ICONS.get(summary.verdict, '⚠️')} {wording.headline(summary)}",
-        " · ".join((f"Campaign {_code_span(summary.campaign)}", *tested)),
-        *(
-            []
-            if summary.ending is EndReason.COMPLETE
-            else [f"**{wording.describe_end_reason(summary)}**"]
-        ),
-    ]
     failures = (
         "\n\n".join(filter(None, _failure_section(group, summary))) for group in summary.groups
     )
     parts = (
-        *head,
+        *_heading(summary),
         *_truncate_section(failures),
         *_warnings_section(summary),
         *_known_section(summary),
-        "### Earlier failures" if summary.earlier else "",
-        "\n".join(
-            _truncate_section(f"- {_code_span(it)}" for it in wording.earlier_lines(summary))
-        ),
+        *_earlier_section(summary),
         "### What was covered",
         "\n".join(_truncate_section(_coverage_lines(summary))),
         "\n".join(_truncate_section(_fault_table(summary))),
@@ -66,6 +51,17 @@ def markdown_of_error(problem: str) -> str:
     return f"## ⚠️ No verdict: the campaign could not run.\n\n{message}\n\n"
 
 
+def _heading(summary: Summary) -> Iterator[str]:
+    yield _escape(wording.planted_bugs(summary))
+    yield f"## {_VERDICT_ICONS.get(summary.verdict, '⚠️')} {wording.headline(summary)}"
+
+    versions = wording.versions(summary)
+    tested = (f"{_escape(name)} {_code_span(value)}" for name, value in versions.items())
+    yield " · ".join((f"Campaign {_code_span(summary.campaign)}", *tested))
+    if summary.ending is not EndReason.COMPLETE:
+        yield f"**{wording.describe_end_reason(summary)}**"
+
+
 def _failure_section(group: FailureGroup, summary: Summary) -> Iterator[str]:
     first = group.members[0]
     title = "New failure" if group.verdict == "invalid" else "No verdict"
@@ -78,10 +74,12 @@ def _failure_section(group: FailureGroup, summary: Summary) -> Iterator[str]:
         yield from ("The smallest run found that fails in this way:", _code_block(group.story))
     yield _code_span(wording.describe_repeatability(group))
     yield from map(_code_span, group.near_misses)
+
     if group.shrink_arguments:
         yield from ("Go on shrinking it:", _code_block([wording.shrink_command(group)], "sh"))
     yield "Repeat the whole run:"
     yield _code_block([first.command], "sh")
+
     files = {
         "Report of the shrunk run": group.shrunk_run and f"{group.shrunk_run}/report.html",
         "Report of the whole run": first.run and f"{first.run}/report.html",
@@ -112,6 +110,13 @@ def _known_section(summary: Summary) -> Iterator[str]:
         yield "\n".join(_truncate_section(lines))
 
 
+def _earlier_section(summary: Summary) -> Iterator[str]:
+    if summary.earlier:
+        yield "### Earlier failures"
+        lines = (f"- {_code_span(line)}" for line in wording.earlier_lines(summary))
+        yield "\n".join(_truncate_section(lines))
+
+
 def _coverage_lines(summary: Summary) -> Iterator[str]:
     yield from (f"- {_code_span(line)}" for line in wording.overview_lines(summary))
     for title, text in wording.detail_rows(summary).items():
@@ -121,7 +126,8 @@ def _coverage_lines(summary: Summary) -> Iterator[str]:
 def _fault_table(summary: Summary) -> Iterator[str]:
     if rows := wording.fault_rows(summary):
         yield from ("| fault | injected | without effect |", "|---|---:|---:|")
-        yield from (f"| {_escape(it.kind)} | {it.injected:,} | {it.ineffective:,} |" for it in rows)
+        for row in rows:
+            yield f"| {_escape(row.kind)} | {row.injected:,} | {row.ineffective:,} |"
 
 
 def _truncate_section(parts: Iterable[str]) -> Iterator[str]:

@@ -4,13 +4,11 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
-from enum import Enum
 from importlib import metadata
 from pathlib import Path
 from typing import Final
 
-from msgspec import Struct, structs
+from msgspec import Struct
 
 from hearsay.base.errors import BadInput
 from hearsay.base.exit_codes import ExitCode, worst
@@ -22,23 +20,23 @@ from hearsay.campaign.failures.known_failures import suggest_entry
 from hearsay.campaign.records import (
     EXIT_CODES,
     KNOWN,
-    NO_EFFECT,
-    TOLERATED,
     CampaignRecord,
     CampaignResults,
+    EndReason,
     TaskResult,
 )
-from hearsay.campaign.sampling.applicability import has_sampled_faults, inapplicable, is_wasted
-from hearsay.campaign.sampling.values import FAULTS, Choices
-from hearsay.campaign.spec import NO_CANARY, first_seed
+from hearsay.campaign.spec import first_seed
 from hearsay.campaign.summary.coverage import Coverage, coverage_of
+from hearsay.campaign.summary.inconclusive import InconclusiveReason, inconclusive_reasons
+from hearsay.campaign.summary.table import (
+    VERDICTS,
+    SummaryRow,
+    counts_by_mode,
+    summary_table,
+)
 from hearsay.campaign.task import Task, required_tasks
-from hearsay.checker.inconclusive.failover import FailoverAttempt, explain_missing_failover
 from hearsay.checker.metrics.impact import Impact
-from hearsay.checker.verdicts.causes import RULES, Cause
-from hearsay.checker.verdicts.verdict import Inconclusive
-from hearsay.histories.cluster.resources import resource_of
-from hearsay.histories.text.formatting import format_count
+from hearsay.checker.verdicts.causes import RULES
 from hearsay.nemesis.kinds.kinds import without_variant
 from hearsay.store.run_warnings import WarningKind
 from hearsay.store.store import CAMPAIGNS
@@ -49,25 +47,6 @@ MEMBERS_MAX: Final = 20
 
 STEPS_MAX: Final = 12
 """List at most this many steps of a shrunk run; an unfinished shrink may leave hundreds."""
-
-ANSWERS_MIN: Final = 300
-ANSWERED_SHARE_MIN: Final = 0.25
-"""A system got hardly any test if its live runs stay below both of these, in all.
-
-A store with stale reads passed with 164 answers, because its clients kept restarting.  A system
-that is merely slow reaches the number in time: in half a minute, at ten answers a second.  A small
-campaign reaches the share of the calls that it asks for between its faults.
-"""
-
-VERDICTS: Final = (*EXIT_CODES, KNOWN, NO_EFFECT, TOLERATED)
-NOT_RUN: Final = "not run"
-
-
-class EndReason(Enum):
-    COMPLETE = "complete"
-    BUDGET_SPENT = "budget spent"
-    ENOUGH_FAILURES = "enough failures"
-    INTERRUPTED = "interrupted"
 
 
 class FailedRun(Struct, frozen=True, kw_only=True):
@@ -84,13 +63,6 @@ class FailedRun(Struct, frozen=True, kw_only=True):
     command: str
     replay: str = ""
     is_bad_input: bool = False
-
-
-@dataclass(frozen=True, slots=True)
-class InconclusiveReason(Inconclusive):
-    """A reason why a campaign cannot be valid; ``headline`` abridges a long ``detail``."""
-
-    headline: str = ""
 
 
 class FailureGroup(Struct, frozen=True, kw_only=True):
@@ -158,26 +130,6 @@ class CanarySummary(Struct, frozen=True, kw_only=True):
     runs: int
 
 
-class SummaryRow(Struct, frozen=True, kw_only=True):
-    """One row of the summary table: the verdict counts of all runs that share these options.
-
-    The value "random" means that each run's seed chose the option.  ``is_random`` is true for
-    live runs whose options the campaign has chosen.
-    """
-
-    world: str
-    workload: str
-    faults: str
-    nodes: str
-    bug: str
-    counts: dict[str, int]
-    is_random: bool = False
-
-    @property
-    def done(self) -> int:
-        return sum(self.counts.values()) - self.counts[NOT_RUN]
-
-
 class Summary(Struct, frozen=True, kw_only=True):
     """The contents of ``summary.json``.
 
@@ -194,7 +146,7 @@ class Summary(Struct, frozen=True, kw_only=True):
         checked: The number of runs on which each checker came to a verdict.
         invariants: The invariants that were checked in any run.
         seed: The seed from which runs were generated, if any were.
-        doubts: The reasons why the campaign cannot be valid, even if all its runs are.
+        inconclusive_reasons: Why the campaign cannot be valid, even if all its runs are.
         warnings: The warnings of the live runs, the most frequent kind first.
     """
 
@@ -217,7 +169,7 @@ class Summary(Struct, frozen=True, kw_only=True):
     overloaded: int = 0
     checked: dict[str, int]
     invariants: tuple[str, ...]
-    doubts: tuple[InconclusiveReason, ...] = ()
+    inconclusive_reasons: tuple[InconclusiveReason, ...] = ()
     warnings: tuple[WarningSummary, ...] = ()
     canary: CanarySummary | None
     groups: tuple[FailureGroup, ...]
@@ -251,7 +203,7 @@ class Summary(Struct, frozen=True, kw_only=True):
     @property
     def verdicts_by_mode(self) -> Mapping[str, Counter[str]]:
         """Return the number of runs for each verdict, for "live" and "simulated" runs apart."""
-        return _counts_by_mode(self.table)
+        return counts_by_mode(self.table)
 
 
 def summarize(
@@ -270,8 +222,8 @@ def summarize(
 
     ``tests`` is the result of ``write_tests``.
     """
-    table = _table(planned_tasks(tasks, results), results)
-    reasons = tuple(_inconclusive_reasons(record, tasks, results, end_reason, table))
+    table = summary_table(planned_tasks(tasks, results), results)
+    reasons = tuple(inconclusive_reasons(record, tasks, results, end_reason, table))
     code = _campaign_exit_code(results, reasons)
     runs = results.by_task.values()
     counts = _verdict_counts(runs)
@@ -299,7 +251,7 @@ def summarize(
         overloaded=sum(result.is_overloaded for result in runs),
         checked=Counter(sorted(name for result in runs for name in result.checked)),
         invariants=tuple(sorted({name for result in runs for name in result.invariants})),
-        doubts=reasons,
+        inconclusive_reasons=reasons,
         warnings=tuple(_warning_summaries(runs)),
         canary=_summarize_canary(results),
         groups=tuple(
@@ -345,179 +297,6 @@ def _campaign_exit_code(
     ]
     codes += [ExitCode.VALID for result in results.by_task.values() if result.verdict == KNOWN]
     return worst((*codes, *(RULES[reason.cause].exit_code for reason in reasons)))
-
-
-def _inconclusive_reasons(
-    record: CampaignRecord,
-    tasks: Sequence[Task],
-    results: CampaignResults,
-    end_reason: EndReason,
-    table: Sequence[SummaryRow],
-) -> Iterator[InconclusiveReason]:
-    if end_reason is EndReason.INTERRUPTED:
-        yield InconclusiveReason(Cause.INTERRUPTED, "the campaign was interrupted")
-    if end_reason is EndReason.ENOUGH_FAILURES and record.spec.fail_fast:
-        return  # It has found a violation, and was not meant to cover more.
-    yield from _bypasses(record.choices, tasks, results)  # This explains most of the others.
-    yield from _missing_failovers(record.choices, tasks, results)
-
-    wasted = _count_wasted_runs(record.choices, tasks, results)
-    gaps = [*_coverage_gaps(table, record.spec.no_effect_percent, wasted)]
-    has_overloaded = any(result.is_overloaded for result in results.by_task.values())
-    if has_overloaded and not _has_live_verdict(tasks, results):
-        gaps.insert(0, "the campaign overloaded the system; give it more time, or a low --rate")
-    yield from (InconclusiveReason(Cause.LITTLE_TESTED, gap) for gap in gaps)
-
-    yield from _inapplicable_requests(record.choices, tasks, results)
-    yield from _missed_goals(tasks, results)
-    yield from _too_few_answers(tasks, results)
-    canary = results.canary
-    if record.spec.canary != NO_CANARY and (canary is None or canary.seed is None):
-        what = "was not made" if canary is None else "failed"
-        yield InconclusiveReason(Cause.SELF_TEST_FAILED, f"the self-test {what}")
-
-
-def _count_wasted_runs(
-    choices: Sequence[Choices], tasks: Sequence[Task], results: CampaignResults
-) -> int:
-    """Count the runs with faults that only taught the campaign a rate or a fault to avoid."""
-    wasted = 0
-    for result in results.by_task.values():
-        task = tasks[result.task]
-        impact = result.impact or Impact()
-        had_useless_faults = result.verdict == NO_EFFECT and is_wasted(task, choices, impact)
-        had_too_high_rate = result.is_overloaded and bool(task.options.faults)
-        if had_useless_faults or had_too_high_rate:
-            wasted += 1
-    return wasted
-
-
-def _has_live_verdict(tasks: Sequence[Task], results: CampaignResults) -> bool:
-    live = (result for result in results.by_task.values() if tasks[result.task].live)
-    return any(result.is_conclusive for result in live)
-
-
-def _missing_failovers(
-    choices: Sequence[Choices], tasks: Sequence[Task], results: CampaignResults
-) -> Iterator[InconclusiveReason]:
-    attempts: dict[str, list[FailoverAttempt]] = {}
-    for result in results.by_task.values():
-        if result.impact is not None:
-            task = tasks[result.task]
-            # The few runs of one pool may have hit the leader only briefly; pools count together.
-            is_pooled = task.choices_index is not None and choices[task.choices_index].has_pool
-            system = task.options.system if is_pooled else task.configuration
-            attempts.setdefault(system, []).extend(result.impact.attempts)
-    for system, system_attempts in attempts.items():
-        if message := explain_missing_failover(system_attempts):
-            headline = "no failover was tested"
-            detail = f"{headline}: in {system}, {message}"
-            yield InconclusiveReason(Cause.LITTLE_TESTED, detail, headline=headline)
-
-
-def _bypasses(
-    choices: Sequence[Choices], tasks: Sequence[Task], results: CampaignResults
-) -> Iterator[InconclusiveReason]:
-    """Yield a reason for each resource that faults were to break, but that is out of reach."""
-    impacts: dict[str, Impact] = defaultdict(Impact)
-    kinds: dict[str, set[str]] = defaultdict(set)
-    for result in results.by_task.values():
-        if (task := tasks[result.task]).live:
-            impacts[task.options.system] += result.impact or Impact()
-            kinds[task.options.system].update(task.faults, result.faults)
-            if task.choices_index is not None and has_sampled_faults(task, choices):
-                kinds[task.options.system].update(choices[task.choices_index].kinds)
-
-    for system, impact in impacts.items():
-        for resource, reason in impact.bypassed.items():
-            if resource in map(resource_of, kinds[system]):
-                headline = f"faults could not reach the {resource.value}"
-                detail = f"{headline} of {system}: {reason}"
-                yield InconclusiveReason(Cause.LITTLE_TESTED, detail, headline=headline)
-
-
-def _inapplicable_requests(
-    choices: Sequence[Choices], tasks: Sequence[Task], results: CampaignResults
-) -> Iterator[InconclusiveReason]:
-    """Yield a reason for each kind of fault that the user has named, but that cannot apply."""
-    impacts: dict[str, Impact] = defaultdict(Impact)
-    named: dict[str, set[str]] = defaultdict(set)
-    for result in results.by_task.values():
-        if (task := tasks[result.task]).live:
-            impacts[task.options.system] += result.impact or Impact()
-            if FAULTS in (task.fixed | task.sampled) and not has_sampled_faults(task, choices):
-                named[task.options.system].update(map(without_variant, task.faults))
-    for system, kinds in named.items():
-        for kind, reason in inapplicable(sorted(kinds), impacts[system]).items():
-            if resource_of(kind) in impacts[system].bypassed:
-                continue  # That has a reason of its own.
-            headline = f"{kind} faults cannot apply"
-            detail = f"{headline} to {system}, because {reason}"
-            yield InconclusiveReason(Cause.LITTLE_TESTED, detail, headline=headline)
-
-
-def _coverage_gaps(
-    table: Sequence[SummaryRow], no_effect_percent: float, wasted: int
-) -> Iterator[str]:
-    """Say in which ways the runs have tested too little.
-
-    Live runs count separately; otherwise the many simulated runs would hide the few live ones.
-    """
-    for mode, counts in _counts_by_mode(row for row in table if not row.is_random).items():
-        if 100 * counts[NO_EFFECT] > no_effect_percent * counts.total():
-            yield (
-                f"no fault took effect in {format_count(counts[NO_EFFECT], 'run')}, which is"
-                f" more than the permitted {no_effect_percent:g}% of the {mode} runs"
-            )
-
-    for mode, counts in _counts_by_mode(table).items():
-        if not counts.total():
-            yield f"no {mode} run was made"
-
-    for mode, counts in _counts_by_mode(row for row in table if row.faults != "none").items():
-        conclusive = counts["valid"] + counts["invalid"] + counts[KNOWN]
-        # Two of three live runs overload a job queue, and the third is valid at a lower rate.  The
-        # campaign itself chose badly in those two, so they count neither for nor against it.
-        uncounted = wasted if mode == "live" else 0
-        tested_too_little = counts[NO_EFFECT] + counts[TOLERATED] - uncounted
-        if mode == "live" and not conclusive:
-            yield "no live run with faults reached a verdict"
-        elif 2 * tested_too_little > counts.total() - uncounted:
-            yield f"most {mode} runs with faults tested too little"
-
-
-def _missed_goals(tasks: Sequence[Task], results: CampaignResults) -> Iterator[InconclusiveReason]:
-    is_met: dict[tuple[str, str], bool] = defaultdict(bool)
-    for result in results.by_task.values():
-        for goal, is_met_here in result.goals.items():
-            is_met[tasks[result.task].options.system, goal] |= is_met_here
-    for system, goal in (key for key in is_met if not is_met[key]):
-        headline = f"no run tested {goal}"
-        advice = (
-            "'hearsay run' explains why a fault has no effect; an upgrade test needs longer runs"
-            " to reach more versions"
-        )
-        detail = f"{headline} in {system}; {advice}"
-        yield InconclusiveReason(Cause.LITTLE_TESTED, detail, headline=headline)
-
-
-def _too_few_answers(
-    tasks: Sequence[Task], results: CampaignResults
-) -> Iterator[InconclusiveReason]:
-    answered, requested = Counter[str](), Counter[str]()
-    for result in results.by_task.values():
-        if result.impact is not None and tasks[result.task].live:
-            system = tasks[result.task].options.system
-            answered[system] += result.impact.served_during + result.impact.served_between
-            requested[system] += result.calls_requested
-    for system, count in answered.items():
-        if count < min(ANSWERS_MIN, ANSWERED_SHARE_MIN * requested[system]):
-            headline = "hardly any answers were checked"
-            detail = (
-                f"{headline}: {system} answered only {format_count(count, 'call')} in total,"
-                f" although {requested[system]:,} were planned; it needs more time or more clients"
-            )
-            yield InconclusiveReason(Cause.LITTLE_TESTED, detail, headline=headline)
 
 
 def is_finished(path: Path) -> bool:
@@ -627,7 +406,10 @@ def _summarize_group(
 def _shrink_arguments(group: Group) -> tuple[str, ...]:
     if not group.is_violation or group.is_fully_shrunk:
         return ()
-    run = (group.shrunk and group.shrunk.run) or group.first.run
+    run = group.first.run
+    if group.shrunk is not None and group.shrunk.run:
+        run = group.shrunk.run
+
     # By default, shrinking keeps the first signature of a run, which may be a known failure.
     is_first = next(iter(group.first.signatures), group.signature) == group.signature
     return (run,) if is_first else (run, "--anomaly", group.signature)
@@ -639,16 +421,20 @@ def _suggested_entry(
     """Return the lines of the entry that makes the runs of ``group`` known."""
     if not group.is_violation:
         return ()
-    # An entry for two systems could name neither, and would excuse the failure in any other, too.
+    # An entry for two systems could name neither, and would accept the failure in any other, too.
     system = tasks[group.first.task].given.get("system")
     members = [run for run in group.members if tasks[run.task].given.get("system") == system]
     signatures = list(dict.fromkeys(signature for run in members for signature in run.proposed))
 
     # Other groups may show the same bug, in another workload for example.
-    alike = [run for other in groups for run in other.members if {*run.proposed} & {*signatures}]
-    shared = set.intersection(*({*map(without_variant, run.faults)} for run in alike))
-    shrunk = (other for other in groups if other.is_fully_shrunk and other.first in alike)
-    needed = {without_variant(kind) for other in shrunk for kind in other.fault_kinds or ()}
+    failed = (run for other in groups for run in other.members)
+    alike = [run for run in failed if not set(run.proposed).isdisjoint(signatures)]
+    shared = set.intersection(*(set(map(without_variant, run.faults)) for run in alike))
+
+    needed: set[str] = set()
+    for other in groups:
+        if other.is_fully_shrunk and other.first in alike:
+            needed.update(map(without_variant, other.fault_kinds or ()))
     return suggest_entry(signatures, [tasks[run.task] for run in members], shared, needed)
 
 
@@ -669,44 +455,3 @@ def _failed_run(result: TaskResult, task: Task) -> FailedRun:
         replay=result.replay,
         is_bad_input=result.is_bad_input,
     )
-
-
-def _table(tasks: Sequence[Task], results: CampaignResults) -> tuple[SummaryRow, ...]:
-    """Return the rows of the summary table, sorted; tasks without a result count as "not run"."""
-    rows: dict[tuple[tuple[str, ...], bool], dict[str, int]] = {}
-    for task in tasks:
-        result = results.by_task.get(task.number)
-        counts = rows.setdefault(
-            (_row_key(task, result), task.is_random), dict.fromkeys((*VERDICTS, NOT_RUN), 0)
-        )
-        counts[NOT_RUN if result is None else result.verdict] += 1
-    return tuple(
-        SummaryRow(
-            world=mode,
-            workload=workload,
-            faults=faults,
-            nodes=nodes,
-            bug=bug,
-            counts=counts,
-            is_random=is_random,
-        )
-        for ((mode, workload, faults, nodes, bug), is_random), counts in sorted(rows.items())
-    )
-
-
-def _counts_by_mode(table: Iterable[SummaryRow]) -> dict[str, Counter[str]]:
-    """Count the verdicts of the live runs and of the simulated runs, as far as any were planned."""
-    counts: dict[str, Counter[str]] = {}
-    for row in table:
-        counts.setdefault(row.world, Counter()).update(row.counts)
-        del counts[row.world][NOT_RUN]
-    return counts
-
-
-def _row_key(task: Task, result: TaskResult | None) -> tuple[str, ...]:
-    options = structs.asdict(task.options) if task.live else task.given
-    workload, nodes = (str(options.get(name) or "random") for name in ("workload", "nodes"))
-    workload = (result and result.workload) or options.get("workload_alias") or workload
-    faults = options.get("faults")
-    kinds = "random" if faults is None else ", ".join(faults) or "none"
-    return (task.mode, workload, kinds, nodes, options.get("bug") or "")

@@ -11,9 +11,9 @@ from typing import Final, NamedTuple, assert_never
 from hearsay.base.exit_codes import ExitCode
 from hearsay.base.units import MS
 from hearsay.campaign.code_changes.line_tracker import LinesSummary
-from hearsay.campaign.records import KNOWN, NO_EFFECT, TOLERATED
+from hearsay.campaign.records import KNOWN, NO_EFFECT, TOLERATED, EndReason
 from hearsay.campaign.sampling.applicability import inapplicable
-from hearsay.campaign.summary.summary import EndReason, FailureGroup, KnownSummary, Summary
+from hearsay.campaign.summary.summary import FailureGroup, KnownSummary, Summary
 from hearsay.checker.liveness.stalls import STALL_MIN_NS
 from hearsay.checker.metrics.impact import Impact, no_failover_warning
 from hearsay.checker.raft.violations import Invariant
@@ -47,54 +47,83 @@ def describe_results(summary: Summary) -> str:
     """Say what the campaign found: "no violation in 212 runs (7 live, 205 simulated), 2 min."."""
     if not summary.done:
         return "nothing was run."
+
     runs = format_count(summary.done, "run")
-    if len(modes := {mode: count for mode, count in summary.runs_by_mode.items() if count}) > 1:
+    modes = {mode: count for mode, count in summary.runs_by_mode.items() if count}
+    if len(modes) > 1:
         runs += f" ({format_counts(modes)})"
     elapsed = describe_elapsed(summary.seconds)
-    known = summary.counts[KNOWN]
-    if failing := summary.counts["invalid"]:
-        failed = "the only run failed" if summary.done == 1 else f"{failing:,} of {runs} failed"
-        causes = sum(group.verdict == "invalid" for group in summary.groups)
-        ways = f" in {causes:,} different ways" if causes > 1 else ""
-        others = f", besides {known:,} with known failures" if known else ""
-        return f"{failed}{ways}{others}, {elapsed}."
+
+    if summary.counts["invalid"]:
+        return f"{_describe_violations(summary, runs)}, {elapsed}."
     if summary.counts["environment"] == summary.done:
         return f"no run could be made, in {format_count(summary.done, 'attempt')}."
-    found = f"no {'new ' if known else ''}violation in {runs}"
+
+    found = f"no new violation in {runs}" if summary.counts[KNOWN] else f"no violation in {runs}"
     if undecided := summary.counts["inconclusive"] + summary.counts["environment"]:
         return f"{found}, but {undecided:,} of them reached no verdict."
-    if summary.doubts:  # The warnings have the details, which may quote the user's own text.
-        return f"{found}, but {summary.doubts[0].headline or summary.doubts[0].detail}."
+    if summary.inconclusive_reasons:
+        # The warnings have the details, which may quote the user's own text.
+        reason = summary.inconclusive_reasons[0]
+        return f"{found}, but {reason.headline or reason.detail}."
     return f"{found}, {elapsed}."
+
+
+def _describe_violations(summary: Summary, runs: str) -> str:
+    text = f"{summary.counts['invalid']:,} of {runs} failed"
+    if summary.done == 1:
+        text = "the only run failed"
+
+    causes = sum(group.verdict == "invalid" for group in summary.groups)
+    if causes > 1:
+        text += f" in {causes:,} different ways"
+    if known := summary.counts[KNOWN]:
+        text += f", besides {known:,} with known failures"
+    return text
 
 
 def overview_lines(summary: Summary) -> Iterator[str]:
     """Yield a few sentences that say how much the campaign has tested, and what it has not."""
-    impact = summary.impact
     if summary.calls:
-        yield f"{impact}; {format_count(summary.calls, 'call')} checked."
+        yield f"{summary.impact}; {format_count(summary.calls, 'call')} checked."
     if stalls := _describe_stalls(summary):
         yield stalls
+
     if summary.overloaded:
         runs = format_count(summary.overloaded, "run")
         yield f"{runs} overloaded the system, so the campaign lowered its rate."
     if vacuous := summary.counts[NO_EFFECT] + summary.counts[TOLERATED] - summary.overloaded:
         runs = format_count(vacuous, "run")
         yield f"{runs} tested too little, for example because no fault took effect."
-    missing = [
-        *(name for name, count in impact.exercised.items() if not count),
-        *(name for name in sorted(impact.assertions) if not impact.assertions[name]),
-    ]
-    if missing:
+
+    yield from _describe_gaps(summary)
+    if summary.changed_lines is not None:
+        yield from _describe_changed_lines(summary.changed_lines, summary.done)
+
+
+def _describe_gaps(summary: Summary) -> Iterator[str]:
+    """Say what has never happened, which faults never had an effect, and which were not tried."""
+    impact = summary.impact
+    if missing := [*_never_exercised(impact), *_never_true(impact)]:
         yield f"Never happened: {_list_some(missing)}."
+
+    # A fault that cannot apply to the system has a warning of its own.
     futile = {kind for kind, count in impact.ineffective.items() if count == impact.injected[kind]}
     if unexplained := sorted(futile - inapplicable(futile, impact).keys()):
         yield f"Never had an effect: {_list_some(unexplained)}."
-    if not_injected := [kind for it in summary.coverage for kind in it.not_injected]:
+
+    if not_injected := [kind for coverage in summary.coverage for kind in coverage.not_injected]:
         # A whole family that is missing matters more than a variant.
-        yield f"Not injected yet: {_list_some(sorted(not_injected, key=lambda it: ':' in it))}."
-    if summary.changed_lines is not None:
-        yield from _describe_changed_lines(summary.changed_lines, summary.done)
+        families_first = sorted(not_injected, key=lambda kind: ":" in kind)
+        yield f"Not injected yet: {_list_some(families_first)}."
+
+
+def _never_exercised(impact: Impact) -> list[str]:
+    return [name for name, count in impact.exercised.items() if not count]
+
+
+def _never_true(impact: Impact) -> list[str]:
+    return sorted(name for name, came_true in impact.assertions.items() if not came_true)
 
 
 def _describe_stalls(summary: Summary) -> str:
@@ -103,7 +132,9 @@ def _describe_stalls(summary: Summary) -> str:
     longest = (live or summary.impact).describe_stalls()
     if not (longest and live and summary.exit_code == ExitCode.VALID):
         return longest
-    limit_s = math.ceil(max(live.majority_stall_ns, STALL_MIN_NS) / (100 * MS)) / 10
+
+    tenths = math.ceil(max(live.majority_stall_ns, STALL_MIN_NS) / (100 * MS))
+    limit_s = tenths / 10
     return f"{longest} A healthy majority always served within {limit_s:g} s (see stall_max_s)."
 
 
@@ -112,13 +143,14 @@ def _describe_changed_lines(lines: LinesSummary, runs: int) -> Iterator[str]:
     if not lines.missing:
         yield f"{changed}, and {'it' if lines.changed == 1 else 'all of them'} ran."
         return
+
     where = "any run"
     if lines.measured_runs < runs:
         where = f"any measured run ({lines.measured_runs:,} of {format_count(runs, 'run')})"
     yield f"{changed}; {sum(map(len, lines.missing.values())):,} did not run in {where}:"
     for path, numbers in lines.missing.items():
-        firsts = (it for it in numbers if it - 1 not in numbers)
-        lasts = (it for it in numbers if it + 1 not in numbers)
+        firsts = (number for number in numbers if number - 1 not in numbers)
+        lasts = (number for number in numbers if number + 1 not in numbers)
         spans = (f"{a}-{b}" if a < b else f"{a}" for a, b in zip(firsts, lasts, strict=True))
         yield f"  {path}:{', '.join(spans)}"
 
@@ -144,7 +176,7 @@ def fault_rows(summary: Summary) -> list[FaultRow]:
     return [
         FaultRow(
             kind,
-            tuple(it.injected.get(kind, 0) for it in summary.impacts.values()),
+            tuple(of_mode.injected.get(kind, 0) for of_mode in summary.impacts.values()),
             count,
             impact.ineffective.get(kind, 0),
         )
@@ -154,26 +186,29 @@ def fault_rows(summary: Summary) -> list[FaultRow]:
 
 def detail_rows(summary: Summary) -> dict[str, str]:
     """Say which runs were made, what happened in them, and what was checked."""
-    impact, live = summary.impact, summary.impacts.get("live", Impact())
+    rows = {
+        f"{mode} runs": format_counts(counts) for mode, counts in summary.verdicts_by_mode.items()
+    }
     workloads = Counter[str]()
     for row in summary.table:
-        workloads[row.workload] += row.done
-    service = live.describe_service() if live.faults else ""
-    assertions = impact.assertions
-    came_true = f"{sum(assertions.values()):,} of {len(assertions):,} came true"
-    rows = {
-        **{f"{mode} runs": format_counts(it) for mode, it in summary.verdicts_by_mode.items()},
-        "workloads": _format_run_counts(dict((+workloads).most_common())),
-        "live service": service,
-        "happened": ", ".join(
-            f"{name}: {count:,}" for name, count in impact.exercised.items() if count
-        ),
-        "never happened": ", ".join(name for name, count in impact.exercised.items() if not count),
-        "assertions": came_true if assertions else "",
-        "never true": ", ".join(name for name in sorted(assertions) if not assertions[name]),
-        "checkers": _format_run_counts(summary.checked) or "none reached a verdict",
-        "invariants": _invariants(summary),
-    }
+        if row.done:
+            workloads[row.workload] += row.done
+    rows["workloads"] = _format_run_counts(dict(workloads.most_common()))
+
+    live = summary.impacts.get("live", Impact())
+    if live.faults:
+        rows["live service"] = live.describe_service()
+
+    impact = summary.impact
+    happened = (f"{name}: {count:,}" for name, count in impact.exercised.items() if count)
+    rows["happened"] = ", ".join(happened)
+    rows["never happened"] = ", ".join(_never_exercised(impact))
+    if assertions := impact.assertions:
+        rows["assertions"] = f"{sum(assertions.values()):,} of {len(assertions):,} came true"
+    rows["never true"] = ", ".join(_never_true(impact))
+
+    rows["checkers"] = _format_run_counts(summary.checked) or "none reached a verdict"
+    rows["invariants"] = _invariants(summary)
     return {title: text for title, text in rows.items() if text}
 
 
@@ -218,7 +253,8 @@ def describe_repeatability(group: FailureGroup) -> str:
     if group.shrunk_run:
         faults = ", ".join(dict.fromkeys(group.shape or ())) or "none"
         parts.append(f"A smaller run fails too (faults: {faults})")
-        parts += ["Time ran out before it was fully shrunk"] if group.shrink_arguments else []
+        if group.shrink_arguments:
+            parts.append("Time ran out before it was fully shrunk")
     elif group.not_shrunk:
         parts.append(f"It could not be shrunk: {group.not_shrunk}")
     return " ".join(f"{part}." for part in parts)
@@ -232,9 +268,9 @@ def shrink_command(group: FailureGroup) -> str:
 def earlier_lines(summary: Summary) -> list[str]:
     """Say for each failure of an earlier campaign whether it came back."""
     return [
-        f"Earlier failure {it.recurrence.value}: {printable(it.failure.signature)}"
-        f" (from {printable(it.failure.campaign)})"
-        for it in summary.earlier
+        f"Earlier failure {retried.recurrence.value}: {printable(retried.failure.signature)}"
+        f" (from {printable(retried.failure.campaign)})"
+        for retried in summary.earlier
     ]
 
 
@@ -250,16 +286,18 @@ def describe_occurrences(known: KnownSummary) -> str:
 
 def warnings(summary: Summary, *, with_routine: bool = True) -> list[str]:
     """Return the warnings, the most important first; see ``_ROUTINE_WARNINGS`` for the others."""
-    lines = [reason.detail for reason in summary.doubts]
+    lines = [reason.detail for reason in summary.inconclusive_reasons]
     lines += [
         f"the campaign left out {', '.join(names)}, because {reason}"
         for coverage in summary.coverage
         for reason, names in coverage.left_out.items()
         if set(names) & set(coverage.forbidden)
     ]
+
     live = summary.impacts.get("live", Impact())
     if with_routine and live.failovers and (kinds := live.attempt_kinds - live.failed_over):
         lines.append(no_failover_warning(kinds))
+
     lines += [
         f"stopped trying {value}, because the system does not start with it: {reason}"
         for coverage in summary.coverage
@@ -270,6 +308,7 @@ def warnings(summary: Summary, *, with_routine: bool = True) -> list[str]:
         for coverage in summary.coverage
         for reason, kinds in coverage.inapplicable.items()
     ]
+
     for warning in summary.warnings:
         line = f"{warning.example} (seen in {format_count(warning.runs, 'live run')})"
         # However rare they are, the first may show a bug, and the second explains the others.

@@ -110,9 +110,8 @@ class DaskWorkers:
         # No item is queued: whether it fits the time limit is decided when it is taken.
         for job in islice(waiting, max(0, self.count - len(in_flight))):
             # ``pure=True`` would make Dask answer a repeated item from its cache.
-            in_flight[
-                self._client.submit(run_job_in_subprocess, self._settings, job, pure=False)
-            ] = job
+            future = self._client.submit(run_job_in_subprocess, self._settings, job, pure=False)
+            in_flight[future] = job
 
     def _result_of(self, job: Job, future: Any) -> Record:
         if future.cancelled():

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
-from typing import Final
+from typing import Final, NamedTuple
 
 from hearsay.base.operating_system import cpu_count, idle_seconds, throttled_seconds
 from hearsay.base.wall_clock import monotonic_seconds
@@ -31,9 +31,9 @@ class LocalWorkers(Pool[Job, Record]):
     """
 
     def __init__(
-        self, settings: WorkerSettings, jobs: int, on_tick: Callable[[], None], *, spare: int = 0
+        self, settings: WorkerSettings, jobs: int, on_tick: Callable[[], None], *, extra: int = 0
     ) -> None:
-        """Start the workers; ``spare`` of them get an item only while cores are idle."""
+        """Start the workers; ``extra`` of them get an item only while cores are idle."""
         self.count = jobs
         super().__init__(
             partial(run_job, settings),
@@ -41,8 +41,20 @@ class LocalWorkers(Pool[Job, Record]):
             on_worker_death=lambda job, ended: failure_record(job, str(ended), 0.0),
             timeout_s=settings.budget.timeout_s,
             on_tick=on_tick,
-            has_capacity=_LoadLimiter(jobs - spare).has_capacity if spare else lambda _: True,
+            has_capacity=_LoadLimiter(jobs - extra).has_capacity if extra else lambda _: True,
         )
+
+
+class _LoadSample(NamedTuple):
+    """A moment, and for how long the cores had been idle and throttled by then."""
+
+    time_s: float
+    idle_s: float
+    throttled_s: float
+
+
+def _sample_load() -> _LoadSample:
+    return _LoadSample(monotonic_seconds(), idle_seconds(), throttled_seconds())
 
 
 class _LoadLimiter:
@@ -50,16 +62,18 @@ class _LoadLimiter:
 
     def __init__(self, jobs_min: int) -> None:
         self._jobs_min = jobs_min
-        self._last_sample_s = monotonic_seconds(), idle_seconds(), throttled_seconds()
+        self._last = _sample_load()
 
     def has_capacity(self, busy: int) -> bool:
-        elapsed_s = monotonic_seconds() - self._last_sample_s[0]
-        if busy >= self._jobs_min and elapsed_s < _LOAD_WINDOW_S:
+        if busy < self._jobs_min:
+            self._last = _sample_load()  # The load must be measured with this run, too.
+            return True
+        if monotonic_seconds() - self._last.time_s < _LOAD_WINDOW_S:
             return False
-        idle_s = idle_seconds() - self._last_sample_s[1]
-        throttled_s = throttled_seconds() - self._last_sample_s[2]
-        self._last_sample_s = monotonic_seconds(), idle_seconds(), throttled_seconds()
-        return busy < self._jobs_min or (
-            idle_s > _IDLE_SHARE_MIN * elapsed_s * cpu_count()
-            and throttled_s <= _THROTTLED_SHARE_MAX * elapsed_s
-        )
+
+        before, now = self._last, _sample_load()
+        self._last = now
+        elapsed_s = now.time_s - before.time_s
+        is_idle = now.idle_s - before.idle_s > _IDLE_SHARE_MIN * elapsed_s * cpu_count()
+        is_throttled = now.throttled_s - before.throttled_s > _THROTTLED_SHARE_MAX * elapsed_s
+        return is_idle and not is_throttled

@@ -31,11 +31,12 @@ from hearsay.campaign.failures.regression_tests import write_tests
 from hearsay.campaign.records import (
     CampaignDirectory,
     CampaignRecord,
+    EndReason,
 )
 from hearsay.campaign.spec import Spec, default_spec, first_seed, raw_run_options, read_spec
 from hearsay.campaign.summary.junit import junit, junit_of_error
 from hearsay.campaign.summary.markdown import markdown, markdown_of_error
-from hearsay.campaign.summary.summary import EndReason, Summary, summarize
+from hearsay.campaign.summary.summary import Summary, summarize
 from hearsay.campaign.workers.jobs import WorkerSettings
 from hearsay.campaign.workers.workers import LocalWorkers
 from hearsay.cli.arguments.options import with_system_argument
@@ -242,7 +243,7 @@ def _make_workers(
         if any(choices.shares_nodes for choices in record.choices):
             return LocalWorkers(settings, 1, on_tick)
         # Live runs mostly wait, but a heavy database must not starve.
-        return LocalWorkers(settings, 4 * jobs, on_tick, spare=3 * jobs)
+        return LocalWorkers(settings, 4 * jobs, on_tick, extra=3 * jobs)
     try:
         from hearsay.campaign.workers.dask_workers import DaskWorkers  # noqa: PLC0415  Optional.
     except ModuleNotFoundError as error:

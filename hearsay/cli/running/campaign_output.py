@@ -18,9 +18,9 @@ from hearsay.base.exit_codes import ExitCode
 from hearsay.base.files import short_path
 from hearsay.campaign.coordinator import Coordinator
 from hearsay.campaign.failures.groups import signature_of
-from hearsay.campaign.records import KNOWN, TOLERATED, Record, TaskResult
+from hearsay.campaign.records import KNOWN, TOLERATED, EndReason, Record, TaskResult
 from hearsay.campaign.summary import wording
-from hearsay.campaign.summary.summary import EndReason, FailureGroup, Summary
+from hearsay.campaign.summary.summary import FailureGroup, Summary
 from hearsay.cli.inspecting.runs import warn_if_large
 from hearsay.cli.output.run_summary import first_warnings
 from hearsay.cli.running.progress_line import ProgressLine
@@ -52,7 +52,7 @@ class CampaignProgress:
         self._coordinator = coordinator
         before, limit_s = coordinator.results.by_task, coordinator.spec.budget.seconds
         self._counts.update(result.verdict for result in before.values())
-        count = sum(not task.is_probe for task in coordinator.tasks)
+        count = sum(not task.is_startup_check for task in coordinator.tasks)
         size = (
             f"Making {format_count(count, 'run')}"
             if limit_s is None

@@ -6,7 +6,8 @@ from typing import Final
 
 from hearsay.campaign.records import KNOWN, NO_EFFECT, TOLERATED
 from hearsay.campaign.summary import wording
-from hearsay.campaign.summary.summary import NOT_RUN, VERDICTS, Summary
+from hearsay.campaign.summary.summary import Summary
+from hearsay.campaign.summary.table import NOT_RUN, VERDICTS
 from hearsay.cli.web.rendering import render
 
 _STORE_PREFIX: Final = "../../../"
@@ -15,9 +16,9 @@ _STORE_PREFIX: Final = "../../../"
 _CSS_CLASSES: Final = {
     "valid": "good",
     "invalid": "bad",
-    "inconclusive": "doubtful",
+    "inconclusive": "caution",
     "environment": "broken",
-    KNOWN: "doubtful",
+    KNOWN: "caution",
     NO_EFFECT: "muted",
     TOLERATED: "muted",
     NOT_RUN: "muted",

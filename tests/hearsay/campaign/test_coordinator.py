@@ -22,10 +22,11 @@ from hearsay.campaign.records import (
     CampaignDirectory,
     CampaignRecord,
     CanaryResult,
+    EndReason,
     Record,
 )
 from hearsay.campaign.spec import read_spec
-from hearsay.campaign.summary.summary import EndReason, planned_tasks, summarize
+from hearsay.campaign.summary.summary import planned_tasks, summarize
 from hearsay.campaign.task import Task
 from hearsay.campaign.workers.jobs import (
     CampaignBudget,

@@ -88,7 +88,9 @@ def test_a_stall_is_seen_although_the_end_of_its_fault_cures_it(
 def test_a_system_without_failover_must_say_so(tmp_path: Path, system: str, code: int) -> None:
     summary = campaign(tmp_path, KILL_LEADERS, system)
     assert summary.exit_code == code
-    assert any("automatic_failover" in doubt.detail for doubt in summary.doubts) == bool(code)
+    assert any(
+        "automatic_failover" in doubt.detail for doubt in summary.inconclusive_reasons
+    ) == bool(code)
 
 
 def test_a_leader_that_is_never_named_does_not_waive_the_failover(tmp_path: Path) -> None:

@@ -75,7 +75,7 @@ def test_every_fault_is_in_the_pool_of_a_live_matrix(names: tuple[str, ...]) -> 
 @pytest.mark.parametrize("seed", [1, 2, 3])
 def test_an_hour_has_every_workload_and_fault_live(seed: int) -> None:
     spec = spec_of("nightly")
-    tasks = [task for task in tasks_of(spec, seed, choices_of(spec)) if not task.is_probe]
+    tasks = [task for task in tasks_of(spec, seed, choices_of(spec)) if not task.is_startup_check]
     matrices = {number: matrix for number, matrix in enumerate(spec.matrix) if matrix.is_live}
     runs_per_share = LIVE_RUNS_AN_HOUR / sum(matrix.share for matrix in matrices.values())
     live = []
@@ -106,7 +106,7 @@ def test_live_runs_have_over_a_third_of_each_session_and_short_ones_fail_fast(na
 @pytest.mark.deep
 def test_the_default_campaign_tries_every_variant_alone_and_strikes_at_events_at_once() -> None:
     spec = spec_of("campaign")
-    tasks = [task for task in tasks_of(spec, 1234, choices_of(spec)) if not task.is_probe]
+    tasks = [task for task in tasks_of(spec, 1234, choices_of(spec)) if not task.is_startup_check]
     alone_faults = [
         kind
         for it in tasks

@@ -11,7 +11,7 @@ from hearsay.analysis.checks import Evidence, run_checks
 from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.campaign.failures.fault_recovery import recovery_windows
 from hearsay.campaign.failures.known_failures import LOST_WRITE
-from hearsay.campaign.failures.weaker_guarantees import Subtraction
+from hearsay.campaign.failures.weaker_guarantees import SecondCheck
 from hearsay.checker.by_workload.sets import SetFullChecker
 from hearsay.checker.interface.base import Budget
 from hearsay.checker.verdicts.verdict import Invalid
@@ -137,5 +137,5 @@ def test_only_a_loss_before_the_recovery_is_known(
     verdicts = run_checks(Evidence(history=history, checkers=checkers), Budget())
     assert isinstance(verdicts[checkers[0].name], Invalid)
 
-    left = Subtraction(checkers, history, 2, Budget()).remainders(verdicts, [LOST_WRITE])
+    left = SecondCheck(checkers, history, 2, Budget()).remainders(verdicts, [LOST_WRITE])
     assert isinstance(left.get(checkers[0].name), Invalid) == is_new

@@ -116,7 +116,7 @@ def test_partitions_stay_if_the_clients_run_the_quorum(tmp_path: Path) -> None:
 
 def test_a_named_fault_that_cannot_apply_is_never_valid(tmp_path: Path) -> None:
     summary = campaign(tmp_path, Workers(lambda _: False), faults="kill,partition")
-    assert [it.headline for it in summary.doubts] == ["partition faults cannot apply"]
+    assert [it.headline for it in summary.inconclusive_reasons] == ["partition faults cannot apply"]
 
 
 @pytest.mark.parametrize(

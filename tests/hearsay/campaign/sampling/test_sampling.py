@@ -89,7 +89,7 @@ def system_in(folder: Path, more: str = "") -> str:
 
 def random_tasks(system: str, runs: int = 40, **typed: Any) -> tuple[Task, ...]:
     spec, _ = default_spec({"system": system, "seed": 7, **typed}, runs)
-    return tuple(task for task in tasks_of(spec, 0, choices_of(spec)) if not task.is_probe)
+    return tuple(task for task in tasks_of(spec, 0, choices_of(spec)) if not task.is_startup_check)
 
 
 def values(tasks: Iterable[Task], field: str) -> set[Any]:
@@ -531,7 +531,7 @@ POOL = '[[matrix]]\nworld = "live"\nrandomize = true\nseeds = "1..45"\nfault_poo
 def pooled(tmp_path: Path, pool: str, **typed: Any) -> list[Task]:
     (file := tmp_path / "pool.toml").write_text(POOL.format(pool))
     spec, _ = read_spec(file, typed)
-    return [task for task in tasks_of(spec, 0, choices_of(spec)) if not task.is_probe]
+    return [task for task in tasks_of(spec, 0, choices_of(spec)) if not task.is_startup_check]
 
 
 @pytest.mark.deep

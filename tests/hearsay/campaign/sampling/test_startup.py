@@ -65,15 +65,17 @@ def test_only_the_value_that_cannot_start_is_dropped(tmp_path: Path, value: str)
     name, text = value.split("=")
     workers = Workers(lambda task: task.sampled.get(name) == text)
     assert dropped(tmp_path, workers) == {value: "no"}
-    assert [task.is_probe for task in workers.made if workers.fails(task)] == [False, True]
-    assert any(task.sampled.get("set batch") == "8" and not task.is_probe for task in workers.made)
+    assert [task.is_startup_check for task in workers.made if workers.fails(task)] == [False, True]
+    assert any(
+        task.sampled.get("set batch") == "8" and not task.is_startup_check for task in workers.made
+    )
 
 
 @pytest.mark.deep
 def test_a_run_that_fails_by_chance_drops_nothing(tmp_path: Path) -> None:
     workers = Workers(lambda task: task.number == 0)
     assert dropped(tmp_path, workers) == {}
-    assert sum(not task.is_probe for task in workers.made) > 50
+    assert sum(not task.is_startup_check for task in workers.made) > 50
 
 
 @pytest.mark.deep
@@ -97,4 +99,4 @@ def test_a_system_that_never_starts_ends_the_campaign(
     workers = Workers(lambda _: True)
     with pytest.raises(CannotRun):
         dropped(tmp_path, workers)
-    assert [task.is_probe for task in workers.made] == [False, True]
+    assert [task.is_startup_check for task in workers.made] == [False, True]

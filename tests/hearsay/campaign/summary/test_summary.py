@@ -22,6 +22,7 @@ from hearsay.campaign.records import (
     TOLERATED,
     CampaignRecord,
     CanaryResult,
+    EndReason,
     Record,
     TaskResult,
 )
@@ -30,7 +31,6 @@ from hearsay.campaign.spec import Matrix, Spec
 from hearsay.campaign.summary.junit import junit
 from hearsay.campaign.summary.markdown import markdown
 from hearsay.campaign.summary.summary import (
-    EndReason,
     Summary,
     is_finished,
     read_summary,
@@ -539,4 +539,4 @@ def test_a_campaign_says_so_if_overloads_have_left_it_without_a_live_verdict(
         tasks=2,
         more_tasks=[task(2, live=True)],
     )
-    assert ("the campaign overloaded the system" in str(made.doubts)) == is_explained
+    assert ("the campaign overloaded the system" in str(made.inconclusive_reasons)) == is_explained
