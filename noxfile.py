@@ -49,7 +49,9 @@ PROPERTIES = (
 """The tests, most of them property-based, that the session ``stress`` runs with new examples."""
 QUICK_OR_DEEP = "(deep or not deep)"
 """Part of a selection with ``-m``: pytest leaves the deep tests out unless that names them."""
-RANDOMIZED = ("-m", f"hypothesis and not live and {QUICK_OR_DEEP}")
+LONG_SEARCH = ("--timeout", str(4 * 3600))
+"""An option for tests that try far more examples than their tier's time limit allows."""
+RANDOMIZED = ("-m", f"hypothesis and not live and {QUICK_OR_DEEP}", *LONG_SEARCH)
 """Selects the randomized tests, which get more thorough with more examples or seeds."""
 STRESS: dict[str, list[tuple[str, ...]]] = {
     "examples": [(*PYTEST, *RANDOMIZED, "--histories", "150")],
@@ -75,6 +77,15 @@ DEEP_PACKAGES = ("bubblewrap", "busybox-static", "nodejs", "skopeo", "umoci")
 """Further packages for the slow tests: of images, and of the client in JavaScript."""
 FULL_PACKAGES = ("default-jdk-headless", "etcd-server", "graphviz", "postgresql", "redis-server")
 """Further packages for the tests with the marker ``full``."""
+PRODUCT = ("checker", "hearsay", "histories", "nemesis", "system_under_test", "workloads")
+DECIDING_VERDICTS = (
+    "checker",
+    "hearsay/analysis",
+    "hearsay/campaign/failures",
+    "hearsay/campaign/summary/inconclusive.py",
+    "hearsay/driver/ending",
+)
+"""The code in which the session ``mutation`` makes mistakes by default."""
 TYPED = ("hearsay", "benchmarks", "examples")
 
 
@@ -122,8 +133,9 @@ def schedules(session: nox.Session) -> None:
     """
     _pip_install(session, "test")
     test = "tests/hearsay/test_strategies.py::test_no_schedule_breaks_the_built_in_cluster"
-    options = ("-m", "deep", "--hypothesis-show-statistics", *_seeded(session, session.posargs))
-    session.run(PYTHON, "-m", "pytest", test, *options, env={"HYPOTHESIS_PROFILE": "nightly"})
+    options = ("-m", "deep", "--hypothesis-show-statistics", *LONG_SEARCH)
+    arguments = (*options, *_seeded(session, session.posargs))
+    session.run(PYTHON, "-m", "pytest", test, *arguments, env={"HYPOTHESIS_PROFILE": "nightly"})
 
 
 def _seeded(session: nox.Session, arguments: Sequence[str]) -> Sequence[str]:
@@ -141,7 +153,7 @@ def _campaign(session: nox.Session) -> None:
     # After a signal, session.run() would give the campaign no time to write its summary.
     with subprocess.Popen(command) as process:  # noqa: S603  The user's own arguments.
         numbers = (signal.SIGINT, signal.SIGTERM)
-        before = {it: signal.signal(it, lambda *_: process.terminate()) for it in numbers}
+        before = {each: signal.signal(each, lambda *_: process.terminate()) for each in numbers}
     for number, handler in before.items():
         signal.signal(number, handler)
     if process.returncode:
@@ -178,6 +190,22 @@ def soak(session: nox.Session) -> None:
     _pip_install(session, "test")
     _apt_install(session, *TEST_PACKAGES, *DEEP_PACKAGES)
     session.run(*PYTEST, "-m", "soak", *session.posargs)
+
+
+@nox.session
+def mutation(session: nox.Session) -> None:
+    """Make small mistakes in the given folders, and list those that no quick test notices.
+
+    Arguments that name folders, files or lines (FILE:LINE) of Hearsay say where; by default, that
+    is all code that decides verdicts.  Other arguments go to pytest: tests/checker, --mutants=50.
+    """
+    _pip_install(session, "test")
+    _apt_install(session, *TEST_PACKAGES)
+    others = [each for each in session.posargs if not each.startswith(PRODUCT)]
+    targets = [each for each in session.posargs if each.startswith(PRODUCT)] or DECIDING_VERDICTS
+    options = ("-q", "--tb=no", "-p", "tests.mutation.plugin")
+    arguments = (*options, *(f"--mutate={target}" for target in targets), *others)
+    session.run(PYTHON, "-m", "pytest", *arguments, env={"HYPOTHESIS_PROFILE": "mutation"})
 
 
 @nox.session
@@ -255,7 +283,7 @@ def _apt_install(session: nox.Session, *packages: str) -> None:
         return  # This is not Debian. Each test that skips says what it needs.
     query = ("dpkg-query", "--show", "--showformat=${Package} ${db:Status-Status}\\n", *packages)
     known = subprocess.run(query, capture_output=True, text=True, check=False).stdout  # noqa: S603  Our own arguments.
-    missing = [it for it in packages if f"{it} installed" not in known.splitlines()]
+    missing = [name for name in packages if f"{name} installed" not in known.splitlines()]
     if not missing:
         return
     sudo = () if os.geteuid() == 0 else ("sudo",)

@@ -15,7 +15,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from hypothesis import settings
+from hypothesis import Phase, settings
 
 from hearsay.base.garbage_collection import relax_gc
 from hearsay.base.web_proxy import exempt_loopback
@@ -31,6 +31,10 @@ for name, examples in (("deep", 10 * EXAMPLES), ("nightly", 3_000)):
     settings.register_profile(
         name, deadline=None, derandomize=False, print_blob=True, max_examples=examples
     )
+# A test of a deliberate mistake need only fail, and not find its smallest example.
+settings.register_profile(
+    "mutation", settings.get_profile("quick"), phases=(Phase.explicit, Phase.generate)
+)
 settings.load_profile(os.environ.get("HYPOTHESIS_PROFILE", "quick"))
 
 # What commands print must not depend on the terminal in which the tests were started.

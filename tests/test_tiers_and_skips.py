@@ -45,7 +45,7 @@ QUICK = {"cheap", "costly", "allowed", "other", "few[a-x]", "few[b-y]"}
 def run_pytest(folder: Path, source: str, *options: str) -> subprocess.CompletedProcess[str]:
     (folder / "test_it.py").write_text(source)
     (folder / "test_other.py").write_text("def test_other(): pass")
-    plugins = ("--disable-plugin-autoload", "-p", "tests.skips", "-p", "tests.tiers")
+    plugins = ("--disable-plugin-autoload", "-ppytest_timeout", "-ptests.skips", "-ptests.tiers")
     command = (sys.executable, "-m", "pytest", *plugins, "-rA", f"--rootdir={folder}", *options)
     return subprocess.run([*command, folder], cwd=ROOT, capture_output=True, text=True, check=False)
 
@@ -93,3 +93,14 @@ def test_only_an_expected_skip_passes_if_skips_are_strict(
     done = run_pytest(tmp_path, source, "--strict-skips")
     assert (done.returncode == 0) == is_expected, done
     assert ("unexpected skip" not in done.stdout) == is_expected
+
+
+def test_a_test_that_hangs_fails_at_the_limit_of_its_tier(tmp_path: Path) -> None:
+    source = (
+        "import signal, tests.tiers\n"
+        "tests.tiers.TIME_LIMITS_S['quick'] = 1\n"
+        "def test_hangs(): signal.pause()"
+    )
+    done = run_pytest(tmp_path, source)
+    assert "FAILED" in done.stdout, done
+    assert "Timeout (>1.0s)" in done.stdout

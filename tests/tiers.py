@@ -25,6 +25,19 @@ CPU_ALLOWANCE_S: Final = 0.5
 Cases are meant to take under 0.2 s. The rest is a margin for slow machines, and for the imports
 that the first case of a kind pays for.
 """
+TIME_LIMITS_S: Final = {
+    "quick": 300,
+    "deep": 600,
+    "browser": 600,
+    "full": 1800,
+    "deterministic": 1800,
+    "soak": 4 * 3600,
+}
+"""A test of each tier fails if it takes this long, so that one which hangs is named.
+
+The limits are guesses, and far above what any test needs.  Even a quick test may have to wait
+minutes for the JIT functions, which are compiled once for all tests.
+"""
 
 _STARTED_S: Final = pytest.StashKey[float]()
 _OVER_ALLOWANCE: Final = "over_cpu_allowance"
@@ -83,10 +96,16 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 @pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Deselect the tests that have an opt-in marker which ``-m`` does not name."""
+    """Deselect the tests with an opt-in marker that ``-m`` lacks; give the rest time limits."""
     named = set(re.findall(r"\w+", config.option.markexpr))
-    config.hook.pytest_deselected(items=[it for it in items if not _opt_in_markers(it) <= named])
+    deselected = [item for item in items if not _opt_in_markers(item) <= named]
+    config.hook.pytest_deselected(items=deselected)
     items[:] = [item for item in items if _opt_in_markers(item) <= named]
+
+    for item in items:
+        limit_s = max(TIME_LIMITS_S[tier] for tier in ("quick", *_opt_in_markers(item)))
+        if config.getoption("timeout") is None:  # The long searches set their own limit.
+            item.add_marker(pytest.mark.timeout(limit_s))
 
 
 @pytest.hookimpl(tryfirst=True)
