@@ -23,6 +23,8 @@ from hearsay.histories.cluster.poll import DisorderedLogPoll, LogEntry, LogPoll,
 
 
 class _Reading(NamedTuple):
+    """A ``poll``, which stores only what has changed, together with the whole ``log``."""
+
     poll: LogPoll
     log: Sequence[LogEntry]
 
@@ -40,19 +42,22 @@ def check_order(
     firsts = {poll.node: poll for poll in reversed(disordered)}
     for poll in sorted(firsts.values(), key=lambda poll: poll.answered):
         indexes = [entry.index for entry in poll.entries]
+        start, stop = min(indexes), max(indexes) + 1
         # The log that has the most of these entries shows best what was expected.
         other = max(
             _readings(logs, except_node=poll.node),
-            key=lambda reading: len(slice_log(reading.log, min(indexes), max(indexes) + 1)),
+            key=lambda reading: len(slice_log(reading.log, start, stop)),
             default=None,
         )
+
+        witness = _witness(poll, poll.entries)
         violations.report(
             Invariant.LOG_MATCHING,
             f"{poll.node} had {poll.problem} in its log",
-            other and other.witness(min(indexes), max(indexes) + 1),
-            own := _witness(poll, poll.entries),
-            blamed=own,
-            logs=other and _aligned(other, poll),
+            other.witness(start, stop) if other else None,
+            witness,
+            blamed=witness,
+            logs=_aligned(other, poll) if other else None,
         )
 
 
@@ -63,17 +68,21 @@ def check_gaps(
     for node, polls in logs.items():
         for poll, gap in _skips(polls, holes):
             own = _lasting(gap, poll, polls)
-            other = own and _reading_without(gap, poll, logs)
-            if own is None or other is None:
+            if own is None:
                 continue
+            other = _reading_without(gap, poll, logs)
+            if other is None:
+                continue
+
             before, after = gap
             missing = slice_log(other.log, before + 1, after)[0]
+            witness = own.witness(before, after + 1)
             violations.report(
                 Invariant.LOG_MATCHING,
                 f"{other.poll.node} and {node} both had an entry {after}, but {node} lacked entry"
                 f" {missing.index} before it",
                 other.witness(before, after + 1),
-                witness := own.witness(before, after + 1),
+                witness,
                 blamed=witness,
                 logs=diff_logs(
                     labelled_log(other.poll.node, other.log),
@@ -97,7 +106,7 @@ def _skips(polls: Sequence[LogPoll], holes: set[IndexGap]) -> Iterator[tuple[Log
 
 
 def _lasting(gap: IndexGap, first: LogPoll, polls: Sequence[LogPoll]) -> _Reading | None:
-    """Return a reading after ``first`` that shows ``gap`` to be no passing state of the log.
+    """Return a reading after ``first`` which shows that ``gap`` was not temporary.
 
     A node may store a batch in any order, and stall in the middle of that.  So the gap must stay
     while the log grows, or until the end of the run.
@@ -107,7 +116,8 @@ def _lasting(gap: IndexGap, first: LogPoll, polls: Sequence[LogPoll]) -> _Readin
         if poll.requested <= first.requested:
             continue
         start, stop = poll.kept
-        if not start <= gap[0] < gap[1] < stop:
+        is_gap_kept = start <= gap[0] < gap[1] < stop
+        if not is_gap_kept:
             return None
         if poll.added or poll is polls[-1]:
             return reading
@@ -126,11 +136,14 @@ def _reading_without(
     complete = None
     for node, polls in logs.items():
         for reading in _replay(polls):
-            if reading.log and reading.log[0].index > before:
+            is_compacted = bool(reading.log) and reading.log[0].index > before
+            if is_compacted:
                 return None
+
             spanned = slice_log(reading.log, before, after + 1)
-            if node != seen.node and len(spanned) > 2 and spanned[-1].index == after:
-                complete = complete or reading
+            fills_gap = len(spanned) > 2 and spanned[-1].index == after
+            if complete is None and node != seen.node and fills_gap:
+                complete = reading
             if reading.poll.requested > seen.answered:
                 break  # A later compaction cannot have caused the gap.
     return complete
@@ -155,17 +168,21 @@ def _aligned(other: _Reading, poll: DisorderedLogPoll) -> LogDiff | None:
     starts = sorted(entry.index for entry in poll.entries)
     tails = (slice_log(other.log, start, other.log[-1].index + 1) for start in starts)
     alignments = (list(zip(tail, poll.entries, strict=False)) for tail in tails)
-    pairs = max(alignments, key=lambda pairs: sum(right.index == own.index for right, own in pairs))
-    differs_at = next((right.index for right, own in pairs if right.index != own.index), None)
+    pairs = max(
+        alignments, key=lambda pairs: sum(expected.index == own.index for expected, own in pairs)
+    )
+    differs_at = next(
+        (expected.index for expected, own in pairs if expected.index != own.index), None
+    )
     if differs_at is None:
         return None
 
     placed = {}
-    for right, own in pairs:
+    for expected, own in pairs:
         contents = excerpt_entry(own.index, own.term, own.digest).digest
-        if own.index != right.index:
+        if own.index != expected.index:
             contents = f"entry {own.index}: {contents}"
-        placed[right.index] = excerpt_entry(right.index, own.term, contents)
+        placed[expected.index] = excerpt_entry(expected.index, own.term, contents)
     return diff_logs(labelled_log(other.poll.node, other.log), (poll.node, placed.get), differs_at)
 
 

@@ -1,9 +1,10 @@
-"""Distil the polled logs of one node into facts: its entries, their order, and their commits.
+"""Derive facts from the polled logs of one node: its entries, their order, and their commits.
 
 A reading of a log need not be atomic: it may join the head of one log to the tail of another, or
-end early, and a stalled node shows it so for any time. So a single reading shows only that each
-of its entries exists. All else is taken from its *stable* part, which was the same in all readings
-while the log grew more than once, or while the node came to rest::
+end early, and a stalled node may show that for any time. So a single reading shows only that each
+of its entries exists. All else is taken from the *stable* part of the log, which stayed the same
+while the node was demonstrably not stalled: either its log kept growing, or the run had settled
+(see ``streaks.py``). In this example, 5/2 is the entry with index 5 and term 2::
 
     1.0 s   commit index 4   1/1 2/1 3/1 4/1 5/1 6/1
     1.5 s   commit index 7       2/1 3/1 4/1 5/2 6/2 7/2
@@ -16,7 +17,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from itertools import pairwise
+from itertools import chain, pairwise, zip_longest
 from typing import NamedTuple, TypeAlias
 
 from hearsay.checker.raft.ledger import KnownEntry, Ledger
@@ -44,7 +45,7 @@ class _LogView:
 
     Attributes:
         stable: The entries that did not change.
-        is_complete: Whether the log ended with them all the time; it was then at rest.
+        is_complete: Whether the log ended with them all the time, and so had no other entries.
         commit_index: The node's commit index before the earlier reading.
         status: Its status before this one.
         is_current: True if the log is not an older one than that commit index refers to.
@@ -61,24 +62,27 @@ class _LogView:
 
 
 def holes_in(by_node: Mapping[str, Sequence[Incarnation]]) -> set[IndexGap]:
-    """Return the gaps between indexes at which a log may have left out entries.
+    """Return the *holes*: the gaps between indexes at which a log may have left out entries.
 
-    The indexes of ZAB and of an oplog have gaps by nature, and then on most nodes.  Any other
-    gap may be what a snapshot has left between an old piece of the log and the new one.
+    The indexes of ZAB and of an oplog have gaps by nature. Most nodes then show the same gap, and
+    none has an entry just before its end. Any other gap may be what a snapshot has left between an
+    old piece of the log and the new one.
     """
     indexes: set[int] = set()
-    nodes: dict[IndexGap, set[str]] = defaultdict(set)
+    nodes_by_gap: dict[IndexGap, set[str]] = defaultdict(set)
     for node, incarnations in by_node.items():
-        for poll in (poll for incarnation in incarnations for poll in incarnation.polls):
+        for poll in chain.from_iterable(incarnation.polls for incarnation in incarnations):
             if isinstance(poll, LogPoll):
                 indexes.update(entry.index for entry in poll.added)
                 for gap in index_gaps(poll):
-                    nodes[gap].add(node)
-    return {
-        gap
-        for gap, showing in nodes.items()
-        if 2 * len(showing) <= len(by_node) or gap[1] - 1 in indexes
-    }
+                    nodes_by_gap[gap].add(node)
+
+    def is_natural(gap: IndexGap) -> bool:
+        _, after = gap
+        is_on_majority = 2 * len(nodes_by_gap[gap]) > len(by_node)
+        return is_on_majority and after - 1 not in indexes
+
+    return {gap for gap in nodes_by_gap if not is_natural(gap)}
 
 
 def record_logs(
@@ -107,7 +111,13 @@ def record_single_logs(
 
 
 class _Read(NamedTuple):
-    """One poll of a log, with the status before it and how long the log had grown."""
+    """One poll of a log.
+
+    Attributes:
+        position: Its index in ``Incarnation.polls``.
+        status: The node's last status before it.
+        grown_ns: The total time so far in which the log was seen to grow.
+    """
 
     position: int
     poll: LogPoll
@@ -126,12 +136,15 @@ class _LogReplay:
     def _advance(self, poll: LogPoll) -> None:
         self._log = poll.log(self._log)
         start, stop = poll.kept
-        self._holes = [hole for hole in self._holes if start <= hole[0] and hole[1] < stop]
+        self._holes = [
+            (before, after) for before, after in self._holes if start <= before and after < stop
+        ]
         self._holes += [gap for gap in index_gaps(poll) if gap in self._all_holes]
 
     def single_views(self, incarnation: Incarnation) -> Iterator[_LogView]:
+        """Yield a view of each reading, as if it were atomic."""
         statuses = [
-            it.status if isinstance(it, StatusPoll) else Status() for it in incarnation.polls
+            poll.status if isinstance(poll, StatusPoll) else Status() for poll in incarnation.polls
         ]
         neighbours = zip([Status(), *statuses], [*statuses[1:], Status()], strict=False)
         for poll, (before, after) in zip(incarnation.polls, neighbours, strict=True):
@@ -150,28 +163,27 @@ class _LogReplay:
                 )
 
     def views(self, incarnation: Incarnation) -> Iterator[_LogView]:
+        """Yield a view of each reading, and one more of the last if the log had settled."""
         status = Status()
-        first = 0
         reads: list[_Read] = []
+        first = 0  # The latest read since which the log has grown for HOLD_NS, once there is one.
         for position, poll in enumerate(incarnation.polls):
             if isinstance(poll, StatusPoll):
                 status = poll.status
                 continue
+
             self._advance(poll)
-            grown_ns = reads[-1].grown_ns if reads else 0
-            if reads and _end_index(poll) > _end_index(reads[-1].poll):
-                since_ns = (
-                    incarnation.observed_ns[position] - incarnation.observed_ns[reads[-1].position]
-                )
-                grown_ns += min(since_ns, SHORT_HOLD_NS)
+            grown_ns = _grown_ns(reads[-1], poll, position, incarnation) if reads else 0
             reads.append(_Read(position, poll, status, grown_ns))
             while first + 1 < len(reads) and grown_ns - reads[first + 1].grown_ns >= HOLD_NS:
                 first += 1
-            is_stable = bool(poll.added) and grown_ns - reads[first].grown_ns >= HOLD_NS
-            yield self._view(reads[first if is_stable else -1 :], is_settled=False)
-        if settled := [
-            k for k, read in enumerate(reads) if incarnation.is_settled_from(read.position)
-        ]:
+
+            has_kept_growing = bool(poll.added) and grown_ns - reads[first].grown_ns >= HOLD_NS
+            compared = reads[first:] if has_kept_growing else reads[-1:]
+            yield self._view(compared, is_settled=False)
+
+        settled = [k for k, read in enumerate(reads) if incarnation.is_settled_from(read.position)]
+        if settled:
             led = (claim.term for claim in leader_claims(incarnation) if claim.streak.is_settled)
             view = self._view(reads[settled[-1] :], is_settled=True)
             yield replace(view, leader_term=next(led, None))
@@ -181,19 +193,36 @@ class _LogReplay:
         first, last = reads[0], reads[-1]
         stable: Sequence[LogEntry] = ()
         if len(reads) > 1:
-            starts, stops = zip(*(each.poll.kept for each in reads[1:]), strict=True)
-            start = max((*starts, *(after for _, after in self._holes)))
-            stable = slice_log(self._log, start, min(stops))
+            starts, stops = zip(*(read.poll.kept for read in reads[1:]), strict=True)
+            hole_ends = [after for _, after in self._holes]
+            stable = slice_log(self._log, max((*starts, *hole_ends)), min(stops))
+        is_complete = bool(stable) and all(
+            _end_index(read.poll) == stable[-1].index + 1 for read in reads
+        )
+
+        # Until it has an entry of the node's term, a log may be about to be overwritten.
+        ends_in_older_term = bool(self._log) and self._log[-1].term < (last.status.term or 0)
         return _LogView(
             poll=last.poll,
             stable=stable,
-            is_complete=bool(stable)
-            and all(_end_index(each.poll) == stable[-1].index + 1 for each in reads),
+            is_complete=is_complete,
             commit_index=first.status.commit_index,
             status=last.status,
-            # Until it has an entry of the node's term, a log may be about to be overwritten.
-            is_current=is_settled or all(e.term >= (last.status.term or 0) for e in self._log[-1:]),
+            is_current=is_settled or not ends_in_older_term,
         )
+
+
+def _grown_ns(previous: _Read, poll: LogPoll, position: int, incarnation: Incarnation) -> int:
+    """Return ``_Read.grown_ns`` for ``poll``, which is at ``position`` and follows ``previous``."""
+    if _end_index(poll) <= _end_index(previous.poll):
+        return previous.grown_ns
+    elapsed_ns = incarnation.observed_ns[position] - incarnation.observed_ns[previous.position]
+    return previous.grown_ns + min(elapsed_ns, SHORT_HOLD_NS)
+
+
+class _CommittedLog(NamedTuple):
+    entries: Sequence[LogEntry]
+    witness: PollWitness
 
 
 class _Recorder:
@@ -205,7 +234,7 @@ class _Recorder:
         """The entry with which the log last ended, for each term that the node led."""
         self._next_ordered = self._next_committed = 0
         """The first indexes whose order, and whose commit, the ledger does not have yet."""
-        self._committed_log: tuple[Sequence[LogEntry], PollWitness] | None = None
+        self._committed_log: _CommittedLog | None = None
         """The longest log that the node has held as committed."""
 
     def record(self, view: _LogView) -> None:
@@ -214,29 +243,38 @@ class _Recorder:
             witness = _witness(poll, "had", poll.added)
             for entry in poll.added:
                 check_entry(self._ledger, _known_entry(entry, witness), None)
-        self._next_ordered = min(self._next_ordered, poll.kept[1])
-        self._next_committed = min(self._next_committed, poll.kept[1])
+
+        # If the tail of the log was replaced, the new entries there must be entered, too.
+        _, kept_until = poll.kept
+        self._next_ordered = min(self._next_ordered, kept_until)
+        self._next_committed = min(self._next_committed, kept_until)
         if not stable:
             return
+
         witness = _witness(poll, "kept", stable)
-        new_count = len(slice_log(stable, self._next_ordered, stable[-1].index + 1))
-        for before, after in pairwise(
-            _known_entry(entry, witness) for entry in stable[-new_count - 1 :]
-        ):
-            check_entry(self._ledger, after, before)
-        self._next_ordered = stable[-1].index + 1
+        self._record_order(stable, witness)
         self._check_kept(view, witness)
         self._record_commits(view)
         if view.is_complete and view.leader_term is not None:
             self._record_leader_log(view, view.leader_term)
 
+    def _record_order(self, stable: Sequence[LogEntry], witness: PollWitness) -> None:
+        """Enter each new entry of ``stable`` together with its predecessor."""
+        new_count = len(slice_log(stable, self._next_ordered, stable[-1].index + 1))
+        entries = (_known_entry(entry, witness) for entry in stable[-new_count - 1 :])
+        for before, after in pairwise(entries):
+            check_entry(self._ledger, after, before)
+        self._next_ordered = stable[-1].index + 1
+
     def _record_leader_log(self, view: _LogView, term: int) -> None:
+        """Enter where the log of the leader of ``term`` ends, and check that it has only grown."""
         ended = _witness(view.poll, f"led term {term}, and its log ended with", view.stable)
         old = self._leader_ends.get(term)
         self._leader_ends[term] = last = _known_entry(view.stable[-1], ended)
         if old is not None:
             found = slice_log(view.stable, old.index, old.index + 1)
-            if old.index < view.stable[0].index or any(it.term == old.term for it in found):
+            is_compacted = old.index < view.stable[0].index
+            if is_compacted or any(entry.term == old.term for entry in found):
                 return  # A log that has only grown lacks nothing that it had.
             explanation = f"{ended.node} dropped its {old} while it led term {term}"
             self._ledger.violations.report(
@@ -249,20 +287,26 @@ class _Recorder:
         # A commit index beyond the log is that of a snapshot, which may be about to replace it.
         if commit_index is None or commit_index >= _end_index(view.poll) or not view.is_current:
             return
-        if not (committed := slice_log(stable, 0, commit_index + 1)):
+        committed = slice_log(stable, 0, commit_index + 1)
+        if not committed:
             return
+
+        # The entries were committed in the node's term or before. Its status may lag behind its
+        # log, so take the highest term that either shows.
+        by_term = view.status.term
+        if by_term is not None:
+            by_term = max(by_term, stable[-1].term)
+            if view.poll.added:
+                by_term = max(by_term, view.poll.added[-1].term)
+
         witness = _witness(view.poll, f"had commit index {commit_index}, and", committed)
-        term = view.status.term
-        by_term = (
-            None
-            if term is None
-            else max(term, stable[-1].term, *(e.term for e in view.poll.added[-1:]))
-        )
         for entry in slice_log(committed, self._next_committed, commit_index + 1):
             self._ledger.record_commit(_known_entry(entry, witness), by_term)
         self._next_committed = max(self._next_committed, committed[-1].index + 1)
-        if self._committed_log is None or self._committed_log[0][-1].index <= committed[-1].index:
-            self._committed_log = committed, witness
+
+        longest = self._committed_log
+        if longest is None or longest.entries[-1].index <= committed[-1].index:
+            self._committed_log = _CommittedLog(committed, witness)
 
     def _check_kept(self, view: _LogView, witness: PollWitness) -> None:
         """Report if an entry that the node held as committed has changed or is gone.
@@ -274,29 +318,14 @@ class _Recorder:
         if self._committed_log is None:
             return
         self._ledger.violations.checked.add(Invariant.COMMITTED_KEPT)
-        (committed, before), stable = self._committed_log, view.stable
-        old_entries = slice_log(committed, stable[0].index, stable[-1].index + 1)
-        new_entries = (
-            slice_log(stable, old_entries[0].index, old_entries[-1].index + 1)
-            if old_entries
-            else old_entries
-        )
-        if old_entries != new_entries:
-            verb = "replaced"
-            lost = next(
-                old
-                for old, new in zip(old_entries, [*new_entries, None], strict=False)
-                if old != new
-            )
-        elif view.is_complete and stable[-1].index < committed[-1].index <= (
-            view.status.commit_index or 0
-        ):
-            verb, lost = (
-                "lost",
-                slice_log(committed, stable[-1].index + 1, committed[-1].index + 1)[0],
-            )
-        else:
+
+        committed, before = self._committed_log
+        verb, lost = "replaced", _first_replaced(committed, view.stable)
+        if lost is None:
+            verb, lost = "lost", _first_truncated(committed, view)
+        if lost is None:
             return
+
         self._committed_log = None
         self._ledger.violations.report(
             Invariant.COMMITTED_KEPT,
@@ -307,14 +336,35 @@ class _Recorder:
             blamed=witness,
             logs=diff_logs(
                 labelled_log(f"{witness.node}, committed", committed),
-                labelled_log(f"{witness.node}, later", stable),
+                labelled_log(f"{witness.node}, later", view.stable),
                 lost.index,
             ),
         )
 
 
+def _first_replaced(committed: Sequence[LogEntry], stable: Sequence[LogEntry]) -> LogEntry | None:
+    """Return the first of the ``committed`` entries in whose place ``stable`` has another."""
+    old_entries = slice_log(committed, stable[0].index, stable[-1].index + 1)
+    if not old_entries:
+        return None
+    new_entries = slice_log(stable, old_entries[0].index, old_entries[-1].index + 1)
+    if old_entries == new_entries:
+        return None
+    return next(old for old, new in zip_longest(old_entries, new_entries) if old != new)
+
+
+def _first_truncated(committed: Sequence[LogEntry], view: _LogView) -> LogEntry | None:
+    """Return the first ``committed`` entry beyond the log, if the commit index still covers all."""
+    log_end, committed_end = view.stable[-1].index, committed[-1].index
+    if view.is_complete and log_end < committed_end <= (view.status.commit_index or 0):
+        return slice_log(committed, log_end + 1, committed_end + 1)[0]
+    return None
+
+
 def labelled_log(label: str, log: Iterable[LogEntry]) -> LabelledLog:
-    return label, {it.index: excerpt_entry(it.index, it.term, it.digest) for it in log}.get
+    """Return ``log`` in the form that ``diff_logs`` takes."""
+    excerpts = {entry.index: excerpt_entry(entry.index, entry.term, entry.digest) for entry in log}
+    return label, excerpts.get
 
 
 def _end_index(poll: LogPoll) -> int:
@@ -325,7 +375,8 @@ def _end_index(poll: LogPoll) -> int:
 def index_gaps(poll: LogPoll) -> Iterator[IndexGap]:
     """Yield the gaps that lead to the entries which ``poll`` adds."""
     start, stop = poll.kept
-    indexes = ([stop - 1] if start < stop else []) + [entry.index for entry in poll.added]
+    last_kept = [stop - 1] if start < stop else []
+    indexes = last_kept + [entry.index for entry in poll.added]
     return ((before, index) for before, index in pairwise(indexes) if index != before + 1)
 
 

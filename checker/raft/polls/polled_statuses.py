@@ -1,4 +1,10 @@
-"""Distil polled statuses into facts: the terms that nodes led, and their states."""
+"""Derive facts from statuses that are not atomic: who led which term, and what state nodes had.
+
+Suppose that n0 reports "leader, term 1", and later n1 does, too. That looks like two leaders in one
+term, but n1 may have won term 2, and show its new role before its new term. So a streak of such
+answers is only a *claim*. It becomes a fact once neither a lagging field nor a stalled node can
+explain it. Read ``streaks.py`` first: it says when a streak is *certain* or *settled*.
+"""
 
 from __future__ import annotations
 
@@ -6,7 +12,8 @@ from collections import deque
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
-from itertools import combinations, takewhile
+from itertools import chain, combinations, takewhile
+from typing import TypeAlias
 
 from hearsay.checker.raft.ledger import Ledger
 from hearsay.checker.raft.polls.streaks import (
@@ -19,11 +26,14 @@ from hearsay.checker.raft.polls.streaks import (
     PollWitness,
     Streak,
     has_committed_state,
-    is_hit_between,
+    has_fault_between,
     progress_index,
 )
 from hearsay.checker.raft.violations import Invariant, Violations
 from hearsay.histories.cluster.poll import LEADER, Status
+
+_States: TypeAlias = dict[int, list[Streak]]
+"""For each applied index of one node, the streaks in which it showed a digest at that index."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,30 +61,41 @@ def leader_claims(incarnation: Incarnation) -> Iterator[LeaderClaim]:
     """
     streaks = list(incarnation.streaks(lambda status: (status.term, status.role)))
     leads = [False, *(each.status.role == LEADER for each in streaks), False]
-    # Terms only rise, so a node that rests in a term has not led a later one.
-    settled_terms = [
-        each.status.term
-        for each in incarnation.streaks(lambda status: status.term)
-        if each.is_settled
-    ]
+    term_streaks = incarnation.streaks(lambda status: status.term)
+    settled_terms = [streak.status.term for streak in term_streaks if streak.is_settled]
+
     for k, streak in enumerate(streaks):
         led_before, leads_now, leads_next = leads[k : k + 3]
         term = streak.status.term
         if term is None or not leads_now or not streak.held_for(HOLD_NS):
             continue
-        before = streaks[k - 1].polls[-1] if k else streak.polls[0]
-        # Without indexes a node cannot show that it works, so only time tells against a stall.
+
+        # Without indexes a node cannot show progress, so only time can rule out a stall.
         is_long = progress_index(streak.status) is None and streak.held_for(LONG_HOLD_NS)
         outlasts_stall = is_long and incarnation.without_faults_ns(streak) >= STALL_MAX_NS
+
+        # After "leader, term 1", the answer "leader, term 2" may come from a deposed leader.
         if led_before and not (streak.is_settled or outlasts_stall):
             continue
+
+        # So may "leader, term 3" after "candidate, term 2", if it won term 2 between the polls.
+        before = streaks[k - 1].polls[-1] if k > 0 else streak.polls[0]
         if _may_have_led(before.status, term) and not (streak.is_certain() or is_long):
             continue
-        later = (each.status.term for each in streaks[k:] if each.status.term != term)
+
+        # The role is real, but the term may lag: "leader, term 1" may turn into "leader, term 2".
+        # Terms only rise, so a node that ends the run in a term has not led a later one.
         is_certain = (
             outlasts_stall or term in settled_terms or (streak.is_certain() and not leads_next)
         )
-        yield LeaderClaim(term, streak, is_certain, next(later, None), before.requested)
+        later_terms = (each.status.term for each in streaks[k:] if each.status.term != term)
+        yield LeaderClaim(
+            term,
+            streak,
+            is_certain=is_certain,
+            next_term=next(later_terms, None),
+            after_ns=before.requested,
+        )
 
 
 def _may_have_led(before: Status, term: int) -> bool:
@@ -90,14 +111,10 @@ def _may_have_led(before: Status, term: int) -> bool:
 def record_leaders(incarnations: Sequence[Incarnation], ledger: Ledger) -> None:
     """Enter in ``ledger`` who led which terms, as far as no lagging term explains their claims."""
     all_claims = [claim for incarnation in incarnations for claim in leader_claims(incarnation)]
-    reporting = {
-        poll.node
-        for incarnation in incarnations
-        for poll in incarnation.statuses
-        if poll.status.term is not None and poll.status.role is not None
-    }
-    if all_claims and len(reporting) > 1:
+    if all_claims and len(_nodes_with_term_and_role(incarnations)) > 1:
         ledger.violations.checked.add(Invariant.ELECTION_SAFETY)
+
+    # Begin with the highest term, because the leaders of later terms can make a claim certain.
     leaders: dict[int, str] = {}
     for term in sorted({claim.term for claim in all_claims}, reverse=True):
         rivals = sorted((each for each in all_claims if each.term == term), key=_claim_start_ns)
@@ -105,7 +122,9 @@ def record_leaders(incarnations: Sequence[Incarnation], ledger: Ledger) -> None:
         if not certain:
             continue
         leaders[term] = certain[0].streak.polls[0].node
-        # A node cannot have led a later term before this one had its leader.
+
+        # An uncertain claim counts, too, if it began well before the first certain leader was
+        # elected. Its node cannot have led a later term before this term had its leader.
         earlier = (
             each for each in rivals if _claim_start_ns(each) + HOLD_NS <= certain[0].after_ns
         )
@@ -113,12 +132,23 @@ def record_leaders(incarnations: Sequence[Incarnation], ledger: Ledger) -> None:
             ledger.record_leader(term, claim.streak.witness(f"led term {term}"))
 
 
+def _nodes_with_term_and_role(incarnations: Sequence[Incarnation]) -> set[str]:
+    polls = chain.from_iterable(incarnation.statuses for incarnation in incarnations)
+    return {
+        poll.node for poll in polls if poll.status.term is not None and poll.status.role is not None
+    }
+
+
 def _claim_start_ns(claim: LeaderClaim) -> int:
     return claim.streak.polls[0].requested
 
 
 def _has_no_other_term(claim: LeaderClaim, leaders: dict[int, str]) -> bool:
-    """Return whether other nodes led all the later terms that ``claim`` might stand for."""
+    """Return whether other nodes led all the later terms that ``claim`` might stand for.
+
+    Suppose that n1 shows "leader, term 1" and next "follower, term 2". It led term 1 or term 2. If
+    ``leaders`` says that n2 led term 2, then n1 led term 1.
+    """
     node = claim.streak.polls[0].node
     last = claim.next_term or 0
     terms = range(claim.term + 1, last + 1)
@@ -127,13 +157,15 @@ def _has_no_other_term(claim: LeaderClaim, leaders: dict[int, str]) -> bool:
 
 def record_states(incarnations: Sequence[Incarnation], ledger: Ledger) -> None:
     """Enter in ``ledger`` the states of nodes that still differ at the end of the run."""
-    states = [shown for incarnation in incarnations if (shown := _states_by_index(incarnation))]
+    states = [_states_by_index(incarnation) for incarnation in incarnations]
     healed_ns = max((incarnation.healed_ns for incarnation in incarnations), default=0)
     for one, other in combinations(states, 2):
         last = max(one.keys() & other.keys(), default=None)
         if last is not None and one[last][-1].status.digest == other[last][-1].status.digest:
             ledger.violations.checked.add(Invariant.DETERMINISM)
-        if (index := _lasting_difference(one, other, healed_ns)) is not None:
+
+        index = _lasting_difference(one, other, healed_ns)
+        if index is not None:
             for streak in (one[index][-1], other[index][-1]):
                 digest = streak.status.digest
                 assert isinstance(digest, int | str), "a stored digest is a number or a text"
@@ -141,17 +173,19 @@ def record_states(incarnations: Sequence[Incarnation], ledger: Ledger) -> None:
                 ledger.record_state(index, digest, witness)
 
 
-def _states_by_index(incarnation: Incarnation) -> dict[int, list[Streak]]:
+def _states_by_index(incarnation: Incarnation) -> _States:
     """Return the streaks with a digest, by their applied index.
 
-    A state also rests while entries that change nothing raise its index.
+    Entries that change nothing may keep raising the index, so that no streak lasts. A streak
+    therefore also counts as settled if it lies well inside the time of the node's last digest.
     """
-    states: dict[int, list[Streak]] = {}
-    last = deque(incarnation.streaks(lambda status: status.digest), maxlen=1)
+    states: _States = {}
+    last_digest = deque(incarnation.streaks(lambda status: status.digest), maxlen=1)
     for streak in incarnation.streaks(lambda status: (status.applied_index, status.digest)):
-        if (index := streak.status.applied_index) and has_committed_state(streak.status):
+        index = streak.status.applied_index
+        if index and has_committed_state(streak.status):
             is_settled = streak.is_settled or _is_well_inside(
-                streak, last[0], incarnation.healed_ns
+                streak, last_digest[0], incarnation.healed_ns
             )
             states.setdefault(index, []).append(replace(streak, is_settled=is_settled))
     return states
@@ -166,40 +200,56 @@ def _is_well_inside(streak: Streak, whole: Streak, healed_ns: int) -> bool:
     )
 
 
-def _lasting_difference(
-    one: dict[int, list[Streak]], other: dict[int, list[Streak]], healed_ns: int
-) -> int | None:
-    """Return an index at which two nodes differ, if neither a lag nor a stall explains that.
-
-    They either rest in different states, or work through several indexes until the end and never
-    agree.  In that case the indexes must be consecutive, and each digest seen at only one of them.
-    Otherwise a digest may just be older or newer than the index that was reported with it.
-    """
-    indexes: dict[object, set[int]] = {}
-    for index, streaks in (*one.items(), *other.items()):
-        for streak in streaks:
-            indexes.setdefault(streak.status.digest, set()).add(index)
-
-    def differ(index: int) -> bool:
-        digests = {streak.status.digest for streak in one[index]}
-        return digests.isdisjoint(streak.status.digest for streak in other[index])
-
-    def is_steady(streak: Streak) -> bool:
-        is_unique = len(indexes[streak.status.digest]) == 1
-        return (
-            is_unique and streak.held_for(SHORT_HOLD_NS) and streak.polls[0].requested >= healed_ns
-        )
-
+def _lasting_difference(one: _States, other: _States, healed_ns: int) -> int | None:
+    """Return an index at which two nodes differ, if neither a lag nor a stall explains that."""
     common = sorted(one.keys() & other.keys(), reverse=True)
     for index in common:
         this, that = one[index][-1], other[index][-1]
         if this.is_settled and that.is_settled:
             return None if this.status.digest == that.status.digest else index
-    diverged = [i for i in takewhile(differ, common) if all(map(is_steady, (*one[i], *other[i])))]
-    if len(diverged) >= POLLS_MIN and diverged[0] - diverged[-1] < len(diverged):
-        last, first = (one[index][0].polls[0].requested for index in (diverged[0], diverged[-1]))
-        return diverged[-1] if last - first >= LONG_HOLD_NS else None
-    return None
+    return _start_of_divergence(one, other, common, healed_ns)
+
+
+def _start_of_divergence(
+    one: _States, other: _States, common: Sequence[int], healed_ns: int
+) -> int | None:
+    """Return the index from which two nodes that keep applying entries never agree again.
+
+    ``common`` has the indexes that both nodes showed, the highest first. A digest may be older or
+    newer than the index that was reported with it, so only the first of these cases is a proof::
+
+        index   1 2 3 4 5      index   1 2 3 4 5      index   2 4 6 8
+        n0      a b c d e      n0      b c d e f      n0      a c e g
+        n1      a b X Y Z      n1      a b c d e      n1      b d f h
+
+    In the second case, n1's digest only lags; so each digest must be seen at just one index. In the
+    third, it may lag by less than a batch; so the indexes must be consecutive.
+    """
+    indexes_by_digest: dict[object, set[int]] = {}
+    for index, streaks in (*one.items(), *other.items()):
+        for streak in streaks:
+            indexes_by_digest.setdefault(streak.status.digest, set()).add(index)
+
+    def differ(index: int) -> bool:
+        digests = {streak.status.digest for streak in one[index]}
+        return digests.isdisjoint(streak.status.digest for streak in other[index])
+
+    def is_steady(index: int) -> bool:
+        return all(
+            len(indexes_by_digest[streak.status.digest]) == 1
+            and streak.held_for(SHORT_HOLD_NS)
+            and streak.polls[0].requested >= healed_ns
+            for streak in (*one[index], *other[index])
+        )
+
+    diverged = [index for index in takewhile(differ, common) if is_steady(index)]
+    if len(diverged) < POLLS_MIN:
+        return None
+
+    highest, lowest = diverged[0], diverged[-1]
+    are_consecutive = highest - lowest < len(diverged)
+    lasted_ns = one[highest][0].polls[0].requested - one[lowest][0].polls[0].requested
+    return lowest if are_consecutive and lasted_ns >= LONG_HOLD_NS else None
 
 
 @dataclass(frozen=True, slots=True)
@@ -224,26 +274,28 @@ def check_terms(
         all_claims = list(leader_claims(incarnation))
         led = {claim.term: claim.streak for claim in all_claims}
         certain = {claim.term: claim.streak for claim in all_claims if claim.is_certain}
+
         for streak in incarnation.streaks(lambda status: status.term):
-            if (term := streak.status.term) is None:
+            term = streak.status.term
+            if term is None:
                 continue
-            if floor and is_hit_between(floor.streak.polls[0], streak.polls[-1], data_loss_times):
+            if floor and has_fault_between(
+                floor.streak.polls[0], streak.polls[-1], data_loss_times
+            ):
                 floor = None
-            if floor is None or term >= floor.term:
-                if floor is not None:
-                    violations.checked.add(Invariant.TERMS)
-                if term in led or _has_committed(streak):
-                    floor = _TermFloor(term, term in led, led.get(term, streak))
-            elif regression := _regression_witness(incarnation, certain, streak, floor):
-                verb = "led" if floor.was_leader else "committed entries in"
-                violations.report(
-                    Invariant.TERMS,
-                    f"{regression.node} went back to term {term} after it had {verb} term"
-                    f" {floor.term}",
-                    floor.streak.witness(f"{verb} term {floor.term}"),
-                    regression,
-                    blamed=regression,
-                )
+
+            if floor and term < floor.term:
+                witness = _regression_witness(incarnation, certain, streak, floor)
+                if witness:
+                    _report_regression(term, floor, witness, violations)
+                continue
+
+            if floor:
+                violations.checked.add(Invariant.TERMS)
+            if term in led:
+                floor = _TermFloor(term, was_leader=True, streak=led[term])
+            elif _has_committed(streak):
+                floor = _TermFloor(term, was_leader=False, streak=streak)
 
 
 def _regression_witness(
@@ -251,22 +303,28 @@ def _regression_witness(
 ) -> PollWitness | None:
     """Return the proof that a node was really in the term of ``lower``, or ``None``.
 
-    A node that reads its disk shows term 0 or old terms, too.  But it does not lead them, it does
-    not stay in them once it has caught up, and it does not go on to win its old term a second time.
-    ``led`` has the terms that it certainly led in this incarnation.
+    A correct node shows term 0 or old terms, too, while it reads its disk. So we look for three
+    things that such a node never does. ``led`` has the terms that the node certainly led in this
+    incarnation.
     """
-    term, floor_streak = lower.status.term, floor.streak
+    term = lower.status.term
+
+    # 1. It leads the old term.
     if term in led and lower.polls[0].requested <= led[term].polls[0].requested:
         return led[term].witness(f"led term {term}")
+
+    # 2. It led term 5, takes part in term 4 after a restart, and then wins term 5 a second time.
     reelection = led.get(floor.term) if floor.was_leader else None
     if (
         reelection is not None
-        and reelection.polls[0].incarnation != floor_streak.polls[0].incarnation
+        and reelection.polls[0].incarnation != floor.streak.polls[0].incarnation
         and lower.status.role in ("follower", "candidate")
         and lower.held_for(SHORT_HOLD_NS)
     ):
         return lower.witness(f"was in term {term}, and then won term {floor.term} once more")
-    has_caught_up = partial(_has_caught_up, term, floor_streak.status)
+
+    # 3. It stays in the old term, although it has replayed its log.
+    has_caught_up = partial(_has_caught_up, term, floor.streak.status)
     for streak in incarnation.streaks(has_caught_up):
         first = streak.polls[0]
         if has_caught_up(first.status) and first in lower.polls and streak.is_certain():
@@ -275,8 +333,26 @@ def _regression_witness(
 
 
 def _has_caught_up(term: int | None, before: Status, status: Status) -> bool:
-    now, then = progress_index(status), progress_index(before)
-    return status.term == term and (bool(term) if now is None or then is None else now >= then)
+    """Return whether ``status`` is in ``term``, and has got as far in the log as ``before``."""
+    if status.term != term:
+        return False
+    index_now, index_before = progress_index(status), progress_index(before)
+    if index_now is None or index_before is None:
+        return bool(term)  # Without indexes, only term 0 shows that a node is still recovering.
+    return index_now >= index_before
+
+
+def _report_regression(
+    term: int, floor: _TermFloor, witness: PollWitness, violations: Violations
+) -> None:
+    verb = "led" if floor.was_leader else "committed entries in"
+    violations.report(
+        Invariant.TERMS,
+        f"{witness.node} went back to term {term} after it had {verb} term {floor.term}",
+        floor.streak.witness(f"{verb} term {floor.term}"),
+        witness,
+        blamed=witness,
+    )
 
 
 def _has_committed(streak: Streak) -> bool:

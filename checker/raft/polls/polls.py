@@ -2,17 +2,22 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from itertools import product
-from typing import Final
+from collections.abc import Mapping, Sequence
+from itertools import chain, product
+from typing import Final, NamedTuple
 
 from hearsay.base.units import SECOND
 from hearsay.checker.raft.ledger import Ledger
 from hearsay.checker.raft.polls.malformed_logs import check_gaps, check_order
-from hearsay.checker.raft.polls.polled_logs import holes_in, record_logs, record_single_logs
+from hearsay.checker.raft.polls.polled_logs import (
+    IndexGap,
+    holes_in,
+    record_logs,
+    record_single_logs,
+)
 from hearsay.checker.raft.polls.polled_statuses import check_terms, record_leaders, record_states
 from hearsay.checker.raft.polls.single_statuses import record_all_statuses, record_atomic_statuses
-from hearsay.checker.raft.polls.streaks import incarnations_of
+from hearsay.checker.raft.polls.streaks import Incarnation, incarnations_of
 from hearsay.checker.raft.violations import Violations
 from hearsay.checker.verdicts.verdict import Observations
 from hearsay.histories.cluster.event import Event, FaultBegan, FaultEnded, Note
@@ -37,31 +42,132 @@ def record_polls(
 ) -> Observations:
     """Enter what ``polls`` show in ``ledger``: this is a ``FactSource`` for ``check_invariants``.
 
-    ``ledger`` gets only what the polls prove.  A second ledger takes every poll at its word, and
-    what is broken there has not held, although it may not be the system's fault.
+    ``ledger`` gets only the facts that the polls prove. Any other contradiction between polls
+    becomes a warning, because it may come from an answer that was not atomic.
 
     Args:
         polls: Statuses and logs, those of each node in the order in which it was asked.
         events: The run's journal, for its faults.
     """
-    disordered = [poll for poll in polls if isinstance(poll, DisorderedLogPoll)]
     ordered = (poll for poll in polls if not isinstance(poll, DisorderedLogPoll))
     by_node = incarnations_of(ordered, _fault_times(events))
+    all_incarnations = list(chain.from_iterable(by_node.values()))
     holes = holes_in(by_node)
+    losses = {node: _fault_times(_data_losses(node, events)) for node in by_node}
 
+    _check_malformed_logs(polls, holes, events, ledger.violations)
+    _record_single_polls(by_node, holes, losses, ledger)
+
+    # The other facts come from answers that stayed the same over many polls.
+    record_leaders(all_incarnations, ledger)
+    record_states([incarnations[-1] for incarnations in by_node.values()], ledger)
+    for node, incarnations in by_node.items():
+        check_terms(incarnations, losses[node], ledger.violations)
+        record_logs(incarnations, holes, ledger)
+    ledger.finish()
+
+    return Observations(
+        used=sum(len(incarnation.polls) for incarnation in all_incarnations), what="polls"
+    )
+
+
+class _LatestLog(NamedTuple):
+    """A node's latest log, and its commit index before that was read."""
+
+    entries: Sequence[LogEntry]
+    commit_index: int
+
+
+class SuspectedViolations:
+    """Is true while the latest polls look like a violation; more polls may show a mere stall."""
+
+    def __init__(self) -> None:
+        self._latest: dict[str, Status] = {}
+        self._logs: dict[str, _LatestLog] = {}
+        self._highest_terms: dict[str, int] = {}
+        """The highest term of each node, except as a candidate, whose term may be a pre-vote."""
+        self._leaders: dict[int | None, set[str]] = {}
+        """For each term, the nodes that claimed to lead it."""
+        self._digests: dict[int, dict[str, object]] = {}
+        """For each applied index, the digest of each node."""
+        self._differ: dict[frozenset[str], bool] = {}
+        """For each pair of nodes, whether their digests differed when they were last compared."""
+
+    def record_status(self, node: str, status: Status) -> None:
+        self._latest[node] = status
+        if status.term is not None and status.role == LEADER:
+            self._leaders.setdefault(status.term, set()).add(node)
+        if status.term is not None and "candidate" not in (status.role or ""):
+            self._highest_terms[node] = max(status.term, self._highest_terms.get(node, 0))
+
+        if status.applied_index and status.digest is not None:
+            digests = self._digests.setdefault(status.applied_index, {})
+            digests[node] = status.digest
+            for other, digest in digests.items():
+                self._differ[frozenset((node, other))] = digest != status.digest
+
+    def record_log(self, node: str, log: Sequence[LogEntry]) -> None:
+        commit_index = self._latest.get(node, Status()).commit_index or 0
+        self._logs[node] = _LatestLog(log, commit_index)
+
+    def __bool__(self) -> bool:
+        return self._statuses_conflict() or self._logs_conflict()
+
+    def _statuses_conflict(self) -> bool:
+        """Return whether states differ, a node's term had two leaders, or its term went back."""
+        if any(self._differ.values()):
+            return True
+        for node, status in self._latest.items():
+            leaders = self._leaders.get(status.term, set())
+            if node in leaders and len(leaders) > 1:
+                return True
+            if status.term is not None and status.term < self._highest_terms.get(node, 0):
+                return True
+        return False
+
+    def _logs_conflict(self) -> bool:
+        """Return whether a log lacks a commit that it should have, or contradicts one."""
+        for (node, own), other in product(self._logs.items(), self._logs.values()):
+            # A leader must have the commits of every node, and a follower only its own.
+            is_leader = self._latest.get(node, Status()).role == LEADER
+            required_index = other.commit_index if is_leader else own.commit_index
+            if own.entries and own.entries[-1].index < required_index:
+                return True
+            if _last_common_commit_differs(own, other):
+                return True
+        return False
+
+
+def _last_common_commit_differs(own: _LatestLog, other: _LatestLog) -> bool:
+    committed = slice_log(own.entries, 0, min(own.commit_index, other.commit_index) + 1)
+    if not committed:
+        return False
+    last = committed[-1]
+    return any(entry != last for entry in slice_log(other.entries, last.index, last.index + 1))
+
+
+def _check_malformed_logs(
+    polls: Sequence[NodePoll], holes: set[IndexGap], events: Sequence[Event], violations: Violations
+) -> None:
     logs: dict[str, list[LogPoll]] = {}
     for poll in polls:
         if isinstance(poll, LogPoll):
             logs.setdefault(poll.node, []).append(poll)
-    check_gaps(holes, logs, ledger.violations)
+    check_gaps(holes, logs, violations)
+
     # If all logs are disordered alike, the run has ended with an error in the method ``log``.
     if not any(isinstance(event, Note) and event.topic == "user-error" for event in events):
-        check_order(disordered, logs, ledger.violations)
+        disordered = [poll for poll in polls if isinstance(poll, DisorderedLogPoll)]
+        check_order(disordered, logs, violations)
 
-    all_incarnations = [
-        incarnation for incarnations in by_node.values() for incarnation in incarnations
-    ]
-    losses = {node: _fault_times(_data_losses(node, events)) for node in by_node}
+
+def _record_single_polls(
+    by_node: Mapping[str, Sequence[Incarnation]],
+    holes: set[IndexGap],
+    losses: Mapping[str, Sequence[range]],
+    ledger: Ledger,
+) -> None:
+    """Enter the atomic statuses in ``ledger``, and warn of contradictions among all polls."""
     unproven = Ledger(Violations(), dict(ledger.leaders))
     for node, incarnations in by_node.items():
         statuses = [poll for incarnation in incarnations for poll in incarnation.statuses]
@@ -70,68 +176,6 @@ def record_polls(
         record_single_logs(incarnations, holes, unproven)
     unproven.finish()
     ledger.violations.unproven += unproven.violations.anomalies()
-    record_leaders(all_incarnations, ledger)
-    record_states([incarnations[-1] for incarnations in by_node.values()], ledger)
-    for node, incarnations in by_node.items():
-        check_terms(incarnations, losses[node], ledger.violations)
-        record_logs(incarnations, holes, ledger)
-    ledger.finish()
-    return Observations(
-        used=sum(len(incarnation.polls) for incarnation in all_incarnations), what="polls"
-    )
-
-
-class SuspectedViolations:
-    """Is true while the latest polls look like a violation; more polls may show a mere stall."""
-
-    def __init__(self) -> None:
-        self._latest: dict[str, Status] = {}
-        self._terms: dict[str, int] = {}
-        self._leaders: dict[int | None, set[str]] = {}
-        self._digests: dict[int, dict[str, object]] = {}
-        self._differ: dict[frozenset[str], bool] = {}
-        self._logs: dict[str, tuple[Sequence[LogEntry], int]] = {}
-        """Each node's latest log, and its commit index before that was read."""
-
-    def record_status(self, node: str, status: Status) -> None:
-        self._latest[node] = status
-        if status.term is not None and status.role == LEADER:
-            self._leaders.setdefault(status.term, set()).add(node)
-        if status.term is not None and "candidate" not in (status.role or ""):
-            self._terms[node] = max(status.term, self._terms.get(node, 0))
-        if status.applied_index and status.digest is not None:
-            digests = self._digests.setdefault(status.applied_index, {})
-            digests[node] = status.digest
-            for other, digest in digests.items():
-                self._differ[frozenset((node, other))] = digest != status.digest
-
-    def record_log(self, node: str, log: Sequence[LogEntry]) -> None:
-        self._logs[node] = log, self._latest.get(node, Status()).commit_index or 0
-
-    def __bool__(self) -> bool:
-        return self._statuses_conflict() or self._logs_conflict()
-
-    def _logs_conflict(self) -> bool:
-        """Return whether a log lacks a commit that it should have, or contradicts one."""
-        for (node, (log, own_commit)), (_, (other, commit_index)) in product(
-            self._logs.items(), repeat=2
-        ):
-            is_leader = self._latest.get(node, Status()).role == LEADER
-            if log and log[-1].index < (commit_index if is_leader else own_commit):
-                return True
-            shared = slice_log(log, 0, min(own_commit, commit_index) + 1)[-1:]
-            if any(
-                e != mine for mine in shared for e in slice_log(other, mine.index, mine.index + 1)
-            ):
-                return True
-        return False
-
-    def _statuses_conflict(self) -> bool:
-        return any(self._differ.values()) or any(
-            {node} < self._leaders.get(status.term, set())
-            or (status.term is not None and status.term < self._terms.get(node, 0))
-            for node, status in self._latest.items()
-        )
 
 
 def _fault_times(events: Sequence[Event]) -> list[range]:

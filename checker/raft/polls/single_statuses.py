@@ -11,10 +11,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from itertools import groupby, pairwise
-from typing import Final
+from typing import Final, NamedTuple
 
 from hearsay.checker.raft.ledger import Ledger
-from hearsay.checker.raft.polls.streaks import PollWitness, has_committed_state, is_hit_between
+from hearsay.checker.raft.polls.streaks import PollWitness, has_committed_state, has_fault_between
 from hearsay.checker.raft.violations import Invariant, Violations
 from hearsay.histories.cluster.poll import LEADER, StatusPoll
 
@@ -25,7 +25,7 @@ _ROLES_IN_TERM: Final = (LEADER, "follower", "secondary")
 def record_all_statuses(
     polls: Sequence[StatusPoll], losses: Sequence[range], ledger: Ledger
 ) -> None:
-    """Enter in ``ledger`` what ``polls`` suggest."""
+    """Enter all ``polls`` in ``ledger``, atomic or not. A contradiction is then only a warning."""
     _record_facts(polls, ledger)
     _check_commits(polls, losses, ledger.violations)
     _check_terms(polls, losses, ledger.violations, (*_ROLES_IN_TERM, None))
@@ -34,14 +34,16 @@ def record_all_statuses(
 def record_atomic_statuses(
     polls: Sequence[StatusPoll], losses: Sequence[range], ledger: Ledger
 ) -> None:
-    """Enter in ``ledger`` what ``polls`` prove."""
+    """Enter the atomic ones of ``polls`` in ``ledger``. A contradiction is then a violation."""
     polls = [poll for poll in polls if poll.status.atomic]
     _record_facts(polls, ledger)
     _check_commits(polls, losses, ledger.violations)
     for _, incarnation in groupby(polls, lambda poll: poll.incarnation):
         _check_terms(incarnation, losses, ledger.violations, _ROLES_IN_TERM)
-    # A kill may take a term that was not stored yet, and a node that replays its log shows old
-    # terms.  But a leader has stored its term, and has finished its replay.
+
+    # Across restarts, we compare only the terms that a node led. A kill may take a term that was
+    # not stored yet, and a node that replays its log shows old terms. But a leader has stored its
+    # term, and has finished its replay.
     leading = (poll for poll in polls if poll.status.role == LEADER)
     _check_terms(leading, losses, ledger.violations, (LEADER,))
 
@@ -66,13 +68,15 @@ def _record_facts(polls: Sequence[StatusPoll], ledger: Ledger) -> None:
 def _check_commits(
     polls: Sequence[StatusPoll], losses: Sequence[range], violations: Violations
 ) -> None:
-    for before, after in pairwise(it for it in polls if it.status.commit_index is not None):
+    """Report if a node's commit index goes back."""
+    with_commit_index = (poll for poll in polls if poll.status.commit_index is not None)
+    for before, after in pairwise(with_commit_index):
         old, new = before.status.commit_index or 0, after.status.commit_index or 0
         # A node gives up its commit index when it restarts, or starts over with an empty log.
         if (
             before.incarnation == after.incarnation
             and 0 < new < old
-            and not is_hit_between(before, after, losses)
+            and not has_fault_between(before, after, losses)
         ):
             violations.report(
                 Invariant.COMMIT_POINTS,
@@ -82,6 +86,11 @@ def _check_commits(
             )
 
 
+class _ShownTerm(NamedTuple):
+    term: int
+    poll: StatusPoll
+
+
 def _check_terms(
     polls: Iterable[StatusPoll],
     losses: Sequence[range],
@@ -89,11 +98,11 @@ def _check_terms(
     roles: Sequence[str | None],
 ) -> None:
     """Report if a node shows a lower term than it last showed in one of ``roles``."""
-    floor: tuple[int, StatusPoll] | None = None
+    floor: _ShownTerm | None = None
     for poll in polls:
         if (term := poll.status.term) is None:
             continue
-        if floor is not None and term != floor[0] and not is_hit_between(floor[1], poll, losses):
+        if floor and term != floor.term and not has_fault_between(floor.poll, poll, losses):
             violations.checked.add(Invariant.TERMS)
             old, before = floor
             if term < old:
@@ -105,7 +114,7 @@ def _check_terms(
                     _witness(poll, f"was in term {term}"),
                 )
         if poll.status.role in roles:
-            floor = term, poll
+            floor = _ShownTerm(term, poll)
 
 
 def _witness(poll: StatusPoll, description: str) -> PollWitness:
