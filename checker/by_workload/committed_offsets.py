@@ -13,7 +13,8 @@ A log's committed offset tells a new consumer where to resume.  These are the ru
 2.  It is not below an offset that the same node has listed before (nonmonotonic-commit), or whose
     commit the same node has acknowledged (lost-commit).
 
-    A commit may overwrite a higher one, and gossip may then raise it part of the way.  So a lower
+    Suppose that a node acknowledges a commit of 9, and then lists 5.  That is correct if a late
+    commit of 5 has overwritten the 9, or one of 3 has, and gossip then raised it to 5.  So a lower
     answer is wrong only if the node acknowledged, before the higher commit began, every commit that
     the answer may stem from and every still lower one that it was asked for.  Commits at different
     nodes count as unordered, as they may be in a sequentially consistent store.
@@ -90,9 +91,8 @@ class CommittedOffsets:
     def missing_answers(self) -> str:
         """Name the answers that were asked for and never came, in the plural; "" if none."""
         names = {Commit: "acknowledged commits", ListCommitted: "listed offsets"}
-        return " or ".join(
-            names[kind] for kind in names if kind in self._requested - self._answered
-        )
+        unanswered = self._requested - self._answered
+        return " or ".join(names[kind] for kind in names if kind in unanswered)
 
     @property
     def listed_count(self) -> int:
@@ -104,23 +104,29 @@ class CommittedOffsets:
         yield from self._malformed
         is_single_node = len(set(map(_node, self._history.ops))) == 1
         for log in self._logs.values():
-            for node, answers in log.listed.items():
-                ops = (answer.op for answer in answers)
-                finals = final_reads(ops, self._history, are_marked=True)
-                before: list[_Offset] = []
-                for answer in answers:
-                    if answer.offset > max(0, first_offsets.get(log.key, 1)) and not log.origins(
-                        answer
-                    ):
-                        yield _uncommitted_anomaly(log, answer)
-                        continue
-                    required = (
-                        log.acknowledged[node] if is_single_node or answer.op in finals else []
-                    )
-                    if violation := _check_regression(log, answer, required, before):
-                        yield violation
-                    else:
-                        before.append(answer)
+            none_yet_max = max(0, first_offsets.get(log.key, 1))
+            for node in log.listed:
+                yield from self._check_node(log, node, none_yet_max, is_single_node=is_single_node)
+
+    def _check_node(
+        self, log: _Log, node: Hashable, none_yet_max: int, *, is_single_node: bool
+    ) -> Iterator[Anomaly]:
+        """Check the answers of ``node``. Any offset up to ``none_yet_max`` may mean "none yet"."""
+        answers = log.listed[node]
+        finals = final_reads((answer.op for answer in answers), self._history, are_marked=True)
+        correct: list[_Offset] = []
+        for answer in answers:
+            if answer.offset > none_yet_max and not log.origins(answer):
+                yield _uncommitted_anomaly(log, answer)
+                continue
+
+            must_show_commits = is_single_node or answer.op in finals
+            acknowledged = log.acknowledged[node] if must_show_commits else []
+            violation = _check_regression(log, answer, acknowledged, correct)
+            if violation:
+                yield violation
+            else:
+                correct.append(answer)
 
     def _record(self, op: Op, step: Commit | ListCommitted, answer: Value) -> None:
         log = self._logs.setdefault(step.key, _Log(step.key))
@@ -157,7 +163,8 @@ def _uncommitted_anomaly(log: _Log, answer: _Offset) -> Anomaly:
 def _check_regression(
     log: _Log, answer: _Offset, acknowledged: list[_Offset], listed: list[_Offset]
 ) -> Anomaly | None:
-    """Report if ``answer`` is unlawfully below an earlier commit or answer of its node."""
+    """Report if ``answer`` breaks rule 2, given what its node ``acknowledged`` and ``listed``."""
+    # Any of these commits explains the answer, if it can have come after the higher one.
     node = _node(answer.op)
     lower = [
         op
@@ -165,29 +172,34 @@ def _check_regression(
         if offset < answer.offset and _node(op) == node
     ]
     lower += log.origins(answer)
+
     for earlier, is_commit in ((acknowledged, True), (listed, False)):
         for higher in reversed(earlier):
             if higher.offset <= max(answer.offset, 0) or not precedes(higher.op, answer.op):
                 continue
-            later = [higher.op] if is_commit else log.origins(higher)
-            # An earlier answer that stems from no commit meant "none yet".
-            if later and all(_is_before(old, new) for old in lower for new in later):
-                kind, verb = _LOST if is_commit else _NONMONOTONIC
-                shown = "nothing" if answer.offset < 0 else answer.offset
-                text = (
-                    f"{_describe_listing(log, answer.op, shown)}"
-                    f", although it had {verb} {higher.offset}, and no lower commit can have "
-                    "replaced that"
-                )
-                return anomaly(kind, _SOURCE, (higher.op, answer.op), text)
+            higher_commits = [higher.op] if is_commit else log.origins(higher)
+            if not higher_commits:
+                continue  # An earlier answer that stems from no commit meant "none yet".
+            if all(_is_before(old, new) for old in lower for new in higher_commits):
+                return _regression_anomaly(log, answer, higher, is_commit=is_commit)
     return None
 
 
-_LOST: Final = "lost-commit", "acknowledged a commit of offset"
-_NONMONOTONIC: Final = "nonmonotonic-commit", "already listed offset"
+def _regression_anomaly(log: _Log, answer: _Offset, higher: _Offset, *, is_commit: bool) -> Anomaly:
+    if is_commit:
+        kind, verb = "lost-commit", "acknowledged a commit of offset"
+    else:
+        kind, verb = "nonmonotonic-commit", "already listed offset"
+    shown = "nothing" if answer.offset < 0 else answer.offset
+    text = (
+        f"{_describe_listing(log, answer.op, shown)}, although it had {verb} {higher.offset}, and"
+        " no lower commit can have replaced that"
+    )
+    return anomaly(kind, _SOURCE, (higher.op, answer.op), text)
 
 
 def _is_before(old: Op, new: Op) -> bool:
+    """Return whether one node got both commits, and acknowledged ``old`` before ``new`` began."""
     return isinstance(old.outcome, Ok) and _node(old) == _node(new) and precedes(old, new)
 
 

@@ -1,4 +1,8 @@
-"""Complete a proof with the failed or refused calls that alone can have written what it reads."""
+"""Add to an anomaly's evidence the failed writes whose values its operations read.
+
+Suppose that a read returns 7, and the only write of 7 was reported as failed. Whoever reads the
+anomaly needs to see that write, although the checker left it out.
+"""
 
 from __future__ import annotations
 
@@ -27,37 +31,43 @@ from hearsay.histories.op import Op, precedes
 
 
 def with_failed_sources(verdict: Verdict, history: History) -> Verdict:
-    """Return ``verdict`` with such a call for each value in its evidence that has no other source.
+    """Return ``verdict`` with a failed write for each value read that has no other source.
 
     Cost: O(n) if the verdict is invalid.
     """
     if not isinstance(verdict, Invalid):
         return verdict
-    failed: dict[tuple[str, Hashable], Op] = {}
+    failed = _values_with_only_failed_writes(history)
+
+    def sources_of(read: Op) -> Iterator[Op]:
+        for step, answer in item_steps(read.call, read.outcome):
+            for value in identities_of(elements_of(answer)):
+                source = failed.get((key_of(step), value))
+                if source and not precedes(read, source):
+                    yield source
+
+    def with_sources(anomaly: Anomaly) -> Anomaly:
+        sources = [source for index in anomaly.evidence for source in sources_of(history.op(index))]
+        return replace(anomaly, ops=sources)
+
+    return replace(verdict, anomalies=tuple(map(with_sources, verdict.anomalies)))
+
+
+def _values_with_only_failed_writes(history: History) -> dict[tuple[str, Hashable], Op]:
+    """Map each (key, value) that only failed or refused calls wrote to the first of those calls."""
     written = {
         (key, value)
         for key, initial in history.initial.contents.items()
         for value in identities_of(elements_of(initial))
     }
+    failed: dict[tuple[str, Hashable], Op] = {}
     for op in history.ops:
         for key, value, is_refused in attempted_writes(op):
             if is_refused or isinstance(op.outcome, Failed):
                 failed.setdefault((key, fast_value_key(value)), op)
             else:
                 written.add((key, fast_value_key(value)))
-
-    def completed(anomaly: Anomaly) -> Anomaly:
-        sources = [
-            source
-            for op in map(history.op, anomaly.evidence)
-            for step, answer in item_steps(op.call, op.outcome)
-            for value in identities_of(elements_of(answer))
-            if (key_of(step), value) not in written
-            if (source := failed.get((key_of(step), value))) and not precedes(op, source)
-        ]
-        return replace(anomaly, ops=sources)
-
-    return replace(verdict, anomalies=tuple(map(completed, verdict.anomalies)))
+    return {write_id: op for write_id, op in failed.items() if write_id not in written}
 
 
 def attempted_writes(op: Op) -> Iterator[tuple[str, Value, bool]]:

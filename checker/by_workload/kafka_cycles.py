@@ -51,7 +51,8 @@ def _components(
     for dep in dependencies:
         by_edge.setdefault((dep.earlier.index, dep.later.index), dep)
     for component in cyclic_components(list(by_edge)):
-        yield {index for index, _ in component}, [by_edge[it] for it in shortest_cycle(component)]
+        members = {index for index, _ in component}
+        yield members, [by_edge[edge] for edge in shortest_cycle(component)]
 
 
 def _anomaly(cycle: Sequence[LogDependency]) -> Anomaly:

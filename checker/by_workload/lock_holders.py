@@ -28,31 +28,40 @@ def check_with_killed_holders(history: History, check: Callable[[History], Verdi
     """
     if history.locks_end_with_holder:
         return _check_renumbered(history, _with_releases(history), check)
-    if not isinstance(verdict := check(history), Invalid):
+
+    verdict = check(history)
+    if not isinstance(verdict, Invalid):
         return verdict
     ops = _with_releases(history)
     has_kills = any(op.index < 0 for op in ops)
     if not has_kills or isinstance(_check_renumbered(history, ops, check), Invalid):
         return verdict
-    return replace(verdict, anomalies=tuple(replace(it, hint=_HINT) for it in verdict.anomalies))
+    with_hints = tuple(replace(anomaly, hint=_HINT) for anomaly in verdict.anomalies)
+    return replace(verdict, anomalies=with_hints)
 
 
 def _with_releases(history: History) -> list[Op]:
     """Return the operations, with a release of index -1 for each lock whose holder was killed."""
     # A user's own kind of fault may kill, too.
-    kills = [it for it in history.faults if effects_of(it.kind, _KILLS) & _KILLS]
+    kills = [fault for fault in history.faults if effects_of(fault.kind, _KILLS) & _KILLS]
     processes = count(max((op.process for op in history.ops), default=0) + 1)
     ops = list(history.ops)
+
+    # We go backwards in time, so this has the next acknowledged release of each (lock, owner).
     releases: dict[Hashable, Op] = {}
     for op in reversed(history.ops):
         if type(call := op.call) is Release and isinstance(op.outcome, Ok):
             releases[call.key, call.owner] = op
         elif type(call) is Acquire and not isinstance(op.outcome, Failed):
             release = releases.pop((call.key, call.owner), None)
-            times = [it.began for it in kills if op.node in it.nodes and op.invoked <= it.ended]
-            killed_at = min(times, default=FOREVER)
-            if killed_at >= (release.completed if release else FOREVER):
-                continue
+            kill_times = [
+                kill.began for kill in kills if op.node in kill.nodes and op.invoked <= kill.ended
+            ]
+            killed_at = min(kill_times, default=FOREVER)
+            released_at = release.completed if release else FOREVER
+            if killed_at >= released_at:
+                continue  # No kill hit the node while it held the lock.
+
             if release:  # A node that was started again may acknowledge the release of any lock.
                 ops.remove(release)
                 killed_at = min(killed_at, release.invoked)

@@ -80,6 +80,30 @@ def reads_without_origin(
 
     Only the read that completed first is reported for each. Cost: O(values written and read).
     """
+    writes, reads = _writes_and_reads(history)
+    checked = defaultdict[str, set[Hashable]](set)
+    for key, initial in history.initial.contents.items():
+        checked[key].update(identities_of(elements_of(initial)))
+
+    for op, keys in sorted(reads, key=lambda read: read[0].completed):
+        assert isinstance(op.outcome, Ok)
+        for key, answer in zip(keys, op.outcome.values, strict=True):
+            known = checked[key]
+            elements = elements_of(answer)
+            for element_id, element in zip(identities_of(elements), elements, strict=True):
+                if element_id in known:
+                    continue
+                known.add(element_id)
+                description = f"{describe_value(element)} was read from {describe_key(key)}"
+                sources = writes.get((key, element_id), ())
+                if violation := check_origin(op, sources, description, labels, element):
+                    yield violation
+
+
+def _writes_and_reads(
+    history: History,
+) -> tuple[dict[tuple[str, Hashable], list[Op]], list[tuple[Op, list[str]]]]:
+    """Return the writes of each (key, value), and each answered read with the keys that it read."""
     writes: dict[tuple[str, Hashable], list[Op]] = {}
     reads: list[tuple[Op, list[str]]] = []
     for op in history.ops:
@@ -94,20 +118,4 @@ def reads_without_origin(
                     pass
         if keys and isinstance(op.outcome, Ok):
             reads.append((op, keys))
-    checked = defaultdict[str, set[Hashable]](set)
-    for key, initial in history.initial.contents.items():
-        checked[key].update(identities_of(elements_of(initial)))
-    for op, keys in sorted(reads, key=lambda read: read[0].completed):
-        assert isinstance(op.outcome, Ok)
-        for key, answer in zip(keys, op.outcome.values, strict=True):
-            known = checked[key]
-            elements = elements_of(answer)
-            for element_id, element in zip(identities_of(elements), elements, strict=True):
-                if element_id in known:
-                    continue
-                known.add(element_id)
-                description = f"{describe_value(element)} was read from {describe_key(key)}"
-                if violation := check_origin(
-                    op, writes.get((key, element_id), ()), description, labels, element
-                ):
-                    yield violation
+    return writes, reads

@@ -34,11 +34,12 @@ def stable_latencies(history: History) -> list[Metric]:
     Cost: O(elements * reads) for each set.
     """
     latencies = sorted(each for part in history.by_key().values() for each in _latencies_ms(part))
+    if not latencies:
+        return []
     count = len(latencies)
     return [
         Metric(metric, latencies[min(count - 1, int(count * quantile))], "ms")
         for metric, quantile in _QUANTILES.items()
-        if latencies
     ]
 
 
@@ -55,17 +56,21 @@ def _latencies_ms(part: History) -> Iterator[int]:
                 reads.append((op, identities_of(elements_of(value))))
             case _:
                 pass
+    if not reads:
+        return
+
+    # A read may show an element before its addition is acknowledged.
     unseen = set(known_at_ns)
     for read, ids in sorted(reads, key=lambda each: each[0].completed):
         for element_id in unseen.intersection(ids):
             known_at_ns[element_id] = min(known_at_ns[element_id], read.completed)
             unseen.remove(element_id)
+
     # Going back in time, ``stable`` has the stable elements that every later read has.
-    stable = (
-        {element_id for element_id in reads[-1][1] if element_id in known_at_ns} if reads else set()
-    )
+    _, last_ids = reads[-1]
+    stable = {element_id for element_id in last_ids if element_id in known_at_ns}
     for read, ids in reversed(reads):
         for element_id in stable.difference(ids):
             stable.remove(element_id)
             yield max(0, read.invoked + 1 - known_at_ns[element_id]) // 1_000_000
-    yield from (0 for _ in stable)
+    yield from (0 for _ in stable)  # No read ever missed these.

@@ -29,6 +29,16 @@ def check_store_versions(history: History) -> Verdict | None:
     ops = [op for op in history.ops if type(op.outcome) is Ok and op.outcome.version is not UNSET]
     if not ops:
         return None
+
+    stale = _stale_answers(ops)
+    if not stale:
+        return conclude((), Observations(used=len(ops), what="versions of the store"))
+    shown = tuple(_anomaly(earlier, later) for earlier, later in stale[:SHOWN_MAX])
+    return Invalid(shown, more=len(stale) - len(shown))
+
+
+def _stale_answers(ops: list[Op]) -> list[tuple[Op, Op]]:
+    """Return (earlier call, later call) for each call that got a lower version than an earlier."""
     by_end = sorted(ops, key=lambda op: op.completed, reverse=True)
     newest: Op | None = None
     """The call with the highest version, of those that have ended."""
@@ -40,10 +50,7 @@ def check_store_versions(history: History) -> Verdict | None:
                 newest = ended
         if newest is not None and _version(op) < _version(newest):
             stale.append((newest, op))
-    if not stale:
-        return conclude((), Observations(used=len(ops), what="versions of the store"))
-    shown = tuple(_anomaly(*pair) for pair in stale[:SHOWN_MAX])
-    return Invalid(shown, more=len(stale) - len(shown))
+    return stale
 
 
 def _version(op: Op) -> int:
