@@ -59,21 +59,15 @@ def check_invariants(
             observations.append(source(Ledger(violations, leaders)))
         except DeadlineExceeded as stop:
             unfinished = Inconclusive(Cause.TIME_LIMIT, str(stop))
-    unproven = {anomaly.kind: anomaly for anomaly in violations.unproven}
-    for invariant in Invariant:
-        if invariant not in violations and (anomaly := unproven.get(invariant.kind)):
-            violations.checked.discard(invariant)
-            violations.required_evidence[invariant] = "polls that do not contradict it"
-            advice = _ATOMIC_ADVICE if invariant is Invariant.DETERMINISM else ""
-            warn(
-                f'polls contradict "{invariant.kind}": {anomaly.explanation}'
-                f" ({'; '.join(anomaly.details[:2])}). This may be a bug, but these polls do not"
-                f" prove it{advice}; see 'hearsay docs invariants'"
-            )
+    _warn_of_unproven(violations, warn)
+
     if violations:
         return Invalid(violations.anomalies(), scope=violations.scope(), undecided=unfinished)
-    if unfinished is not None or not violations.checked:
+    if unfinished is not None:
         return unfinished
+    if not violations.checked:
+        return None
+
     observations = [each for each in observations if each.used]
     observed = Observations(
         used=sum(each.used for each in observations),
@@ -108,6 +102,24 @@ def check_traces(traces: Mapping[str, Sequence[NodeEvent]], *, budget: Budget) -
     return monitor.finish()
 
 
+def _warn_of_unproven(violations: Violations, warn: Callable[[str], None]) -> None:
+    """Warn of each invariant that polls contradict without proof, and mark it as not checked."""
+    unproven = {anomaly.kind: anomaly for anomaly in violations.unproven}
+    for invariant in Invariant:
+        anomaly = unproven.get(invariant.kind)
+        if anomaly is None or invariant in violations:
+            continue
+
+        violations.checked.discard(invariant)
+        violations.required_evidence[invariant] = "polls that do not contradict it"
+        advice = _ATOMIC_ADVICE if invariant is Invariant.DETERMINISM else ""
+        warn(
+            f'polls contradict "{invariant.kind}": {anomaly.explanation}'
+            f" ({'; '.join(anomaly.details[:2])}). This may be a bug, but these polls do not"
+            f" prove it{advice}; see 'hearsay docs invariants'"
+        )
+
+
 def _aborted_verdict(monitor: RaftMonitor, cause: Cause, detail: str) -> Verdict:
     """Return the verdict of an aborted check: invalid if it found anomalies, else inconclusive."""
     found = monitor.anomalies()
@@ -129,7 +141,8 @@ def _monotonic_times(events: Sequence[NodeEvent]) -> Iterator[int]:
     """
     latest = None
     for event in events:
-        latest = event.at if latest is None or event.at > latest else latest
+        if latest is None or event.at > latest:
+            latest = event.at
         yield latest
 
 

@@ -1,4 +1,4 @@
-"""Compare what nodes are known to have done, however little that is and whenever it was seen.
+"""Collect facts about the nodes in a *ledger*, and report those that contradict each other.
 
 Traces and polls are both reduced to *facts* that stay true: n0 led term 3, some log had this
 entry, that entry is committed.  The order in which facts arrive does not matter.
@@ -80,11 +80,13 @@ class Ledger:
         self._by_commit_term: dict[int, KnownEntry] = {}
         """For each term, the last entry that is known to have been committed by then."""
         self._by_entry_term: dict[int, KnownEntry] = {}
-        """For each term, its last entry that was committed, nobody knows in which term."""
+        """For each term, the last of its entries that was committed, in that term or a later."""
         self._leader_logs: list[_LeaderLog] = []
         self._applied: dict[int, KnownEntry] = {}
         self._results: dict[tuple[object, ...], tuple[int | str, Witness]] = {}
+        """The first digest that was seen of the result of each applied entry."""
         self._states: dict[int, tuple[int | str, Witness]] = {}
+        """The first digest that was seen of the state at each applied index."""
 
     def record_leader(self, term: int, witness: Witness) -> None:
         """Record that ``witness.node`` led ``term``."""
@@ -104,7 +106,8 @@ class Ledger:
         if entry.term is not None:
             _keep_last(self._by_entry_term, entry.term, entry)
         elif entry.digest is None:
-            return
+            return  # An index alone cannot contradict another commit.
+
         self.mark_exercised(Invariant.COMMITTED_AGREE, self._committed.get(entry.index), entry)
         if other := _merge_or_conflict(self._committed, entry):
             self.report_logs(
@@ -137,6 +140,7 @@ class Ledger:
             )
         if result is None:
             return
+
         # Nodes that applied another entry than the first must still agree on its result.
         key = (entry.index, entry.term, entry.digest) if other else (entry.index,)
         if key in self._results:
@@ -176,17 +180,30 @@ class Ledger:
         by_entry_term = self._by_entry_term if knows_all_terms else {}
         if logs and _last_before(self._by_commit_term | by_entry_term, logs[-1].term):
             self.violations.checked.add(Invariant.LEADER_COMPLETENESS)
+
         for log in logs:
-            if (entry := _last_before(self._by_commit_term, log.term)) and self._lacks(log, entry):
+            entry = _last_before(self._by_commit_term, log.term)
+            if entry and self._lacks(log, entry):
                 self._report_gap(log, entry)
-            elif (entry := _last_before(by_entry_term, log.term)) and self._lacks(log, entry):
-                later = [each for each in logs if each.term > log.term]
-                lacking = {each.term for each in later if self._lacks(each, entry)}
-                # A new primary of MongoDB may still fetch the entry, and then commit it.
-                own = (each for each in logs if each.term == log.term and each.last.term)
-                never_had = all(self._lacks(each, entry) for each in own)
-                if never_had and all(term <= log.term or term in lacking for term in terms):
-                    self._report_gap(log, entry)
+                continue
+
+            entry = _last_before(by_entry_term, log.term)
+            if not entry or not self._lacks(log, entry):
+                continue
+            if not self._may_be_committed_from(log.term, entry, logs, terms):
+                self._report_gap(log, entry)
+
+    def _may_be_committed_from(
+        self, term: int, entry: KnownEntry, logs: Sequence[_LeaderLog], all_terms: Iterable[int]
+    ) -> bool:
+        """Return whether the leader of ``term``, or of a later one, may have had ``entry``."""
+        # A new primary of MongoDB may still fetch the entry, and then commit it.
+        own_logs = (log for log in logs if log.term == term and log.last.term)
+        if not all(self._lacks(log, entry) for log in own_logs):
+            return True
+
+        lacking = {log.term for log in logs if log.term > term and self._lacks(log, entry)}
+        return any(later > term and later not in lacking for later in all_terms)
 
     def mark_exercised(
         self, invariant: Invariant, known: KnownEntry | None, entry: KnownEntry
@@ -205,10 +222,12 @@ class Ledger:
     def _lacks(self, log: _LeaderLog, entry: KnownEntry) -> bool:
         """Return whether ``log`` certainly lacks ``entry``."""
         current = log.last
-        while current.index > entry.index and (
-            link := self.predecessors.get((current.index, current.term))
-        ):
-            current = link[0]
+        while current.index > entry.index:
+            link = self.predecessors.get((current.index, current.term))
+            if link is None:
+                break
+            current, _ = link
+
         is_other = current.index == entry.index and current.contradicts(entry)
         return is_other or current.ends_before(entry)
 
@@ -216,18 +235,18 @@ class Ledger:
         elected = self.leaders.get(log.term)
         first = self.first_of_term.get(log.term)
         leader = f"{elected.node} was" if elected else "a node was"
+        leader_entries = [log.last, first] if first else [log.last]
         self.violations.report(
             Invariant.LEADER_COMPLETENESS,
-            f"{leader} leader of term {log.term} without {entry},"
-            f" which {entry.witness.node} knew to"
-            " be committed in an earlier term",
+            f"{leader} leader of term {log.term} without {entry}, which {entry.witness.node} knew"
+            " to be committed in an earlier term",
             entry.witness,
             log.witness,
             blamed=elected or log.witness,
             logs=self._side_by_side(
                 Invariant.LEADER_COMPLETENESS,
                 (f"{entry.witness.node}, committed", [entry]),
-                (f"leader of term {log.term}", [log.last, *([first] if first else [])]),
+                (f"leader of term {log.term}", leader_entries),
             ),
         )
 
@@ -252,29 +271,22 @@ class Ledger:
         """Return excerpts of two labelled logs, unless ``invariant`` has its proof already."""
         if invariant in self.violations:
             return None
-        one, other = self._log_ending_with(left[1]), self._log_ending_with(right[1])
-        if not one or not other:
+        (left_label, left_entries), (right_label, right_entries) = left, right
+        one, other = self._log_ending_with(left_entries), self._log_ending_with(right_entries)
+        differs_at = _first_difference(one, other)
+        if differs_at is None:
             return None
+
+        # Indexes may have gaps, so the context is chosen by position.
         indexes = sorted(one.keys() | other.keys())
-        known_from, last = max(min(one), min(other)), max(one)
-        differing = (
-            index
-            for index in indexes
-            if known_from <= index <= last
-            and (index not in one or index not in other or one[index].contradicts(other[index]))
-        )
-        if (differs_at := next(differing, None)) is None:
-            return None
         position = indexes.index(differs_at)
-        around = indexes[
-            max(position - CONTEXT_ENTRIES, 0) : position + CONTEXT_ENTRIES + 1
-        ]  # Indexes may have gaps.
+        around = indexes[max(position - CONTEXT_ENTRIES, 0) : position + CONTEXT_ENTRIES + 1]
         return diff_logs(
-            self._labelled_log(left[0], one),
-            self._labelled_log(right[0], other),
+            self._labelled_log(left_label, one),
+            self._labelled_log(right_label, other),
             differs_at,
             *around,
-            last,
+            max(one),
         )
 
     def _log_ending_with(self, last: Sequence[KnownEntry]) -> dict[int, KnownEntry]:
@@ -282,16 +294,32 @@ class Ledger:
         log = {entry.index: entry for entry in last if entry.term is not None}
         current = last[0]
         while link := self.predecessors.get((current.index, current.term)):
-            current = log[link[0].index] = link[0]
+            current, _ = link
+            log[current.index] = current
         return log
 
     def _labelled_log(self, label: str, log: dict[int, KnownEntry]) -> LabelledLog:
         known = {
-            index: excerpt_entry(index, it.term, it.digest, self.commands.get(it.digest, ""))
-            for index, it in log.items()
-            if it.term is not None
+            index: excerpt_entry(
+                index, entry.term, entry.digest, self.commands.get(entry.digest, "")
+            )
+            for index, entry in log.items()
+            if entry.term is not None
         }
         return label, known.get
+
+
+def _first_difference(one: dict[int, KnownEntry], other: dict[int, KnownEntry]) -> int | None:
+    """Return the first index at which two logs differ, up to the end of ``one``."""
+    if not one or not other:
+        return None
+    known_from, last = max(min(one), min(other)), max(one)
+    for index in sorted(one.keys() | other.keys()):
+        if not known_from <= index <= last:
+            continue
+        if index not in one or index not in other or one[index].contradicts(other[index]):
+            return index
+    return None
 
 
 def _differ(one: object, other: object) -> bool:

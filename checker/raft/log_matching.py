@@ -25,13 +25,19 @@ def check_logs(violations: Violations, first: Prefix, second: Prefix) -> None:
     assert first.seen and second.seen, "an entry has no record of who appended it"  # noqa: PT018
     nodes = describe_nodes(first.seen, second.seen)
     differs_at = common_prefix(first, second).index + 1
+    if differs_at == first.index:
+        message = (
+            f"{nodes} had different entries of term {first.term} at index"
+            f" {first.index}{first.seen.difference_from(second.seen)}"
+        )
+    else:
+        message = (
+            f"{nodes} both had an entry {first.index} of term {first.term}, but their logs before"
+            f" it differ, from entry {differs_at} on"
+        )
     violations.report(
         Invariant.LOG_MATCHING,
-        f"{nodes} had different entries of term {first.term} at index"
-        f" {first.index}{first.seen.difference_from(second.seen)}"
-        if differs_at == first.index
-        else f"{nodes} both had an entry {first.index} of term {first.term}, but their logs before"
-        f" it differ, from entry {differs_at} on",
+        message,
         first.seen,
         second.seen,
         logs=side_by_side((first.seen.node, first), (second.seen.node, second), first.index),
@@ -48,6 +54,7 @@ def check_entry(ledger: Ledger, entry: KnownEntry, before: KnownEntry | None) ->
         return
     if entry.index <= ledger.first_of_term.setdefault(entry.term, entry).index:
         ledger.first_of_term[entry.term] = entry
+
     position = (entry.index, entry.term)
     if entry.digest is not None:
         other = ledger.entries.setdefault(position, entry)
@@ -60,6 +67,7 @@ def check_entry(ledger: Ledger, entry: KnownEntry, before: KnownEntry | None) ->
                 [other],
                 [entry],
             )
+
     if before is not None and before.term is not None:
         other_before, other = ledger.predecessors.setdefault(position, (before, entry))
         ledger.mark_exercised(Invariant.LOG_MATCHING, other, entry)

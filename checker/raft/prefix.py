@@ -22,6 +22,10 @@ class Prefix:
     """A log up to and including one entry.  Compared by identity.
 
     Attributes:
+        chain: The digest of the whole prefix (see ``chain_digest``).
+        parent: The prefix that is one entry shorter. ``jump`` is an earlier one, for searches.
+        child: The first prefix that extended this one. ``other_children`` has those that compete
+            with it.
         seen: The first event that appended this entry.
         commit_term: The earliest term in which a leader committed this entry; None if none has.
         commit_seen: The event that shows that commit.
@@ -58,6 +62,7 @@ class Prefix:
         self.commit_seen: TraceRef | None = None
         self.truncated_term: int | None = None
         self.truncated_seen: TraceRef | None = None
+
         self.parent: Prefix
         self.jump: Prefix
         if parent is None:
@@ -73,7 +78,7 @@ class Prefix:
 
 def empty_log() -> Prefix:
     """Return a new log without entries; all logs extended from it form one tree of prefixes."""
-    return Prefix(None, 0, 0, None)
+    return Prefix(parent=None, term=0, digest=0, seen=None)
 
 
 def extend(prefix: Prefix, term: int, digest: int, seen: TraceRef) -> tuple[Prefix, bool]:
@@ -88,6 +93,7 @@ def extend(prefix: Prefix, term: int, digest: int, seen: TraceRef) -> tuple[Pref
         return child, True
     if child.term == term and child.digest == digest:
         return child, False
+
     if prefix.other_children is None:
         prefix.other_children = []
     for child in prefix.other_children:

@@ -1,4 +1,4 @@
-"""The rules of Raft that judge a single step, for complete and partial traces alike.
+"""The rules of Raft that apply to a single step, for complete and partial traces alike.
 
 A wrong step seldom does harm at once, so these find a bug long before the invariants between logs
 do.  The monitors supply the facts, and call a rule only if their trace makes these certain.

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final, Generic, TypeAlias, TypeVar
 
@@ -23,6 +23,7 @@ from hearsay.histories.cluster.trace import (
 from hearsay.histories.text.formatting import natural_key
 
 POINTS_MAX: Final = 4_000
+"""By default, a longer time series is thinned out to this many points."""
 
 FOLLOWER: Final = "follower"
 
@@ -111,14 +112,18 @@ def cluster_timeline(
         for event in traces[node]:
             timeline.record(event)
         timeline.end_leadership(timeline.last_event_ns)
+
     leaderships = [
         leadership for timeline in timelines.values() for leadership in timeline.leaderships
     ]
     boots = [boot for timeline in timelines.values() for boot in timeline.boots]
     ends = [end for timeline in timelines.values() for end in timeline.ends]
 
-    def downsampled(steps: Mapping[str, list[Point[T]]]) -> SeriesByNode[T]:
-        return {node: downsample(points, points_max) for node, points in steps.items()}
+    def series(points_of: Callable[[_NodeTimeline], list[Point[T]]]) -> SeriesByNode[T]:
+        return {
+            node: downsample(points_of(timeline), points_max)
+            for node, timeline in timelines.items()
+        }
 
     return ClusterTimeline(
         leaderships=tuple(
@@ -126,13 +131,11 @@ def cluster_timeline(
         ),
         boots=tuple(sorted(boots, key=lambda boot: (boot.at, boot.node))),
         ends=tuple(sorted(ends, key=lambda end: (end.at, end.node))),
-        roles=downsampled({node: timeline.roles for node, timeline in timelines.items()}),
-        terms=downsampled({node: timeline.terms for node, timeline in timelines.items()}),
-        commit_points=downsampled(
-            {node: timeline.commit_points for node, timeline in timelines.items()}
-        ),
-        logs=downsampled({node: timeline.logs for node, timeline in timelines.items()}),
-        sources=downsampled({node: timeline.sources for node, timeline in timelines.items()}),
+        roles=series(lambda timeline: timeline.roles),
+        terms=series(lambda timeline: timeline.terms),
+        commit_points=series(lambda timeline: timeline.commit_points),
+        logs=series(lambda timeline: timeline.logs),
+        sources=series(lambda timeline: timeline.sources),
     )
 
 
@@ -163,11 +166,7 @@ class _NodeTimeline:
             case Booted():
                 self._record_boot(event)
             case RoleChanged():
-                self.end_leadership(at_ns)
-                if event.role == "leader":
-                    self._leadership = (event.term, at_ns)
-                _append_if_changed(self.roles, at_ns, event.role)
-                _append_if_changed(self.terms, at_ns, event.term)
+                self._record_role_change(event)
             case TermAdopted():
                 self.end_leadership(at_ns)
                 _append_if_changed(self.terms, at_ns, event.term)
@@ -203,6 +202,13 @@ class _NodeTimeline:
         _append_if_changed(self.terms, event.at, event.term)
         _append_if_changed(self.commit_points, event.at, event.commit_index)
         _append_if_changed(self.logs, event.at, (event.last_index, event.last_term))
+
+    def _record_role_change(self, event: RoleChanged) -> None:
+        self.end_leadership(event.at)
+        if event.role == "leader":
+            self._leadership = (event.term, event.at)
+        _append_if_changed(self.roles, event.at, event.role)
+        _append_if_changed(self.terms, event.at, event.term)
 
     def end_leadership(self, at_ns: int) -> None:
         if self._leadership is not None:

@@ -147,14 +147,10 @@ class TraceRef:
     def __str__(self) -> str:
         event = self.event
         contents = "".join(f", {name} {value}" for name, value in _entry_fields(event).items())
-        digests = "".join(
-            f", {name.replace('_', ' ')} {getattr(event, name):016x}"
-            for name in event.__struct_fields__
-            # A digest tells a reader nothing if it is empty, or if the contents stand beside it.
-            if name.endswith("digest") and getattr(event, name) and not contents
-        )
+        # A digest tells a reader nothing if the contents stand beside it.
+        details = contents or _describe_digests(event)
         return (
-            f"{self.node} at {event.at / 1e9:.6f} s: {describe_event(event)}{contents}{digests}"
+            f"{self.node} at {event.at / 1e9:.6f} s: {describe_event(event)}{details}"
             f" (line {self.line} of its trace)"
         )
 
@@ -175,6 +171,15 @@ def _entry_fields(event: NodeEvent) -> dict[str, str]:
         return {}
     fields = {"session": event.session, "commands": event.commands}
     return {name: value for name, value in fields.items() if value}
+
+
+def _describe_digests(event: NodeEvent) -> str:
+    """Return the digests of ``event`` that are not empty, each after a comma."""
+    return "".join(
+        f", {name.replace('_', ' ')} {getattr(event, name):016x}"
+        for name in event.__struct_fields__
+        if name.endswith("digest") and getattr(event, name)
+    )
 
 
 def is_wiped(event: Booted) -> bool:
@@ -300,6 +305,7 @@ def _anomaly(invariant: Invariant, violation: _Violation) -> Anomaly:
             f"{node}: {times:,}" for node, times in sorted(violation.count_by_node.items())
         )
         details.append(f"found {count:,} times ({nodes}); this is the first")
+
     shown = violation.witnesses if violation.blamed is None else (violation.blamed,)
     times = [witness.at for witness in shown if witness.at is not None]
     return Anomaly(
@@ -313,5 +319,5 @@ def _anomaly(invariant: Invariant, violation: _Violation) -> Anomaly:
         since=min(times, default=None),
         at=max(times, default=None),
         nodes=tuple(dict.fromkeys(witness.node for witness in shown)),
-        node_events=tuple((it.node, it.event) for it in shown if isinstance(it, TraceRef)),
+        node_events=tuple((ref.node, ref.event) for ref in shown if isinstance(ref, TraceRef)),
     )

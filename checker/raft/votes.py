@@ -22,6 +22,7 @@ class VoteMonitor:
 
     Only the order of the node's own events is used.  If the node dies before it has persisted or
     sent a vote, that vote does not count: the next incarnation may vote for another candidate.
+    Until then we call the vote *volatile*, and afterwards *binding*.  The same holds for terms.
 
     A ``vote`` is "" for nobody.  A ``term`` or ``vote`` that the trace does not give is ``None``.
     """
@@ -31,11 +32,13 @@ class VoteMonitor:
         self._violations = violations
         self._is_complete = is_complete
         self._current = self._durable = self._announced = _Term()
+        """The term in its memory, the one on its disk, and the highest that it told others."""
         self._records_terms = self._records_votes = is_complete
         """Whether the node is known to record its writes of each."""
         self._knows_term = self._knows_vote = False
         """Whether the trace has shown what this incarnation has on its disk."""
         self._votes: dict[int, _Vote] = {}
+        """Its vote in each term. This and the next three are indexed by term."""
         self._volatile_vote_terms: set[int] = set()
         self._durable_votes: dict[int, str] = {}
         self._binding_votes: dict[int, _Vote] = {}
@@ -60,13 +63,20 @@ class VoteMonitor:
             self._check_recovered(term, vote, boot)
         if vote is not None:  # Only the vote that it has now can still be lost.
             self._binding_votes.clear()
+
+        # A volatile vote is forgotten, unless the node restarts with that very vote.
         while self._volatile_vote_terms:
             lost = self._volatile_vote_terms.pop()
             if (lost, self._votes[lost].candidate) != (term, vote):
                 del self._votes[lost]
-        if not (has_disk or self._is_complete):
+        if not has_disk and not self._is_complete:
             # A removed node campaigns in vain, in terms that its cluster may reach only later.
-            self._votes = {t: it for t, it in self._votes.items() if it.candidate != self._node}
+            self._votes = {
+                vote_term: cast_vote
+                for vote_term, cast_vote in self._votes.items()
+                if cast_vote.candidate != self._node
+            }
+
         self._knows_term = self._knows_vote = False
         self._current = self._binding_term if term is None else _Term(term, boot)
         if term is not None:
@@ -97,9 +107,12 @@ class VoteMonitor:
             self._report(Invariant.DURABLE_FIRST, problem, self._durable.witness, witness)
 
     def record_persist(self, term: int | None, vote: str | None, witness: Witness) -> None:
+        """Check that a write to the disk loses no term or vote, and invents no vote."""
         if term is None:
-            self._knows_vote &= vote is None  # The vote may be for this term or the next.
+            if vote is not None:
+                self._knows_vote = False  # The vote may be for this term or the next.
             return
+
         if term < self._durable.number:
             problem = f"persisted term {term} after term {self._durable.number}"
             self._report(Invariant.TERMS, problem, self._durable.witness, witness)
@@ -112,8 +125,10 @@ class VoteMonitor:
         elif self._is_complete and vote and term not in self._votes:
             problem = f"persisted a vote for {vote} in term {term}, but had not voted in it"
             self._report(Invariant.DURABLE_FIRST, problem, self._durable.witness, witness)
+
         self._records_terms = True
-        self._records_votes |= vote is not None
+        if vote is not None:
+            self._records_votes = True
         self._raise_term(term, witness)
         self._make_durable(term, vote, witness)
 
@@ -147,29 +162,36 @@ class VoteMonitor:
         return self._durable if self._durable.number >= self._announced.number else self._announced
 
     def _check_recovered(self, term: int, vote: str | None, boot: Witness) -> None:
+        """Check the ``term`` and ``vote`` of a restart, and report only the first problem."""
         binding, promised = self._binding_term, self._binding_votes.get(term)
-        chosen = self._votes[term].candidate if term in self._votes else "nobody"
-        restarted = f"restarted in term {term}"
         if binding.witness is not None:
             self._violations.checked.add(Invariant.TERMS)
         if promised and vote is not None:
             self._violations.checked.add(Invariant.RECOVERY)
+
         if term < binding.number:
             verb = "persisted" if binding is self._durable else "announced"
-            how = restarted if term else "restarted in term 0, as if it were new,"
-            problem = f"{how} although it had {verb} term {binding.number}"
+            how = "" if term else ", as if it were new,"
+            problem = f"restarted in term {term}{how} although it had {verb} term {binding.number}"
             self._report(Invariant.TERMS, problem, binding.witness, boot)
         elif promised and vote not in (None, promised.candidate):
+            verb = "persisted" if term in self._durable_votes else "sent"
             problem = (
-                f"{restarted} with a vote for {vote or 'nobody'}, although it had"
-                f" {'persisted' if term in self._durable_votes else 'sent'} its vote for"
-                f" {promised.candidate}"
+                f"restarted in term {term} with a vote for {vote or 'nobody'}, although it had"
+                f" {verb} its vote for {promised.candidate}"
             )
             self._report(Invariant.RECOVERY, problem, promised.witness, boot)
-        elif self._is_complete and term > self.term:
+        elif self._is_complete:
+            self._check_nothing_invented(term, vote, boot)
+
+    def _check_nothing_invented(self, term: int, vote: str | None, boot: Witness) -> None:
+        """Check that a node restarts with a term and a vote that its complete trace has shown."""
+        chosen = self._votes[term].candidate if term in self._votes else "nobody"
+        restarted = f"restarted in term {term}"
+        if term > self.term:
             problem = f"{restarted}, beyond the last term {self.term} it had entered"
             self._report(Invariant.RECOVERY, problem, self._current.witness, boot)
-        elif self._is_complete and vote and vote != chosen:
+        elif vote and vote != chosen:
             problem = f"{restarted} with a vote for {vote}, but it had voted for {chosen}"
             self._report(Invariant.RECOVERY, problem, self._current.witness, boot)
 
@@ -179,7 +201,8 @@ class VoteMonitor:
 
     def _make_durable(self, term: int, vote: str | None, witness: Witness) -> None:
         self._durable, self._knows_term = _Term(term, witness), True
-        self._knows_vote |= vote is not None
+        if vote is not None:
+            self._knows_vote = True
         if vote:
             self._record_binding_vote(term, vote, witness)
             self._durable_votes[term] = vote

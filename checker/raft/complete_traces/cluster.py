@@ -65,10 +65,12 @@ class ClusterMonitor:
         self._committed_ref: TraceRef | None = None
         self._violations = violations
         self._entries: dict[tuple[int, int], Prefix] = {}
+        """The first log that was seen to end at each (index, term)."""
         self._commits = LeaderCompleteness(self.root)
         self.memberships = ReportedMemberships(violations)
         self._elections: dict[int, list[Election]] = {}
         self._votes: dict[int, dict[str, set[str]]] = {}
+        """For each term and candidate, the nodes that sent it their vote."""
         # The prefixes that leaders committed, indexed by whether the leader's own disk held the
         # entry at that time, and then by (term, voters in force).
         self._leader_commits: dict[bool, dict[tuple[int, tuple[str, ...]], list[TermPrefix]]] = {
@@ -76,12 +78,16 @@ class ClusterMonitor:
             True: {},
         }
         self._ahead_of_own_disk: set[TraceRef] = set()
+        """The commits of entries that the leader's own disk did not hold yet."""
         self._durable: dict[int, dict[str, list[TermPrefix]]] = {}
+        """For each term and node, the logs that the node had on disk in that term."""
         self._durable_terms: list[int] = []
         self._acknowledged = LeaderCompleteness(self.root)
         self._follower_commits: dict[Prefix, TraceRef] = {}
         self._answered: dict[Prefix, TraceRef] = {}
+        """These two have the entries that a node took for committed before we saw their commit."""
         self._requests: dict[tuple[str, int], tuple[Prefix, TraceRef]] = {}
+        """For each (client, sequence number), the entry as which it was first acknowledged."""
         self._terms: dict[int, TraceRef] = {}
         self._voted_terms: set[int] = set()
         self._orphan_entries: dict[Prefix, None] = {}
@@ -193,12 +199,15 @@ class ClusterMonitor:
         already held ``log``.
         """
         self._check_commit_agreement(log, ref)
+
+        # Mark each entry with the earliest term in which it was committed.
         prefix = log
         while prefix.commit_term is None or prefix.commit_term > term:
             prefix.commit_term, prefix.commit_seen = term, ref
             if prefix.truncated_term is not None and prefix.truncated_term >= term:
                 self._report_truncated(prefix)
             prefix = prefix.parent
+
         if not own_disk:
             self._ahead_of_own_disk.add(ref)
         commits = self._leader_commits[own_disk].setdefault((term, voters), [])
@@ -259,9 +268,14 @@ class ClusterMonitor:
                     violations, term, election.voters, votes | gaps.untraced, election.ref
                 )
         self.memberships.finish(violations)
+
         if gaps.untraced:
             return  # A commit may come from a leader without a complete trace.
         self._check_origins(violations)
+        self._check_committed_by_leaders(violations)
+
+    def _check_committed_by_leaders(self, violations: Violations) -> None:
+        """Check that some leader committed each entry that a node took for committed."""
         for prefix, ref in self._follower_commits.items():
             if prefix.commit_term is None:
                 violations.report(
@@ -286,8 +300,9 @@ class ClusterMonitor:
     def unexercised(self) -> dict[Invariant, str]:
         """Return the invariants that apply only to events which never came, with those events."""
         needs: dict[Invariant, str] = {}
-        first = prefix_at(self.committed, min(1, self.committed.index)).commit_term
-        if first is None or all(term <= first for term in self.leaders):
+        first_entry = prefix_at(self.committed, min(1, self.committed.index))
+        first_commit_term = first_entry.commit_term
+        if first_commit_term is None or all(term <= first_commit_term for term in self.leaders):
             kept = (Invariant.LEADER_COMPLETENESS, Invariant.COMMITTED_KEPT)
             needs |= dict.fromkeys(kept, "an election after a commit")
         if not self._requests:
@@ -314,6 +329,7 @@ class ClusterMonitor:
                 )
         if not self._orphan_entries:
             return
+
         written = {
             (entry.index, entry.term): entry
             for entry in self._by_chain.values()
@@ -369,29 +385,41 @@ class ClusterMonitor:
         commit are attributed to the leader too.
         """
         leader = commit.ref.node
+        # A member without a complete trace is assumed to have had the entry.
         untraced = sum(member in gaps.untraced and member != leader for member in members)
         needed = len(members) // 2 + 1 - untraced
-
-        def holders_of(record: TermPrefix) -> list[str]:
-            own_disk = record.ref not in self._ahead_of_own_disk
-            return [
-                member
-                for member in members
-                if (own_disk if member == leader else self._holds_durably(member, record))
-            ]
-
-        holders = holders_of(commit)
-        if len(holders) >= needed:
+        if len(self._holders(commit, members)) >= needed:
             return
-        while (earlier := self._previous_commit(commit)) and len(
-            held := holders_of(earlier)
-        ) < needed:
-            commit, holders = earlier, held
+
+        while earlier := self._previous_commit(commit):
+            if len(self._holders(earlier, members)) >= needed:
+                break
+            commit = earlier
+        self._report_premature_commit(commit, members, violations)
+
+    def _holders(self, commit: TermPrefix, members: tuple[str, ...]) -> list[str]:
+        """Return the ``members`` that had the committed entry on disk in the leader's term."""
+
+        def holds(member: str) -> bool:
+            if member == commit.ref.node:
+                return commit.ref not in self._ahead_of_own_disk
+            return self._holds_durably(member, commit)
+
+        return [member for member in members if holds(member)]
+
+    def _report_premature_commit(
+        self, commit: TermPrefix, members: tuple[str, ...], violations: Violations
+    ) -> None:
+        leader, entry = commit.ref.node, commit.prefix
+        holders = self._holders(commit, members)
+
         # Other members may have stored the entry, but not reported it in the leader's term
         # (PROTOCOL D4).
-        position = (0, commit.prefix.index, commit.prefix.term)
         others = [member for member in members if member not in (leader, *holders)]
-        others_had_entry = any(self.was_durable(member, *position) for member in others)
+        others_had_entry = any(
+            self.was_durable(member, term=0, last_index=entry.index, last_term=entry.term)
+            for member in others
+        )
         when = f" in term {commit.term}" if others_had_entry else ""
         non_members = [
             node
@@ -399,6 +427,7 @@ class ClusterMonitor:
             if node not in members and self._holds_durably(node, commit)
         ]
         more = f"; {', '.join(non_members)} had it, too, but did not belong to the cluster"
+
         violations.report(
             Invariant.COMMIT_RULE,
             f"{leader}, the leader of term {commit.term}, committed entry {commit.prefix.index}"
@@ -418,10 +447,7 @@ class ClusterMonitor:
         """
         prefix = commit.prefix.parent
         seen = prefix.commit_seen
-        if seen is None or (prefix.commit_term, seen.node) != (
-            commit.term,
-            commit.ref.node,
-        ):
+        if seen is None or prefix.commit_term != commit.term or seen.node != commit.ref.node:
             return None
         return TermPrefix(commit.term, prefix, seen)
 

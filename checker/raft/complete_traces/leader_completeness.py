@@ -84,9 +84,12 @@ class LeaderCompleteness:
         if not add_longest(records, record):
             return None
         self._update_longest(term, prefix)
+
         later = bisect_right(self._election_terms, term)
         if later == len(self._common_prefixes) or has_prefix(self._common_prefixes[later], prefix):
             return None
+
+        # Some later leader lacks the prefix. Find out which.
         for election_term in self._election_terms[later:]:
             for election in self._elections[election_term]:
                 if not has_prefix(election.prefix, prefix):
@@ -101,11 +104,13 @@ class LeaderCompleteness:
         election = TermPrefix(term, prefix, ref)
         self._elections.setdefault(term, []).append(election)
         self._update_common(term, prefix)
+
         earlier = bisect_left(self._required_terms, term)
-        if not earlier or (
-            not self._has_diverged and has_prefix(prefix, self._longest_required[earlier - 1])
-        ):
+        if not earlier:
             return None
+        if not self._has_diverged and has_prefix(prefix, self._longest_required[earlier - 1]):
+            return None
+
         for required_term in self._required_terms[:earlier]:
             for required in self._required[required_term]:
                 if not has_prefix(prefix, required.prefix):
@@ -113,6 +118,7 @@ class LeaderCompleteness:
         return None
 
     def _update_longest(self, term: int, prefix: Prefix) -> None:
+        """Extend the longest required prefix of ``term``, and of each later term, to ``prefix``."""
         position = bisect_left(self._required_terms, term)
         if position == len(self._required_terms) or self._required_terms[position] != term:
             self._required_terms.insert(position, term)
@@ -128,6 +134,7 @@ class LeaderCompleteness:
             self._longest_required[k] = prefix
 
     def _update_common(self, term: int, prefix: Prefix) -> None:
+        """Cut the common prefix of ``term``, and of each earlier term, to what ``prefix`` has."""
         position = bisect_left(self._election_terms, term)
         if position == len(self._election_terms):
             self._election_terms.append(term)

@@ -85,11 +85,9 @@ class NodeMembership:
         self._change_ref: TraceRef | None = None
 
     def record_boot(self, voters: tuple[str, ...], log: list[Prefix], ref: TraceRef) -> None:
-        self.voters, self._change_index, self._change_ref = (
-            voters,
-            self._memberships.last_change_index(log),
-            ref,
-        )
+        self.voters = voters
+        self._change_index = self._memberships.last_change_index(log)
+        self._change_ref = ref
 
     def record_voters_used(self, log: Prefix, ref: TraceRef) -> None:
         """Record whom the node regards as voters, to check later that its ``log`` agrees.
@@ -100,7 +98,10 @@ class NodeMembership:
             self._memberships.record_voters(log, self.voters, self._change_ref.line, ref)
 
     def record_change(self, event: MembershipChanged, log: list[Prefix], ref: TraceRef) -> None:
-        """Check and record new voters.  ``log[i]`` is the node's log up to index i."""
+        """Check and record new voters.
+
+        ``log[i]`` is the node's log up to index i. ``log`` is empty if that log is unknown.
+        """
         if 0 < event.index < len(log):
             self._memberships.record_change(log[event.index], event.voters, ref)
         elif event.index and log:
@@ -109,6 +110,8 @@ class NodeMembership:
                 f" {event.index} on, but its log ends at index {len(log) - 1}",
                 ref,
             )
+
+        # A lower index means that the node has dropped a change, and returns to earlier voters.
         if event.index > self._change_index:
             self._check_single_change(event, ref)
         self.voters, self._change_index, self._change_ref = event.voters, event.index, ref

@@ -95,9 +95,18 @@ class RaftMonitor:
         self._event_count += 1
         if not monitor.feed(event) and monitor not in self._waiting:
             self._waiting.append(monitor)
-        # A list, not ``any``: every waiting node is resumed in each round.
-        while [waiting for waiting in self._waiting if waiting.resume()]:
-            self._waiting = [w for w in self._waiting if w.blocking_event is not None]
+        if self._waiting:
+            self._resume_waiting()
+
+    def _resume_waiting(self) -> None:
+        """Let the nodes that wait for the log of a snapshot go on, until none gets further."""
+        while True:
+            progressed = [monitor.resume() for monitor in self._waiting]
+            if not any(progressed):
+                return
+            self._waiting = [
+                monitor for monitor in self._waiting if monitor.blocking_event is not None
+            ]
 
     def anomalies(self) -> tuple[Anomaly, ...]:
         """Return one anomaly for each invariant that was found violated so far."""
@@ -107,15 +116,18 @@ class RaftMonitor:
         """Return the verdict, assuming that no more events will arrive."""
         violations = self._violations.copy()
         gaps = self._trace_gaps()
+        # A snapshot of an unknown log is a violation, unless a missing trace may have that log.
         if gaps.untraced <= {waiting.name for waiting in self._waiting}:
             for waiting in self._waiting:
                 waiting.report_unknown_snapshot(violations)
         self._cluster.finish(gaps, violations)
+
         needs = self._unexercised()
         violations.required_evidence |= needs
         violations.checked = set(Invariant) - needs.keys()
         if violations:
             return Invalid(violations.anomalies(), scope=violations.scope())
+
         untraced = sorted(gaps.untraced)
         if not self._event_count:
             return Inconclusive(Cause.NOTHING_TO_CHECK, "the traces have no events")
@@ -130,6 +142,7 @@ class RaftMonitor:
             return Inconclusive(Cause.NOTHING_TO_CHECK, "no leader was ever elected")
         if not cluster.committed.index:
             return Inconclusive(Cause.NOTHING_TO_CHECK, "nothing was ever committed")
+
         return violations.valid_verdict(
             Observations(used=self._event_count, what="node events"),
             f"{format_count(self._event_count, 'node event')};"
@@ -141,7 +154,9 @@ class RaftMonitor:
     def _unexercised(self) -> dict[Invariant, str]:
         """Return the invariants that nothing could have broken, each with what it would need."""
         needs = self._cluster.unexercised()
-        needs |= {it: need for it, need in _NEEDS.items() if it not in self._violations.checked}
+        for invariant, need in _NEEDS.items():
+            if invariant not in self._violations.checked:
+                needs[invariant] = need
         if len(self._nodes) < 2:
             needs |= dict.fromkeys(_BETWEEN_NODES, "a second node")
         if all(node.boots < 2 for node in self._nodes.values()):
@@ -222,6 +237,7 @@ class _NodeMonitor:
             log = self._cluster.find_log(event.index, event.term, event.log_digest)
             if log is None:
                 return False
+
         self.line += 1
         ref = TraceRef(self.name, self.line, event)
         if self._is_running or isinstance(event, Booted) or self._on_event_while_down(ref):
@@ -327,8 +343,9 @@ class _NodeMonitor:
         self._cluster.record_election(event.term, log, self._replica.voters, ref)
 
     def _on_boot(self, event: Booted, ref: TraceRef) -> None:
-        first = not self.boots
+        is_first = not self.boots
         self.boots += 1
+
         if event.incarnation <= self._durable_incarnation:
             self._violations.report(
                 Invariant.RECOVERY,
@@ -337,17 +354,22 @@ class _NodeMonitor:
                 f" {self._durable_incarnation}",
                 ref,
             )
-        if event.recovering and not (first or self._recovering or is_wiped(event)):
+        may_be_recovering = is_first or self._recovering or is_wiped(event)
+        if event.recovering and not may_be_recovering:
             self._violations.report(
                 Invariant.RECOVERY,
                 f"{self.name} restarted as if it had lost its disk, although it still had data",
                 ref,
             )
-        self._is_running, self._is_candidate, self._recovering = True, False, event.recovering
+
+        self._is_running = True
+        self._is_candidate = False
+        self._recovering = event.recovering
         self._incarnation = event.incarnation
         self.members.update(event.members)
-        if first and (event.term or event.vote is not None or event.recovering):
-            self._has_first_boot = False
-        has_disk = not (first or is_wiped(event))
+        if is_first and (event.term or event.vote is not None or event.recovering):
+            self._has_first_boot = False  # The node has a past that its trace does not show.
+
+        has_disk = not (is_first or is_wiped(event))
         self._votes.record_boot(event.term, event.vote or "", ref, has_disk=has_disk)
-        self._replica.record_boot(event, ref, is_first_boot=first)
+        self._replica.record_boot(event, ref, is_first_boot=is_first)

@@ -46,6 +46,7 @@ class ReplicaMonitor:
         self._cluster = cluster
         self._violations = violations
         self._log = [cluster.root]
+        """``_log[i]`` is the node's log up to index i."""
         self._written = deque([cluster.root])
         self._durable_term = 0
         self._durable_ref: TraceRef | None = None
@@ -85,6 +86,7 @@ class ReplicaMonitor:
         self._membership.record_boot(event.members, [], ref)
         if not self.tracked:
             return
+
         recovered = self._find_written(event)
         if recovered is None:
             recovered = self._find_written_prefix(event)
@@ -92,10 +94,14 @@ class ReplicaMonitor:
         if recovered is None:
             self.tracked = False
             return
+
         self._rebuild(recovered)
         self._membership.record_boot(event.members, self._log, ref)
         self._membership.record_voters_used(self.last, ref)
         self._make_durable(event.term, ref)
+        self._recover_commit_and_snapshot(event, ref)
+
+    def _recover_commit_and_snapshot(self, event: Booted, ref: TraceRef) -> None:
         self._commit_ref = ref
         if event.commit_index > self._commit_max:
             self._report(
@@ -105,6 +111,7 @@ class ReplicaMonitor:
                 ref,
             )
         self._commit = min(event.commit_index, self.last.index)
+
         if event.snapshot_index not in self._snapshots:
             self._report(
                 Invariant.RECOVERY,
@@ -150,6 +157,7 @@ class ReplicaMonitor:
             )
             self.tracked = False
             return
+
         if event.index <= self.last.index:
             self._report(
                 Invariant.NO_GAPS,
@@ -159,6 +167,7 @@ class ReplicaMonitor:
                 ref,
             )
             self._drop(event.index, "overwrote", ref)
+
         prefix = self._cluster.record_append(
             self.last, event, ref, is_leader=self._leader_term == event.term
         )
@@ -195,6 +204,7 @@ class ReplicaMonitor:
                 ref,
                 after=dropped.parent,
             )
+
         self._cluster.record_truncation(dropped, self.last.term, ref)
         del self._log[index:]
         self._written.append(self.last)
@@ -248,6 +258,7 @@ class ReplicaMonitor:
                 self._commit_ref,
                 ref,
             )
+
         if not has_prefix(self.last, log):
             self._check_replaced(log, ref)
             self._replace_log(log)
@@ -276,6 +287,8 @@ class ReplicaMonitor:
     def record_persist(self, event: Persisted, ref: TraceRef) -> None:
         if not self.tracked:
             return
+
+        # Find the log that was persisted. The node can no longer restart with an older one.
         position = (event.last_index, event.last_term)
         matches = (
             skipped
@@ -339,10 +352,13 @@ class ReplicaMonitor:
         return None
 
     def _report_bad_recovery(self, event: Booted, recovered: Prefix | None, ref: TraceRef) -> None:
+        """Report a restart with a log that the node never wrote: too short, or else different."""
         written = self._written[0]
         durable = KnownEntry(written.index, written.term, None, self._durable_ref or ref)
         last = KnownEntry(event.last_index, event.last_term, None, ref)
-        if rules.check_recovered_log(self._violations, durable, last, self._loss(recovered)):
+        logs = self._loss(recovered)
+        is_long_enough = rules.check_recovered_log(self._violations, durable, last, logs)
+        if is_long_enough:
             problem = (
                 f"{self._node} restarted with a log that ends at {last}; that is neither the log"
                 " that it last synced nor one that it wrote afterwards"
@@ -354,6 +370,7 @@ class ReplicaMonitor:
         self._written = deque([recovered])
 
     def _replace_log(self, last: Prefix) -> None:
+        """Make ``last`` the node's log, keeping the part that the old log shares with it."""
         log = self._log
         missing = []
         prefix = last
@@ -387,6 +404,7 @@ class ReplicaMonitor:
                 ref,
             )
             return
+
         if event.index >= self._commit:
             self._commit, self._commit_ref = event.index, ref
             self._commit_max = max(self._commit_max, event.index)
@@ -425,6 +443,7 @@ class ReplicaMonitor:
         self._applied = event.index
         if not self.tracked:
             return
+
         if event.index > self._commit:
             self._report(
                 Invariant.APPLIED_COMMITTED,

@@ -27,7 +27,9 @@ class KnownLog:
         self._end: int | None = None
         """No entry is beyond this index; ``None`` if nothing is known."""
         self._is_end_exact = False
+        """Whether the log is known to reach ``_end``."""
         self._max_index = 0
+        """The highest index that the log has ever had; a restart may bring that back."""
         self._committed = 0
 
     def get(self, index: int) -> KnownEntry | None:
@@ -42,7 +44,7 @@ class KnownLog:
         return self.get(self._end) or KnownEntry(self._end, None, None, witness)
 
     def certain_last(self) -> KnownEntry | None:
-        """Return the last entry, unless a restart or a snapshot has left the end in doubt."""
+        """Return the last entry, unless a restart or a snapshot has made the end uncertain."""
         return self.get(self._end or 0) if self._is_end_exact else None
 
     def restart(self) -> None:
@@ -64,10 +66,10 @@ class KnownLog:
         if stored is not None and not stored.contradicts(entry):
             self._end = max(self._end or 0, entry.index)
             return
+
         end = entry.index
-        if (
-            stored is None or stored.term is None
-        ):  # The entry may be an old one, and keep its successors.
+        if stored is None or stored.term is None:
+            # The log may have had this very entry, and then it keeps the entries after it.
             end = max(self._end or 0, end)
         self.truncate(entry.index)
         self._put(entry)
@@ -84,7 +86,8 @@ class KnownLog:
         stored = self.get(last.index)
         if stored is None or stored.term is None or stored.term != last.term:
             self._reset_to(last)
-        self._is_end_exact |= self._end is not None and self._end <= last.index
+        if self._end is not None and self._end <= last.index:
+            self._is_end_exact = True  # The snapshot covers all that the log can have had.
         self._end = max(self._end or 0, last.index)
         self._max_index = max(self._max_index, last.index)
 

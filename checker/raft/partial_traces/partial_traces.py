@@ -15,7 +15,7 @@ from bisect import bisect_left, bisect_right
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 from itertools import chain
-from typing import Final
+from typing import Final, NamedTuple
 
 import msgspec
 
@@ -33,6 +33,7 @@ from hearsay.histories.cluster.partial_trace import Digest, PartialEvent
 from hearsay.histories.cluster.poll import LEADER
 
 _CAMPAIGNING: Final = (None, LEADER, "candidate")
+"""A trace with only these roles does not show when its node steps down."""
 
 
 def record_partial_traces(
@@ -63,13 +64,11 @@ def record_partial_traces(
     # A gap in one log's indexes means batches or snapshots that no trace records.  These may
     # replace entries unnoticed in the other logs, too.
     follows_logs = not any(map(_has_index_gaps, traces.values()))
-    memberships = {
-        frozenset(map(str, voters))
-        for it in chain(*traces.values())
-        if (voters := it.members or it.voters)
-    }
+    memberships = _memberships(traces)
+    has_fixed_voters = not is_reconfigured and len(memberships) <= 1
     leader_terms = _leader_terms(traces)
     majorities = Majorities(traces, ledger.violations, on_one_clock)
+
     count = 0
     for (node, events), event_types in zip(traces.items(), kinds, strict=True):
         coverage = _TraceCoverage(
@@ -78,16 +77,15 @@ def record_partial_traces(
             records_log=follows_logs and "appended" in event_types,
             records_truncations="truncated" in event_types,
             records_terms=any(
-                it.term and it.type in ("term_adopted", "persisted") for it in events
+                event.term and event.type in ("term_adopted", "persisted") for event in events
             ),
-            records_voters="membership_changed" in event_types
-            or not (is_reconfigured or len(memberships) > 1),
-            replies=[it for it in events if it.type == "position_told"],
-            has_node_zero=any(it.candidate == 0 for it in events),
+            records_voters=has_fixed_voters or "membership_changed" in event_types,
+            replies=[event for event in events if event.type == "position_told"],
+            has_node_zero=any(event.candidate == 0 for event in events),
             leader_terms=leader_terms,
             applies_prove_commits=appending > 0,
             may_lose_data=node in damaged,
-            may_rejoin=any(node not in it and not it.isdisjoint(traces) for it in memberships),
+            may_rejoin=_was_no_member(node, memberships, traces.keys()),
         )
         reader = _NodeMonitor(node, ledger, majorities, coverage)
         for event in events:
@@ -95,7 +93,9 @@ def record_partial_traces(
             count += 1
             if count % EVENTS_PER_DEADLINE_CHECK == 0 and deadline():
                 raise DeadlineExceeded(f"after {count:,} events")
-    if ledger.leaders and sum(map(bool, kinds)) > 1:
+
+    traced_nodes = sum(map(bool, kinds))
+    if ledger.leaders and traced_nodes > 1:
         ledger.violations.checked.add(Invariant.ELECTION_SAFETY)
     # A leader that commits leaves its term in its own trace, and in the logs of a majority.
     all_record_terms = all(each & {"role_changed", "appended"} for each in kinds)
@@ -103,38 +103,65 @@ def record_partial_traces(
     return Observations(used=count, what="node events")
 
 
+def _memberships(traces: Mapping[str, Sequence[PartialEvent]]) -> set[frozenset[str]]:
+    """Return each set of voters that any event names."""
+    named = (event.members or event.voters for event in chain(*traces.values()))
+    return {frozenset(map(str, voters)) for voters in named if voters}
+
+
+def _was_no_member(node: str, memberships: set[frozenset[str]], nodes: Collection[str]) -> bool:
+    """Return whether a set of voters lacks ``node``, although it names some of ``nodes``."""
+    return any(node not in voters and not voters.isdisjoint(nodes) for voters in memberships)
+
+
 def _leader_terms(traces: Mapping[str, Sequence[PartialEvent]]) -> list[int] | None:
     """Return the terms that had a leader, in order; ``None`` if a node may not record its own."""
     terms: set[int] = set()
     for events in traces.values():
-        evidence = [it for it in events if it.type in ("role_changed", "appended") and it.term]
+        evidence = [
+            event for event in events if event.type in ("role_changed", "appended") and event.term
+        ]
         if not evidence:
             return None
-        terms |= {it.term or 0 for it in evidence if it.role in (None, LEADER)}
+        terms |= {event.term or 0 for event in evidence if event.role in (None, LEADER)}
     return sorted(terms)
 
 
 def _has_index_gaps(events: Sequence[PartialEvent]) -> bool:
-    """Return whether a node appends, commits or applies beyond all that it has had in its log."""
-    end = None
+    """Return whether a node appends or applies beyond all that it has had in its log."""
+    end = None  # The highest index that its log has had; unknown until it first appends.
     for event in events:
         index = event.last_index if event.type == "booted" else event.index
         if index is None:
             continue
-        if event.type == "appended":
-            if end is not None and index > end + 1:
-                return True
-            end = max(end or 0, index)
-        elif end is not None and event.type in ("booted", "snapshot_installed"):
-            end = max(end, index)
-        elif end is not None and index > end and event.type == "applied":
+        if end is None:
+            if event.type == "appended":
+                end = max(index, 0)
+            continue
+
+        if event.type == "appended" and index > end + 1:
             return True
+        if event.type == "applied" and index > end:
+            return True
+        if event.type in ("appended", "booted", "snapshot_installed"):
+            end = max(end, index)
     return False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class _TraceCoverage:
-    """What may be concluded from a node's trace, given the kinds of events that it has."""
+    """What may be concluded from a node's trace, given the kinds of events that it has.
+
+    Each ``records_...`` is true if the trace shows every such step, so that no event means no step.
+
+    Attributes:
+        replies: The node's acknowledgements of entries (``position_told``).
+        has_node_zero: It has voted for a candidate with the ID 0.
+        leader_terms: All terms that had a leader, in order; ``None`` if some may be unknown.
+        applies_prove_commits: An entry that the node applies counts as committed.
+        may_lose_data: A fault may have taken data from its disk.
+        may_rejoin: It was no member at some time, so it may have joined as a new node.
+    """
 
     records_restarts: bool
     records_step_downs: bool
@@ -151,15 +178,22 @@ class _TraceCoverage:
 
     def next_term(self, line: int) -> int:
         """Return the term of the first acknowledgement from ``line`` on; 0 if there is none."""
-        first = bisect_left(self.replies, line, key=lambda it: it.line)
-        return max((it.term or 0 for it in self.replies[first : first + 1]), default=0)
+        first = bisect_left(self.replies, line, key=lambda reply: reply.line)
+        if first == len(self.replies):
+            return 0
+        return self.replies[first].term or 0
 
     def may_be_replaced(self, entry: KnownEntry, term: int | None) -> bool:
         """Return whether a later leader may have made a node drop ``entry``, up to ``term``."""
-        if entry.term is None or self.leader_terms is None:
-            return entry.term is None or term is None or entry.term < term
+        if entry.term is None:
+            return True
+        if self.leader_terms is None:
+            return term is None or entry.term < term  # Any later term may have had a leader.
+
         later = bisect_right(self.leader_terms, entry.term)
-        return later < len(self.leader_terms) and (term is None or self.leader_terms[later] <= term)
+        if later == len(self.leader_terms):
+            return False
+        return term is None or self.leader_terms[later] <= term
 
 
 @dataclass(frozen=True, slots=True)
@@ -184,6 +218,13 @@ class _EventWitness:
         message = ", ".join(f"{name} {value!r:.80}" for name, value in fields.items())
         earlier = f"{self.appended}; then " if self.appended else ""
         return f"{earlier}{node}{when}: {kind} {message} (line {line} of its trace)"
+
+
+class _Leadership(NamedTuple):
+    """The term that a node certainly leads now, and the step in which it became leader."""
+
+    term: int
+    witness: Witness
 
 
 class _NodeMonitor:
@@ -215,13 +256,15 @@ class _NodeMonitor:
     def _reset_volatile_state(self) -> None:
         self._high_water_marks: dict[Invariant, tuple[int, Witness]] = {}
         """The highest commit index and applied index of this incarnation."""
-        self._leadership: tuple[int, Witness] | None = None
+        self._leadership: _Leadership | None = None
         self._last_write: Witness | None = None
 
     def feed(self, event: PartialEvent) -> None:
         witness = _EventWitness(event)
         if not self._coverage.records_restarts:
-            self._restart(None, None, witness, has_disk=True)
+            # The node may have restarted before any event.
+            self._restart(term=None, vote=None, boot=witness, has_disk=True)
+
         entry = KnownEntry(event.index or 0, event.term, _normalize_digest(event.digest), witness)
         if event.commands and entry.digest is not None:
             self._ledger.commands[entry.digest] = event.commands
@@ -230,6 +273,12 @@ class _NodeMonitor:
             last = KnownEntry(event.last_index, event.last_term, None, witness)
         if self._committed and event.type in ("appended", "truncated"):
             self._violations.checked.add(Invariant.COMMITTED_KEPT)
+        self._dispatch(event, entry, last, witness)
+
+    def _dispatch(
+        self, event: PartialEvent, entry: KnownEntry, last: KnownEntry | None, witness: Witness
+    ) -> None:
+        """Check ``event``; ``entry`` is made from its ``index``, ``last`` from ``last_index``."""
         match event.type:
             case "booted":
                 self._boot(event, last, witness)
@@ -278,8 +327,9 @@ class _NodeMonitor:
         self._set_voters(event.members)
         if last is None:
             return
+
         self._snapshot_index = event.snapshot_index or 0
-        if self._durable and self._is_owed(self._durable, event.term):
+        if self._durable and self._must_be_on_disk(self._durable, event.term):
             rules.check_recovered_log(self._violations, self._durable, last)
         self._log.recover(last)
         self._record_log_end(last)
@@ -297,7 +347,10 @@ class _NodeMonitor:
         return None if event.vote is None else str(event.vote)
 
     def _set_voters(self, voters: Sequence[str | int] | None) -> None:
-        self._voters = [str(it) for it in voters or ()] if self._coverage.records_voters else []
+        if voters and self._coverage.records_voters:
+            self._voters = [str(voter) for voter in voters]
+        else:
+            self._voters = []
 
     def _change_voters(self, event: PartialEvent, witness: Witness) -> None:
         """Check that a leader begins a change of voters only when the last one is committed."""
@@ -306,47 +359,54 @@ class _NodeMonitor:
         if voters == set(self._voters):
             return
         self._voters_entry = entry = self._log.get(event.index or 0)
-        leader = entry and self._ledger.leaders.get(entry.term or 0)
-        if (
-            (before and entry and leader)
-            and leader.node == witness.node
-            and before.index < entry.index
-            and self._log.get(before.index) is before
-            and Invariant.COMMIT_POINTS in self._high_water_marks
-        ):
-            self._violations.checked.add(Invariant.MEMBERSHIP)
-            if not (self._knows_committed(before) or before.index in self._committed):
-                message = (
-                    f"{witness.node}, leader of term {entry.term}, began to change the membership"
-                    f" at entry {entry.index} before the change at entry {before.index} was"
-                    " committed"
-                )
-                self._violations.report(Invariant.MEMBERSHIP, message, before.witness, witness)
+        if before is None or entry is None:
+            return
+
+        leader = self._ledger.leaders.get(entry.term or 0)
+        if leader is None or leader.node != witness.node:
+            return  # The node has only copied another leader's change.
+        if before.index >= entry.index or self._log.get(before.index) is not before:
+            return  # The earlier change may no longer be in the log.
+        if Invariant.COMMIT_POINTS not in self._high_water_marks:
+            return  # This incarnation has not recorded its commit index.
+
+        self._violations.checked.add(Invariant.MEMBERSHIP)
+        if not (self._knows_committed(before) or before.index in self._committed):
+            message = (
+                f"{witness.node}, leader of term {entry.term}, began to change the membership"
+                f" at entry {entry.index} before the change at entry {before.index} was committed"
+            )
+            self._violations.report(Invariant.MEMBERSHIP, message, before.witness, witness)
 
     def _on_term_event(self, event: PartialEvent, witness: Witness) -> None:
         term = event.term
-        if event.role is not None or (self._leadership and term != self._leadership[0]):
+        if event.role is not None or (self._leadership and term != self._leadership.term):
             self._leadership = None
         # Some systems give a pre-candidate the term that it only asks for.
         if term is None or "pre" in (event.role or ""):
             return
+
         self._votes.record_term(term, witness)
         if event.role == LEADER:
             self._ledger.record_leader(term, witness)
             self._votes.record_election(term, witness)
             self._majorities.check_election(term, self._voters, witness)
             if self._coverage.records_step_downs:
-                self._leadership = term, witness
+                self._leadership = _Leadership(term, witness)
             if self._coverage.records_log and (last := self._log.last(witness)):
                 self._ledger.record_leader_log(term, last, witness)
 
     def _vote(self, term: int, candidate: str, claimed: KnownEntry | None, vote: Witness) -> None:
         self._votes.record_vote(term, candidate, vote)
-        # A node may repeat its vote without comparing the logs again.
-        is_first, self._voted_term = term != self._voted_term, term
+        is_repeated = term == self._voted_term
+        self._voted_term = term
+        if is_repeated:
+            return  # A node may repeat its vote without comparing the logs again.
+
         own = self._log.certain_last()
-        if not (is_first and own and own.term and claimed and claimed.term is not None):
+        if own is None or not own.term or claimed is None or claimed.term is None:
             return
+        # A leader of an earlier term may have made the node drop ``own`` without an event.
         if own.term < term and self._must_keep(own, term - 1):
             rules.check_vote(self._violations, own, claimed, candidate, term)
 
@@ -370,7 +430,8 @@ class _NodeMonitor:
             term_max, index_max = self._durable_max
             if last.index > index_max or (last.term or 0) > term_max:
                 rules.report_not_durable(self._violations, last, self._last_write)
-        # A truncation is judged only now, since the node may append the same entries again.
+
+        # A truncation is checked only now, since the node may append the same entries again.
         if self._durable is None and (end := self._log.certain_last()):
             self._check_acknowledged_kept(replace(end, witness=witness), event.line)
         self._durable = self._newer(self._durable, last)
@@ -384,10 +445,14 @@ class _NodeMonitor:
     def _record_log_end(self, last: KnownEntry) -> None:
         """Record that the log on the disk ends with ``last``, after a write or a restart."""
         self._raise_durable_max(last)
-        self._durable, self._acknowledged = (
-            None if it and it.index > self._snapshot_index and last.ends_before(it) else it
-            for it in (self._durable, self._acknowledged)
-        )
+        if self._is_cut_off(self._durable, last):
+            self._durable = None
+        if self._is_cut_off(self._acknowledged, last):
+            self._acknowledged = None
+
+    def _is_cut_off(self, entry: KnownEntry | None, last: KnownEntry) -> bool:
+        """Return whether ``entry`` is neither in the snapshot nor in the log up to ``last``."""
+        return entry is not None and entry.index > self._snapshot_index and last.ends_before(entry)
 
     def _newer(self, known: KnownEntry | None, entry: KnownEntry) -> KnownEntry:
         entry = _complete(entry, self._log.get(entry.index))
@@ -400,24 +465,27 @@ class _NodeMonitor:
         """
         untouched = self._log.get(entry.index) if self._coverage.records_truncations else None
         kept = self._committed.get(entry.index, untouched)
-        return (kept is not None and entry.term is not None and kept.term == entry.term) or (
-            not self._coverage.may_be_replaced(entry, term)
-        )
+        if kept is not None and entry.term is not None and kept.term == entry.term:
+            return True  # It is committed, or the trace would have shown its truncation.
+        return not self._coverage.may_be_replaced(entry, term)
 
-    def _is_owed(self, entry: KnownEntry, term: int | None) -> bool:
+    def _must_be_on_disk(self, entry: KnownEntry, term: int | None) -> bool:
         """Return whether the log on the disk must still reach ``entry``, which was durable."""
         return entry.index > self._snapshot_index and self._must_keep(entry, term)
 
     def _check_acknowledged_kept(self, last: KnownEntry, line: int) -> None:
         """Check a log that now ends with ``last``, whichever step has made it shorter."""
         entry = self._acknowledged
-        # A node may sync its log before its new term, as long as both precede its reply.
-        terms = (self._votes.term, last.term or 0, self._coverage.next_term(line))
-        term = max(terms) if self._coverage.records_terms else None
         if entry is None:
             return
+
+        term = None
+        if self._coverage.records_terms:
+            # A node may sync its log before its new term, as long as both precede its reply.
+            term = max(self._votes.term, last.term or 0, self._coverage.next_term(line))
+
         self._violations.checked.add(Invariant.ACKNOWLEDGED_KEPT)
-        if last.ends_before(entry) and self._is_owed(entry, term):
+        if last.ends_before(entry) and self._must_be_on_disk(entry, term):
             message = (
                 f"{entry.witness.node} dropped {entry}, although it had acknowledged that entry,"
                 f" and no later leader had replaced it; its log then ended at index {last.index}"
@@ -432,48 +500,50 @@ class _NodeMonitor:
         self, invariant: Invariant, value: int, what: str, witness: Witness
     ) -> None:
         """Check that ``value`` is not below an earlier one of the same incarnation."""
-        if (peak := self._high_water_marks.get(invariant)) is not None:
+        if invariant in self._high_water_marks:
+            peak, peak_witness = self._high_water_marks[invariant]
             if invariant is not Invariant.STATE_MACHINE_SAFETY:  # Order is only a part of that.
                 self._violations.checked.add(invariant)
-            if value < peak[0]:
-                message = f"{witness.node} went back to {what} {value} after {what} {peak[0]}"
-                self._violations.report(invariant, message, peak[1], witness)
+            if value < peak:
+                message = f"{witness.node} went back to {what} {value} after {what} {peak}"
+                self._violations.report(invariant, message, peak_witness, witness)
                 return
         self._high_water_marks[invariant] = value, witness
 
     def _append(self, entry: KnownEntry) -> None:
-        if self._leadership and entry.term is not None and entry.term > self._leadership[0]:
+        if self._leadership and entry.term is not None and entry.term > self._leadership.term:
             self._leadership = None
+
         committed = self._committed.get(entry.index)
-        # After a restart, a deposed leader may still send an entry of an older term.
-        if (
-            committed
-            and committed.contradicts(entry)
-            and (self._knows_committed(committed) or not _is_older(entry, committed))
-        ):
-            self._report_dropped(committed, "overwrote", entry.witness)
+        if committed and committed.contradicts(entry):
+            # A restarted node does not know its commits yet, and may rightly accept an entry of an
+            # older term from a deposed leader.
+            may_be_from_deposed = _may_be_older(entry, committed) and not self._knows_committed(
+                committed
+            )
+            if not may_be_from_deposed:
+                self._report_dropped(committed, "overwrote", entry.witness)
+
         check_entry(self._ledger, entry, self._log.get(entry.index - 1))
         self._log.append(entry)
 
     def _truncate(self, index: int, witness: Witness) -> None:
-        if (
-            self._coverage.records_restarts
-            and self._coverage.records_step_downs
-            and self._log.get(index)
-        ):
+        dropped = self._log.get(index)
+        if dropped and self._coverage.records_restarts and self._coverage.records_step_downs:
             self._violations.checked.add(Invariant.LEADER_APPEND_ONLY)
-        if self._leadership is not None and (dropped := self._log.get(index)):
+        if dropped and self._leadership is not None:
             self._violations.report(
                 Invariant.LEADER_APPEND_ONLY,
                 f"{witness.node} truncated its {dropped} while it was"
-                f" leader of term {self._leadership[0]}",
-                self._leadership[1],
+                f" leader of term {self._leadership.term}",
+                self._leadership.witness,
                 witness,
             )
-        if (committed := self._committed.get(index)) and (
-            self._knows_committed(committed) or self._log.get(index)
-        ):
+
+        committed = self._committed.get(index)
+        if committed and (dropped or self._knows_committed(committed)):
             self._report_dropped(committed, "truncated", witness)
+
         if self._durable and index <= self._durable.index:
             self._durable = None
         self._log.truncate(index)
@@ -495,20 +565,23 @@ class _NodeMonitor:
             return
         stored = self._log.confirm(last)
         last = _complete(last, stored)
-        if (leader_term := event.leader_term or None) is not None:
+
+        # Find the term in which the entry was committed, which only a leader's own commit shows.
+        leader_term = event.leader_term or None
+        if leader_term is not None:
             self._majorities.check_commit(leader_term, last.index, self._voters, last.witness)
             if last.term is not None:
                 counted = replace(stored or last, term=last.term)
                 rules.check_commit_term(self._violations, counted, leader_term, last.witness)
-        elif self._leadership and last.term == self._leadership[0]:
+        elif self._leadership and last.term == self._leadership.term:
             leader_term = last.term
         if leader_term is not None:
             self._votes.record_binding_term(leader_term, last.witness)
+
         self._ledger.record_commit(last, leader_term)
         for entry in self._log.commit(last.index):
-            self._committed[entry.index] = known = replace(
-                entry, witness=_EventWitness(event, appended=entry.witness)
-            )
+            known = replace(entry, witness=_EventWitness(event, appended=entry.witness))
+            self._committed[entry.index] = known
             self._ledger.record_commit(known)
 
     def _apply(self, entry: KnownEntry, event: PartialEvent) -> None:
@@ -518,6 +591,7 @@ class _NodeMonitor:
         self._ledger.record_apply(entry, _normalize_digest(event.result_digest))
         if entry.term is not None:
             self._votes.record_binding_term(entry.term, entry.witness)
+
         stored = self._log.confirm(entry)
         if stored and None not in (stored.digest, entry.digest):
             self._violations.checked.add(Invariant.APPLIED_COMMITTED)
@@ -532,7 +606,9 @@ class _NodeMonitor:
             self._commit(entry, event)
 
     def _read(self, index: int, term: int, witness: Witness) -> None:
-        if (last := self._log.certain_last()) and last.term and self._must_keep(last, term - 1):
+        """Check a read that the leader of ``term`` served when it had applied ``index``."""
+        last = self._log.certain_last()
+        if last and last.term and self._must_keep(last, term - 1):
             unapplied = self._log.get(index + 1) if index < last.index else None
             rules.check_read(self._violations, unapplied, term, witness)
 
@@ -557,7 +633,8 @@ def _complete(entry: KnownEntry, stored: KnownEntry | None) -> KnownEntry:
     )
 
 
-def _is_older(one: KnownEntry, other: KnownEntry) -> bool:
+def _may_be_older(one: KnownEntry, other: KnownEntry) -> bool:
+    """Return whether ``one`` may be of an earlier term than ``other``."""
     return one.term is None or other.term is None or one.term < other.term
 
 
