@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from itertools import islice, product
-from typing import Final
+from typing import Final, NamedTuple
 
 from hearsay.checker.by_workload.bank import BankChecker
 from hearsay.checker.by_workload.causal import CausalChecker
@@ -19,7 +19,7 @@ from hearsay.checker.transactions.checker import TransactionChecker
 from hearsay.checker.transactions.options import WORKLOADS
 from hearsay.checker.verdicts.causes import Cause
 from hearsay.checker.verdicts.verdict import Anomaly, Inconclusive, Invalid, Valid, Verdict
-from hearsay.histories.calls.call import Increment, Ok, Read
+from hearsay.histories.calls.call import Increment, Ok, Read, Value
 from hearsay.histories.calls.keys import keys_of
 from hearsay.histories.history import History
 from hearsay.histories.initial_candidates import InitialCandidates, initial_candidates
@@ -64,22 +64,25 @@ class AnyInitialStateChecker(Checker):
         search = _InitialStateSearch(_candidate_states(checker, history, self.functions))
         trial_budget = replace(budget, on_violation=None)  # One refuted state is no verdict yet.
         for _ in range(_TRIES_MAX + len(search.candidates)):
-            contents = {key: search.candidates[key].values[at] for key, at in search.chosen.items()}
-            initialized = with_initial_state(history, contents, self.functions)
+            initialized = with_initial_state(history, search.contents(), self.functions)
             verdict = self.run(checker, initialized, trial_budget)
-            if isinstance(verdict, Valid) or not (isinstance(verdict, Invalid) or search.refuted):
+            if isinstance(verdict, Valid):
                 return verdict
-            if not isinstance(verdict, Invalid):
+            if isinstance(verdict, Inconclusive):
+                if not search.refuted:
+                    return verdict
                 break
+
             if proven := search.refute(verdict.anomalies, history):
                 return verdict if proven == verdict.anomalies else Invalid(proven)
             if search.is_stuck or budget.deadline():
                 break
+
         return Inconclusive(
             Cause.INCOMPLETE_EVIDENCE,
             "no initial state that was tried explains the history, but another may; give the "
             f"initial state with --initial. With the likeliest initial state:"
-            f" {search.refuted[0][1].explanation}",
+            f" {search.refuted[0].proof.explanation}",
         )
 
 
@@ -99,6 +102,7 @@ def _candidate_states(
         case _:
             in_real_time = not isinstance(checker, CausalChecker | SessionChecker)
             may_garble = False
+
     possible = initial_candidates(
         history, functions, in_real_time=in_real_time, allows_garbage_reads=may_garble
     )
@@ -115,17 +119,30 @@ def _lowest_counter_values(history: History) -> dict[str, InitialCandidates]:
         op.call.key: [] for op in history.ops if isinstance(op.call, Increment)
     }
     for op in history.ops:
-        if isinstance(op.outcome, Ok):
-            for call, answer in external_steps(op):
-                number = (answer or 0) if isinstance(call, Read) else answer
-                if call.key in seen and type(number) is int:
-                    seen[call.key].append(number)
+        if not isinstance(op.outcome, Ok):
+            continue
+        for call, answer in external_steps(op):
+            number = (answer or 0) if isinstance(call, Read) else answer  # Nil reads as 0.
+            if call.key in seen and type(number) is int:
+                seen[call.key].append(number)
+
     return {key: InitialCandidates((min(numbers, default=None),)) for key, numbers in seen.items()}
+
+
+class _Refutation(NamedTuple):
+    """A ``choice`` of values for some keys that cannot hold together, as ``proof`` shows."""
+
+    choice: dict[str, int]
+    proof: Anomaly
 
 
 @dataclass(slots=True)
 class _InitialStateSearch:
     """The initial values to try next, and those that anomalies have ruled out.
+
+    Suppose that x and y may each begin as nil or 1, and that we try nil for both. An anomaly whose
+    operations touch only x refutes {x: nil}, so we try x = 1 next, and leave y as it is. If that is
+    refuted by an anomaly on x alone, too, then no initial state can explain the history.
 
     Attributes:
         candidates: The values to choose from, by key.
@@ -136,34 +153,46 @@ class _InitialStateSearch:
 
     candidates: Mapping[str, InitialCandidates]
     chosen: dict[str, int] = field(init=False)
-    refuted: list[tuple[dict[str, int], Anomaly]] = field(default_factory=list)
+    refuted: list[_Refutation] = field(default_factory=list)
     is_stuck: bool = False
 
     def __post_init__(self) -> None:
         self.chosen = dict.fromkeys(self.candidates, 0)
 
+    def contents(self) -> dict[str, Value]:
+        """Return the initial state to try next."""
+        return {key: self.candidates[key].values[at] for key, at in self.chosen.items()}
+
     def refute(self, anomalies: Iterable[Anomaly], history: History) -> tuple[Anomaly, ...]:
         """Choose values that avoid these anomalies; return those that no values can avoid."""
-        new = [(self._choices_behind(anomaly, history), anomaly) for anomaly in anomalies]
+        new = [
+            _Refutation(self._choices_behind(anomaly, history), anomaly) for anomaly in anomalies
+        ]
         self.refuted += new
-        proven: list[Anomaly] = []
-        for choice, anomaly in new:
-            keys = self._connected_keys(choice)
-            ruled_out = [each for each in self.refuted if each[0].keys() & keys] or [({}, anomaly)]
-            ranges = [range(len(self.candidates[key].values)) for key in keys]
-            combinations = product(*ranges)
-            for positions in islice(combinations, _COMBINATIONS_MAX):
-                other = dict(zip(keys, positions, strict=True))
-                if not any(each.items() <= other.items() for each, _ in ruled_out):
-                    self.chosen |= other
-                    break
-            else:
-                is_complete = all(self.candidates[key].is_complete for key in keys)
-                if is_complete and next(combinations, None) is None:
-                    proven.append(ruled_out[0][1])
-                else:
-                    self.is_stuck = True
-        return tuple(dict.fromkeys(proven))
+
+        proofs = map(self._avoid, new)
+        return tuple(dict.fromkeys(proof for proof in proofs if proof is not None))
+
+    def _avoid(self, refutation: _Refutation) -> Anomaly | None:
+        """Choose other values for the keys of ``refutation``; return a proof if all are refuted."""
+        keys = self._connected_keys(refutation.choice)
+        ruled_out = [known for known in self.refuted if known.choice.keys() & keys]
+        if not ruled_out:
+            return refutation.proof  # It rests on no choice, so it holds in every initial state.
+
+        combinations = product(*(range(len(self.candidates[key].values)) for key in keys))
+        for positions in islice(combinations, _COMBINATIONS_MAX):
+            other = dict(zip(keys, positions, strict=True))
+            if not any(known.choice.items() <= other.items() for known in ruled_out):
+                self.chosen |= other
+                return None
+
+        has_all_candidates = all(self.candidates[key].is_complete for key in keys)
+        has_tried_all = next(combinations, None) is None
+        if has_all_candidates and has_tried_all:
+            return ruled_out[0].proof
+        self.is_stuck = True
+        return None
 
     def _choices_behind(self, anomaly: Anomaly, history: History) -> dict[str, int]:
         """Return the choices that ``anomaly`` rests on; a key without alternatives is no choice."""
@@ -179,6 +208,7 @@ class _InitialStateSearch:
         """Return the keys of ``choice``, and those that refutations link to them."""
         keys = list(choice)
         for key in keys:  # The list grows during the loop.
-            linked = {other: None for each, _ in self.refuted if key in each for other in each}
-            keys += [other for other in linked if other not in keys]
+            for refutation in self.refuted:
+                if key in refutation.choice:
+                    keys += [other for other in refutation.choice if other not in keys]
         return keys

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Container, Iterable, Iterator, Sequence
-from functools import reduce
 
 from hearsay.checker.by_workload.counter import can_add_up_to
 from hearsay.checker.interface.observations import elements_of
@@ -43,35 +42,39 @@ def unwritten_values(
 
     With ``in_real_time``, a write counts only if it began before the value was seen.
     """
-    calls: dict[str, list[tuple[Op, Call | MicroOp]]] = defaultdict(list)
+    writes: dict[str, list[tuple[Op, Call | MicroOp]]] = defaultdict(list)
+    kinds: set[type] = set()
     for op in history.ops:
-        for call in _changes(op):
-            calls[call.key].append((op, call))
-    kinds = {type(call) for each in calls.values() for _, call in each}
+        for call in _writes_of(op):
+            writes[call.key].append((op, call))
+            kinds.add(type(call))
+    first_answers_ns = _first_answer_times(history)
+
+    for op in evidence:
+        if not isinstance(op.outcome, Ok):
+            continue
+        for call, answer in external_steps(op):
+            # Once an answer has shown a counter's sum, no initial value explains a wrong one.
+            if Increment in kinds and op.invoked > first_answers_ns.get(call.key, op.invoked):
+                continue
+
+            possible_sources = [
+                write
+                for writer, write in writes[call.key]
+                if write is not call and (not in_real_time or writer.invoked <= op.completed)
+            ]
+            for value in _unwritten(call, answer, possible_sources, kinds):
+                yield call.key, value
+
+
+def _first_answer_times(history: History) -> dict[str, int]:
+    """Return, for each key, when the first answer with a value came."""
     answered = (op for op in history.ops if isinstance(op.outcome, Ok) and op.outcome.values)
     latest_first = sorted(answered, key=lambda op: -op.completed)
-    first_answers = {key_of(op.call): op.completed for op in latest_first}
-    return (
-        (call.key, value)
-        for op in evidence
-        if isinstance(op.outcome, Ok)
-        for call, answer in external_steps(op)
-        # Once an answer has shown a counter's sum, no initial value explains a wrong one.
-        if Increment not in kinds or op.invoked <= first_answers.get(call.key, op.invoked)
-        for value in _unwritten(
-            call,
-            answer,
-            [
-                earlier
-                for other, earlier in calls[call.key]
-                if earlier is not call and (other.invoked <= op.completed or not in_real_time)
-            ],
-            kinds,
-        )
-    )
+    return {key_of(op.call): op.completed for op in latest_first}
 
 
-def _changes(op: Op) -> Iterable[Call | MicroOp]:
+def _writes_of(op: Op) -> Iterable[Call | MicroOp]:
     """Return the steps with which ``op`` tried to change keys; a transfer is two increments."""
     match op.call, op.outcome:
         case Transfer(source=source, target=target, amount=amount), _:
@@ -89,29 +92,34 @@ def _unwritten(
 
     ``kinds`` has the types of the history's calls, which tell a counter or a text from a register.
     """
-    written = {value_key(written_value(it)) for it in others if type(it) in WRITTEN_FIELDS}
+    written = {value_key(written_value(other)) for other in others if type(other) in WRITTEN_FIELDS}
+    found: Sequence[Value]
     match call, answer:
         case Read() | Increment(), int(number) if Increment in kinds:
-            number -= call.by if isinstance(call, Increment) else 0
-            deltas = [it.by for it in others if isinstance(it, Increment)]
+            if isinstance(call, Increment):
+                number -= call.by  # This is what the increment found.
+            deltas = [other.by for other in others if isinstance(other, Increment)]
             return [number] if can_add_up_to(number, deltas) is False else []
         case Read(), str(text) if Append in kinds:
-            pieces = sorted(
-                (it for it in map(value_from_key, written) if isinstance(it, str)),
-                key=len,
-                reverse=True,
-            )
-            found: Sequence[Value] = [
-                reduce(lambda rest, piece: rest.replace(piece, ""), pieces, text)
-            ]
-        case Read(), (value, int()) if Put in kinds:
+            found = [_without_pieces(text, map(value_from_key, written))]
+        case Read(), (value, int()) if Put in kinds:  # The answer is a value and its version.
             found = [value]
         case Read() | CompareAndSet() | Dequeue(), _ if value_key(answer) not in written:
             found = elements_of(answer)
         case Poll(), tuple(records):
-            found = records[1::2]
+            found = records[1::2]  # Offsets and messages alternate.
         case (Contains(element=value) | Remove(element=value), True) | (Release(owner=value), _):
             found = [value]
         case _:
             found = []
-    return [it for it in found if it not in (None, "", UNREPORTED) and value_key(it) not in written]
+
+    present = (value for value in found if value not in (None, "", UNREPORTED))
+    return [value for value in present if value_key(value) not in written]
+
+
+def _without_pieces(text: str, appended: Iterable[Value]) -> str:
+    """Return what remains of ``text`` without the ``appended`` texts, the longest taken first."""
+    pieces = (piece for piece in appended if isinstance(piece, str))
+    for piece in sorted(pieces, key=len, reverse=True):
+        text = text.replace(piece, "")
+    return text
