@@ -37,6 +37,7 @@ TIMEOUT_PER_OP_S: Final = 0.001
 """A user's checker hangs if it takes longer than ``TIMEOUT_S``, and this much per operation."""
 
 ANOMALIES_MAX: Final = 1_000_000
+"""A user's checker is stopped once it has yielded this many findings."""
 
 Findings: TypeAlias = Iterable[Anomaly | Inconclusive] | Inconclusive
 """What a user's checker yields or returns."""
@@ -138,8 +139,8 @@ class Checker:
             contradict real time.  Otherwise its history begins with calls that build that state.
         is_search: True if it searches for one order of all calls.  It then runs last, and gets the
             calls after the final reads at once.  Other checkers first get the history without them.
-        is_progress: True if it demands that calls are answered.  The system is then excused for the
-            times in which Hearsay itself kept it from answering.
+        is_progress: True if it demands that calls are answered.  Calls that Hearsay itself kept
+            from being answered then do not count against the system.
         needs_run: True if it applies only to a run of its workload, and not to other histories.
     """
 
@@ -166,7 +167,7 @@ class Checker:
 
     @property
     def forbids_stale_reads(self) -> bool:
-        """True if every read must show all changes that were acknowledged before it began.
+        """True if every read must show all writes that were acknowledged before it began.
 
         Otherwise reads may lag, so a run repeats its final reads for as long as they catch up.
         """
@@ -174,7 +175,7 @@ class Checker:
 
     @property
     def counts_losses(self) -> bool:
-        """True if its verdict shows, without a search, whether the final reads lack a change.
+        """True if its verdict shows, without a search, whether the final reads lack a write.
 
         A run whose reads may lag then uses this checker to decide whether to repeat them.  Without
         any such checker, it looks for losses in the stock sets, lists, counters and registers.
@@ -202,7 +203,7 @@ class Checker:
         raise NotImplementedError
 
     def count_losses(self, history: History) -> tuple[int, int, str]:
-        """Return how many acknowledged changes are lost, how many there are, and a noun for them.
+        """Return how many acknowledged writes are lost, how many there are, and a noun for them.
 
         If there are anomalies, ``(2, 9, "sales")`` is shown as "2 of 9 acknowledged sales lost".
         """
@@ -246,25 +247,15 @@ class Checker:
 
 
 def _user_verdict(checker: Checker, history: History, label: str) -> Verdict:
-    function = checker.anomalies
-    with wrap_user_errors(label, function):
-        result: object = function(history)
-        if isinstance(result, Inconclusive):
-            result = [result]
-        if not isinstance(result, Iterable) or isinstance(result, str):
-            problem = f"returned {result!r:.80}; yield its anomalies, or return a list of them"
-            raise user_error_in(function, f"{label} {problem}")
-        findings = tuple(islice(_with_returned(result), ANOMALIES_MAX))
-    undecided = next((each for each in findings if isinstance(each, Inconclusive)), None)
-    found = [each for each in findings if not isinstance(each, Inconclusive)]
-    for each in found:
-        if not _is_anomaly_of(history, each):
-            wanted = 'an Anomaly("kind", "text", ops=[...]) with operations of this history'
-            raise user_error_in(function, f"{label} gave {each!r:.80}, not {wanted}")
+    """Call the methods of a user's checker, and make a verdict of their results."""
+    findings = _user_findings(checker, history, label)
+    undecided = next((finding for finding in findings if isinstance(finding, Inconclusive)), None)
+    found = [
+        replace(finding, is_proof=False) for finding in findings if isinstance(finding, Anomaly)
+    ]
     if undecided is not None and not found:
         return undecided
 
-    found = [replace(each, is_proof=False) for each in found]
     with wrap_user_errors(label, checker.count_losses):
         counted: object = checker.count_losses(history)
     match counted:
@@ -277,12 +268,38 @@ def _user_verdict(checker: Checker, history: History, label: str) -> Verdict:
             raise user_error_in(checker.count_losses, f"{label} {problem}")
 
 
+def _user_findings(
+    checker: Checker, history: History, label: str
+) -> tuple[Anomaly | Inconclusive, ...]:
+    """Return what ``checker.anomalies`` yields or returns; anything else is the user's error."""
+    function = checker.anomalies
+    with wrap_user_errors(label, function):
+        result: object = function(history)
+        if isinstance(result, Inconclusive):
+            result = [result]
+        if not isinstance(result, Iterable) or isinstance(result, str):
+            problem = f"returned {result!r:.80}; yield its anomalies, or return a list of them"
+            raise user_error_in(function, f"{label} {problem}")
+        findings = tuple(islice(_with_returned(result), ANOMALIES_MAX))
+
+    for finding in findings:
+        if not isinstance(finding, Inconclusive) and not _is_anomaly_of(history, finding):
+            wanted = 'an Anomaly("kind", "text", ops=[...]) with operations of this history'
+            raise user_error_in(function, f"{label} gave {finding!r:.80}, not {wanted}")
+    return findings
+
+
 def _with_returned(result: Iterable[Any]) -> Iterator[Any]:
     """Yield the items of ``result`` and, if it is a generator, what it returns at its end."""
     if not isinstance(result, Generator):
         yield from result
-    elif (returned := (yield from result)) is not None:
-        yield from returned if isinstance(returned, list | tuple) else [returned]
+        return
+
+    returned = yield from result
+    if isinstance(returned, list | tuple):
+        yield from returned
+    elif returned is not None:
+        yield returned
 
 
 def _is_anomaly_of(history: History, value: object) -> bool:

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import chain, count
 from types import UnionType
-from typing import Final, TypeAlias
+from typing import Final, NamedTuple, TypeAlias
 
 from hearsay.base.errors import BadInput
 from hearsay.base.user_errors import wrap_user_errors
@@ -33,16 +33,32 @@ _RESERVED_NAMES: Final = (
     "backlog",
     "limits",
 )
+"""The names under which Hearsay files the verdicts of its own checks."""
+
 _MODEL_NAMES: Final = ("linearizable", "sequential", "regular", "safe")
 """The checker of a model may get any of these names, if the user asks for another condition."""
-_DECLARATIONS: Final[Mapping[str, tuple[type | UnionType, str]]] = {
-    **dict.fromkeys(("name", "guarantee"), (str, "a text")),
-    **dict.fromkeys(
-        ("forbids_stale_reads", "counts_losses", "knows_initial_state"), (bool, "True or False")
-    ),
-    **dict.fromkeys(("is_search", "is_progress", "needs_run"), (bool, "True or False")),
-    "linearized_model": (Model | None, "an instance of a Model, or None"),
-    "isolation_levels": (tuple, "a tuple of names"),
+
+
+class _Expected(NamedTuple):
+    """The type that an attribute of a ``Checker`` must have, and how a message describes it."""
+
+    types: type | UnionType
+    description: str
+
+
+_TEXT: Final = _Expected(str, "a text")
+_FLAG: Final = _Expected(bool, "True or False")
+_DECLARATIONS: Final[Mapping[str, _Expected]] = {
+    "name": _TEXT,
+    "guarantee": _TEXT,
+    "forbids_stale_reads": _FLAG,
+    "counts_losses": _FLAG,
+    "knows_initial_state": _FLAG,
+    "is_search": _FLAG,
+    "is_progress": _FLAG,
+    "needs_run": _FLAG,
+    "linearized_model": _Expected(Model | None, "an instance of a Model, or None"),
+    "isolation_levels": _Expected(tuple, "a tuple of names"),
 }
 
 
@@ -65,13 +81,12 @@ def as_checkers(
             raise BadInput(f"the checker {each.__name__} is a class; write {each.__name__}()")
         if isinstance(each, Checker) and (problem := _declaration_problem(each)):
             raise BadInput(f"the checker {type(each).__name__} {problem}")
+
         # Verdicts are filed by name, so one would hide another of the same name.
         taken = {*_RESERVED_NAMES, *(checker.name for checker in (*existing, *checkers))}
         if not isinstance(each, Checker):
             name = getattr(each, "__name__", type(each).__name__)
-            names = chain([name], (f"{name}-{number}" for number in count(2)))
-            free = next(one for one in names if one not in {*taken, *_MODEL_NAMES})
-            checkers.append(FunctionChecker(free, each))
+            checkers.append(FunctionChecker(_free_name(name, {*taken, *_MODEL_NAMES}), each))
         elif each.name in taken or (existing and each.name in _MODEL_NAMES):
             raise BadInput(
                 f"the checker {type(each).__name__} has the name {each.name!r}, which another check"
@@ -82,16 +97,24 @@ def as_checkers(
     return checkers
 
 
+def _free_name(name: str, taken: set[str]) -> str:
+    """Return the first of "name", "name-2", "name-3" and so on that is not ``taken``."""
+    numbered = (f"{name}-{number}" for number in count(2))
+    return next(candidate for candidate in chain([name], numbered) if candidate not in taken)
+
+
 def _declaration_problem(checker: Checker) -> str:
     """Return what is wrong with the class of ``checker``, or "" if nothing is."""
     kind = type(checker)
     if kind.anomalies is Checker.anomalies and kind.check is Checker.check:
         return "needs a method anomalies(self, history)"
+
     for name, (types, wanted) in _DECLARATIONS.items():
         with wrap_user_errors(f"{kind.__name__}.{name}", kind):
             value = getattr(checker, name)
         if not isinstance(value, types) or (name == "name" and not value):
             return f"has {name} = {value!r:.60}, which must be {wanted}"
+
     if checker.linearized_model is not None and kind.anomalies is not Checker.anomalies:
         return "has a linearized_model, which would replace its anomalies; use Workload.model"
     if checker.isolation_levels and kind.with_isolation is Checker.with_isolation:

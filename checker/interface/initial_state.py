@@ -42,19 +42,23 @@ def check_with_initial_calls(history: History, check: Callable[[History], Verdic
     """
     if not history.initial.calls:
         return check(history)
+
     extended = with_initial_calls(history)
-    count = len(history.initial.calls)
-    if not isinstance(verdict := renumbered(check(extended), lambda it: it - count), Invalid):
+    added_count = len(history.initial.calls)
+    verdict = renumbered(check(extended), lambda index: index - added_count)
+    if not isinstance(verdict, Invalid):
         return verdict
+
+    # The process that makes the added calls does not exist, so no message may name it.
     reword = partial(re.sub, rf"\bprocess {extended.ops[0].process}\b", "the initial state")
     anomalies = (
         replace(
-            it,
-            explanation=reword(it.explanation),
-            headline=reword(it.headline),
-            details=tuple(map(reword, it.details)),
+            anomaly,
+            explanation=reword(anomaly.explanation),
+            headline=reword(anomaly.headline),
+            details=tuple(map(reword, anomaly.details)),
         )
-        for it in verdict.anomalies
+        for anomaly in verdict.anomalies
     )
     return replace(verdict, anomalies=tuple(anomalies))
 
@@ -72,8 +76,9 @@ def with_initial_calls(history: History) -> History:
         Op(index=at, process=process, call=call, outcome=answer, invoked=start, completed=start)
         for at, (call, answer) in enumerate(history.initial.calls)
     ]
+
     # Intervals that touch are concurrent, so the history's ops must begin after ``start``.
-    shift_ns = int(any(op.invoked == start for op in history.ops[:1]))
+    shift_ns = 1 if history.ops and history.ops[0].invoked == start else 0
     rest = (
         replace_fields(
             op,

@@ -27,6 +27,7 @@ from hearsay.histories.text.notation import describe_value
 State = TypeVar("State")
 
 _CONVERSIONS: Final = ((dict, FrozenDict), (frozenset, tuple), (set, tuple), (list, tuple))
+"""The pairs (type of a model's state, type of a JSON value) that ``state_from`` converts."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -141,7 +142,8 @@ class Model(Generic[State]):
         result = self.apply(state, call)
         if isinstance(result, Inconsistent):
             return result
-        return compare_answer(result[1], call, outcome) or result[0]
+        after, answer = result[0], result[1]
+        return compare_answer(answer, call, outcome) or after
 
     def observes_only(self, call: Any, outcome: Ok | None) -> bool:  # noqa: ARG002
         """Return whether ``call`` changes no state when it has this outcome, as a read.
@@ -178,15 +180,19 @@ class Model(Generic[State]):
 
 def compare_answer(answer: object, call: Call, outcome: Ok | None) -> Inconsistent | None:
     """Return why a model's ``answer`` does not fit ``outcome`` (see ``Model.apply``), or None."""
-    if outcome is None or (not outcome.values and (answer is None or answer is True)):
-        return None
+    if outcome is None:
+        return None  # Nobody saw the answer.
+    if not outcome.values and (answer is None or answer is True):
+        return None  # A plain ``Ok()`` only says that the call succeeded.
+
     expected = freeze(answer)
     seen = outcome.values
     got: Any = seen[0] if len(seen) == 1 and not isinstance(call, Txn) else seen
     if isinstance(expected, frozenset) and isinstance(got, tuple) and len(got) == len(expected):
-        got = frozenset(got)
+        got = frozenset(got)  # A client may list the elements of a set in any order.
     if value_key(got) == value_key(expected):
         return None
+
     message = f"the model would answer {abridge(expected)}"
     is_long = isinstance(expected, tuple | frozenset) and len(expected) > UNABRIDGED_MAX
     if is_long and isinstance(got, tuple | frozenset):

@@ -53,7 +53,7 @@ class Tally(Struct):
         left_out = tuple((reason, count) for reason, count in self.left_out.items() if count)
         if not self.used and not left_out:
             left_out = count_by_outcome(history)
-        allowed = tuple((+self.allowed).items())
+        allowed = tuple((flaw, count) for flaw, count in self.allowed.items() if count > 0)
         return Observations(used=self.used, what=self.what, left_out=left_out, allowed=allowed)
 
 
