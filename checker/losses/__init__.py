@@ -1,1 +1,1 @@
-"""The search for acknowledged changes that later reads lack, which many checkers share."""
+"""The search for acknowledged writes that later reads lack, which many checkers share."""

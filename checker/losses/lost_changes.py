@@ -1,15 +1,19 @@
-"""Find committed changes that the final reads lack, and registers on which they disagree.
+"""Find committed writes that the final reads lack, and registers on which they disagree.
 
-A final read must reflect each change that was *confirmed* before the read began. An acknowledgement
-confirms a change. A call of unknown outcome is confirmed, with all its changes, by the first answer
-that shows one of them. Until then it may take effect at any time, even between two final reads.
+Suppose that a transaction appends 1 to x and 2 to y, and times out. If the final read of y lacks 2,
+nothing is wrong yet: the transaction may take effect at any time, even between two final reads.
+But if an earlier read of x showed 1, then the transaction has committed, and 2 is lost.
+
+So a final read must reflect each write that was *confirmed* before the read began. An
+acknowledgement confirms a write. A call of unknown outcome is confirmed, with all its writes, by
+the first answer that shows one of them. That read is its *witness*.
 """
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Iterable, Iterator, Sequence
+from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
 from itertools import combinations
-from typing import Literal, TypeAlias
+from typing import Literal, NamedTuple, TypeAlias
 
 from msgspec import Struct, field
 
@@ -79,23 +83,54 @@ def with_losses(
     is_ending_known = marks_final_reads(history)
     if not is_ending_known and not in_real_time:
         return verdict
-    lost: list[Miss] = []
-    diverged: list[Anomaly] = []
-    order = "real time" if in_real_time else order
-    count = acknowledged = acknowledged_lost = 0
-    nouns: dict[str, None] = {}
-    key_histories = _key_histories(history, in_sessions=order == "session")
+
+    key_histories = _key_histories(history, in_sessions=order == "session" and not in_real_time)
     witnesses = {} if allows_dirty_reads else _witnesses(key_histories.values())
+    losses = _Losses()
     for key, key_history in key_histories.items():
         key_history.witnesses = witnesses
-        is_collection = key_history.consists_of(Add, Append)
-        if not is_collection and not is_ending_known:
+        if not is_ending_known and not key_history.consists_of(Add, Append):
             continue  # A register's last read in such a file may be just one more stale read.
-        finals = final_reads(
-            (op for op, _ in key_history.reads.values()), history, are_marked=is_ending_known
-        )
+        late_reads = (op for op, _ in key_history.reads.values())
+        finals = final_reads(late_reads, history, are_marked=is_ending_known)
         final_values = [key_history.reads[op.index] for op in finals]
-        if is_collection:
+        losses.check_key(key, key_history, final_values, "real time" if in_real_time else order)
+
+    if not isinstance(verdict, Invalid):
+        verdict = losses.verdict() or verdict
+    elif may_add_proof:
+        verdict = with_short_proof(verdict, history, losses.shown, in_real_time=in_real_time)
+    nouns = " and ".join(losses.nouns)
+    return with_loss(verdict, losses.acknowledged_lost, losses.acknowledged, nouns)
+
+
+_FinalReads = Sequence[tuple[Op, Value]]
+"""The final reads of one key, each with the value that it returned."""
+
+
+class _Losses(Struct):
+    """The losses in the keys that were checked so far.
+
+    Attributes:
+        count: The number of lost writes, whether an acknowledgement or a read confirmed them.
+        shown: The first few of them.
+        diverged: An anomaly for each register whose final reads disagree.
+        acknowledged: The number of acknowledged writes, of which ``acknowledged_lost`` are lost.
+        nouns: What messages call the writes, such as "appends"; this is an ordered set.
+    """
+
+    count: int = 0
+    shown: list[Miss] = field(default_factory=list)
+    diverged: list[Anomaly] = field(default_factory=list)
+    acknowledged: int = 0
+    acknowledged_lost: int = 0
+    nouns: dict[str, None] = field(default_factory=dict)
+
+    def check_key(
+        self, key: str, key_history: _KeyHistory, final_values: _FinalReads, order: WriteOrder
+    ) -> None:
+        """Add the losses of one key, if it is a set, a list, a counter or a register."""
+        if key_history.consists_of(Add, Append):
             noun = "additions" if key_history.consists_of(Add) else "appends"
             missed = list(key_history.missing_elements(final_values))
         elif key_history.consists_of(Increment):
@@ -104,25 +139,42 @@ def with_losses(
         elif key_history.consists_of(Write, CompareAndSet, Put):
             noun = "writes"
             missed = list(key_history.missing_writes(final_values, order))
-            diverged += key_history.divergence(key, final_values)
+            self.diverged += key_history.divergence(key, final_values)
         else:
-            continue
-        nouns[noun] = None
-        acknowledged += sum(isinstance(op.outcome, Ok) for op, _ in key_history.changes)
-        acknowledged_lost += sum(isinstance(op.outcome, Ok) for op, _ in missed)
-        count += len(missed)
-        lost += [key_history.miss(key, *each) for each in missed[: SHOWN_MAX - len(lost)]]
-    if isinstance(verdict, Invalid):
-        if may_add_proof:
-            verdict = with_short_proof(verdict, history, lost, in_real_time=in_real_time)
-    elif count or diverged:
-        found = tuple(miss.final_anomaly() for miss in lost) or tuple(diverged[:SHOWN_MAX])
-        verdict = Invalid(found, more=(count or len(diverged)) - len(found))
-    return with_loss(verdict, acknowledged_lost, acknowledged, " and ".join(nouns))
+            return
+
+        self.nouns[noun] = None
+        self.acknowledged += sum(isinstance(op.outcome, Ok) for op, _ in key_history.writes)
+        self.acknowledged_lost += sum(isinstance(op.outcome, Ok) for op, _ in missed)
+        self.count += len(missed)
+        room = SHOWN_MAX - len(self.shown)
+        self.shown += [key_history.miss(key, write, read) for write, read in missed[:room]]
+
+    def verdict(self) -> Invalid | None:
+        """Return the verdict on the losses, or else on the disagreements, if there are any."""
+        if self.count:
+            found = tuple(miss.final_anomaly() for miss in self.shown)
+            return Invalid(found, more=self.count - len(found))
+        if self.diverged:
+            found = tuple(self.diverged[:SHOWN_MAX])
+            return Invalid(found, more=len(self.diverged) - len(found))
+        return None
 
 
-_FinalReads = Sequence[tuple[Op, Value]]
-"""The final reads of one key, each with the value that it returned."""
+class _FinalValue(NamedTuple):
+    """A final ``read`` of a register.
+
+    ``sources`` are the writes of the value that it returned, and ``overwriters`` has the indices of
+    the writes that are known to have replaced that value.
+    """
+
+    read: Op
+    sources: list[Op]
+    overwriters: set[int]
+
+
+_KnownValues: TypeAlias = dict[tuple[int, str], list[Value]]
+"""For each (process, key), the value that it wrote there last, and those that it has read since."""
 
 
 class _KeyHistory(Struct):
@@ -134,35 +186,62 @@ class _KeyHistory(Struct):
     """
 
     initial: Value
-    changes: list[tuple[Op, Call | MicroOp]] = field(default_factory=list)
+    writes: list[tuple[Op, Call | MicroOp]] = field(default_factory=list)
     reads: dict[int, tuple[Op, Value]] = field(default_factory=dict)
     overwrites: dict[Hashable, list[tuple[Op, Value]]] = field(default_factory=dict)
     answers: list[tuple[Op, Value]] = field(default_factory=list)
     witnesses: dict[int, Op] = field(default_factory=dict)
 
+    def record_write(self, op: Op, step: Call | MicroOp, known: _KnownValues) -> None:
+        """Record a write. If it is to a register, it overwrites all that its client knew there."""
+        self.writes.append((op, step))
+        if type(step) is not Write and type(step) is not CompareAndSet:
+            return
+
+        older = known.get((op.process, step.key), [])
+        if type(step) is CompareAndSet:
+            older = [step.expected, *older]
+        written = written_value(step)
+        for value in older:
+            self.overwrites.setdefault(value_key(value), []).append((op, written))
+        known[op.process, step.key] = [written]
+
     def consists_of(self, *kinds: type) -> bool:
-        return bool(self.changes) and all(isinstance(step, kinds) for _, step in self.changes)
+        """Return whether the key was written, and only by steps of these ``kinds``."""
+        return bool(self.writes) and all(isinstance(step, kinds) for _, step in self.writes)
 
     def reads_of_unknown_writes(self) -> Iterator[tuple[Op, Op]]:
         """Yield (write, read) for the first answer with a value that only an unknown call wrote."""
         is_collection = self.consists_of(Add, Append)
         if not is_collection and not self.consists_of(Write, CompareAndSet):
             return
-        writers = self._writers()
-        unread = {
-            fast_value_key(written_value(step)): op
-            for op, step in self.changes
-            if not isinstance(op.outcome, Ok)
-            if all(each is op for each in writers[value_key(written_value(step))])
-        }
-        for value in elements_of(self.initial) if is_collection else (None, self.initial):
+
+        unread = self._values_of_unknown_writes()
+        # A value that the key had from the start shows no write.
+        initial_values = elements_of(self.initial) if is_collection else (None, self.initial)
+        for value in initial_values:
             unread.pop(fast_value_key(value), None)
+
         for read, value in sorted(self.answers, key=lambda each: each[0].completed):
             if not unread:
                 return
-            if not is_collection or isinstance(value, tuple):  # A text has no elements.
-                shown = identities_of(elements_of(value) if is_collection else (value,))
-                yield from ((unread.pop(each), read) for each in unread.keys() & shown)
+            if is_collection and not isinstance(value, tuple):
+                continue  # A text has no elements.
+            shown = identities_of(elements_of(value) if is_collection else (value,))
+            for value_id in unread.keys() & shown:
+                yield unread.pop(value_id), read
+
+    def _values_of_unknown_writes(self) -> dict[Hashable, Op]:
+        """Map each value that only one call wrote, and with an unknown outcome, to that call."""
+        writers = self._writers()
+        values = {}
+        for op, step in self.writes:
+            if isinstance(op.outcome, Ok):
+                continue
+            value = written_value(step)
+            if all(writer is op for writer in writers[value_key(value)]):
+                values[fast_value_key(value)] = op
+        return values
 
     def missing_elements(self, final_values: _FinalReads) -> Iterator[tuple[Op, Op]]:
         """Yield (addition, final read) for each confirmed element that such a read lacks."""
@@ -171,33 +250,29 @@ class _KeyHistory(Struct):
             for read, value in final_values
             if isinstance(value, tuple | None)  # Appends to a text have no elements.
         ]
-        for op, step in self.changes:
+        for op, step in self.writes:
             value_id = value_key(written_value(step))
-            lacking = (
-                read
-                for read, value_ids in read_sets
-                if value_id not in value_ids and self._confirmed_before(op, read)
-            )
-            if (read := next(lacking, None)) is not None:
-                yield op, read
+            for read, value_ids in read_sets:
+                if value_id not in value_ids and self._confirmed_before(op, read):
+                    yield op, read
+                    break
 
     def missing_increments(self, final_values: _FinalReads) -> list[tuple[Op, Op]]:
         """Return the fewest increments whose loss explains the lowest final read, each with it."""
-        steps = [(op, step.by) for op, step in self.changes if isinstance(step, Increment)]
+        steps = [(op, step.by) for op, step in self.writes if isinstance(step, Increment)]
         start = self.initial if isinstance(self.initial, int) else 0
         worst: list[tuple[Op, Op]] = []
         for read, value in final_values:
             if not isinstance(value, int | None):
                 continue
-            acked = [(op, by) for op, by in steps if by > 0 and self._confirmed_before(op, read)]
-            lower_bound = start + sum(by for _, by in acked) + sum(by for _, by in steps if by < 0)
-            deficit = lower_bound - (value or 0)
-            missed = []
-            for op, by in sorted(acked, key=lambda each: -each[1]):
-                if deficit > 0:
-                    missed.append((op, read))
-                    deficit -= by
-            worst = max(worst, missed, key=len)
+
+            # The sum is lowest with every decrement, but only those increments that are confirmed.
+            due = [(op, by) for op, by in steps if by > 0 and self._confirmed_before(op, read)]
+            decrements = sum(by for _, by in steps if by < 0)
+            lower_bound = start + sum(by for _, by in due) + decrements
+            missed = _fewest_that_cover(due, deficit=lower_bound - (value or 0))
+            if len(missed) > len(worst):
+                worst = [(op, read) for op in missed]
         return worst
 
     def missing_writes(
@@ -205,37 +280,48 @@ class _KeyHistory(Struct):
     ) -> Iterator[tuple[Op, Op]]:
         """Yield (write, final read) for each confirmed write that is newer than such a read."""
         writers = self._writers()
-        origins = [
-            (read, writers.get(value_key(value), []), self._overwriters(value, writers))
+        finals = [
+            _FinalValue(read, writers.get(value_key(value), []), self._overwriters(value, writers))
             for read, value in final_values
             if value_key(value) in writers or self._is_initial(value)
         ]
-        for op, _ in self.changes:
-            for read, sources, later in origins:
-                if self._confirmed_before(op, read) and (
-                    not sources
-                    or op.index in later
+
+        for op, _ in self.writes:
+            for read, sources, overwriters in finals:
+                if not self._confirmed_before(op, read):
+                    continue
+                is_newer = (
+                    not sources  # The read returned the initial value.
+                    or op.index in overwriters
                     or (order == "real time" and self._all_confirmed_before(sources, op))
-                ):
+                )
+                if is_newer:
                     yield op, read
                     break
 
-    def miss(self, key: str, change: Op, read: Op) -> Miss:
-        """Return the details of a ``change`` that the final ``read`` lacks."""
-        seen = self.reads[read.index][1]
-        steps = [step for op, step in self.changes if op is change]
+    def miss(self, key: str, write: Op, read: Op) -> Miss:
+        """Return the details of a ``write`` that the final ``read`` lacks."""
+        _, seen = self.reads[read.index]
+        steps = [step for op, step in self.writes if op is write]
+        is_element = isinstance(steps[0], Add | Append)
         sources: list[Op] = []
-        if is_element := isinstance(steps[0], Add | Append):
+        if is_element:
             shown = set(map(value_key, elements_of(seen)))
-            value = next(it for it in map(written_value, steps) if value_key(it) not in shown)
+            added = map(written_value, steps)
+            value = next(element for element in added if value_key(element) not in shown)
         elif isinstance(steps[0], Increment):
             value = steps[0].by
         else:
-            value, sources = written_value(steps[-1]), self._writers().get(value_key(seen), [])
-        name = full_key(change, key)
-        write = Access(change, name, value, is_write=True, is_element=is_element)
-        witness = self.witnesses.get(change.index)
-        return Miss(write, Access(read, name, seen), self._with_witnesses(sources[-1:]), witness)
+            value = written_value(steps[-1])
+            sources = self._writers().get(value_key(seen), [])
+
+        name = full_key(write, key)
+        return Miss(
+            write=Access(write, name, value, is_write=True, is_element=is_element),
+            read=Access(read, name, seen),
+            sources=self._with_witnesses(sources[-1:]),
+            witness=self.witnesses.get(write.index),
+        )
 
     def divergence(self, key: str, final_values: _FinalReads) -> Iterator[Anomaly]:
         """Report two final reads that differ, unless a write may still have been on its way."""
@@ -259,12 +345,12 @@ class _KeyHistory(Struct):
                 )
                 return
 
-    def _confirmed_before(self, change: Op, later: Op) -> bool:
-        proof = self.witnesses.get(change.index, change)
+    def _confirmed_before(self, write: Op, later: Op) -> bool:
+        proof = self.witnesses.get(write.index, write)
         return isinstance(proof.outcome, Ok) and precedes(proof, later)
 
-    def _all_confirmed_before(self, changes: Iterable[Op], later: Op) -> bool:
-        return all(self._confirmed_before(change, later) for change in changes)
+    def _all_confirmed_before(self, writes: Iterable[Op], later: Op) -> bool:
+        return all(self._confirmed_before(write, later) for write in writes)
 
     def _with_witnesses(self, writes: Sequence[Op]) -> tuple[Op, ...]:
         return (*writes, *(self.witnesses[op.index] for op in writes if op.index in self.witnesses))
@@ -274,7 +360,7 @@ class _KeyHistory(Struct):
 
     def _writers(self) -> dict[Hashable, list[Op]]:
         writers: dict[Hashable, list[Op]] = {}
-        for op, step in self.changes:
+        for op, step in self.writes:
             writers.setdefault(value_key(written_value(step)), []).append(op)
         return writers
 
@@ -284,61 +370,74 @@ class _KeyHistory(Struct):
         todo = [value]
         done = set()
         while todo:
-            value_id = value_key(value := todo.pop())
-            # A value with several origins does not show which of them was overwritten.
-            if (
-                value_id not in done
-                and len(writers.get(value_id, ())) == 1
-                and not self._is_initial(value)
-            ):
-                done.add(value_id)
-                for op, written in self.overwrites.get(value_id, ()):
-                    later.add(op.index)
-                    todo.append(written)
+            value = todo.pop()
+            value_id = value_key(value)
+            if value_id in done:
+                continue
+            if len(writers.get(value_id, ())) != 1 or self._is_initial(value):
+                continue  # A value with several origins does not show which one was overwritten.
+
+            done.add(value_id)
+            for op, written in self.overwrites.get(value_id, ()):
+                later.add(op.index)
+                todo.append(written)
         return later
 
 
+class _KeyHistories(dict[str, _KeyHistory]):
+    """A dict that begins the history of a key when it is first asked for."""
+
+    def __init__(self, initial: Mapping[str, Value]) -> None:
+        self._initial = initial
+
+    def __missing__(self, key: str) -> _KeyHistory:
+        self[key] = _KeyHistory(self._initial.get(key))
+        return self[key]
+
+
 def _key_histories(history: History, *, in_sessions: bool) -> dict[str, _KeyHistory]:
-    objects: dict[str, _KeyHistory] = {}
+    """Split ``history`` by key.
+
+    A write overwrites what its transaction has seen, or, ``in_sessions``, what its process has.
+    """
     # Without ``calls``, the history's own first operations have built the initial state.
-    initial = history.initial.contents if history.initial.calls else {}
-
-    def at(key: str) -> _KeyHistory:
-        if key not in objects:
-            objects[key] = _KeyHistory(initial.get(key))
-        return objects[key]
-
-    known: dict[tuple[int, str], list[Value]] = {}  # Since a session's last write to a key.
+    by_key = _KeyHistories(history.initial.contents if history.initial.calls else {})
+    known: _KnownValues = {}
     for op in history.ops:
         if not in_sessions:
             known.clear()
         if op.invoked >= history.last_reads_from:  # No earlier read is final.
             for key, value in values_read(op):
-                at(key).reads[op.index] = op, value
+                by_key[key].reads[op.index] = op, value
+
         had_no_effect = _had_no_effect(op)
         for step, answer in item_steps(op.call, op.outcome):
             if answer is not None:
-                at(step.key).answers.append((op, answer))
+                by_key[step.key].answers.append((op, answer))
             if had_no_effect:
                 continue
-            if type(step) is Read:
-                if type(op.outcome) is Ok:
-                    known.setdefault((op.process, step.key), []).append(answer)
-                continue
-            at(step.key).changes.append((op, step))
-            if type(step) is Write or type(step) is CompareAndSet:
-                older = known.get((op.process, step.key), [])
-                for value in [step.expected, *older] if type(step) is CompareAndSet else older:
-                    later = at(step.key).overwrites.setdefault(value_key(value), [])
-                    later.append((op, written_value(step)))
-                known[op.process, step.key] = [written_value(step)]
-    return objects
+            if type(step) is not Read:
+                by_key[step.key].record_write(op, step, known)
+            elif type(op.outcome) is Ok:
+                known.setdefault((op.process, step.key), []).append(answer)
+    return by_key
+
+
+def _fewest_that_cover(increments: Iterable[tuple[Op, int]], deficit: int) -> list[Op]:
+    """Return the largest of the (increment, amount) pairs, until they add up to ``deficit``."""
+    chosen = []
+    for op, amount in sorted(increments, key=lambda each: -each[1]):
+        if deficit <= 0:
+            break
+        chosen.append(op)
+        deficit -= amount
+    return chosen
 
 
 def _witnesses(key_histories: Iterable[_KeyHistory]) -> dict[int, Op]:
     """Map the index of each call of unknown outcome to the read that confirms it, if any does."""
     pairs = [pair for each in key_histories for pair in each.reads_of_unknown_writes()]
-    pairs.sort(key=lambda pair: pair[1].completed, reverse=True)
+    pairs.sort(key=lambda pair: pair[1].completed, reverse=True)  # So that the earliest read wins.
     return {write.index: read for write, read in pairs}
 
 

@@ -12,7 +12,7 @@ from collections import defaultdict
 from collections.abc import Collection, Hashable, Iterator, Sequence
 from dataclasses import replace
 from operator import attrgetter
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, TypeAlias
 
 from msgspec import Struct
 
@@ -50,6 +50,9 @@ _PROOF_OPS_MAX: Final = 3
 _DIRTY_READS: Final = ("G1a", "G1b", "dirty-update")
 _KNOWN_STEPS: Final = frozenset({Read, Write, CompareAndSet, Append, Add})
 
+_KeyWrite: TypeAlias = tuple[int, str]
+"""The index of an operation, and a key that it wrote."""
+
 
 class Access(NamedTuple):
     """A value that ``op`` read from ``key``, or that it may have written there.
@@ -72,6 +75,7 @@ def accesses_of(op: Op) -> Iterator[Access]:
     steps = steps_of(op.call)
     if isinstance(op.outcome, Failed) or not _KNOWN_STEPS.issuperset(map(type, steps)):
         return
+
     answers = list(reversed(op.outcome.values)) if isinstance(op.outcome, Ok) else []
     for step in steps:
         key = full_key(op, step.key)
@@ -115,21 +119,21 @@ class Miss(NamedTuple):
 
         The write ``is_lost`` if the final reads lack it too, and ``is_stale`` if it came back.
         """
-        title = "Lost write" if is_lost else "Stale read" if is_stale else "Missed write"
+        if is_lost:
+            title = "Lost write"
+        elif is_stale:
+            title = "Stale read"
+        else:
+            title = "Missed write"
+
         write, read = self.write.op, self.read.op
         key = describe_key(self.write.key)
         key = f"key {key}" if key.isdecimal() else key  # A number would look like a value.
         value = describe_value(self.write.value)
         clock = time_formatter_for((self.witness or write, read))
         reader = "the same process" if read.process == write.process else f"process {read.process}"
-        if isinstance(write.call, Increment):
-            verb, seen = "added", f"only {describe_value(self.read.value)}"
-        elif not self.write.is_element:
-            verb, seen = "wrote", f"the older value {abridge(self.read.value)}"
-        elif isinstance(write.call, Add):
-            verb, seen = "added", f"a set without {value}"
-        else:
-            verb, seen = "appended", f"a list without {value}"
+        verb, seen = self._verb_and_answer()
+
         proof = self.witness or write
         how = "which was acknowledged"
         if self.witness is not None:
@@ -148,6 +152,17 @@ class Miss(NamedTuple):
             elements=(value,) if self.write.is_element else (),
         )
 
+    def _verb_and_answer(self) -> tuple[str, str]:
+        """Return the verb for the write, and a phrase for what the read returned instead."""
+        call = self.write.op.call
+        if isinstance(call, Increment):
+            return "added", f"only {describe_value(self.read.value)}"
+        if not self.write.is_element:
+            return "wrote", f"the older value {abridge(self.read.value)}"
+        if isinstance(call, Add):
+            return "added", f"a set without {describe_value(self.write.value)}"
+        return "appended", f"a list without {describe_value(self.write.value)}"
+
     def final_anomaly(self) -> Anomaly:
         """Describe a miss that is wrong only because its read is a final one."""
         return replace(self.anomaly(is_lost=True), given=being_final(self.read.op))
@@ -164,36 +179,68 @@ def with_short_proof(
             read that misses a write then proves it, and otherwise only a final read does.
     """
     first = min(
-        verdict.anomalies, key=lambda it: by_importance(replace(it, at=visible_at(it, history)))
+        verdict.anomalies,
+        key=lambda anomaly: by_importance(replace(anomaly, at=visible_at(anomaly, history))),
     )
-    is_search = first.kind == "nonlinearizable"
-    is_long = not 0 < len(first.evidence) <= _PROOF_OPS_MAX or (is_search and bool(first.given))
-    # Such anomalies of transactions are what a loss leads to, so they explain it badly.
-    may_follow = first.has_legend and len(first.evidence) > 1 and first.kind not in _DIRTY_READS
-    # Nobody knows which increments a low sum lacks, so a proof must not name one.
-    lost = [it for it in lost if not (in_real_time and isinstance(it.write.op.call, Increment))]
-    if lost and (is_long or may_follow or is_search):
-        among = {(it.write.op.index, it.write.key) for it in lost}
-        miss = _first_miss(history, among) if in_real_time else None
-        # A write may be missed by a stale read, come back, and be lost only later.
-        is_loss = miss and miss.lasts_through(list(_later_reads(miss, history)))
-        proof = miss.anomaly(is_lost=True) if miss and is_loss else lost[0].final_anomaly()
-    elif (
-        in_real_time
-        and (is_long or (may_follow and len(first.evidence) > 2))
-        and (miss := _first_miss(history))
-    ):
-        is_stale = any(map(miss.is_ended_by, _later_reads(miss, history)))
-        proof = replace(miss.anomaly(is_lost=False, is_stale=is_stale), severity=first.severity)
-    else:
+    proof = _clearer_proof(first, history, lost, in_real_time=in_real_time)
+    if proof is None:
         return verdict
-    # Equally severe anomalies are sorted by time.  So the proof takes a time just before that of
-    # the first one, but is still shown at its own read.
-    seen_ns, first_ns = visible_at(proof, history) or 0, visible_at(first, history)
-    if first_ns is not None and first_ns <= seen_ns and proof.severity is first.severity:
-        span = AnomalySpan(seen_ns, history.op(proof.evidence[0]).invoked, seen_ns)
-        proof = replace(proof, at=first_ns - 1, until=seen_ns, span=span)
-    return with_proof(verdict, proof, first)
+    return with_proof(verdict, _sorted_before(proof, first, history), first)
+
+
+def _clearer_proof(
+    first: Anomaly, history: History, lost: Sequence[Miss], *, in_real_time: bool
+) -> Anomaly | None:
+    """Return a missed write that explains the violation better than the headline ``first``."""
+    is_from_search = first.kind == "nonlinearizable"
+    has_few_ops = 0 < len(first.evidence) <= _PROOF_OPS_MAX
+    is_long = not has_few_ops or (is_from_search and bool(first.given))
+    # An anomaly between transactions, such as a cycle, may be a mere consequence of a loss.
+    may_be_consequence = (
+        first.has_legend and len(first.evidence) > 1 and first.kind not in _DIRTY_READS
+    )
+
+    if in_real_time:
+        # Nobody knows which increments a low sum lacks, so a proof must not name one.
+        lost = [miss for miss in lost if not isinstance(miss.write.op.call, Increment)]
+    if lost and (is_long or may_be_consequence or is_from_search):
+        return _proof_of_loss(history, lost, in_real_time=in_real_time)
+
+    # No write is lost for good, but a read may have missed one for a while.
+    is_unclear = is_long or (may_be_consequence and len(first.evidence) > 2)
+    if not in_real_time or not is_unclear:
+        return None
+    miss = _first_miss(history)
+    if miss is None:
+        return None
+    is_stale = any(map(miss.is_ended_by, _later_reads(miss, history)))
+    return replace(miss.anomaly(is_lost=False, is_stale=is_stale), severity=first.severity)
+
+
+def _proof_of_loss(history: History, lost: Sequence[Miss], *, in_real_time: bool) -> Anomaly:
+    """Return the first read that proves one of the ``lost`` writes lost."""
+    if in_real_time:
+        among = {(miss.write.op.index, miss.write.key) for miss in lost}
+        earliest = _first_miss(history, among)
+        # A write may be missed by a stale read, come back, and be lost only later.
+        if earliest and earliest.lasts_through(list(_later_reads(earliest, history))):
+            return earliest.anomaly(is_lost=True)
+    return lost[0].final_anomaly()
+
+
+def _sorted_before(proof: Anomaly, first: Anomaly, history: History) -> Anomaly:
+    """Return ``proof`` with a time by which it is sorted before ``first``, if it needs one.
+
+    Equally severe anomalies are sorted by time.  So the proof takes a time just before that of
+    ``first``, but is still shown at its own read.
+    """
+    seen_ns = visible_at(proof, history) or 0
+    first_ns = visible_at(first, history)
+    if first_ns is None or seen_ns < first_ns or proof.severity is not first.severity:
+        return proof
+    began_ns = history.op(proof.evidence[0]).invoked
+    span = AnomalySpan(at_ns=seen_ns, began_ns=began_ns, ended_ns=seen_ns)
+    return replace(proof, at=first_ns - 1, until=seen_ns, span=span)
 
 
 def with_proof(verdict: Invalid, proof: Anomaly, first: Anomaly) -> Invalid:
@@ -209,40 +256,50 @@ def with_proof(verdict: Invalid, proof: Anomaly, first: Anomaly) -> Invalid:
 
 def _later_reads(miss: Miss, history: History) -> Iterator[Access]:
     """Yield the reads of the key that may have come after the one that missed the write."""
-    ops = (op for op in history.ops if not precedes(op, miss.read.op))
-    return (
-        it for op in ops for it in accesses_of(op) if it.key == miss.read.key and not it.is_write
-    )
+    for op in history.ops:
+        if precedes(op, miss.read.op):
+            continue
+        for access in accesses_of(op):
+            if access.key == miss.read.key and not access.is_write:
+                yield access
 
 
-def _first_miss(history: History, among: Collection[tuple[int, str]] | None = None) -> Miss | None:
+def _first_miss(history: History, among: Collection[_KeyWrite] | None = None) -> Miss | None:
     """Return the earliest miss that is wrong if reads must respect real time, or ``None``.
 
-    If ``among`` is given, only those writes count; each is the index of an operation with a key.
+    If ``among`` is given, only those writes count.
     """
     if not all(_KNOWN_STEPS.issuperset(map(type, steps_of(op.call))) for op in history.ops):
         return None  # Another kind of call may have undone a write.
+
     wanted_keys = None if among is None else {key for _, key in among}
     by_key: dict[str, list[Access]] = defaultdict(list)
     for op in history.ops:
         for access in accesses_of(op):
             if wanted_keys is None or access.key in wanted_keys:
                 by_key[access.key].append(access)
-    misses = []
-    for key, accesses in by_key.items():
-        writes = [it for it in accesses if it.is_write]
-        acknowledged = [
-            it
-            for it in writes
-            if isinstance(it.op.outcome, Ok) and (among is None or (it.op.index, key) in among)
-        ]
-        acknowledged.sort(key=attrgetter("op.completed"))
-        if all(it.is_element for it in writes):
-            misses.append(_first_missing_element(acknowledged, accesses))
-        elif not any(it.is_element for it in writes):
-            initial = history.initial.contents.get(key)
-            misses.append(_Register.of(accesses, initial).first_older_value(acknowledged))
+
+    misses = (
+        _first_miss_of_key(accesses, history.initial.contents.get(key), among)
+        for key, accesses in by_key.items()
+    )
     return min(filter(None, misses), key=attrgetter("read.op.completed"), default=None)
+
+
+def _first_miss_of_key(
+    accesses: Sequence[Access], initial: Value, among: Collection[_KeyWrite] | None
+) -> Miss | None:
+    writes = [access for access in accesses if access.is_write]
+    acknowledged = [write for write in writes if isinstance(write.op.outcome, Ok)]
+    if among is not None:
+        acknowledged = [write for write in acknowledged if (write.op.index, write.key) in among]
+    acknowledged.sort(key=attrgetter("op.completed"))
+
+    if all(write.is_element for write in writes):
+        return _first_missing_element(acknowledged, accesses)
+    if not any(write.is_element for write in writes):
+        return _Register.of(accesses, initial).first_older_value(acknowledged)
+    return None
 
 
 def _first_missing_element(
@@ -277,13 +334,14 @@ class _Register(Struct, frozen=True):
             firsts.setdefault(access.op.index, access)
             if access.is_write:
                 writers.setdefault(fast_value_key(access.value), []).append(access.op)
-        return cls(initial, writers, {op: it for op, it in firsts.items() if not it.is_write})
+        reads = {index: access for index, access in firsts.items() if not access.is_write}
+        return cls(initial, writers, reads)
 
     def first_older_value(self, acknowledged: Sequence[Access]) -> Miss | None:
         """Find the first read of a value that one of the ``acknowledged`` writes had replaced."""
         pending = list(reversed(acknowledged))
         latest: Access | None = None  # Of the writes that are over, the one that began last.
-        replaced_by: dict[Hashable, Access] = {}
+        replaced_by: dict[Hashable, Access] = {}  # For a value, a write whose call had read it.
         for read in self.reads.values():
             while pending and pending[-1].op.completed < read.op.invoked:
                 write = pending.pop()
@@ -293,16 +351,20 @@ class _Register(Struct, frozen=True):
                     replaced_by[fast_value_key(older.value)] = write
             if latest is None:
                 continue
-            name = fast_value_key(read.value)
-            sources = self.writers.get(name, [])
+
+            value_id = fast_value_key(read.value)
+            sources = self.writers.get(value_id, [])
             is_initial = read.value is None or strict_equal(read.value, self.initial)
             if is_initial and not sources:
                 return Miss(latest, read)
-            if not is_initial and len(sources) == 1:
-                if sources[0].completed < latest.op.invoked:
-                    return Miss(latest, read, (sources[0],))
-                if name in replaced_by and replaced_by[name].op is not sources[0]:
-                    return Miss(replaced_by[name], read, (sources[0],))
+            if is_initial or len(sources) != 1:
+                continue  # Without a single origin, the age of the value is unknown.
+
+            source = sources[0]
+            if source.completed < latest.op.invoked:
+                return Miss(latest, read, sources=(source,))
+            if value_id in replaced_by and replaced_by[value_id].op is not source:
+                return Miss(replaced_by[value_id], read, sources=(source,))
         return None
 
 
