@@ -42,7 +42,7 @@ class Tolerance(Enum):
 
     NEVER = 0
     IN_RANDOM_RUNS = 1
-    """Nobody asked for such a run, and a harsh mix of faults leaves little to check."""
+    """Nobody asked for such a run, and a harsh combination of faults leaves little to check."""
     IN_ANY_RUN = 2
 
 

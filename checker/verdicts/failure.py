@@ -1,4 +1,7 @@
-"""Tell the anomalies of an invalid verdict as one failure: its harm, its rule and its cause.
+"""Present the anomalies of an invalid verdict as one failure: its harm, its rule and its cause.
+
+For example, a client finds a write lost (the *headline*), because a leader lacked a committed entry
+(the broken *invariant*), because a node had voted for an outdated log (the first wrong *step*).
 
 The console, the report, a campaign's summaries and the generated tests all show a ``Failure``.
 """
@@ -15,7 +18,12 @@ from hearsay.checker.verdicts.verdict import Anomaly, Invalid, by_time
 from hearsay.histories.text.formatting import format_count, join_sentences
 
 _SENTENCES_MAX: Final = 3
+"""A failure's diagnosis is cut off after this many sentences."""
+
 _OTHERS_MAX: Final = 2
+"""This many further anomalies get a line each, and the rest are only named."""
+
+_INVARIANTS: Final = (Severity.RAFT_PROPERTY, Severity.INVARIANT)
 
 
 class Failure(Struct, frozen=True, kw_only=True):
@@ -89,26 +97,29 @@ def failure_of(verdict: Invalid) -> Failure:
         firsts.setdefault((anomaly.kind, anomaly.symptom, anomaly.severity), anomaly)
     headline, *rest = firsts.values()
     rest = [anomaly for anomaly in rest if not _repeats(anomaly, headline)]
-    rules = [it for it in rest if it.severity in (Severity.RAFT_PROPERTY, Severity.INVARIANT)]
-    invariant = rules[0] if rules and headline.severity < Severity.RAFT_PROPERTY else None
-    # The audits see every step, so an invariant can at best be broken in the same one.
-    audits = [it for it in rest if it.severity is Severity.WRONG_STEP]
-    # Raft's properties say what a wrong step leads to, so only the other invariants can name one.
-    steps = audits or [it for it in rules if it.severity is Severity.INVARIANT]
-    shown_ns = min(it.until or it.at or 0 for it in (headline, invariant) if it)
-    earlier = (it for it in steps if it is not invariant and (it.at or 0) <= shown_ns)
-    step = min(earlier, key=by_time, default=None)
-    shown = {headline_of(it) for it in (headline, invariant, step) if it}
-    others = {text: it for it in rest if (text := headline_of(it)) not in shown}
-    return Failure(headline=headline, invariant=invariant, step=step, others=tuple(others.values()))
+
+    invariant = None
+    harms_clients = headline.severity < Severity.RAFT_PROPERTY
+    if harms_clients:
+        invariant = next((anomaly for anomaly in rest if anomaly.severity in _INVARIANTS), None)
+    step = _first_wrong_step(rest, headline, invariant)
+
+    shown = {headline_of(anomaly) for anomaly in (headline, invariant, step) if anomaly}
+    by_text = {headline_of(anomaly): anomaly for anomaly in rest}
+    others = tuple(anomaly for text, anomaly in by_text.items() if text not in shown)
+    return Failure(headline=headline, invariant=invariant, step=step, others=others)
 
 
 def rule_of(anomaly: Anomaly) -> str:
     """Return the rule that ``anomaly`` breaks, with its name if it has one; "" if there is none."""
     name = "linearizability" if anomaly.kind == "nonlinearizable" else anomaly.kind
     rule = rule_broken_by(anomaly.kind)
-    # A more specific rule is told with the diagnosis, if there is one.
-    return f"{rule} ({name})" if rule and (anomaly.diagnosis or not anomaly.rule) else anomaly.rule
+    if not rule:
+        return anomaly.rule
+    # A more specific rule is shown with the diagnosis. Without a diagnosis, it is shown here.
+    if anomaly.rule and not anomaly.diagnosis:
+        return anomaly.rule
+    return f"{rule} ({name})"
 
 
 def diagnosis_of(anomaly: Anomaly) -> str:
@@ -123,6 +134,21 @@ def _repeats(anomaly: Anomaly, headline: Anomaly) -> bool:
     if anomaly.culprit is not None and anomaly.culprit == headline.culprit:
         return True
     return (anomaly.symptom, anomaly.evidence) == (headline.symptom, headline.evidence)
+
+
+def _first_wrong_step(
+    rest: list[Anomaly], headline: Anomaly, invariant: Anomaly | None
+) -> Anomaly | None:
+    """Return the earliest of ``rest`` that is a wrong step, and came before the two others."""
+    # The audits see every step, so an invariant can at best be broken in the same one.
+    steps = [anomaly for anomaly in rest if anomaly.severity is Severity.WRONG_STEP]
+    if not steps:
+        # Raft's properties say what a wrong step leads to, so only other invariants can name one.
+        steps = [anomaly for anomaly in rest if anomaly.severity is Severity.INVARIANT]
+
+    shown_ns = min(shown.until or shown.at or 0 for shown in (headline, invariant) if shown)
+    earlier = (step for step in steps if step is not invariant and (step.at or 0) <= shown_ns)
+    return min(earlier, key=by_time, default=None)
 
 
 def _short_name(anomaly: Anomaly) -> str:
@@ -146,7 +172,7 @@ def _sentences_of(anomaly: Anomaly, *, is_step: bool) -> list[str]:
         first = f"the first wrong step: {first}"
         rule = anomaly.rule or rule_of(anomaly)
 
-    sentences = (*first.split(". "), rule and f"but {rule}", *others)
+    sentences = (*first.split(". "), f"but {rule}" if rule else "", *others)
     return [sentence for sentence in sentences if sentence]
 
 

@@ -74,6 +74,9 @@ def excerpt_entry(
 ) -> ExcerptEntry:
     """Return an entry for an excerpt, with its digest printed."""
     if isinstance(digest, int):
-        digest = f"{digest:016x}" if digest >= 2**32 else str(digest)
-    printed = digest.hex() if isinstance(digest, bytes) else digest or ""
+        printed = f"{digest:016x}" if digest >= 2**32 else str(digest)
+    elif isinstance(digest, bytes):
+        printed = digest.hex()
+    else:
+        printed = digest or ""
     return ExcerptEntry(index, term, printed, command)

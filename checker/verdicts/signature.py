@@ -36,9 +36,12 @@ def signature_of(checker: str, anomaly: Anomaly) -> Signature:
 
 def by_signature(verdicts: Mapping[str, Verdict]) -> dict[Signature, list[Anomaly]]:
     """Return all anomalies by their signature, both in the order of ``by_importance``."""
+    pairs: list[tuple[str, Anomaly]] = []
+    for checker, verdict in verdicts.items():
+        if isinstance(verdict, Invalid):
+            pairs += [(checker, anomaly) for anomaly in verdict.anomalies]
+
     found: dict[Signature, list[Anomaly]] = {}
-    invalid = ((name, it) for name, it in verdicts.items() if isinstance(it, Invalid))
-    pairs = ((checker, anomaly) for checker, it in invalid for anomaly in it.anomalies)
     for checker, anomaly in sorted(pairs, key=lambda each: by_importance(each[1])):
         found.setdefault(signature_of(checker, anomaly), []).append(anomaly)
     return found

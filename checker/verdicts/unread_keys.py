@@ -24,27 +24,29 @@ from hearsay.histories.final_reads import steps_of
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER
 
-_CHANGES: Final = frozenset({Write, CompareAndSet, Put, Append, Add, Increment, Enqueue, Send})
+_WRITES: Final = frozenset({Write, CompareAndSet, Put, Append, Add, Increment, Enqueue, Send})
 
 
 def with_unread_keys(verdict: Verdict, history: History) -> Verdict:
     """Return ``verdict`` with the number of written keys that a run's final reads did not cover."""
     if history.last_reads_from in (0, FOREVER):
-        return verdict
-    unread: set[str] = set()
+        return verdict  # The history is from a file, or its run ended before the final reads.
+
+    written: set[str] = set()
     read: set[str] = set()
-    has_tried = False
+    has_final_reads = False
     for op in history.ops:
         steps = steps_of(op.call)
         if op.invoked < history.last_reads_from:
             for step in steps:
-                if type(step) in _CHANGES and type(op.outcome) is not Failed:
-                    unread.add(step.key)
+                if type(step) in _WRITES and type(op.outcome) is not Failed:
+                    written.add(step.key)
         elif all(isinstance(step, Read | Poll | Dequeue) for step in steps):
-            has_tried = True
+            has_final_reads = True
             if isinstance(op.outcome, Ok):
                 read.update(step.key for step in steps)
+
     # Some workloads store nothing that could be read at the end.
-    count = len(unread - read) if has_tried else 0
+    count = len(written - read) if has_final_reads else 0
     reason = "written keys without a final read"
     return with_left_out(verdict, ((reason, count),)) if count else verdict

@@ -276,15 +276,15 @@ def conclude(
         kinds = ", ".join(f"{n:,} {kind}" for kind, n in counts.items() if n > SHOWN_MAX)
         rest = _join_notes(kinds, note, observed.left_out_text)
         kept = tuple(_earliest_per_kind(found))
-        return Invalid(kept, rest, len(found) - len(kept), undecided=undecided)
+        return Invalid(kept, note=rest, more=len(found) - len(kept), undecided=undecided)
+
     if undecided is not None:
         return undecided
     if not observed.used:
         details = _join_notes(observed.left_out_text, note)
-        return Inconclusive(
-            Cause.NOTHING_TO_CHECK,
-            f"there were no {observed.what}{f' ({details})' if details else ''}",
-        )
+        suffix = f" ({details})" if details else ""
+        return Inconclusive(Cause.NOTHING_TO_CHECK, f"there were no {observed.what}{suffix}")
+
     counted = format_count_phrase(observed.used, observed.what)
     return Valid(observed, _join_notes(counted, note, observed.left_out_text))
 
@@ -302,7 +302,7 @@ def with_guarantee(verdict: Verdict, guarantee: str) -> Verdict:
 
 
 def with_loss(verdict: Verdict, lost: int, acknowledged: int, what: str) -> Verdict:
-    """Return ``verdict`` with its count of lost changes; ``what`` is a plural: "additions"."""
+    """Return ``verdict`` with its count of lost writes; ``what`` is a plural: "additions"."""
     if not lost or not isinstance(verdict, Invalid):
         return verdict
     return replace(verdict, loss=f"{lost:,} of {acknowledged:,} acknowledged {what} lost")
@@ -369,23 +369,27 @@ def combine(verdicts: Iterable[Verdict]) -> Verdict:
                 notes.append(note)
                 omitted += more
                 loss = loss or verdict.loss
-                unknowns += [verdict.undecided] if verdict.undecided else []
+                if verdict.undecided:
+                    unknowns.append(verdict.undecided)
             case Inconclusive():
                 unknowns.append(verdict)
             case _:
                 assert_never(verdict)
-    unknowns.sort(key=lambda unknown: by_severity(unknown.cause))
+
+    worst_unknown = min(unknowns, key=lambda unknown: by_severity(unknown.cause), default=None)
     if anomalies:
         ordered = tuple(sorted(anomalies, key=by_importance))
-        return Invalid(
-            ordered, _join_notes(*notes), omitted, loss, undecided=next(iter(unknowns), None)
-        )
-    if unknowns:
-        return unknowns[0]
-    if not valid:
+        note = _join_notes(*notes)
+        return Invalid(ordered, note=note, more=omitted, loss=loss, undecided=worst_unknown)
+    return worst_unknown or _combine_valid(valid)
+
+
+def _combine_valid(verdicts: Sequence[Valid]) -> Verdict:
+    if not verdicts:
         return Inconclusive(Cause.NOTHING_TO_CHECK, "no checker ran")
-    observed = _merge_observations([each.observed for each in valid])
-    return Valid(observed, valid[0].note, holds=next((it.holds for it in valid if it.holds), ""))
+    observed = _merge_observations([verdict.observed for verdict in verdicts])
+    holds = next((verdict.holds for verdict in verdicts if verdict.holds), "")
+    return Valid(observed, verdicts[0].note, holds=holds)
 
 
 def by_importance(anomaly: Anomaly) -> tuple[int, ...]:
