@@ -76,7 +76,7 @@ class ClusterState:
     @property
     def degraded(self) -> frozenset[str]:
         """Return the nodes whose disks, or all of whose links, work badly."""
-        # A fault that lists its links may spare all other links of the nodes that it was aimed at.
+        # A fault that lists its links may leave the other links of its target nodes intact.
         faults = (fault for fault in self.faults if is_degradation(fault) and not fault.cuts)
         return frozenset[str]().union(*(fault.nodes for fault in faults))
 

@@ -52,7 +52,7 @@ def _symptom(failure: NotRecovered) -> str:
     if failure.serving:
         return "some nodes"
     if failure.kind and failure.service:
-        return failure.service  # All reads failed, or all changes.
+        return failure.service  # All reads failed, or all writes.
     return "some keys"
 
 

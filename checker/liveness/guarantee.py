@@ -92,7 +92,7 @@ class Guarantee:
         return self.roles.nodes.difference(state.unavailable, state.degraded, *wrong_clocks)
 
     def _is_tolerated(self, fault: FaultBegan) -> bool:
-        """Return whether the nodes that ``fault`` spares must go on without those that it hits."""
+        """Return whether the other nodes must go on without those that ``fault`` hits."""
         if is_hard_failure(fault) or affects_only_targets(fault.kind):
             return True
         if fault.kind == TRANSFER or is_clock_jump(fault.kind):

@@ -76,7 +76,8 @@ def _find_data_losses(
 ) -> Iterator[Anomaly]:
     """Yield an anomaly for each node that lost its data although no fault had hit its disk."""
     faults = [event for event in events if isinstance(event, FaultBegan)]
-    damaged = {node for fault in faults if may_lose_data(fault.kind) for node in fault.nodes}
+    damaging = [fault for fault in faults if may_lose_data(fault.kind)]
+    damaged = {node for fault in damaging for node in fault.nodes}
 
     for node in sorted(traces.keys() - damaged):
         boots = (event for event in traces[node] if isinstance(event, Booted))

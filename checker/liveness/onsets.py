@@ -1,4 +1,4 @@
-"""Find when a system stopped making progress (the *onset*), and name the fault that struck then.
+"""Find when a system stopped making progress (the *onset*), and name the fault that began then.
 
 Suppose that n1 is killed at 10 s, and that every call fails from then on.  The failed recovery is
 certain only at 90 s, when all faults have ended and the time for recovery is up.  But the cause
