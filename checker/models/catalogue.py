@@ -111,9 +111,8 @@ def stock_base(model: Model[Any]) -> str | None:
     """Return the name of the stock model that ``model`` is or inherits from, if there is one."""
     kinds = type(model.model if isinstance(model, ModelProxy) else model).__mro__
     stock_classes = (kind for kind in kinds if kind.__module__.startswith(f"{__package__}."))
-    return next(
-        (name for kind in stock_classes if (name := vars(kind).get("name")) in MODELS), None
-    )
+    names = (vars(kind).get("name") for kind in stock_classes)
+    return next((name for name in names if name in MODELS), None)
 
 
 def identify_stock_model(model: Model[Any]) -> tuple[str, Scalar] | None:

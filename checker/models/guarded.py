@@ -20,6 +20,8 @@ from hearsay.histories.history import History, InitialState
 from hearsay.histories.text.notation import describe_call
 
 _CACHED_STEPS_MAX: Final = 200_000
+"""The results of at most this many steps are kept, which limits the memory for them."""
+
 _PURITY_STEPS_MAX: Final = 200
 """This many steps are taken once more at the end, to see that the model is pure."""
 
@@ -32,7 +34,7 @@ class GuardedModel(ModelProxy):
     """A user's model, whose states are kept as ``Snapshot``s.
 
     Its methods raise ``UserCodeFailed`` if the model raises or returns nonsense. Unless
-    ``ordered``, dicts with equal entries are one state, which spares a search every permutation of
+    ``ordered``, dicts with equal entries are one state, so that a search need not try each order of
     them; ``step`` then raises ``DictOrderDependence`` if the model can tell the difference.
     ``wrapped`` is what ``wrapped_calls`` returns for the history.
     """
@@ -52,14 +54,17 @@ class GuardedModel(ModelProxy):
             raise UserCodeFailed(f"{self._label} needs a method apply(state, call), or step()")
         if not self._call_user(hasattr, model, "initial"):
             raise user_error_in(self._method, f"{self._label} needs its first state, as initial")
-        super().__init__(model, frozenset())
+
+        super().__init__(model, hints=frozenset())
         self._ordered = ordered
         self._wrapped_calls = wrapped
+
         # A ``step`` that says ``Ok((value,))`` for ``Ok(value)`` would reject right answers.
         # Only its source tells that mistake from a model that really expects a list.
         self._expects_tuple = False
         with suppress(OSError, TypeError):
             self._expects_tuple = not self._uses_apply and "Ok((" in inspect.getsource(self._method)
+
         self._has_observes_only = "observes_only" in hints
         self._step_cache: dict[tuple[object, int, int], tuple[object, Call, Ok | None]] = {}
         self._recorded_steps: list[tuple[Snapshot, Call, Ok | None, object]] = []
@@ -70,22 +75,26 @@ class GuardedModel(ModelProxy):
     def step(self, state: Any, call: Call, outcome: Ok | None) -> Any:
         if isinstance(call, StoredCall):
             return self._initial_state(call)
+
         # The search for evidence repeats the steps of the first search, several times.
         key = state, id(call), id(outcome)
         if (cached := self._step_cache.get(key)) is not None:
             return cached[0]
+
         after = super().step(state, call, outcome)
-        is_change = (
+        changes_state = (
             self._has_observes_only and not isinstance(after, Inconsistent) and after != state
         )
-        if is_change and self.observes_only(call, outcome):
+        if changes_state and self.observes_only(call, outcome):
             raise user_error_in(
                 self.model.observes_only,
                 f"{self._label} says that {describe_call(call)} observes only, but it changes the"
                 " state, or rules out some of a Choice",
             )
+
         if len(self._step_cache) < _CACHED_STEPS_MAX:
-            self._step_cache[key] = after, call, outcome  # While they live, their ids are theirs.
+            # The cache keeps the call and the outcome alive, so that no other object gets their id.
+            self._step_cache[key] = after, call, outcome
         return after
 
     def observes_only(self, call: Call, outcome: Ok | None) -> bool:
@@ -107,23 +116,26 @@ class GuardedModel(ModelProxy):
         after = self._run_step(state.copy(), call, outcome)
         if isinstance(after, Inconsistent) and outcome is not None:
             self._reject_wrapped_answer(state, call, outcome)
-        is_own_read = call.read_only and type(call) not in STOCK_FUNCTIONS
-        if is_own_read and isinstance(after, Snapshot) and after != state:
+
+        is_user_read = call.read_only and type(call) not in STOCK_FUNCTIONS
+        if is_user_read and isinstance(after, Snapshot) and after != state:
             raise user_error_in(
                 self._method,
                 f"{describe_call(call)} changes the state of {self._label}, but its class says"
                 " read_only = True; correct one of the two",
             )
+
         if len(self._recorded_steps) < _PURITY_STEPS_MAX:
             self._recorded_steps.append((state, call, outcome, after))
-        if state.ignores_dict_order and not _same_result(
-            after, self._run_step(state.reversed_copy(), call, outcome)
-        ):
-            raise DictOrderDependence
+        if state.ignores_dict_order:
+            after_reversed = self._run_step(state.reversed_copy(), call, outcome)
+            if not _same_result(after, after_reversed):
+                raise DictOrderDependence
         return after
 
     def _reject_wrapped_answer(self, state: Snapshot, call: Call, outcome: Ok) -> None:
         """Raise if the model refuses ``outcome`` only because somebody wrote ``Ok((value,))``."""
+        # The mistake may be the client's, which then returned Ok((5,)) where the model wants Ok(5).
         unwrapped = unpack_answers(call, outcome) if type(call) in self._wrapped_calls else None
         # A ``step`` may accept any ``Ok()``, but an empty list may well be a wrong answer.
         if (
@@ -133,14 +145,15 @@ class GuardedModel(ModelProxy):
         ):
             problem = f"{outcome!r:.200} cannot answer {describe_call(call)} in {self._label}"
             raise UserCodeFailed(f"{problem}; {unpacking_hint(unwrapped)}")
+
+        # Or it is the other way round.
         if self._expects_tuple and self._accepts(state, call, Ok(outcome.values)):
             problem = f"{self._label} expects {Ok(outcome.values)!r:.200}"
             raise user_error_in(self._method, f"{problem}; {unpacking_hint(outcome)}")
 
     def _accepts(self, state: Snapshot, call: Call, outcome: Ok) -> bool:
-        with suppress(
-            UserCodeFailed
-        ):  # The model need not be ready for an answer that nobody gave.
+        # The model need not be ready for an answer that nobody gave.
+        with suppress(UserCodeFailed):
             return not isinstance(self._run_step(state.copy(), call, outcome), Inconsistent)
         return False
 
@@ -150,6 +163,7 @@ class GuardedModel(ModelProxy):
             after = self._run_apply(state, call, outcome)
         else:
             after = self._call_user(self._method, state, call, outcome)
+
         match after:
             case Inconsistent():
                 return after
@@ -167,8 +181,10 @@ class GuardedModel(ModelProxy):
             return result
         if not isinstance(result, tuple) or len(result) != 2:
             raise self._bad_return_error(call, result, "a pair (state, answer)")
+
+        after, answer = result
         try:
-            return compare_answer(result[1], call, outcome) or result[0]
+            return compare_answer(answer, call, outcome) or after
         except UnsupportedValue as error:
             raise user_error_in(self._method, f"an answer of {self._label}: {error}") from error
 
@@ -236,6 +252,7 @@ def with_initial_states(history: History, model: Model[Any], contents: Any) -> H
         states = {key: contents[str(key)] for key in keys if str(key) in contents}
     else:
         states = {op.call.key: contents for op in history.ops}
+
     # The history's own calls are restored before a model sees them, so only these stay stored.
     calls = (
         StoredCall("begin", freeze({"key": key, "state": each})) for key, each in states.items()

@@ -28,7 +28,7 @@ class _Lock(Model[State]):
     independent_keys = True
 
     def observes_only(self, call: Call, outcome: Ok | None) -> bool:
-        _owner(self.name, call)
+        _owner(self.name, call)  # This raises for a call that a lock does not know.
         return False
 
 
@@ -71,7 +71,7 @@ class Mutex(OwnedMutex):
         return "free" if state == FREE else "held"
 
     def _held_state(self, call: Call) -> LockState:
-        _owner(self.name, call)
+        _owner(self.name, call)  # This raises for a call that a lock does not know.
         return ("held",)
 
 
@@ -114,10 +114,12 @@ class FencedMutex(_Lock[tuple[LockState, int]]):
     ) -> tuple[LockState, int] | Inconsistent:
         holder, latest = state
         holding: LockState = (value_key(_owner(self.name, call)),)
-        if holder != (FREE if isinstance(call, Acquire) else holding):
+        needed = FREE if isinstance(call, Acquire) else holding
+        if holder != needed:
             return Inconsistent(f"the lock was {self.describe(state)}")
         if not isinstance(call, Acquire):
             return FREE, latest
+
         # If the token is unknown, assume the smallest possible: it rules out the fewest later ones.
         token = outcome.values[0] if outcome is not None and outcome.values else latest + 1
         if not isinstance(token, int) or token <= latest:
@@ -160,6 +162,7 @@ class Semaphore(Model[SemaphoreState]):
         owner = value_key(call.owner)
         held = dict(state)
         before = held.get(owner, 0)
+
         if isinstance(call, Acquire):
             if sum(held.values()) + call.permits > self.permits:
                 holders = self.describe(state)
@@ -169,6 +172,7 @@ class Semaphore(Model[SemaphoreState]):
             if before < call.permits:
                 return Inconsistent(f"permits held: {self.describe(state)}")
             after = before - call.permits
+
         others = state - {(owner, before)}
         return others | {(owner, after)} if after else others
 

@@ -38,6 +38,7 @@ def check_with_model(
     """
     if is_stock(model):
         return check(history, prepare_model(model))
+
     history = restore_calls(history, model)
     if model.independent_keys:
         for op in history.first_of_each_function():
@@ -94,7 +95,8 @@ def model_for(history: History, model: Model[Any]) -> Model[Any]:
     O(n).
     """
     cas_outcomes = [op.outcome for op in history.ops if isinstance(op.call, CompareAndSet)]
-    needs_proxy = bool(cas_outcomes) if type(model) is Text else Ok(UNREPORTED) in cas_outcomes
+    is_text_with_cas = type(model) is Text and bool(cas_outcomes)
+    needs_proxy = is_text_with_cas or Ok(UNREPORTED) in cas_outcomes
     return ModelProxy(model, frozenset({"observes_only"})) if needs_proxy else model
 
 
@@ -103,25 +105,31 @@ def is_stock(model: Model[Any]) -> bool:
     kind = type(model)
     if not kind.__module__.startswith(f"{__package__}."):
         return False
-    return isinstance(model, ModelProxy) or not any(
-        hasattr(kind, name) for name in vars(model).keys() - _DISPLAY_ATTRIBUTES
-    )
+    if isinstance(model, ModelProxy):
+        return True
+
+    # An attribute of the object that hides one of its class, as in ``model.step = f``, changes it.
+    own_names = vars(model).keys() - _DISPLAY_ATTRIBUTES
+    return not any(hasattr(kind, name) for name in own_names)
 
 
 def _trusted_hints(model: Model[Any]) -> frozenset[str]:
     """Return the claims of ``model`` that were made for its present behaviour.
 
-    A claim holds if no subclass of the class that makes it, and not the object itself, overrides
+    Suppose that a user's subclass of ``CasRegister`` overrides ``step`` so that reads have an
+    effect. It inherits ``observes_only``, which now wrongly says that they have none. So a claim
+    holds only if no subclass of the class that makes it, and not the object itself, overrides
     anything but names and descriptions.
     """
     kinds = [kind for kind in type(model).__mro__ if kind not in Model.__mro__]
     layers: list[Mapping[str, object]] = [vars(model), *map(vars, kinds)]
+
+    # Go from the object itself towards its base classes, up to the first layer that overrides.
     trusted: set[str] = set()
-    for count, layer in enumerate(layers, start=1):
+    for depth, layer in enumerate(layers):
         trusted |= _HINT_METHODS & layer.keys()
-        behaviour = {"step", "apply", "independent_keys"}.union(
-            *layers[count:]
-        ) - _DISPLAY_ATTRIBUTES
-        if any(name in behaviour and not name.startswith("__") for name in layer):
+        inherited = {"step", "apply", "independent_keys"}.union(*layers[depth + 1 :])
+        overridden = (inherited & layer.keys()) - _DISPLAY_ATTRIBUTES
+        if any(not name.startswith("__") for name in overridden):
             break
     return frozenset(trusted)

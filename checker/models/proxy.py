@@ -29,14 +29,17 @@ class ModelProxy(Model[Any]):
         if not isinstance(state, Choice):
             after = self._step_one(state, call, outcome)
             return _state_or_choice(after.states) if isinstance(after, Choice) else after
+
         reached: list[Any] = []
         reasons: list[str] = []
         for each in state.states:
             after = self._step_one(each, call, outcome)
             if isinstance(after, Inconsistent):
                 reasons.append(after.reason)
+            elif isinstance(after, Choice):
+                reached += after.states
             else:
-                reached += after.states if isinstance(after, Choice) else (after,)
+                reached.append(after)
         return _state_or_choice(reached) if reached else Inconsistent(min(reasons))
 
     def describe(self, state: Any) -> str:

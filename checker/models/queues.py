@@ -81,7 +81,7 @@ class Queue(_Container):
                 return self._insert(state, value_key(element))
             case Dequeue():
                 reason = _wrong_answer(state[:1], outcome)
-                return _splice(state, 0, 1) if reason is None else Inconsistent(reason)
+                return _splice(state, at=0, removed=1) if reason is None else Inconsistent(reason)
             case _:
                 raise UnknownCall(self.name, call)
 
@@ -89,7 +89,7 @@ class Queue(_Container):
         return f"[{excerpt([describe_value_key(element) for element in state])}]"
 
     def _insert(self, state: QueueState, element: Hashable) -> QueueState:
-        return _splice(state, len(state), 0, element)
+        return _splice(state, at=len(state), added=(element,))
 
 
 class Stack(Queue):
@@ -98,7 +98,7 @@ class Stack(Queue):
     name = "stack"
 
     def _insert(self, state: QueueState, element: Hashable) -> QueueState:
-        return _splice(state, 0, 0, element)
+        return _splice(state, at=0, added=(element,))
 
 
 class PriorityQueue(Queue):
@@ -110,7 +110,7 @@ class PriorityQueue(Queue):
     name = "priority-queue"
 
     def _insert(self, state: QueueState, element: Hashable) -> QueueState:
-        return _splice(state, _position(state, element), 0, element)
+        return _splice(state, at=_position(state, element), added=(element,))
 
 
 class UnorderedQueue(_Container):
@@ -125,18 +125,23 @@ class UnorderedQueue(_Container):
     ) -> QueueState | Choice[QueueState] | Inconsistent:
         match call:
             case Enqueue(element=element):
-                return _splice(state, _position(state, value_key(element)), 0, value_key(element))
+                added = value_key(element)
+                return _splice(state, at=_position(state, added), added=(added,))
             case Dequeue():
                 if outcome is None:
+                    # It may have taken any element; an empty queue stays as it is.
                     positions = range(max(len(state), 1))
-                    return Choice(frozenset(_splice(tuple(state), at, 1) for at in positions))
+                    return Choice(
+                        frozenset(_splice(tuple(state), at, removed=1) for at in positions)
+                    )
                 if not outcome.values:
                     reason = _wrong_answer(state[:1], outcome)
                     return state if reason is None else Inconsistent(reason)
+
                 taken = value_key(outcome.values[0])
                 at = _position(state, taken)
                 if taken in state[at : at + 1]:
-                    return _splice(state, at, 1)
+                    return _splice(state, at, removed=1)
                 return Inconsistent(f"{describe_value(outcome.values[0])} was not in the queue")
             case _:
                 raise UnknownCall(self.name, call)
@@ -156,12 +161,12 @@ def _wrong_answer(first: QueueState, outcome: Ok | None) -> str | None:
     """
     if outcome is None or tuple(value_key(value) for value in outcome.values) == tuple(first):
         return None
-    actual = f"the dequeue took {describe_value(outcome.values[0])}" if outcome.values else ""
     expected = f"{describe_value_key(first[0])} was next" if first else "the queue was empty"
-    return f"{expected}, {actual or 'the dequeue found nothing'}"
+    actual = f"took {describe_value(outcome.values[0])}" if outcome.values else "found nothing"
+    return f"{expected}, the dequeue {actual}"
 
 
-def _splice(state: _Elements, at: int, removed: int, *added: Hashable) -> _Elements:
+def _splice(state: _Elements, at: int, removed: int = 0, added: QueueState = ()) -> _Elements:
     """Replace ``removed`` elements at a position by ``added``: in a list, or in a tuple's copy."""
     if isinstance(state, tuple):
         return state[:at] + added + state[at + removed :]

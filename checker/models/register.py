@@ -55,6 +55,7 @@ class CasRegister(Model[RegisterState]):
             case CompareAndSet(expected=expected, replacement=replacement):
                 swapped = state == value_key(expected)
                 if outcome is not None and outcome.values[0] == UNREPORTED:
+                    # The client learned only that the register held another value.
                     if swapped:
                         return _mismatch(state, "the cas did not find", expected)
                 elif outcome is not None and value_key(outcome.values[0]) != state:

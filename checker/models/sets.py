@@ -50,18 +50,14 @@ class SetModel(Model[SetState]):
             case Remove(element=element):
                 found = value_key(element) in state
                 state -= {value_key(element)}
-                return (
-                    state
-                    if _answer_matches(outcome, found)
-                    else _membership_mismatch(element, found)
-                )
+                if _answer_matches(outcome, found):
+                    return state
+                return _membership_mismatch(element, found)
             case Contains(element=element):
                 found = value_key(element) in state
-                return (
-                    state
-                    if _answer_matches(outcome, found)
-                    else _membership_mismatch(element, found)
-                )
+                if _answer_matches(outcome, found):
+                    return state
+                return _membership_mismatch(element, found)
             case Read():
                 if outcome is None or _equals_state(outcome.values[0], state):
                     return state
@@ -162,5 +158,5 @@ def _membership_mismatch(element: Scalar, was_found: bool) -> Inconsistent:
 
 def _equals_state(answer: Value, state: SetState) -> bool:
     if not isinstance(answer, tuple) or len(answer) != len(state):
-        return answer is None and not state
+        return answer is None and not state  # An empty set may be read as nil.
     return set(map(value_key, answer)) == state

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 from collections import OrderedDict, deque
-from collections.abc import Collection, Hashable, Iterable
+from collections.abc import Callable, Collection, Hashable, Iterable
 from copy import copy, deepcopy
 from enum import Enum
 from typing import Any, Final, cast
@@ -33,12 +33,19 @@ class Snapshot:
         walk = _StateWalker(ordered=ordered)
         self._contents = walk.contents(state)
         self._hash = hash(self._contents)
-        is_flat = walk.mutables == 1 and type(state) in (dict, list, set)
-        is_tree = walk.is_plain and len(walk.ids) == walk.mutables  # No part occurs twice.
-        deep = _copy_plain if is_tree else deepcopy
-        self._copy = None if not walk.mutables else copy if is_flat else deep
         self._state = state
         self.ignores_dict_order = bool(walk.dicts)
+
+        # Choose the cheapest way to copy the state that is still safe.
+        self._copy: Callable[[Any], Any] | None
+        if not walk.mutables:
+            self._copy = None
+        elif walk.mutables == 1 and type(state) in (dict, list, set):
+            self._copy = copy
+        elif walk.is_plain and len(walk.ids) == walk.mutables:  # No part occurs twice.
+            self._copy = _copy_plain
+        else:
+            self._copy = deepcopy
 
     def __hash__(self) -> int:
         return self._hash
@@ -57,9 +64,9 @@ class Snapshot:
         state = self.copy()
         walk = _StateWalker(ordered=False)
         walk.contents(state)
-        for each in walk.dicts.values():
-            for key in reversed(list(each)):
-                each[key] = each.pop(key)
+        for mapping in walk.dicts.values():
+            for key in reversed(list(mapping)):
+                mapping[key] = mapping.pop(key)  # This moves the entry to the end.
         return state
 
 
@@ -75,7 +82,14 @@ def _copy_plain(part: Any) -> Any:
 
 @dataclasses.dataclass(slots=True, kw_only=True)
 class _StateWalker:
-    """One pass over a state; ``dicts`` collects, by ``id``, those whose order it ignored."""
+    """One pass over a state, which notes how the state is built.
+
+    Attributes:
+        ordered: True if the order of a dict's entries counts.
+        mutables: How often a mutable part was met; ``ids`` has the ``id`` of each.
+        is_plain: True if all containers are built-in ones.
+        dicts: The dicts whose order was ignored, by their ``id``.
+    """
 
     ordered: bool
     mutables: int = 0
@@ -84,6 +98,7 @@ class _StateWalker:
     dicts: dict[int, dict[object, object]] = dataclasses.field(default_factory=dict)
 
     def contents(self, part: Any) -> Hashable:
+        """Return a hashable value that is equal for parts with equal contents and types."""
         kind: Any = type(part)
         if kind in _ATOMS:
             return cast("Hashable", part)
@@ -91,10 +106,12 @@ class _StateWalker:
             return kind, value_key(part)
         if kind is bool or kind is float or isinstance(part, Enum):
             return kind, part  # The type tells True from 1.
-        self.is_plain &= kind in _CONTAINERS
+
+        self.is_plain = self.is_plain and kind in _CONTAINERS
         if not isinstance(part, (tuple, frozenset)):
             self.mutables += 1
             self.ids.add(id(part))
+
         match part:
             case tuple() | list() | deque() | bytearray():
                 return kind, *self._each(part)
@@ -107,18 +124,24 @@ class _StateWalker:
                 if len(part) > 1:
                     self.dicts[id(part)] = part
                 return kind, frozenset(zip(keys, values, strict=True))
-            case _ if dataclasses.is_dataclass(part):
-                fields = dataclasses.fields(part)
-                return kind, *(self.contents(getattr(part, field.name)) for field in fields)
-            case _ if kind.__hash__ not in (None, object.__hash__):
-                return kind, deepcopy(part)
-            case _ if hasattr(part, "__dict__") and not callable(part):
-                return kind, *map(self.contents, sorted(vars(part).items()))
             case _:
-                raise TypeError(
-                    f"a state cannot hold a {kind.__name__}: build it of numbers, texts, tuples,"
-                    " lists, sets, dicts and dataclasses"
-                )
+                return self._object_contents(part)
+
+    def _object_contents(self, part: Any) -> Hashable:
+        kind: Any = type(part)
+        if dataclasses.is_dataclass(part):
+            fields = dataclasses.fields(part)
+            return kind, *(self.contents(getattr(part, field.name)) for field in fields)
+
+        has_own_hash = kind.__hash__ not in (None, object.__hash__)
+        if has_own_hash:
+            return kind, deepcopy(part)
+        if hasattr(part, "__dict__") and not callable(part):
+            return kind, *map(self.contents, sorted(vars(part).items()))
+        raise TypeError(
+            f"a state cannot hold a {kind.__name__}: build it of numbers, texts, tuples,"
+            " lists, sets, dicts and dataclasses"
+        )
 
     def _each(self, parts: Collection[Any]) -> Iterable[Hashable]:
         return parts if _ATOMS.issuperset(map(type, parts)) else map(self.contents, parts)

@@ -55,6 +55,7 @@ class KeyValueStore(Model[StoreState]):
                     if outcome is None:
                         continue
                     answer = next(answers)
+                    # An absent key may also be read as an empty list.
                     if value_key(answer) != current and (answer, current) != ((), _ABSENT):
                         return Inconsistent(
                             f"{describe_key(micro.key)} held {describe_value_key(current)}, "
@@ -86,15 +87,14 @@ class KeyValueStore(Model[StoreState]):
         reads = (micro for micro in call.micro if isinstance(micro, Read))
         for micro, answer in zip(reads, outcome.values, strict=True):
             # A list may have been appended to, or written as a whole.
-            for value in (*answer, answer) if isinstance(answer, tuple) else (answer,):
-                yield micro.key, value_key(value)
+            if isinstance(answer, tuple):
+                for element in answer:
+                    yield micro.key, value_key(element)
+            yield micro.key, value_key(answer)
 
     def describe(self, state: StoreState) -> str:
-        return (
-            "{"
-            + ", ".join(f"{describe_key(key)}: {describe_value_key(value)}" for key, value in state)
-            + "}"
-        )
+        entries = (f"{describe_key(key)}: {describe_value_key(value)}" for key, value in state)
+        return "{" + ", ".join(entries) + "}"
 
     def _require_known(self, call: Call) -> None:
         if not isinstance(call, Txn):

@@ -53,11 +53,9 @@ class Text(Model[str]):
                 return Inconsistent(f"the text was {was}, but the read answered {answer}")
             case CompareAndSet(expected=expected, replacement=str() as text):
                 swapped = state == (expected or "")
-                if outcome is not None:
-                    found = outcome.values[0]
-                    if swapped if found == UNREPORTED else text_of(outcome) != state:
-                        was, answer = describe_value(state), describe_value(found)
-                        return Inconsistent(f"the text was {was}, but the call found {answer}")
+                if outcome is not None and not _cas_answer_fits(state, outcome, swapped=swapped):
+                    was, answer = describe_value(state), describe_value(outcome.values[0])
+                    return Inconsistent(f"the text was {was}, but the call found {answer}")
                 return text if swapped else state
             case _:
                 raise UnknownCall(self.name, call)
@@ -80,4 +78,12 @@ class Text(Model[str]):
 def text_of(outcome: Ok) -> str | None:
     """Return the text that a read answered, or None if the answer is not a text."""
     answer = outcome.values[0]
-    return "" if answer is None else answer if isinstance(answer, str) else None
+    if answer is None:
+        return ""
+    return answer if isinstance(answer, str) else None
+
+
+def _cas_answer_fits(state: str, outcome: Ok, *, swapped: bool) -> bool:
+    if outcome.values[0] == UNREPORTED:
+        return not swapped  # The client learned only that the text was not the expected one.
+    return text_of(outcome) == state

@@ -44,7 +44,7 @@ class VersionedRegister(Model[VersionedState]):
             case Put():
                 fits = call.version == version
                 answered = outcome.values if outcome is not None else ()
-                if answered not in ((), (fits,)):
+                if answered and answered != (fits,):
                     verb = "took effect" if answered[0] else "was refused"
                     return Inconsistent(
                         f"the version was {version}, but the put for version {call.version} {verb}"
@@ -101,4 +101,6 @@ def has_versioned_puts(history: History) -> bool:
                 seen.append((key, value_key(pair)))
             case _:
                 pass
-    return 2 * sum(each in stored for each in seen) > len(seen)
+
+    matching = sum(answer in stored for answer in seen)
+    return 2 * matching > len(seen)
