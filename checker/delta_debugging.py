@@ -34,6 +34,7 @@ def ddmin(items: Sequence[Item], fails: Callable[[tuple[Item, ...]], bool]) -> t
     remaining = tuple(items)
     if not remaining or fails(()):
         return ()
+
     parts = 2
     while len(remaining) > 1:
         parts = min(parts, len(remaining))
@@ -42,6 +43,7 @@ def ddmin(items: Sequence[Item], fails: Callable[[tuple[Item, ...]], bool]) -> t
         if subset is not None:
             remaining, parts = subset, 2
             continue
+
         complement = _reduce_to_complement(remaining, bounds, fails)
         if complement is not None:
             remaining = complement
@@ -71,8 +73,10 @@ def shrink_greedily(
 def _reduce_to_subset(
     items: tuple[Item, ...], bounds: Sequence[int], fails: Callable[[tuple[Item, ...]], bool]
 ) -> tuple[Item, ...] | None:
+    """Return the first part that fails alone; part n lies between ``bounds`` n and n + 1."""
     parts = len(bounds) - 1
-    if parts > SUBSETS_MAX or parts == len(items) > 2:
+    are_single_items = parts > 2 and parts == len(items)
+    if parts > SUBSETS_MAX or are_single_items:
         return None
     for number in range(parts):
         part = items[bounds[number] : bounds[number + 1]]
@@ -84,6 +88,7 @@ def _reduce_to_subset(
 def _reduce_to_complement(
     items: tuple[Item, ...], bounds: Sequence[int], fails: Callable[[tuple[Item, ...]], bool]
 ) -> tuple[Item, ...] | None:
+    """Return ``items`` without the last part that the failure does not need, if there is one."""
     for number in reversed(range(len(bounds) - 1)):
         complement = items[: bounds[number]] + items[bounds[number + 1] :]
         if fails(complement):

@@ -44,6 +44,10 @@ IMPOSSIBLE: Final = "impossible-"
 """The beginning of each ``impossible_symptom``."""
 
 _LOSS_MISSES_MIN: Final = 2
+"""It takes this many missed writes to suggest a loss; a single one may be a stale read."""
+
+_INITIAL: Final = -1
+"""The number that stands for the initial value among the writes of a register."""
 
 
 def impossible_symptom(culprit: Op) -> str:
@@ -84,13 +88,13 @@ class MissedWrites:
         for miss in chain.from_iterable(misses_in(key, part.ops) for key, part in parts):
             self._misses.append(miss)
             if miss.is_seen_again and not self._crashes:
-                break
+                break  # Further misses could change neither of the two answers below.
 
     def are_stale_reads(self) -> bool:
         """Return whether a missed write shows up again, or there is one miss only and no crash."""
-        return any(miss.is_seen_again for miss in self._misses) or (
-            len(self._misses) < _LOSS_MISSES_MIN and not self._crashes
-        )
+        if any(miss.is_seen_again for miss in self._misses):
+            return True
+        return len(self._misses) < _LOSS_MISSES_MIN and not self._crashes
 
     def lost_in_a_crash(self) -> MissedWrite | None:
         """Return one miss if several writes from before a crash are missed, and none reappears."""
@@ -106,54 +110,83 @@ class MissedWrites:
 
 
 def _register_misses(key: str, ops: Sequence[Op], model: ValueModel) -> Iterable[MissedWrite]:
-    """Return a miss for each write that was seen too late.
+    """Return a miss for each value that an answer showed after it had been replaced.
+
+    Suppose that the write of 1 ends at 1 s, the write of 2 lasts from 2 s to 3 s, and a read that
+    begins at 4 s returns 1. That read misses the write of 2. If a still later read returns 2, then
+    that write *is seen again*.
+    """
+    writes, seen = _writes_and_answers(ops, model)
+    invoked_ns = [write.invoked for write in writes]
+
+    # A write has certainly taken effect once it is acknowledged, or an answer has shown it.
+    written_by_ns: list[int] = [
+        op.completed if isinstance(op.outcome, Ok) else FOREVER for op in writes
+    ]
+    written_by_ns.append(-1)  # This last item, at index ``_INITIAL``, is for the initial value.
+    for op, source in seen:
+        written_by_ns[source] = min(written_by_ns[source], op.completed)
+    last_seen_ns = {source: op.invoked for op, source in seen}
+
+    # For each write, the time by which it or one that began later had certainly taken effect.
+    replaced_by_ns = list(accumulate([FOREVER, *reversed(written_by_ns[:-1])], min))[::-1]
+
+    misses: dict[int, MissedWrite] = {}
+    for op, old in seen:
+        first_newer = bisect_right(invoked_ns, written_by_ns[old])
+        if replaced_by_ns[first_newer] >= op.invoked:
+            continue  # The value may still have been current.
+        if old in misses and misses[old].is_seen_again:
+            continue
+
+        # Keep the first miss of each value, but prefer one whose write is seen again.
+        newer = range(first_newer, bisect_right(invoked_ns, op.invoked))
+        missed = [k for k in newer if written_by_ns[k] < op.invoked]
+        is_seen_again = any(last_seen_ns.get(k, -1) > op.completed for k in missed)
+        if is_seen_again or old not in misses:
+            first = missed[0]
+            misses[old] = MissedWrite(key, writes[first], written_by_ns[first], op, is_seen_again)
+    return misses.values()
+
+
+def _writes_and_answers(
+    ops: Sequence[Op], model: ValueModel
+) -> tuple[list[Op], list[tuple[Op, int]]]:
+    """Return the writes of a register, and each answer with the number of the write that it shows.
 
     If a value is written more than once, an answer is taken to show its latest write.
     """
     writes: list[Op] = []
-    write_indices: dict[Hashable, list[int]] = defaultdict(list)
+    numbers_by_value: dict[Hashable, list[int]] = defaultdict(list)
     for op in ops:
         value = model.installs(op.call, answer_of(op))
         if value is not None and not isinstance(op.outcome, Failed):
-            write_indices[value].append(len(writes))
+            numbers_by_value[value].append(len(writes))
             writes.append(op)
-    times = [write.invoked for write in writes]
-    # The last index, -1, stands for the initial value.
-    written_by_ns = [op.completed if isinstance(op.outcome, Ok) else FOREVER for op in writes] + [
-        -1
-    ]
+    invoked_ns = [write.invoked for write in writes]
+
     seen: list[tuple[Op, int]] = []
     for op in ops:
-        if isinstance(op.outcome, Ok) and (value := model.needs(op.call, op.outcome)) is not None:
-            sources = write_indices[value][
-                : bisect_right(write_indices[value], op.completed, key=times.__getitem__)
-            ]
-            source = next((k for k in reversed(sources) if writes[k] is not op), -1)
-            if source >= 0 or value == model.initial:
-                seen.append((op, source))
-                written_by_ns[source] = min(written_by_ns[source], op.completed)
-    last_seen = {source: op.invoked for op, source in seen}
-    # For each write, the time by which it or one that began later had certainly taken effect.
-    replaced_by_ns = list(accumulate([FOREVER, *reversed(written_by_ns[:-1])], min))[::-1]
-    misses: dict[int, MissedWrite] = {}
-    for op, old in seen:
-        newer = bisect_right(times, written_by_ns[old])
-        if replaced_by_ns[newer] < op.invoked and not (old in misses and misses[old].is_seen_again):
-            begun = range(newer, bisect_right(times, op.invoked))
-            missed = [k for k in begun if written_by_ns[k] < op.invoked]
-            reappears = any(last_seen.get(k, -1) > op.completed for k in missed)
-            if reappears or old not in misses:
-                misses[old] = MissedWrite(
-                    key, writes[missed[0]], written_by_ns[missed[0]], op, reappears
-                )
-    return misses.values()
+        value = model.needs(op.call, op.outcome) if isinstance(op.outcome, Ok) else None
+        if value is None:
+            continue
+        numbers = numbers_by_value[value]
+        begun = numbers[: bisect_right(numbers, op.completed, key=invoked_ns.__getitem__)]
+        source = next((k for k in reversed(begun) if writes[k] is not op), _INITIAL)
+        if source != _INITIAL or value == model.initial:
+            seen.append((op, source))
+    return writes, seen
 
 
 def _collection_misses(key: str, ops: Sequence[Op]) -> Iterator[MissedWrite]:
     """Yield the oldest elements that each read of a set or list misses, and all that come back."""
     additions: dict[Hashable, Op] = {}
-    added_by_ns: dict[Hashable, int] = {}
-    missed_by: dict[Hashable, Op] = {}
+    added_by_ns: dict[Hashable, int] = {}  # When each element was acknowledged or first seen.
+    missed_by: dict[Hashable, Op] = {}  # The first read that missed it, until it comes back.
+
+    def miss(element_id: Hashable, read: Op, *, is_seen_again: bool) -> MissedWrite:
+        return MissedWrite(key, additions[element_id], added_by_ns[element_id], read, is_seen_again)
+
     for op in ops:
         match op.call, op.outcome:
             case Add(element=element) | Append(element=element), outcome:
@@ -162,16 +195,17 @@ def _collection_misses(key: str, ops: Sequence[Op]) -> Iterator[MissedWrite]:
                     added_by_ns.setdefault(value_key(element), op.completed)
             case Read(), Ok(values=((tuple() | None) as elements,)):
                 shown = additions.keys() & map(value_key, elements or ())
-                for name in missed_by.keys() & shown:
-                    if missed_by[name].completed < op.invoked:
-                        yield MissedWrite(
-                            key, additions[name], added_by_ns[name], missed_by.pop(name), True
-                        )
+                for element_id in missed_by.keys() & shown:
+                    if missed_by[element_id].completed < op.invoked:
+                        yield miss(element_id, missed_by.pop(element_id), is_seen_again=True)
+
+                absent = added_by_ns.keys() - shown
                 lacking = [
-                    name for name in added_by_ns.keys() - shown if added_by_ns[name] < op.invoked
+                    element_id for element_id in absent if added_by_ns[element_id] < op.invoked
                 ]
-                for name in nsmallest(_LOSS_MISSES_MIN, lacking, key=added_by_ns.__getitem__):
-                    yield MissedWrite(key, additions[name], added_by_ns[name], op, False)
+                for element_id in nsmallest(_LOSS_MISSES_MIN, lacking, key=added_by_ns.__getitem__):
+                    yield miss(element_id, op, is_seen_again=False)
+
                 missed_by |= dict.fromkeys(lacking - missed_by.keys(), op)
                 added_by_ns |= dict.fromkeys(shown - added_by_ns.keys(), op.completed)
             case _:

@@ -38,6 +38,9 @@ STABLE_LATENCY_MAX: Final = "stable-latency-max"
 
 LIMIT_EXCEEDED: Final = "limit exceeded"
 
+EXAMPLES_MAX: Final = 3
+"""An anomaly about availability shows this many of the calls that did not succeed."""
+
 
 @dataclass(frozen=True, slots=True)
 class Metric:
@@ -94,6 +97,7 @@ def check_limits(
         for limit in limits
         if limit.metric in metrics and not limit.allows(metrics[limit.metric].value)
     }
+
     found = []
     if too_few := exceeded.pop(AVAILABILITY, ""):
         anomaly = Anomaly(
@@ -112,6 +116,7 @@ def check_limits(
         )
     if found:
         return Invalid(tuple(found))
+
     for limit in limits:
         if limit.metric not in metrics:
             detail = f"{limit.metric} was not measured, so --option {limit.option} is undecided"
@@ -128,11 +133,8 @@ def _describe_excess(limit: MetricLimit, metric: Metric) -> str:
     return (
         f"{metric.name} is {format_metric(metric.value, metric.unit, decimals)},"
         f" {'below' if limit.is_minimum else 'above'} the limit of"
-        f" {format_metric(limit.bound, metric.unit, 9)} (--option {limit.option})"
+        f" {format_metric(limit.bound, metric.unit, decimals=9)} (--option {limit.option})"
     )
-
-
-EXAMPLES_MAX: Final = 3
 
 
 def with_unanswered(anomaly: Anomaly, history: History) -> Anomaly:
@@ -140,6 +142,7 @@ def with_unanswered(anomaly: Anomaly, history: History) -> Anomaly:
     unanswered = [op for op in history.ops if not isinstance(op.outcome, Ok)]
     examples, others = unanswered[:EXAMPLES_MAX], unanswered[EXAMPLES_MAX:]
     nodes = list_names({op.node for op in unanswered if op.node})
+    where = f", at {nodes}" if nodes else ""
     commonest = reasons_of(history)[0]
     reason = commonest.text or commonest.outcome
     return replace(
@@ -148,7 +151,7 @@ def with_unanswered(anomaly: Anomaly, history: History) -> Anomaly:
         explanation=(
             f"{anomaly.explanation} {len(unanswered):,} of"
             f" {format_count(len(history.ops), 'call')} did"
-            f" not succeed{f', at {nodes}' if nodes else ''} (most often: {reason})."
+            f" not succeed{where} (most often: {reason})."
         ),
         rule="the required share of all calls must succeed, during faults too",
         evidence=tuple(op.index for op in examples),

@@ -114,11 +114,13 @@ def _unavailable(invoked: Int64s, completed: Int64s, outcome: _Outcomes) -> tupl
     end = max(int(invoked.max()), int(finite.max(initial=0)))
     answers = completed[outcome == _OK]
     bounds = np.sort(np.concatenate(([invoked[0]], answers, [end])))
+
     windows: list[TimeSpan] = []
     for at in np.flatnonzero(np.diff(bounds) > UNAVAILABLE_AFTER).tolist():
         began, ended = int(bounds[at]), int(bounds[at + 1])
-        in_flight = (invoked <= began) & (completed > began)
-        if not (in_flight & (completed != FOREVER)).any():
+        # A call of unknown outcome never completes, but its client does not wait for ever.
+        is_waiting = (invoked <= began) & (completed > began) & (completed != FOREVER)
+        if not is_waiting.any():
             later = invoked[(invoked >= began) & (invoked < ended)]
             if not later.size:
                 continue
