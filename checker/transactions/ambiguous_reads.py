@@ -20,7 +20,7 @@ from bisect import bisect, bisect_left
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, replace
-from typing import Final, TypeAlias
+from typing import Final, NamedTuple, TypeAlias
 
 import numpy as np
 
@@ -69,8 +69,8 @@ class Ambiguity:
         is_complete: True if no possible writer was left out of ``choices``.
         is_list_append: True if the writes are appends.
         txn_of: The transaction of each micro-operation.
-        doubtful: For each step that would not count if a delete were idle, that delete; else -1.
-            These are the transaction's steps on that key, from its first write on.
+        void_if_idle: For each step that would not count if a delete were idle, that delete; else
+            -1. These are the transaction's steps on that key, from its first write on.
         blind: Maps the choice of each blind delete to that delete.
     """
 
@@ -83,7 +83,7 @@ class Ambiguity:
     is_complete: bool
     is_list_append: bool
     txn_of: Int32s
-    doubtful: Int64s
+    void_if_idle: Int64s
     blind: Mapping[int, int]
 
     def search(self, is_valid: Callable[[Decisions], bool], decided: Decisions) -> Decisions | None:
@@ -93,23 +93,25 @@ class Ambiguity:
         None if no combination is accepted. The likeliest writes are tried first. If that fails,
         bisection finds the first bad decision, and each alternative for it is tried.
         """
-        rest: list[tuple[int, int]] = []
+        guesses: list[tuple[int, int]] = []  # The likeliest write for each undecided choice.
         used = set(decided.values())
         for i in range(len(self.choices)):
             if i not in decided:
-                rest.append((i, self._available(i, used)[0]))
-                used.add(rest[-1][1])
+                likeliest = self._available(i, used)[0]
+                guesses.append((i, likeliest))
+                used.add(likeliest)
 
-        def with_decisions(count: int) -> Decisions:
-            return {**decided, **dict(rest[:count])}
+        def with_guesses(count: int) -> Decisions:
+            return {**decided, **dict(guesses[:count])}
 
-        if is_valid(with_decisions(len(rest))):
-            return with_decisions(len(rest))
-        if not rest or not is_valid(decided):
+        if is_valid(with_guesses(len(guesses))):
+            return with_guesses(len(guesses))
+        if not guesses or not is_valid(decided):
             return None
-        i, _ = rest[
-            bisect_left(range(1, len(rest)), True, key=lambda n: not is_valid(with_decisions(n)))
-        ]
+
+        counts = range(1, len(guesses))
+        first_bad = bisect_left(counts, True, key=lambda count: not is_valid(with_guesses(count)))
+        i, _ = guesses[first_bad]
         for writer in self._available(i, set(decided.values())):
             if (found := self.search(is_valid, {**decided, i: writer})) is not None:
                 return found
@@ -123,11 +125,9 @@ class Ambiguity:
         are taken, return only the likeliest.
         """
         writers = self.choices[i]
-        return (
-            (tuple(w for w in writers if w not in used) or writers[:1])
-            if self.is_list_append
-            else writers
-        )
+        if not self.is_list_append:
+            return writers
+        return tuple(writer for writer in writers if writer not in used) or writers[:1]
 
     def resolve(self, decided: Decisions) -> TxnColumns:
         """Return a copy of the history in which each ambiguous read saw the write chosen for it.
@@ -136,6 +136,8 @@ class Ambiguity:
         are left out, and so are deletes that may be idle.
         """
         columns = self.columns
+
+        # Give each write a version of its own.
         write_ops = np.flatnonzero(columns.f == WRITE)
         argument = np.full(len(columns.f), -1, dtype=np.int32)
         argument[write_ops] = np.arange(len(write_ops))
@@ -144,6 +146,8 @@ class Ambiguity:
         known = self.writer >= 0
         version[known] = argument[self.writer[known]]
         values = [*(columns.values[v] for v in columns.argument[write_ops]), *columns.values]
+
+        # Let each ambiguous read see the version of its chosen write, or leave it out.
         writers = np.full(len(self.choices), _UNDECIDED)
         writers[list(decided)] = list(decided.values())
         chosen = writers[self.choice]
@@ -151,12 +155,15 @@ class Ambiguity:
         seen[self.seen_index] = np.where(chosen < 0, -1, argument[np.maximum(chosen, 0)])
         kept = np.ones(len(columns.f), dtype=np.bool_)
         kept[self.read[chosen == _UNDECIDED]] = False
+
+        # Leave out the steps that depend on a delete which may be idle.
         counts = np.diff(columns.seen_offset)
-        reads = np.repeat(np.arange(len(counts)), counts)
+        reads = np.repeat(np.arange(len(counts)), counts)  # The step of each item of ``seen``.
         f, outcome = columns.f.copy(), columns.outcome.copy()
         is_seen = kept[reads] & (seen >= 0) & (seen < len(write_ops))
         effective = self._effective_deletes(decided, reads[is_seen], write_ops[seen[is_seen]])
-        kept &= (self.doubtful < 0) | np.isin(self.doubtful, effective)
+        kept &= (self.void_if_idle < 0) | np.isin(self.void_if_idle, effective)
+
         for choice, delete in self.blind.items():
             if choice not in decided or kept[delete]:
                 continue
@@ -169,6 +176,7 @@ class Ambiguity:
             at = np.searchsorted(reads, delete)
             reads = np.insert(reads, at, delete)
             seen = np.insert(seen, at, -1 if source == INITIAL_WRITER else argument[source])
+
         is_seen = kept[reads] & (seen >= 0)
         counts = np.bincount(reads[is_seen], minlength=len(kept))
         return replace(
@@ -187,13 +195,16 @@ class Ambiguity:
 
     def _effective_deletes(self, decided: Decisions, reads: Int64s, writes: Int64s) -> Int64s:
         """Return the deletes that cannot be idle, given that ``reads[i]`` saw ``writes[i]``."""
+        # A delete was a write if another transaction saw it, or if a decision says or implies so.
         witnessed = writes[self.txn_of[reads] != self.txn_of[writes]]
-        named = [
-            delete if decided[choice] == EFFECTIVE else decided[choice]
-            for choice, delete in self.blind.items()
-            if decided.get(choice, INITIAL_WRITER) != INITIAL_WRITER
-        ]
-        effective: Int64s = self.doubtful[np.append(witnessed, np.array(named, dtype=np.int64))]
+        named = []
+        for choice, delete in self.blind.items():
+            decision = decided.get(choice, INITIAL_WRITER)
+            if decision == EFFECTIVE:
+                named.append(delete)
+            elif decision != INITIAL_WRITER:
+                named.append(decision)
+        effective: Int64s = self.void_if_idle[np.append(witnessed, np.array(named, dtype=np.int64))]
         return effective
 
 
@@ -210,29 +221,32 @@ def ambiguity_of(
     Cost: O(n log n).
     """
     columns, writes = inferred.columns, inferred.writes
+
+    # List the writes of each repeated version, in the order in which they completed.
     write_ops = np.flatnonzero((columns.f == WRITE) & (writes.repeated[columns.argument] == 1))
     write_ops = write_ops[np.argsort(columns.completed[writes.txn_of[write_ops]], kind="stable")]
     writers: dict[int, list[int]] = {}
     for m in write_ops.tolist():
         writers.setdefault(int(columns.argument[m]), []).append(m)
+
     seen_index = np.flatnonzero(writes.repeated[columns.seen])
     reads = np.repeat(np.arange(len(columns.f)), np.diff(columns.seen_offset))[seen_index]
-    # A choice is identified by (version, read), or for lists by (version, nth occurrence).
-    numbers: dict[tuple[int, int], int] = {}
-    occurrences = Counter[tuple[int, int]]()
-    choice = np.empty(len(seen_index), dtype=np.int64)
-    for i, seen in enumerate(zip(columns.seen[seen_index].tolist(), reads.tolist(), strict=True)):
-        choice_key = (seen[0], occurrences[seen]) if is_list_append else seen
-        choice[i] = numbers.setdefault(choice_key, len(numbers))
-        occurrences[seen] += 1
+    choice, choice_ids = _number_choices(
+        columns.seen[seen_index].tolist(), reads.tolist(), is_list_append=is_list_append
+    )
     candidates = _appenders if is_list_append else _writers
-    choices = [candidates(columns, writes.txn_of, i, writers[v]) for v, i in numbers]
+    choices = [
+        candidates(columns, writes.txn_of, at, writers[version]) for version, at in choice_ids
+    ]
     for i in choice[np.isin(reads, final_reads)].tolist():
         choices[i] = tuple(write for write in choices[i] if write != INITIAL_WRITER) or choices[i]
-    doubtful = np.full(len(columns.f), -1, dtype=np.int64)
+
+    # Each blind delete is one more choice: it was a write, or it found the nil of some source.
+    void_if_idle = np.full(len(columns.f), -1, dtype=np.int64)
     blind: dict[int, int] = {}
-    for delete, steps, is_blind in () if is_list_append else _doubtful_deletes(inferred, write_ops):
-        doubtful[steps] = delete
+    deletes = () if is_list_append else _maybe_idle_deletes(inferred, write_ops)
+    for delete, steps, is_blind in deletes:
+        void_if_idle[steps] = delete
         if is_blind:
             nil = columns.argument[delete]
             blind[len(choices)] = delete
@@ -240,6 +254,7 @@ def ambiguity_of(
                 () if is_serial else _sources(columns, writes.txn_of, delete, writers[nil], nil)
             )
             choices.append((EFFECTIVE, *sources))
+
     return Ambiguity(
         columns=columns,
         writer=writes.writer,
@@ -250,32 +265,59 @@ def ambiguity_of(
         is_complete=all(len(each) <= 2 * _CANDIDATES_PER_SIDE_MAX for each in writers.values()),
         is_list_append=is_list_append,
         txn_of=writes.txn_of,
-        doubtful=doubtful,
+        void_if_idle=void_if_idle,
         blind=blind,
     )
 
 
-def _doubtful_deletes(
-    inferred: Inferred, write_ops: Int64s
-) -> Iterator[tuple[int, list[int], bool]]:
-    """Yield each delete that may be idle, with its ``doubtful`` steps and whether it is blind."""
+def _number_choices(
+    versions: list[int], reads: list[int], *, is_list_append: bool
+) -> tuple[Int64s, list[tuple[int, int]]]:
+    """Return the number of the choice for each time that ``reads[i]`` saw ``versions[i]``.
+
+    The second result identifies each choice: by (version, read), or for lists by (version, how
+    often it came earlier in the list).
+    """
+    numbers: dict[tuple[int, int], int] = {}
+    occurrences = Counter[tuple[int, int]]()
+    choice = np.empty(len(reads), dtype=np.int64)
+    for i, (version, read) in enumerate(zip(versions, reads, strict=True)):
+        choice_id = (version, occurrences[version, read] if is_list_append else read)
+        choice[i] = numbers.setdefault(choice_id, len(numbers))
+        occurrences[version, read] += 1
+    return choice, list(numbers)
+
+
+class _Delete(NamedTuple):
+    """A delete that may be idle, and the ``steps`` of its transaction that then do not count."""
+
+    micro_op: int
+    steps: list[int]
+    is_blind: bool
+
+
+def _maybe_idle_deletes(inferred: Inferred, write_ops: Int64s) -> Iterator[_Delete]:
     columns, writes = inferred.columns, inferred.writes
     for delete in write_ops[writes.final[write_ops] == 1].tolist():
         txn, key = writes.txn_of[delete], columns.key[delete]
         if columns.values[columns.argument[delete]] is not None or columns.outcome[txn] == FAILED:
             continue
+
         on_key = [m for m in range(*columns.offset[txn : txn + 2]) if columns.key[m] == key]
-        first = next(at for at, m in enumerate(on_key) if columns.f[m] == WRITE)
-        steps = on_key[first:]
+        first_write = next(at for at, m in enumerate(on_key) if columns.f[m] == WRITE)
+        steps = on_key[first_write:]
         if (inferred.problem_flags[steps] & INTERNAL).any():
             continue  # Leaving out these steps would hide a read that missed an own write.
-        if not first or columns.outcome[txn] != OK:
-            yield delete, steps, True
+
+        has_read_first = first_write > 0 and columns.outcome[txn] == OK
+        if not has_read_first:
+            yield _Delete(delete, steps, is_blind=True)
             continue
-        read = on_key[first - 1]
+        read = on_key[first_write - 1]
         seen = columns.seen[columns.seen_offset[read] : columns.seen_offset[read + 1]]
-        if (columns.values[seen[0]] if len(seen) else columns.initial[key]) is None:
-            yield delete, steps, False
+        found = columns.values[seen[0]] if len(seen) else columns.initial[key]
+        if found is None:
+            yield _Delete(delete, steps, is_blind=False)
 
 
 def _appenders(
@@ -320,18 +362,21 @@ def _sources(
         write_ops = write_ops[
             max(near - _CANDIDATES_PER_SIDE_MAX, 0) : near + _CANDIDATES_PER_SIDE_MAX
         ]
+
     others = [m for m in write_ops if txn_of[m] != own]
     candidates = [m for m in others if columns.outcome[txn_of[m]] != FAILED] or others
     candidates.sort(key=lambda m: abs(int(columns.completed[txn_of[m]]) - ended_ns))
     if columns.reset[columns.key[step]] == version:
         candidates.append(INITIAL_WRITER)
-    # Reading a write that failed, or that was not its transaction's last, is an anomaly by itself.
+
+    # Reading a dirty write is an anomaly by itself, so those are tried last.
     return tuple(
         sorted(candidates, key=lambda m: m != INITIAL_WRITER and _is_dirty(columns, txn_of, m))
     )
 
 
 def _is_dirty(columns: TxnColumns, txn_of: Int32s, write: int) -> bool:
+    """Return whether ``write`` failed, or was not its transaction's last write to the key."""
     later = range(write + 1, columns.offset[txn_of[write] + 1])
     return columns.outcome[txn_of[write]] == FAILED or any(
         columns.f[m] == WRITE and columns.key[m] == columns.key[write] for m in later

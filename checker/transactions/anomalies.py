@@ -143,18 +143,6 @@ class Finding:
         the consistency models that the user asked for.  Only the models in ``proven`` are named,
         since an example may violate more than the history does.
         """
-        weakest = weakest_of(frozenset(ruled_out_by(kinds)).intersection(proven))
-        violated = [
-            model
-            for model in models
-            if model not in weakest and not implied_by(model).isdisjoint(weakest)
-        ]
-        such_as = f", such as {join_names(violated)}" if violated else ""
-        names = f"; it also counts as {join_names(kinds[1:])}" if len(kinds) > 1 else ""
-        if self.is_example:
-            names += (
-                "; this proof assumes which write each read saw, but any other choice fails too"
-            )
         given = self.given
         if self.is_example:
             given = given or "the other writes of the same values"
@@ -164,16 +152,32 @@ class Finding:
             source=CITATIONS.get(self.kind.removesuffix("-predicate"), _ADYA),
             evidence=tuple(sorted({int(inferred.columns.index[row]) for row in self.txns})),
             explanation=self.description,
-            details=(
-                *self.details,
-                f"This violates {describe_violated_levels(weakest)}{such_as}{names}",
-            ),
+            details=(*self.details, self._describe_violation(kinds, models, proven)),
             cycle=tuple(map(partial(dependency_of, inferred.columns), self.steps, reasons)),
             elements=self.elements,
             headline=self.headline,
             given=given,
             has_legend=bool(self.txns and self.details),
         )
+
+    def _describe_violation(
+        self, kinds: Sequence[str], models: Iterable[str], proven: Iterable[str]
+    ) -> str:
+        weakest = weakest_of(frozenset(ruled_out_by(kinds)).intersection(proven))
+        stronger = [
+            model
+            for model in models
+            if model not in weakest and not implied_by(model).isdisjoint(weakest)
+        ]
+
+        text = f"This violates {describe_violated_levels(weakest)}"
+        if stronger:
+            text += f", such as {join_names(stronger)}"
+        if len(kinds) > 1:
+            text += f"; it also counts as {join_names(kinds[1:])}"
+        if self.is_example:
+            text += "; this proof assumes which write each read saw, but any other choice fails too"
+        return text
 
 
 def dependency_of(columns: TxnColumns, step: Step, reason: str = "") -> Dependency:
@@ -228,6 +232,7 @@ def _describe_cycle(cycle: Cycle, describer: TxnDescriber, name: Callable[[int],
         if reader == writer and all(step.kind in (PROCESS, REALTIME) for step in cycle.steps[:-1]):
             return f"{what} in an earlier transaction"
         return f"{what}, although {_why_writer_precedes(cycle, describer)}"
+
     title = title_of(cycle.name)
     if cycle.name.endswith("-process"):
         title += ", given the order within each process"
@@ -258,6 +263,7 @@ def _headline(cycle: Cycle, describer: TxnDescriber) -> str:
     if cycle.name == "G-cursor" and len(cycle.steps) == 2:
         key = describer.key(missed.key)
         written = describer.writes(missed.dst, missed.key)[-1]
+        # Prefer a read that lacks that write.
         reads = describer.external_reads(missed.src, missed.key)
         seen = describer.describe_read(
             min(reads, key=lambda read: written in describer.versions_read(read))
@@ -266,6 +272,7 @@ def _headline(cycle: Cycle, describer: TxnDescriber) -> str:
             f"Lost update on {key}: {describer.processes(missed.src)} read {seen} and wrote {key}, "
             f"on top of a write of {describer.processes(missed.dst)} that it had not seen"
         )
+
     description = _describe_cycle(cycle, describer, describer.processes)
     if _has_single_rw(cycle):
         return description
@@ -288,7 +295,7 @@ def find_vanishing_txns(
     ``rows``, those on dependency cycles, are examined. ``known`` has the earlier findings; if a
     fractured read among them shows the same thing, its evidence is reused.
     """
-    kind, columns = "observed-transaction-vanishes", inferred.columns
+    columns = inferred.columns
     cyclic = dict.fromkeys(rows)
     fractured = {(f.steps[-2], f.steps[-1].key): f for f in known if f.kind == "fractured-read"}
 
@@ -299,37 +306,45 @@ def find_vanishing_txns(
                 continue
             key = int(columns.key[micro_op])
             vanished = [
-                w
-                for w in observed
+                writer
+                for writer in observed
                 if inferred.external[micro_op]
-                and _misses_write(inferred, describer, micro_op, w, is_list_append)
+                and _misses_write(inferred, describer, micro_op, writer, is_list_append)
             ]
             if vanished:
-                pair = vanished[0], row
                 wr_edge = Step(src=vanished[0], dst=row, kind=WR, key=observed[vanished[0]])
-                shown = fractured.get((wr_edge, key)) or Finding(
-                    kind=kind,
-                    txns=pair,
-                    description="",
-                    details=tuple(describer.legend(pair)),
-                    given=OTHER_READS,
-                )
-                one, other = describer.key(wr_edge.key), describer.key(key)
-                yield replace(
-                    shown,
-                    kind=kind,
-                    description=f"{_TITLES[kind]}: T{len(shown.txns)} read {one}, then {other}",
-                    headline=f"{describer.processes(row)} saw a transaction when it read {one}, "
-                    f"but missed it when it then read {other}",
-                )
+                yield _vanishing_finding(wr_edge, key, fractured.get((wr_edge, key)), describer)
                 break
-            writers = (
-                _writer(inferred, version)
-                for version in reversed(describer.versions_read(micro_op))
-            )
-            writer = next((w for w in writers if w != row), -1)
-            if writer in cyclic:
-                observed.setdefault(writer, key)
+
+            # The read shows the last writer other than its own transaction.
+            newest_first = reversed(describer.versions_read(micro_op))
+            writers = (_writer(inferred, version) for version in newest_first)
+            source = next((writer for writer in writers if writer != row), -1)
+            if source in cyclic:
+                observed.setdefault(source, key)
+
+
+def _vanishing_finding(
+    wr_edge: Step, missed_key: int, fractured_read: Finding | None, describer: TxnDescriber
+) -> Finding:
+    """Describe a reader that saw a writer by ``wr_edge``, and then missed it at ``missed_key``."""
+    kind = "observed-transaction-vanishes"
+    pair = wr_edge.src, wr_edge.dst
+    shown = fractured_read or Finding(
+        kind=kind,
+        txns=pair,
+        description="",
+        details=tuple(describer.legend(pair)),
+        given=OTHER_READS,
+    )
+    one, other = describer.key(wr_edge.key), describer.key(missed_key)
+    return replace(
+        shown,
+        kind=kind,
+        description=f"{_TITLES[kind]}: T{len(shown.txns)} read {one}, then {other}",
+        headline=f"{describer.processes(wr_edge.dst)} saw a transaction when it read {one}, "
+        f"but missed it when it then read {other}",
+    )
 
 
 def _writer(inferred: Inferred, version: int) -> int:
@@ -351,6 +366,7 @@ def _misses_write(
         return False
     if is_list_append or seen < 0:
         return written[-1] not in describer.versions_read(micro_op)
+
     # Go back through the register's versions, as long as each writer had read the one before.
     visited = {-1, _writer(inferred, seen)}
     while writer not in visited and (reads := describer.external_reads(writer, key)):
@@ -414,10 +430,7 @@ class _ReadFindings:
         return f"read {key} -> {self._describer.describe_read(micro_op, up_to)}"
 
     def _seen(self, micro_op: int) -> list[int]:
-        return [
-            int(v)
-            for v in self._columns.seen[slice(*self._columns.seen_offset[micro_op : micro_op + 2])]
-        ]
+        return self._describer.versions_read(micro_op)
 
     def _finding(
         self,
@@ -449,11 +462,8 @@ class _ReadFindings:
         version = next(v for v in self._seen(micro_op) if writer[v] < 0)
         reason = f"nobody ever wrote {self._describer.value(version)}"
         if self._describer.lacks_initial(micro_op) or self._columns.values[version] is None:
-            reason = (
-                "it began as"
-                f" {self._describer.describe_initial(int(self._columns.key[micro_op]))},"
-                f" and {reason}"
-            )
+            initial = self._describer.describe_initial(int(self._columns.key[micro_op]))
+            reason = f"it began as {initial}, and {reason}"
         action = f"{self._describe_read(micro_op, version)}, but {reason}"
         return self._finding(micro_op, "garbage-read", (self._row(micro_op),), action, version)
 
@@ -508,12 +518,10 @@ class _ReadFindings:
 
     def explain_future(self, micro_op: int) -> Finding:
         columns = self._columns
-        version = next(
-            int(columns.argument[later])
-            for later in self._describer.micro_ops(self._row(micro_op))
-            if later > micro_op and columns.f[later] != READ
-            if columns.argument[later] in self._seen(micro_op)
-        )
+        steps = self._describer.micro_ops(self._row(micro_op))
+        later_writes = (step for step in steps if step > micro_op and columns.f[step] != READ)
+        written = (int(columns.argument[step]) for step in later_writes)
+        version = next(version for version in written if version in self._seen(micro_op))
         return self._finding(
             micro_op,
             "future-read",
@@ -542,15 +550,8 @@ class _ReadFindings:
 
     def explain_out_of_order(self, micro_op: int) -> Finding:
         key = int(self._columns.key[micro_op])
-        seen, writes = self._seen(micro_op), self._inferred.writes
-        row, earlier, later = next(
-            (row, earlier, later)
-            for at, later in enumerate(seen)
-            if writes.writer[later] >= 0 and not writes.repeated[later]
-            for row in [self._row(int(writes.writer[later]))]
-            for earlier, following in pairwise(self._describer.writes(row, key))
-            if following == later and earlier not in seen[:at]
-        )
+        seen = self._seen(micro_op)
+        row, earlier, later = self._first_misordered(seen, key)
         one, two = self._describer.value(earlier), self._describer.value(later)
         wrong = "before" if earlier in seen else "without"
         return self._finding(
@@ -563,6 +564,17 @@ class _ReadFindings:
             other_action=f" read {self._describer.describe_read(micro_op, later)}:"
             f" {two} {wrong} {one}",
         )
+
+    def _first_misordered(self, seen: list[int], key: int) -> tuple[int, int, int]:
+        """Return a transaction, and two of its appends that the list ``seen`` lacks in order."""
+        for at, later in enumerate(seen):
+            row = _writer(self._inferred, later)
+            if row < 0:
+                continue
+            for earlier, following in pairwise(self._describer.writes(row, key)):
+                if following == later and earlier not in seen[:at]:
+                    return row, earlier, later
+        raise AssertionError("a read is marked as misordered, but shows all appends in order")
 
     def duplicates(self) -> Iterator[Finding]:
         """Yield findings for reads whose list has an element twice that was appended only once.
@@ -577,6 +589,7 @@ class _ReadFindings:
             & (inferred.unordered[columns.key] == 1)
             & (np.diff(columns.seen_offset) > 1)
         )
+
         shown: set[int] = set()
         for micro_op in map(int, suspects):
             key = int(columns.key[micro_op])
@@ -591,10 +604,8 @@ class _ReadFindings:
                 micro_op,
                 "duplicate-elements",
                 (self._row(micro_op),),
-                f"{self._describe_read(micro_op)},"
-                f" which has {self._describer.value(version)} twice,"
-                " although it "
-                "was written only once",
+                f"{self._describe_read(micro_op)}, which has {self._describer.value(version)}"
+                " twice, although it was written only once",
                 version,
             )
             if len(shown) == EXAMPLES_MAX:
@@ -624,19 +635,14 @@ def _dirty_updates(inferred: Inferred, describer: TxnDescriber) -> Iterator[Find
 def _lost_updates(inferred: Inferred, describer: TxnDescriber) -> Iterator[Finding]:
     lost, columns = inferred.lost_updates, inferred.columns
     for one, other, slot in lost[:EXAMPLES_MAX]:
-        versions = len(columns.values)
-        initial = slot >= versions
-        key = int(slot) - versions if initial else int(columns.version_key[slot])
-        version = -1 if initial else int(slot)
+        key, version = _key_and_version(columns, int(slot))
         rows = (int(one), int(other))
         name = describer.key(key)
-        first, second = (
-            next(m for m in describer.external_reads(row, key) if describer.last_seen(m) == version)
-            for row in rows
-        )
+        first, second = (_read_of_version(describer, row, key, version) for row in rows)
         read = describer.describe_read(first)
         if describer.versions_read(first) != describer.versions_read(second):
             read = f"a list that ends in {describer.value(version)}"
+
         wrote = [describer.describe_write(row, key) for row in rows]
         processes = [describer.processes(row) for row in rows]
         if processes[0] == processes[1]:
@@ -652,6 +658,19 @@ def _lost_updates(inferred: Inferred, describer: TxnDescriber) -> Iterator[Findi
             headline=f"Lost update on {name}: {processes[0]} {wrote[0]} and "
             f"{processes[1]} {wrote[1]}, but both had read {read}",
         )
+
+
+def _key_and_version(columns: TxnColumns, slot: int) -> tuple[int, int]:
+    """Decode a slot (see ``common_jit``); the version of an initial state is -1."""
+    version_count = len(columns.values)
+    if slot >= version_count:
+        return slot - version_count, -1
+    return int(columns.version_key[slot]), slot
+
+
+def _read_of_version(describer: TxnDescriber, row: int, key: int, version: int) -> int:
+    reads = describer.external_reads(row, key)
+    return next(read for read in reads if describer.last_seen(read) == version)
 
 
 def wrong_rows(history: History, describer: TxnDescriber) -> Iterator[Finding]:
@@ -680,7 +699,9 @@ def missed_matches(history: History, describer: TxnDescriber) -> Iterator[Findin
     That is no phantom.  A scan without a predicate has read nil there, which other checks report.
     """
     for row, op in enumerate(history.ops):
-        for position, step in enumerate(steps_of(op.call) if type(op.outcome) is Ok else ()):
+        if type(op.outcome) is not Ok:
+            continue
+        for position, step in enumerate(steps_of(op.call)):
             if type(step) is not Scan or not step.where:
                 continue
             for key, value in known_rows_missed(op, position).items():

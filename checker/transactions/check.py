@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from hashlib import blake2b
 from itertools import islice
-from typing import Final
+from typing import Final, NamedTuple
 
 import numpy as np
 
@@ -41,8 +41,8 @@ from hearsay.checker.transactions.consistency_models import (
     strongest_without,
     weakest_of,
 )
-from hearsay.checker.transactions.cycles.find import EXAMPLES_MAX, find_cycles
-from hearsay.checker.transactions.cycles.graph import cyclic_edge_mask
+from hearsay.checker.transactions.cycles.find import EXAMPLES_MAX, Cycles, find_cycles
+from hearsay.checker.transactions.cycles.graph import Graph, cyclic_edge_mask
 from hearsay.checker.transactions.cycles.simplification import simplify_cycles
 from hearsay.checker.transactions.describer import TxnDescriber, describe_scan
 from hearsay.checker.transactions.inference.base import Inferred, distinct, writer_mask
@@ -215,15 +215,22 @@ def analyze_history(
     """
     if WORKLOADS[workload].is_list_append or not has_scans(history):
         return analyze(columns_of(history, workload), workload, models, budget, assumed)
+
+    # First, a scan reads its whole range. A model that allows phantoms demands only read committed
+    # of the rows that the scan did not find.
     keys = ScannedKeys(history)
-    strict = dict.fromkeys("read-committed" if it in ALLOW_PHANTOMS else it for it in models)
+    strict = dict.fromkeys(
+        "read-committed" if model in ALLOW_PHANTOMS else model for model in models
+    )
     result = analyze(columns_of(history, workload, keys.reads), workload, strict, budget, assumed)
     describer = TxnDescriber(result.inferred, is_list_append=False)
     for find in (wrong_rows, missed_matches):
         found = tuple(islice(find(history, describer), EXAMPLES_MAX))
-        shown = _with_findings(result, found, (it.kind for it in found))
+        shown = _with_findings(result, found, (finding.kind for finding in found))
         if not shown.satisfies(models):
             return shown
+
+    # Then, a scan reads only the rows that it found. What goes wrong even so is no phantom.
     item_models = [model for model in models if model in ALLOW_PHANTOMS]
     if not result.satisfies(strict):
         item_models, budget = list(models), budget.for_evidence()
@@ -233,6 +240,7 @@ def analyze_history(
         if not items.satisfies(models):
             return items
         result = _with_phantoms(items, result)
+
     if keys.undecided is None:
         return result
     scan, key = keys.undecided
@@ -246,15 +254,19 @@ def analyze_history(
 def _with_phantoms(items: TransactionResult, whole: TransactionResult) -> TransactionResult:
     """Combine the results without and with the absent rows; only the latter has phantoms."""
     names = {kind: PHANTOM_NAMES.get(kind, kind) for kind in whole.kinds if kind not in items.kinds}
-    findings = (_renamed(it, names[it.kind]) for it in whole.findings if it.kind in names)
+    phantoms = [finding for finding in whole.findings if finding.kind in names]
+    findings = tuple(_renamed(finding, names[finding.kind]) for finding in phantoms)
+
+    answers = {**items.answers, **whole.answers}
+    answers |= {model: items.answers[model] for model in items.answers if model in ALLOW_PHANTOMS}
     whole = replace(
         whole,
-        answers={**items.answers, **whole.answers}
-        | {model: it for model, it in items.answers.items() if model in ALLOW_PHANTOMS},
+        answers=answers,
         undecided=(*whole.undecided, *items.undecided),
         ambiguity=whole.ambiguity or items.ambiguity,
     )
-    both = _with_findings(whole, tuple(findings), (*items.kinds, *names.values()))
+    both = _with_findings(whole, findings, (*items.kinds, *names.values()))
+
     proven = {*items.ruled_out, *whole.ruled_out}  # Less, if anomalies are only examples.
     if whole.satisfies(["read-committed"]):  # Absent rows prove no more against these models.
         proven -= ALLOW_PHANTOMS.difference(items.ruled_out)
@@ -266,7 +278,7 @@ def _renamed(finding: Finding, kind: str) -> Finding:
     if kind == finding.kind:
         return finding
     remark = "; this is a phantom, because it rests on a row that a scan did not find"
-    headline = finding.headline and finding.headline + remark
+    headline = finding.headline + remark if finding.headline else ""
     return replace(finding, kind=kind, description=finding.description + remark, headline=headline)
 
 
@@ -311,6 +323,13 @@ def analyze(
     return _AmbiguousAnalysis(inferred, kind, models, budget, assumed).result()
 
 
+class _FailedTry(NamedTuple):
+    """A choice of the writes that reads saw, and the models that it rules out."""
+
+    ruled_out: tuple[str, ...]
+    decided: Decisions
+
+
 class _AmbiguousAnalysis:
     """Analyzes a history in which some reads may have seen any of several writes."""
 
@@ -338,26 +357,27 @@ class _AmbiguousAnalysis:
         )
         steps = len(inferred.columns.f)
         self._tries_left: float = min(max(_STEPS_MAX // steps, _TRIES_MIN), _TRIES_MAX)
-        self._broken: list[tuple[tuple[str, ...], Decisions]] = []
+        self._failed_tries: list[_FailedTry] = []
         self._cache: dict[bytes, bool] = {}
 
     def result(self) -> TransactionResult:
         certain = self._without_choices()
         if not certain.satisfies(self._models):
             return certain
+
         guess = self._guess()
         if isinstance(guess, TransactionResult):
             return guess
+
         with suppress(TimeoutError):
-            decided = None if guess is None else self._analyze(guess)
-            if decided is None or not decided.satisfies(self._models):
-                found = self._ambiguity.search(self._holds, {})
-                decided = None if found is None else self._analyze(found)
-            if decided is not None:
+            explained = self._satisfying_result(guess)
+            if explained is not None:
                 # Another choice of writers may satisfy the stronger models that this one breaks.
-                return replace(decided, kinds=certain.kinds, ruled_out=certain.ruled_out)
+                return replace(explained, kinds=certain.kinds, ruled_out=certain.ruled_out)
             if (refuted := self._after_failed_search()) is not None:
                 return refuted
+
+        # Neither validity nor a violation is proven.
         if self._budget.deadline():
             return replace(certain, answers=dict.fromkeys(self._models, Solution.TIME_LIMIT))
         reads = format_count(len(distinct(self._ambiguity.read)), "read")
@@ -365,6 +385,15 @@ class _AmbiguousAnalysis:
         return replace(
             certain, ambiguity=f"{reason}: the check left out {reads} with no clear writer"
         )
+
+    def _satisfying_result(self, guess: Decisions | None) -> TransactionResult | None:
+        """Return the analysis under ``guess`` if the models hold, or else search for a choice."""
+        if guess is not None:
+            guessed = self._analyze(guess)
+            if guessed.satisfies(self._models):
+                return guessed
+        found = self._ambiguity.search(self._holds, decided={})
+        return None if found is None else self._analyze(found)
 
     def _describer(self) -> TxnDescriber:
         return TxnDescriber(self._inferred, is_list_append=self._kind.is_list_append)
@@ -396,6 +425,8 @@ class _AmbiguousAnalysis:
             # These models let a read be as stale as it likes.
             choices = enumerate(self._ambiguity.choices)
             return {i: INITIAL_WRITER if INITIAL_WRITER in each else each[0] for i, each in choices}
+
+        # Search for an order under the weakest model that has one, and implies all requested ones.
         model = next(
             model
             for model, spec in ORDER_SPECS.items()
@@ -411,11 +442,14 @@ class _AmbiguousAnalysis:
             return found
         if model not in (EQUIVALENT_MODEL.get(each, each) for each in self._models):
             return None  # No order for a stronger model proves nothing about those requested.
+
+        # The solver took every blind delete for a write. An idle one would conflict with nobody.
         if found is Solution.NO_ORDER and spec.kind == "snapshot" and (idle := solver.maybe_idle()):
             solver = new_solver(left_out=idle)
             found = solver.solve(self._budget)
         if found is not Solution.NO_ORDER:
             return None
+
         self._budget = self._budget.for_evidence()
         shown = self._analyze(solver.counterexample(self._budget))
         if shown.satisfies(self._models) or self._budget.deadline():
@@ -427,6 +461,7 @@ class _AmbiguousAnalysis:
         """Return whether the models hold; raise ``TimeoutError`` if the search must give up."""
         if self._tries_left <= 0 or self._budget.deadline():
             raise TimeoutError
+
         # Different decisions often give the same history: cache results, and charge less for hits.
         resolved = self._ambiguity.resolve(decided)
         parts = (
@@ -442,24 +477,26 @@ class _AmbiguousAnalysis:
             tried = self._analyze(decided, explain=False)
             self._cache[digest] = tried.satisfies(self._models)
             if not self._cache[digest]:
-                self._broken.append((tried.ruled_out, decided))
+                self._failed_tries.append(_FailedTry(tried.ruled_out, decided))
         return self._cache[digest]
 
     def _after_failed_search(self) -> TransactionResult | None:
         """Return the violation that every choice of writes has, if the search tried them all."""
-        always_ruled_out = frozenset.intersection(*(frozenset(it) for it, _ in self._broken))
+        ruled_out_by_try = [frozenset(failed.ruled_out) for failed in self._failed_tries]
+        always_ruled_out = frozenset.intersection(*ruled_out_by_try)
         if self._kind.is_list_append:  # The search assumed that all reads of a list agree.
             always_ruled_out &= frozenset(ruled_out_by(["incompatible-order"]))
         if not self._ambiguity.is_complete or always_ruled_out.isdisjoint(self._models):
             return None
 
-        def badness(case: tuple[tuple[str, ...], Decisions]) -> tuple[int, int, int]:
-            ruled_out, decided = case
+        def badness(failed: _FailedTry) -> tuple[int, int, int]:
+            """Prefer an example with few idle deletes, many decisions and few broken models."""
+            ruled_out, decided = failed
             # An idle delete would be described as a read, which its transaction does not have.
             idle = sum(decided.get(i, EFFECTIVE) != EFFECTIVE for i in self._ambiguity.blind)
             return idle, -len(decided), len(ruled_out)
 
-        _, mildest = min(self._broken, key=badness)
+        _, mildest = min(self._failed_tries, key=badness)
         return _whichever_write(self._analyze(mildest), always_ruled_out)
 
 
@@ -489,36 +526,22 @@ def _analyze_once(
     If ``explain`` is false, only decide which of ``models`` are ruled out, without explaining why.
     ``known`` has anomalies that were found before.
     """
-    infer, columns = partial(_infer, kind=kind, assumed=assumed), inferred.columns
+    infer = partial(_infer, kind=kind, assumed=assumed)
     graph = with_client_orders(inferred)
     describer = TxnDescriber(inferred, is_list_append=kind.is_list_append)
-    cyclic = cyclic_edge_mask(graph)
-    simple = list(dict.fromkeys((*known, *non_cycle_findings(inferred, describer))))
-    rows = [end for end in distinct(graph.src[cyclic]).tolist() if end < graph.txn_count]
-    # For registers, the stronger models have better evidence of their own.
-    if kind.is_list_append or not implied_by("pram").isdisjoint(models):
-        simple += session_violations(inferred, describer, rows, is_list_append=kind.is_list_append)
-    cycles = find_cycles(
+    findings, cycles = _direct_findings(
+        inferred,
         graph,
-        cyclic,
-        writer_mask(columns),
-        known=[finding.kind for finding in simple],
-        requested=models if explain else (),
-        deadline=budget.deadline,
+        describer,
+        models,
+        budget,
+        is_list_append=kind.is_list_append,
+        explain=explain,
+        known=known,
     )
-    findings = [
-        *simple,
-        *(
-            cycle_finding(cycle, describer)
-            for cycle in simplify_cycles(cycles.found, columns, describer.ordered_appends)
-        ),
-    ]
-    if any(finding.kind == "fractured-read" for finding in findings):
-        vanished = find_vanishing_txns(
-            inferred, describer, rows, tuple(findings), is_list_append=kind.is_list_append
-        )
-        findings += islice(vanished, EXAMPLES_MAX)
     broken = ruled_out_by(finding.kind for finding in findings)
+
+    # A model that nothing has ruled out so far holds only if the transactions can be ordered.
     # For registers only cycles count: a read that is wrong by itself says nothing about the order.
     known_violated = (
         broken if kind.is_list_append else ruled_out_by(cycle.name for cycle in cycles.found)
@@ -530,14 +553,18 @@ def _analyze_once(
         orders.answers = dict.fromkeys(IMPLIES, Solution.TIME_LIMIT) | orders.answers
     answers = {model: orders.answer(model) for model in models if model not in broken}
     without_order = [model for model, answer in answers.items() if answer is Solution.NO_ORDER]
+
+    # After a violation, decide further models, so that the weakest broken one can be named.
     levels = []
-    if explain and (without_order or not frozenset(broken).isdisjoint(models)):
+    is_invalid = bool(without_order) or not frozenset(broken).isdisjoint(models)
+    if explain and is_invalid:
         budget = orders.budget = budget.for_evidence()
         # A stale read must not hide broken isolation: that is another bug, which may have no cycle.
-        levels = [it for it in map(without_client_order, models) if it not in broken]
+        levels = [level for level in map(without_client_order, models) if level not in broken]
     if explain and graph.txn_count <= _ALL_MODELS_TXNS_MAX and (broken or without_order):
         others = (model for model in IMPLIES if model not in (*broken, *answers))
         answers |= {model: orders.answer(model, tries_cases=False) for model in others}
+
     for model in _weakest_without_order(orders, (*without_order, *levels)):
         if explain:
             findings.append(
@@ -547,7 +574,9 @@ def _analyze_once(
             )
         else:
             findings.append(Finding(kind=ANOMALIES[model], txns=(), description=""))
-    answers = {it: orders.answers[it] for it in levels if it in orders.answers} | answers
+
+    level_answers = {level: orders.answers[level] for level in levels if level in orders.answers}
+    answers = level_answers | answers
     kinds = _anomaly_kinds(findings, answers)
     ruled_out = ruled_out_by(kinds)
     return TransactionResult(
@@ -559,6 +588,44 @@ def _analyze_once(
         undecided=cycles.undecided,
         answers=answers,
     )
+
+
+def _direct_findings(
+    inferred: Inferred,
+    graph: Graph,
+    describer: TxnDescriber,
+    models: Collection[str],
+    budget: Budget,
+    *,
+    is_list_append: bool,
+    explain: bool,
+    known: Iterable[Finding],
+) -> tuple[list[Finding], Cycles]:
+    """Return the anomalies that need no search for an order, and the cycles among them."""
+    cyclic = cyclic_edge_mask(graph)
+    rows = [node for node in distinct(graph.src[cyclic]).tolist() if node < graph.txn_count]
+    findings = list(dict.fromkeys((*known, *non_cycle_findings(inferred, describer))))
+    # For registers, the stronger models have better evidence of their own.
+    if is_list_append or not implied_by("pram").isdisjoint(models):
+        findings += session_violations(inferred, describer, rows, is_list_append=is_list_append)
+
+    cycles = find_cycles(
+        graph,
+        cyclic,
+        writer_mask(inferred.columns),
+        known=[finding.kind for finding in findings],
+        requested=models if explain else (),
+        deadline=budget.deadline,
+    )
+    simplified = simplify_cycles(cycles.found, inferred.columns, describer.ordered_appends)
+    findings += [cycle_finding(cycle, describer) for cycle in simplified]
+
+    if any(finding.kind == "fractured-read" for finding in findings):
+        vanished = find_vanishing_txns(
+            inferred, describer, rows, tuple(findings), is_list_append=is_list_append
+        )
+        findings += islice(vanished, EXAMPLES_MAX)
+    return findings, cycles
 
 
 def _infer(columns: TxnColumns, kind: HistoryKind, assumed: KeyAssumptions | None) -> Inferred:
@@ -616,17 +683,10 @@ def verdict_of(result: TransactionResult, models: Sequence[str]) -> Verdict:
     broken = frozenset(result.ruled_out)
     if broken.isdisjoint(models):
         return _verdict_without_anomaly(result, models, summary)
+
     needed = frozenset().union(*map(implied_by, models))
     relevant = [f for f in result.findings if not needed.isdisjoint(RULES_OUT[f.kind])]
-    # One cycle or read may be several anomalies. It is shown once, as the first of them.
-    by_evidence: dict[object, list[Finding]] = {}
-    for finding in relevant:
-        by_evidence.setdefault(finding.steps or (finding.txns, finding.description), []).append(
-            finding
-        )
-    evidence = [
-        (same[0], tuple(dict.fromkeys(f.kind for f in same))) for same in by_evidence.values()
-    ]
+    evidence = _merge_by_evidence(relevant)
     # The weakest model that is broken is named first: it says most about the system.
     evidence.sort(key=lambda each: _strength(each[1]))
     return Invalid(
@@ -634,6 +694,15 @@ def verdict_of(result: TransactionResult, models: Sequence[str]) -> Verdict:
         summary,
         undecided=_timeout_verdict(result, models),
     )
+
+
+def _merge_by_evidence(findings: Iterable[Finding]) -> list[tuple[Finding, tuple[str, ...]]]:
+    """Return the first finding for each cycle or read, with all the anomalies that this shows."""
+    groups: dict[object, list[Finding]] = {}
+    for finding in findings:
+        evidence = finding.steps or (finding.txns, finding.description)
+        groups.setdefault(evidence, []).append(finding)
+    return [(same[0], tuple(dict.fromkeys(f.kind for f in same))) for same in groups.values()]
 
 
 def _strength(kinds: Iterable[str]) -> int:
@@ -668,6 +737,7 @@ def _verdict_without_anomaly(
         if result.answers[model] is Solution.UNKNOWN:
             reason = f"reads reveal too little of the order of writes to decide about {model}"
             return Inconclusive(Cause.INCOMPLETE_EVIDENCE, reason)
+
     answered = int(np.count_nonzero(columns.outcome == OK))
     share = f"{answered:,} of {len(columns.index):,} transactions answered"
     note = f"{share}; but {summary}" if summary else share
@@ -688,6 +758,8 @@ def _count_observations(columns: TxnColumns) -> Observations:
         nothing = [version for version, value in enumerate(columns.values) if value in EMPTY_VALUES]
         is_informative &= ~np.isin(columns.seen, nothing)
         is_write &= ~np.isin(columns.argument, nothing)
+
+    # This is the number of informative values that each step saw.
     informative = np.diff(np.concatenate([[0], np.cumsum(is_informative)])[columns.seen_offset])
     outcome = np.repeat(columns.outcome, np.diff(columns.offset))
     written = np.array([value is not None for value in columns.initial], dtype=np.bool_)

@@ -30,12 +30,19 @@ from hearsay.checker.transactions.jit_dispatch import jit_helper
 from hearsay.histories.columns.columns import Int32s, Int64s, UInt8s
 from hearsay.histories.columns.txn_columns import FAILED, READ, WRITE
 
+# The bits of ``Inferred.problem_flags``, which say what is wrong with a read.
 GARBAGE: Final = 1
+"""It saw a value that nobody wrote."""
 ABORTED: Final = 2
+"""It saw a write of a transaction that failed (G1a)."""
 INTERMEDIATE: Final = 4
+"""It saw a write that was not its transaction's last to that key (G1b)."""
 INTERNAL: Final = 8
+"""It contradicts an earlier read or write of its own transaction."""
 FUTURE: Final = 16
+"""It saw a value that its own transaction wrote only later."""
 INCOMPATIBLE: Final = 32
+"""Its list is no prefix of the longest list that was read from the key."""
 MISORDERED: Final = 64
 """A list shows the appends of one transaction in the wrong order."""
 
@@ -209,6 +216,7 @@ def lost_updates(steps: Steps, writes: WriteIndex, external: UInt8s) -> Int32s:
         version = last_seen(steps, m)
         if not external[m] or (version >= 0 and writes.repeated[version]):
             continue
+
         slot = version if version >= 0 else steps.version_count + k
         for later in range(m + 1, steps.offset[t + 1]):
             if steps.key[later] == k and steps.f[later] == WRITE:
@@ -249,6 +257,8 @@ def link_fan_outs(fan_outs: FanOuts, node_count: int, edges: EdgeList) -> int:
             if j > offset[group]:
                 add_edge(edges, node - 2, node, AUXILIARY, k)
                 add_edge(edges, node + 1, node - 1, AUXILIARY, k)
+
+    # Connect each source to the targets after it in row 0, and to those before it in row 1.
     for i, group in enumerate(fan_outs.source_group):
         t, kind = fan_outs.source_txn[i], fan_outs.source_kind[i]
         begin, end = offset[group], offset[group + 1]

@@ -31,6 +31,7 @@ def dependency_graph(inferred: Inferred, history: History) -> nx.MultiDiGraph[in
         if src < compact.txn_count
         for row in transactions_at(dst)
     )
+
     graph: nx.MultiDiGraph[int] = nx.MultiDiGraph()
     graph.add_nodes_from((index, {"op": history.op(index)}) for index in indices)
     graph.add_edges_from(

@@ -61,16 +61,7 @@ class TxnDescriber:
         Example: ``append x 3; read y -> [1 2]``.
         """
         columns = self._columns
-        texts = list(
-            self._list_steps(row, focus) if self._is_list_append else self._register_steps(row)
-        )
-        shown = [text for _, text in texts]
-        if keys is not None and len(texts) > _STEPS_SHOWN:
-            names = {None, *(columns.keys[key] for key in keys if key >= 0)}
-            shown = [text for name, text in texts if name in names]
-        steps = "; ".join(shown)
-        if len(shown) < len(texts):
-            steps += f"{'; ' if shown else ''}... ({len(texts) - len(shown)} steps on other keys)"
+        steps = self._describe_steps(row, keys, focus)
         if columns.outcome[row] == OK:
             return steps
         return f"{steps} ({'failed' if columns.outcome[row] == FAILED else 'unknown'})"
@@ -90,6 +81,20 @@ class TxnDescriber:
 
     def micro_ops(self, row: int) -> range:
         return range(int(self._columns.offset[row]), int(self._columns.offset[row + 1]))
+
+    def _describe_steps(self, row: int, keys: Collection[int] | None, focus: Container[int]) -> str:
+        steps = list(
+            self._list_steps(row, focus) if self._is_list_append else self._register_steps(row)
+        )
+        if keys is None or len(steps) <= _STEPS_SHOWN:
+            return "; ".join(text for _, text in steps)
+
+        # A scan has the key ``None``, and is always shown.
+        names = {None, *(self._columns.keys[key] for key in keys if key >= 0)}
+        shown = [text for name, text in steps if name in names]
+        if len(shown) < len(steps):
+            shown.append(f"... ({len(steps) - len(shown)} steps on other keys)")
+        return "; ".join(shown)
 
     def _list_steps(self, row: int, focus: Container[int]) -> Iterator[tuple[str | None, str]]:
         """Yield the key and the description of each step of a transaction on lists."""
@@ -150,11 +155,10 @@ class TxnDescriber:
             columns.seen_offset[micro_op] : columns.seen_offset[micro_op + 1]
         ].tolist()
         if not self._is_list_append or self.lacks_initial(micro_op):
-            return (
-                self.value(versions[0])
-                if versions
-                else self.describe_initial(int(columns.key[micro_op]))
-            )
+            if versions:
+                return self.value(versions[0])
+            return self.describe_initial(int(columns.key[micro_op]))
+
         initial = columns.initial[columns.key[micro_op]]
         first = initial if isinstance(initial, tuple) else ()
         end = versions.index(up_to) + 3 if up_to in versions else len(versions)
@@ -242,9 +246,8 @@ class TxnDescriber:
         before = slice(int(columns.offset[self._inferred.writes.txn_of[micro_op]]), micro_op)
         is_own = (columns.f[before] != READ) & (columns.key[before] == columns.key[micro_op])
         own = columns.argument[before][is_own].tolist()
-        return not Counter(own if self._is_list_append else own[-1:]) <= Counter(
-            self.versions_read(micro_op)
-        )
+        expected = own if self._is_list_append else own[-1:]
+        return not Counter(expected) <= Counter(self.versions_read(micro_op))
 
     def external_reads(self, row: int, key: int) -> list[int]:
         """Return the micro-operations in which a transaction read ``key`` before writing it."""
@@ -279,6 +282,7 @@ class TxnDescriber:
             return prefix + "".join(self.describe_rw(step, one, other))
         if step.kind == PROCESS:
             return f"{prefix}process {self._columns.process[step.src]} executed {one}, then {other}"
+
         ended, began = self._columns.completed[step.src], self._columns.invoked[step.dst]
         last = int(self._columns.index[step.dst])
         clock = formatter_for_times((Nanos(int(ended)), Nanos(int(began))), last)
@@ -358,18 +362,15 @@ class TxnDescriber:
         for micro_op in self.all_reads(step.dst, step.key):
             own = self.writes(step.dst, step.key) if self._is_list_append else ()
             version = next((v for v in self.versions_read(micro_op)[::-1] if v not in own), -1)
-            if version in written:
-                whose = f"which {one} wrote"
-                if self._is_list_append:
-                    last = (
-                        "last element"
-                        if version == self.last_seen(micro_op)
-                        else self.value(version)
-                    )
-                    whose = f"whose {last} was appended by {one}"
-                return (
-                    f"{other} read {self.key(step.key)} -> {self.describe_read(micro_op)}, {whose}"
-                )
+            if version not in written:
+                continue
+
+            read = f"{other} read {self.key(step.key)} -> {self.describe_read(micro_op)}"
+            if not self._is_list_append:
+                return f"{read}, which {one} wrote"
+            is_last = version == self.last_seen(micro_op)
+            element = "last element" if is_last else self.value(version)
+            return f"{read}, whose {element} was appended by {one}"
         raise AssertionError(f"no read justifies the wr edge {step}")
 
     def describe_rw(self, step: Step, one: str, other: str) -> tuple[str, str]:
@@ -418,7 +419,8 @@ class TxnDescriber:
             if columns.key[micro_op] != key:
                 continue
             if columns.f[micro_op] == READ:
-                has_read |= self.last_seen(micro_op) == version
+                if self.last_seen(micro_op) == version:
+                    has_read = True
             elif has_read:
                 written = int(columns.argument[micro_op])
         return written

@@ -54,13 +54,16 @@ def known_rows_missed(op: Op, position: int) -> dict[str, Value]:
     """Return the matching rows that a scan lacks, although its transaction read or wrote them."""
     *before, (scan, answer) = islice(answered_steps(op.call, op.outcome), position + 1)
     assert isinstance(scan, Scan)
+
     known: dict[str, Value] = {}
     for step, seen in before:
         if type(step) is Scan:
-            known = {key: it for key, it in known.items() if step.where or not step.covers(key)}
+            if not step.where:  # It has shown that all other keys in its range are absent.
+                known = {key: value for key, value in known.items() if not step.covers(key)}
             known.update(rows_of(seen))
         else:
             known[step.key] = step.value if type(step) is Write else seen
+
     found = dict(rows_of(answer))
     expected = (key for key, value in known.items() if scan.covers(key) and scan.selects(value))
     return {key: known[key] for key in expected if key not in found}
@@ -78,7 +81,9 @@ class ScannedKeys:
             key: {value_key(value): value} for key, value in history.initial.contents.items()
         }
         for op in history.ops:
-            for step in () if type(op.outcome) is Failed else steps_of(op.call):
+            if type(op.outcome) is Failed:
+                continue
+            for step in steps_of(op.call):
                 if type(step) is Write:
                     held = self._values.setdefault(step.key, {value_key(None): None})
                     held[value_key(step.value)] = step.value
@@ -91,8 +96,11 @@ class ScannedKeys:
         assert isinstance(scan, Scan)
         rows = rows_of(answer)
         found = {key for key, _ in rows}
-        for key in (key for key, value in rows if scan.selects(value) is None):
-            self.undecided = self.undecided or (scan, key)
+        for key, value in rows:
+            if scan.selects(value) is None:  # Hearsay cannot evaluate the predicate on this value.
+                self.undecided = self.undecided or (scan, key)
+
+        # Add a read for each key in the range that the scan did not return.
         own = {step.key: step.value for step, _ in before if type(step) is Write}
         indices = range(bisect_left(self._keys, scan.key), len(self._keys))
         for key in takewhile(scan.covers, map(self._keys.__getitem__, indices)):
@@ -105,6 +113,7 @@ class ScannedKeys:
         """Return which of ``values`` a key held that the scan did not return, if that is clear."""
         if not scan.where:
             return (None,)
+
         hidden = [value for value in values if not scan.selects(value)]
         is_known = None not in map(scan.selects, hidden)
         if is_known and len(hidden) == len(values):
@@ -126,11 +135,13 @@ def with_final_scans_as_reads(history: History) -> History:
         only_reads = steps and all(isinstance(step, Read | Scan) for step, _ in steps)
         if not only_reads or type(op.outcome) is not Ok or op.invoked < history.last_reads_from:
             return op
-        reads = [
-            read
-            for position, (step, answer) in enumerate(steps)
-            for read in (keys.reads(op, position) if type(step) is Scan else [(step.key, answer)])
-        ]
+
+        reads: list[tuple[str, Value]] = []
+        for position, (step, answer) in enumerate(steps):
+            if type(step) is Scan:
+                reads += keys.reads(op, position)
+            else:
+                reads.append((step.key, answer))
         call = Txn(op.call.key, tuple(Read(key) for key, _ in reads))
         return replace_fields(op, call=call, outcome=Ok(*(value for _, value in reads)))
 

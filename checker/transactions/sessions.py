@@ -110,6 +110,7 @@ def _list_violations(
     positions = [
         position if position >= 0 else last for position in inferred.position[unique].tolist()
     ]
+
     for length in lengths:
         if length < session.read:
             description = f"which read a shorter list from {name} than T1 did"
@@ -124,6 +125,7 @@ def _list_violations(
         if position < session.read:
             description = f"whose append to {name} did not land after everything that T1 had read"
             yield "writes-follow-reads", session.read_by, description
+
     if lengths and max(lengths) > session.read:
         session.read = max(lengths)
         session.read_by = row
@@ -144,10 +146,12 @@ def _register_violations(
             yield "monotonic-reads", superseded.read[version], f"{description} did"
         if version in superseded.written:
             yield "read-your-writes", superseded.written[version], f"{description} had written"
-    written = describer.writes(row, key)[-1:] if inferred.columns.outcome[row] == OK else []
-    for versions, older in ((seen, superseded.read), (written, superseded.written)):
-        for version in versions:
-            _record_older_versions(inferred, describer, version, older, row)
+
+    for version in seen:
+        _record_older_versions(inferred, describer, version, superseded.read, row)
+    written = describer.writes(row, key)
+    if written and inferred.columns.outcome[row] == OK:
+        _record_older_versions(inferred, describer, written[-1], superseded.written, row)
 
 
 def _record_older_versions(

@@ -13,6 +13,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from itertools import pairwise
 from typing import Final
 
 import numpy as np
@@ -216,12 +217,20 @@ class Step:
 def classify_cycle(steps: Sequence[Step]) -> str:
     """Name a cycle by the kinds of its edges alone (Adya's phenomena, as Elle names them)."""
     kinds = [step.kind for step in steps]
-    suffix = "-realtime" if REALTIME in kinds else "-process" if PROCESS in kinds else ""
-    anti = [kind == RW for kind in kinds]
-    if not any(anti):
-        written = all(kind in (WW, PROCESS, REALTIME) for kind in kinds)
-        return ("G0" if written else "G1c") + suffix
-    if sum(anti) == 1:
-        return "G-single" + suffix
-    adjacent = any(one and other for one, other in zip(anti, anti[1:] + anti[:1], strict=True))
-    return ("G2-item" if adjacent else "G-nonadjacent") + suffix
+    name = _name_without_suffix(kinds)
+    if REALTIME in kinds:
+        return f"{name}-realtime"
+    if PROCESS in kinds:
+        return f"{name}-process"
+    return name
+
+
+def _name_without_suffix(kinds: list[int]) -> str:
+    rw_count = kinds.count(RW)
+    if rw_count == 0:
+        has_only_writes = all(kind in (WW, PROCESS, REALTIME) for kind in kinds)
+        return "G0" if has_only_writes else "G1c"
+    if rw_count == 1:
+        return "G-single"
+    has_adjacent_rw = (RW, RW) in pairwise([*kinds, kinds[0]])
+    return "G2-item" if has_adjacent_rw else "G-nonadjacent"

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
-from typing import Any, Final
+from typing import Final
 
 import numpy as np
 from numpy.typing import NDArray
@@ -65,6 +65,9 @@ _WORK_MAX: Final = 30
 """The work limit, in graph traversals, for more or shorter examples of an anomaly already found."""
 
 _WORK_UNLIMITED: Final = 1 << 55
+
+_ADYA: Final = (G0, G1C, G_SINGLE, G_NONADJACENT, G2_ITEM)
+"""Adya's classes of cycles, from the worst to the mildest."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -144,7 +147,7 @@ class _CyclicSubgraph:
     def edges_of_kinds(self, kinds: Sequence[int]) -> NDArray[np.intp]:
         """Return the indices of the edges that make up the dependencies of these kinds.
 
-        A dependency may be a path through helper nodes (see ``Graph``), so all edges that leave
+        A dependency may be a path through auxiliary nodes (see ``Graph``), so all edges that leave
         such nodes are included.
         """
         return np.flatnonzero(is_of_kinds(self.kind, [*kinds, AUXILIARY]))
@@ -171,6 +174,9 @@ class _CyclicSubgraph:
         forward = path_edges[np.argsort(-src[path_edges])]
         candidates = np.flatnonzero((self.kind == RW) & (src <= dst))
         candidates = candidates[np.argsort(dst[candidates])]
+
+        # The candidate u -> v closes a cycle if v reaches u. So each candidate of a batch sets its
+        # own bit at v, the bits flow along the paths, and we look for that bit at u.
         closes = np.zeros(len(src), dtype=np.bool_)
         for begin in range(0, len(candidates), _MASK_BITS):
             batch = candidates[begin : begin + _MASK_BITS]
@@ -198,16 +204,18 @@ class _CyclicSubgraph:
         edges = self.edges_of_kinds([WW, WW_INFERRED, WR, RW, *extras])
         kind, src, dst = self.kind[edges], self.src[edges], self.dst[edges]
         is_aux = kind == AUXILIARY
+
+        # Node u becomes 2u, which an rw edge may leave, and 2u + 1. An edge out of an auxiliary
+        # node only continues a dependency, so it stays in the same copy.
         allows_rw = is_of_kinds(kind, before_rw)
-        from_good = 2 * src
-        from_other = 2 * src + 1
-        to = 2 * dst + ~allows_rw
-        low = np.concatenate([from_good, from_other[kind != RW]])
-        high = np.concatenate(
-            [np.where(is_aux, 2 * dst, to), np.where(is_aux, 2 * dst + 1, to)[kind != RW]]
-        )
-        _, component = strong_components(2 * self.nodes, low, high)
-        on_cycle = component[low[: len(edges)]] == component[high[: len(edges)]]
+        target = 2 * dst + ~allows_rw
+        target_from_first = np.where(is_aux, 2 * dst, target)
+        target_from_second = np.where(is_aux, 2 * dst + 1, target)
+        split_src = np.concatenate([2 * src, (2 * src + 1)[kind != RW]])
+        split_dst = np.concatenate([target_from_first, target_from_second[kind != RW]])
+
+        _, component = strong_components(2 * self.nodes, split_src, split_dst)
+        on_cycle = component[2 * src] == component[target_from_first]
         chosen: Int64s = edges[on_cycle & (kind == RW)].astype(np.int64)
         return chosen
 
@@ -237,17 +245,20 @@ class _CycleSearch:
             extras = EXTRA_EDGE_KINDS[suffix]
             if not settled and self._subgraph.is_acyclic((WW, WW_INFERRED, WR, RW, *extras)):
                 continue  # One pass over the graph has saved one for each class.
-            proven = False
-            for kind in (G0, G1C, G_SINGLE, G_NONADJACENT, G2_ITEM):
+
+            # A candidate lies on a cycle of its class or of a worse one. So only the worst class
+            # that has candidates is certain to have a cycle.
+            has_worse = False
+            for kind in _ADYA:
                 if kind.name in settled:
-                    proven = True
+                    has_worse = True
                     continue
                 first = self._candidates(kind, extras)
                 if not len(first):
                     continue
                 settled.add(kind.name)
-                self._search(kind, suffix, first, proven=not proven)
-                proven = True
+                self._search(kind, suffix, first, proven=not has_worse)
+                has_worse = True
 
     def find_special_cycles(self) -> None:
         """Find special cycles, such as fractured reads, that Adya's classes do not single out."""
@@ -314,36 +325,47 @@ class _CycleSearch:
         if len(first) and self._deadline():
             self.undecided.append(kind.name + suffix)
             return
-        shown = np.zeros(subgraph.nodes, dtype=np.uint8)
+
+        shown = np.zeros(subgraph.nodes, dtype=np.uint8)  # The nodes of the examples so far.
         avoid = shown if banned is None else banned.copy()
         soft_limit = _WORK_MAX * (len(subgraph.src) + 1_000)
         hard_limit = _WORK_UNLIMITED if proven else 8 * soft_limit
-        seen, examples_max = 0, EXAMPLES_MAX
+        examples, examples_max = 0, EXAMPLES_MAX
         # Of equally short cycles, the first one that is found is kept: make that the earliest.
         first = first[
             np.argsort(np.maximum(subgraph.src[first], subgraph.dst[first]), kind="stable")
         ]
         if self._requested.isdisjoint(RULES_OUT[kind.name + suffix]):
             soft_limit, examples_max = 0, 1
-        while len(first) and seen < examples_max and not (seen and self._deadline()):
+
+        while len(first) and examples < examples_max:
+            if examples and self._deadline():
+                return
             first = first[(shown[subgraph.src[first]] | shown[subgraph.dst[first]]) == 0]
             edges, work = self._shortest(
-                kind, EXTRA_EDGE_KINDS[suffix], first, avoid, (soft_limit, hard_limit)
+                kind,
+                EXTRA_EDGE_KINDS[suffix],
+                first,
+                avoid,
+                soft_limit=soft_limit,
+                hard_limit=hard_limit,
             )
             if not edges:
                 # An Adya class is never undecided: its search gives up only after a worse class was
                 # found, and that one already rules out the same models.
-                if not seen and work >= hard_limit and kind not in _ADYA:
+                if not examples and work >= hard_limit and kind not in _ADYA:
                     self.undecided.append(kind.name)
                 return
+
             steps = _simple_cycle(kind, self._steps(edges))
             cycle = Cycle(_specific_name(kind, steps), steps)
             # The walk may reduce to a cycle of a worse class, which may have been found already.
             if cycle not in self.found:
                 self.found.append(cycle)
+
             shown[subgraph.src[edges]] = 1
             avoid[subgraph.src[edges]] = 1
-            seen += 1
+            examples += 1
             soft_limit = max(0, soft_limit - work)
             hard_limit = soft_limit
 
@@ -353,12 +375,14 @@ class _CycleSearch:
         extras: Sequence[int],
         first: Int64s,
         avoid: UInt8s,
-        limits: tuple[int, int],
+        *,
+        soft_limit: int,
+        hard_limit: int,
     ) -> tuple[list[int], int]:
         """Return the edges of the shortest cycle found, and how many edges were looked at.
 
-        The search stops early at a cycle of length two. It also stops after examining ``limits[0]``
-        edges if it has found a cycle, or ``limits[1]`` edges if it has not.
+        The search stops early at a cycle of length two. It also stops after examining
+        ``soft_limit`` edges if it has found a cycle, or ``hard_limit`` edges if it has not.
         """
         subgraph = self._subgraph
         pattern = Pattern(kind.table(extras), kind.accepting(), avoid)
@@ -367,6 +391,7 @@ class _CycleSearch:
         # A vertex enters a frontier a second time if a shorter path to it is found.
         frontier, next_frontier = np.empty((2, 2 * len(root) + 2), dtype=np.int64)
         tree = SearchTree(root, distance, parents, frontier, next_frontier)
+
         best: list[int] = []
         length_max = 1 << 30
         done = 0
@@ -376,13 +401,14 @@ class _CycleSearch:
             done += work
             if vertex >= 0:
                 length_max = int(distance[vertex]) - 1
+                # Follow the parents back to the start; ``SearchTree`` says how they are packed.
                 best = []
                 while (parent := int(parents[vertex])) >= 0:
                     best.append(parent // states)
                     vertex = subgraph.src[best[-1]] * states + parent % states
                 best.append(int(edge))
                 best.reverse()
-            if length_max < 2 or done >= limits[0 if best else 1]:
+            if length_max < 2 or done >= (soft_limit if best else hard_limit):
                 break
         return best, done
 
@@ -390,9 +416,10 @@ class _CycleSearch:
         """Convert a path to dependencies between transactions, skipping its auxiliary nodes."""
         subgraph = self._subgraph
         steps: list[Step] = []
-        first_edge: Any = None
+        first_edge: int | None = None  # The edge with which the current dependency began.
         for edge in edges:
-            first_edge = edge if first_edge is None else first_edge
+            if first_edge is None:
+                first_edge = edge
             if subgraph.auxiliary[subgraph.dst[edge]]:
                 continue
             steps.append(
@@ -407,9 +434,6 @@ class _CycleSearch:
         return tuple(steps)
 
 
-_ADYA: Final = (G0, G1C, G_SINGLE, G_NONADJACENT, G2_ITEM)
-
-
 def _simple_cycle(kind: CycleClass, steps: tuple[Step, ...]) -> tuple[Step, ...]:
     """Reduce a closed walk to a simple cycle, of the same class of anomaly if possible."""
     wanted = classify_cycle(steps)
@@ -419,6 +443,7 @@ def _simple_cycle(kind: CycleClass, steps: tuple[Step, ...]) -> tuple[Step, ...]
             return any(step.kind == RW and part[at - 1].kind != WR for at, step in enumerate(part))
         return classify_cycle(part) != wanted
 
+    # A walk that visits a transaction twice falls into two cycles there. Keep the better one.
     while True:
         seen: dict[int, int] = {}
         for index, step in enumerate(steps):
@@ -436,12 +461,14 @@ def _specific_name(kind: CycleClass, steps: Sequence[Step]) -> str:
     """Return the most specific name for a cycle, such as ``write-skew`` instead of ``G2-item``."""
     if kind not in _ADYA:
         return kind.name
+
     name = classify_cycle(steps)
-    if name == "G-nonadjacent" and len(steps) == 4 and {step.kind for step in steps} == {RW, WR}:
-        return "long-fork"
+    edge_kinds = {step.kind for step in steps}
     keys = {step.key for step in steps}
+    if name == "G-nonadjacent" and len(steps) == 4 and edge_kinds == {RW, WR}:
+        return "long-fork"  # Two readers each saw one of two writes, and missed the other.
     if name == "G2-item" and len(steps) == 2 and len(keys) == 2:
-        return "write-skew"
-    if name == "G-single" and len(keys) == 1 and all(step.kind in (RW, WW) for step in steps):
-        return "G-cursor"
+        return "write-skew"  # Two transactions each missed the other's write, on different keys.
+    if name == "G-single" and len(keys) == 1 and edge_kinds <= {RW, WW}:
+        return "G-cursor"  # A transaction missed a write, and then overwrote it.
     return name

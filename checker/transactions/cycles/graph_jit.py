@@ -107,11 +107,13 @@ def topological_sort(out: Adjacency) -> Int32s:
     order = np.full(len(start) - 1, -1, np.int32)
     for v in dst:
         degree[v] += 1
+
     placed = done = 0
     for u in range(len(degree)):
         if degree[u] == 0:
             order[placed] = u
             placed += 1
+
     while done < placed:
         u = order[done]
         done += 1
@@ -132,6 +134,7 @@ def components(out: Adjacency) -> tuple[int, Int32s]:
     low, stack, parent = index.copy(), index.copy(), index.copy()
     cursor = start.copy()
     found = top = 0
+
     for root in range(len(component)):
         u = root if index[root] < 0 else -1
         while u >= 0:
@@ -148,6 +151,8 @@ def components(out: Adjacency) -> tuple[int, Int32s]:
                 if component[v] < 0 and low[v] < low[u]:
                     low[u] = low[v]
             else:
+                # All edges of u are done. If it reaches nothing lower on the stack, it forms a
+                # component with all that lies above it.
                 if low[u] == index[u]:
                     while component[u] < 0:
                         top -= 1
@@ -169,6 +174,8 @@ def shortest_cycle(
     table, accepts, banned = pattern
     root, distance, parent, frontier, next_frontier = tree
     states, columns = table.shape
+
+    # This is a hot loop, which also runs uncompiled, so it calls no helpers.
     vertex = frontier[0] = dst[first] * states
     root[vertex], distance[vertex], parent[vertex] = first, 1, -1
     work = 0
@@ -179,10 +186,11 @@ def shortest_cycle(
             frontier_size -= 1
             vertex = frontier[frontier_size]
             if distance[vertex] != level:
-                continue
+                continue  # A shorter path to it was found meanwhile.
             u, state = vertex // states, vertex % states
             if u == src[first] and accepts[state]:
                 return vertex, work
+
             reached = level if auxiliary[u] else level + 1
             work += int(start[u + 1] - start[u])
             if reached > length_max:
@@ -195,9 +203,10 @@ def shortest_cycle(
                 after = table[state, column]
                 if after < 0 or (banned[v] and v != src[first]):
                     continue
+
                 neighbor = v * states + after
                 if root[neighbor] == first and distance[neighbor] <= reached:
-                    continue
+                    continue  # This search has already reached it by a path that is no longer.
                 root[neighbor], distance[neighbor] = first, reached
                 parent[neighbor] = e * states + state
                 if reached == level:

@@ -62,7 +62,8 @@ def _merge_edges(steps: tuple[Step, ...], is_proven: Callable[[Step], object]) -
     joined = [steps[0]]
     for step in steps[1:]:
         merged = replace(step, src=joined[-1].src)
-        if merged == replace(joined[-1], dst=step.dst) and is_proven(merged):
+        is_alike = step.kind == joined[-1].kind and step.key == joined[-1].key
+        if is_alike and is_proven(merged):
             joined[-1] = merged
         else:
             joined.append(step)
@@ -81,6 +82,7 @@ def _shortcut(cycle: Cycle, columns: TxnColumns) -> Cycle | None:
         each[rows].tolist() for each in (columns.process, columns.invoked, columns.completed)
     )
     ruled_out = frozenset(ruled_out_by([cycle.name]))
+
     for skipped in range(size - 2, 0, -1):
         for begin in range(size):
             end = (begin + skipped + 1) % size
@@ -90,6 +92,7 @@ def _shortcut(cycle: Cycle, columns: TxnColumns) -> Cycle | None:
                 kind = REALTIME
             else:
                 continue
+
             rest = (*cycle.steps[end:], *cycle.steps[:end])[: size - skipped - 1]
             steps = (Step(src=rows[begin], dst=rows[end], kind=kind, key=-1), *rest)
             name = classify_cycle(steps)

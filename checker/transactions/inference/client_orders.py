@@ -29,15 +29,19 @@ def with_client_orders(inferred: Inferred) -> Graph:
     columns, graph = inferred.columns, inferred.graph
     txns = np.flatnonzero(inferred.committed)
     earlier, later = _process_order(columns, txns)
+
     # Direct real-time edges would be too many, so the paths share a chain of auxiliary nodes, which
     # stand for points in time. If A ends, then B begins and ends, and then C begins, the edges are
     # A -> t1 -> B -> t2 -> C and t1 -> t2.
     ended = txns[np.argsort(columns.completed[txns], kind="stable")]
     next_begun = np.searchsorted(columns.invoked[txns], columns.completed[ended], side="right")
     ended, next_begun = ended[next_begun < len(txns)], next_begun[next_begun < len(txns)]
+    # A transaction gets a new point before it if it is the first to begin after some other ended.
     has_new_point = np.bincount(next_begun, minlength=len(txns)) > 0
     point_before = graph.node_count - 1 + np.cumsum(has_new_point)
     has_point, points = point_before >= graph.node_count, point_before[has_new_point]
+
+    # The four groups of edges are: process order, end to point, point to start, point to point.
     src = [earlier, ended, point_before[has_point], points[:-1]]
     dst = [later, point_before[next_begun], txns[has_point], points[1:]]
     kinds = np.array([PROCESS, REALTIME, AUXILIARY, AUXILIARY], dtype=np.uint8)

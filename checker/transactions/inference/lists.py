@@ -71,6 +71,7 @@ def _dependencies(
     edges = new_edges(2 * steps.version_count + 2 * len(steps.reads))
     appends = sized(lists_jit.link_appends, steps.work)(steps, writes, order, marks, edges)
     saw_all = sized(lists_jit.link_list_reads, steps.work)(steps, writes, appends, marks, edges)
+
     # An append that no read saw comes after the longest list that was read from its key. So it
     # follows all readers of that list, and the writer of its last element.
     unseen = np.flatnonzero(writes.final == 1)
@@ -78,6 +79,8 @@ def _dependencies(
     unseen = unseen[marks.committed[writes.txn_of[unseen]] == 1]
     unseen = unseen[marks.unordered[steps.key[unseen]] == 0]
     target_key, target_txn = distinct_pairs(steps.key[unseen], writes.txn_of[unseen])
+
+    # The last writer may have an unknown outcome, so the last acknowledged one is a source, too.
     reads = np.flatnonzero(saw_all == 1)
     last_ok = np.where(appends.last_ok == appends.last_txn, -1, appends.last_ok)
     last = np.stack([appends.last_txn, last_ok])

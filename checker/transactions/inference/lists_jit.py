@@ -104,16 +104,18 @@ def order_versions(steps: Steps, writes: WriteIndex, marks: Marks) -> ListOrder:
         best = longest[steps.key[m]]
         if best < 0 or _length(steps, m) > _length(steps, best):
             longest[steps.key[m]] = m
+
     for k in range(steps.key_count):
         m = longest[k]
         if m < 0:
             continue
-        aborted = -1
+        aborted = -1  # The latest element so far whose transaction failed.
         for i in range(_length(steps, m)):
             version = steps.seen[steps.seen_offset[m] + i]
             if position[version] >= 0 or writes.repeated[version]:
-                marks.unordered[k] = 1
+                marks.unordered[k] = 1  # The element occurs twice, or has several writers.
                 continue
+
             position[version] = i
             t = _writing_txn(writes, version)
             if t < 0:
@@ -137,7 +139,8 @@ def compare_lists(steps: Steps, writes: WriteIndex, order: ListOrder, marks: Mar
             problems[m] |= INCOMPATIBLE
             marks.unordered[k] = 1
         elif not order.has_bad_element[k]:
-            continue
+            continue  # ``order_versions`` has already looked at all its elements.
+
         for at in range(steps.seen_offset[m], steps.seen_offset[m + 1]):
             t = _writing_txn(writes, steps.seen[at])
             if t < 0:
@@ -156,10 +159,14 @@ def check_list_reads(steps: Steps, writes: WriteIndex, order: ListOrder, marks: 
     """
     key, argument, seen = steps.key, steps.argument, steps.seen
     external, problems = marks.external, marks.problem_flags
+    # This is a hot loop, which also runs uncompiled, so its three checks are not separate calls.
     for m in steps.reads:
         t, start = writes.txn_of[m], steps.seen_offset[m]
         left = length = _length(steps, m)
         external[m] = 1
+
+        # Go back through the transaction's steps on this key. Each append takes one element off
+        # the end of the list, so that ``left`` elements remain to be explained.
         for earlier in range(m - 1, steps.offset[t] - 1, -1):
             if key[earlier] != key[m]:
                 continue
@@ -171,11 +178,15 @@ def check_list_reads(steps: Steps, writes: WriteIndex, order: ListOrder, marks: 
             left -= 1
             if left < 0 or seen[start + left] != argument[earlier]:
                 problems[m] |= INTERNAL
+
+        # The list must not end in the middle of another transaction's appends.
         version = last_seen(steps, m)
         if version >= 0 and not writes.repeated[version]:
             w = writes.writer[version]
             if w >= 0 and not writes.final[w] and writes.txn_of[w] != t:
                 problems[m] |= INTERMEDIATE
+
+        # It must not show what its own transaction appends only later.
         for later in range(m + 1, steps.offset[t + 1]):
             own = argument[later]
             if key[later] == key[m] and steps.f[later] == WRITE and not writes.repeated[own]:
@@ -190,7 +201,7 @@ def check_append_order(steps: Steps, writes: WriteIndex, order: ListOrder, marks
     A prefix of a key's longest read is skipped.
     """
     key, problems = steps.key, marks.problem_flags
-    last_read = np.full(steps.version_count, -1, np.int32)
+    last_read = np.full(steps.version_count, -1, np.int32)  # m, once read m has shown the version.
     for m in steps.reads:
         if m != order.longest_read[key[m]] and not problems[m] & INCOMPATIBLE:
             continue
@@ -260,12 +271,16 @@ def link_list_reads(
     for m in steps.reads:
         t, k = writes.txn_of[m], steps.key[m]
         start, last = steps.seen_offset[m], steps.seen_offset[m + 1] - 1
+
+        # The reader depends on the writer of the last element that is not its own.
         while not external[m] and last >= start and _writing_txn(writes, seen[last]) == t:
             last -= 1
         if last >= start and not writes.repeated[seen[last]]:
             source = _writing_txn(writes, seen[last])
             if source >= 0 and source != t and marks.committed[source]:
                 add_edge(edges, source, t, WR, k)
+
+        # It precedes the writer of the first element that it lacks.
         if external[m] and not marks.unordered[k]:
             missed = appends.next_txn[seen[last]] if last >= start else appends.first_txn[k]
             if missed < 0:

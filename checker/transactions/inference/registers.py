@@ -89,6 +89,7 @@ def infer_from_registers(columns: TxnColumns, options: KeyAssumptions | None = N
         cyclic_keys=(),
         graph=graph_of(edges, len(columns.index)),
     )
+
     is_external = (slot >= 0) & (marks.external[steps.reads] == 1)
     readers = slot[is_external], writes.txn_of[steps.reads[is_external]]
     is_replaced = (later >= 0) & (later != slot)
@@ -111,6 +112,9 @@ def _add_version_order_edges(
     versions, keys = len(columns.values), len(columns.keys)
     inferred = replace(inferred, final_reader=_final_readers(inferred, options))
     assumed = _assumed_pairs(inferred, options)
+
+    # Collect the pairs in which ``slots[i]`` precedes ``later[i]``, without the assumed ones of
+    # keys on which the assumptions contradict each other.
     slots = np.concatenate([replaced.earlier, assumed.earlier])
     later = np.concatenate([replaced.later, assumed.later])
     cyclic = _cyclic_keys(columns, slots, later) if len(assumed.earlier) else _NO_KEYS
@@ -121,9 +125,13 @@ def _add_version_order_edges(
     slots, later = slots[keep], later[keep]
     certain = _certainly_written(inferred, later) & ~_have_same_writer(inferred, slots, later)
     slots, later = slots[certain], later[certain]
+
+    # A version without a known predecessor at least follows the initial state of its key.
     first = _without_predecessor(inferred, later)
     slots = np.concatenate([slots, versions + columns.version_key[first]])
     later = np.concatenate([later, first])
+
+    # The readers (rw) and the writer (ww) of a slot precede the writers of its later versions.
     target_slot, target_txn = distinct_pairs(slots, writes.txn_of[writes.writer[later]])
     written = distinct(target_slot[target_slot < versions])
     written = written[_certainly_written(inferred, written)]
@@ -140,6 +148,7 @@ def _add_version_order_edges(
     graph = with_fan_outs(inferred.graph, fan_outs)
     graph = _with_assumed(inferred, graph, _interleaved_pairs(inferred, slots, later), _NO_KEYS)
     graph = _with_assumed(inferred, graph, assumed, cyclic)
+
     # A key that is cyclic even without assumptions is reported as a cycle of transactions.
     if len(cyclic):
         cyclic = cyclic[~np.isin(cyclic, _cyclic_keys(columns, replaced.earlier, replaced.later))]
@@ -212,6 +221,7 @@ def _final_readers(inferred: Inferred, options: KeyAssumptions) -> dict[int, int
     reads = np.flatnonzero(is_final[writes.txn_of] & (np.diff(columns.seen_offset) > 0))
     seen = columns.seen[columns.seen_offset[reads]]
     usable = _certainly_written(inferred, seen) & (writes.final[writes.writer[seen]] == 1)
+
     last: dict[int, int] = {}
     for read, version in zip(reads[usable].tolist(), seen[usable].tolist(), strict=True):
         key = columns.keys[columns.key[read]]
@@ -234,6 +244,7 @@ def writes_before_final_reads(inferred: Inferred, options: KeyAssumptions) -> In
         if (columns.keys[key], columns.index[writes.txn_of[read]]) in options.final_reads:
             seen = columns.seen[columns.seen_offset[read] : columns.seen_offset[read + 1]]
             last[key] = read if writes.repeated[seen].any() else -1
+
     write = np.flatnonzero((writes.final == 1) & (last[columns.key] >= 0))
     pairs: Int64s = np.stack([write, last[columns.key[write]]], axis=1)
     writer, reader = writes.txn_of[pairs].T
@@ -308,9 +319,9 @@ def _key_accesses(inferred: Inferred) -> Iterator[_KeyAccess]:
             elif columns.outcome[txn] == OK and inferred.external[m]:
                 start = columns.seen_offset[m]
                 empty = columns.seen_offset[m + 1] == start
-                ends.setdefault(key, []).append(
-                    versions + key if empty else int(columns.seen[start])
-                )
+                slot = versions + key if empty else int(columns.seen[start])
+                ends.setdefault(key, []).append(slot)
+
         for key, slots in ends.items():
             # A value that was written twice has no single position in the order.
             if once := [slot for slot in slots if slot >= versions or not writes.repeated[slot]]:
@@ -318,6 +329,7 @@ def _key_accesses(inferred: Inferred) -> Iterator[_KeyAccess]:
 
 
 def _by_process(inferred: Inferred) -> Iterator[tuple[int, int]]:
+    """Yield the pairs (earlier, later) of versions of a key that one process met in that order."""
     process, session = inferred.columns.process, inferred.columns.session
     latest: dict[tuple[int, int], int] = {}
     for access in _key_accesses(inferred):
@@ -334,6 +346,7 @@ def _by_real_time(inferred: Inferred) -> Iterator[tuple[int, int]]:
     wrote B began. The initial state counts as a version. Pairs implied by other pairs are left out.
     """
     invoked, completed = inferred.columns.invoked, inferred.columns.completed
+    # For each key: the accesses that are still running, and the latest of those that have ended.
     waiting: dict[int, list[_KeyAccess]] = {}
     frontier: dict[int, list[_KeyAccess]] = {}
     for access in _key_accesses(inferred):
@@ -346,6 +359,7 @@ def _by_real_time(inferred: Inferred) -> Iterator[tuple[int, int]]:
             kept = frontier.get(access.key, [])
             frontier[access.key] = [each for each in kept + done if completed[each.txn] >= newest]
             waiting[access.key] = [each for each in running if completed[each.txn] >= began]
+
         for slot in dict.fromkeys(each.last for each in frontier.get(access.key, ())):
             if slot != access.first:
                 yield slot, access.first
@@ -364,14 +378,20 @@ def _interleaved_pairs(inferred: Inferred, slots: Int32s, later: Int32s) -> _Ver
     known = slots < len(writer)
     slots = slots[known].astype(np.int64)
     later = later[known].astype(np.int64)
+
+    # ``a << 32 | b`` packs a pair into one number. Drop the pairs that occur in both orders.
     circular = np.isin(slots << 32 | later, later << 32 | slots)
     slots, later = slots[~circular], later[~circular]
+
+    # Keep those whose two transactions also occur in the opposite order, first on any key.
     one, other = (writes.txn_of[writer[each]].astype(np.int64) for each in (slots, later))
     mutual = np.isin(one << 32 | other, other << 32 | one) & (writer[slots] >= 0)
     slots, later = slots[mutual], later[mutual]
+
+    # The opposite order must be on the same key.
     triples = list(zip(version_key[slots], one[mutual], other[mutual], strict=True))
-    each = set(triples)
-    both = np.array([(key, b, a) in each for key, a, b in triples], dtype=np.bool_)
+    all_triples = set(triples)
+    both = np.array([(key, b, a) in all_triples for key, a, b in triples], dtype=np.bool_)
     return _VersionPairs(slots[both].astype(np.int32), later[both].astype(np.int32))
 
 

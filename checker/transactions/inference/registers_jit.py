@@ -51,9 +51,12 @@ def check_register_reads(steps: Steps, writes: WriteIndex, marks: Marks) -> None
     """
     key, txn_of = steps.key, writes.txn_of
     external, problems = marks.external, marks.problem_flags
+    # This is a hot loop, which also runs uncompiled, so its two checks are not separate calls.
     for m in steps.reads:
         t, version = txn_of[m], last_seen(steps, m)
         external[m] = 1
+
+        # The read must return what its transaction has last read or written there.
         for earlier in range(m - 1, steps.offset[t] - 1, -1):
             if key[earlier] == key[m]:
                 external[m] = external[earlier]  # A write is never marked as external.
@@ -61,6 +64,8 @@ def check_register_reads(steps: Steps, writes: WriteIndex, marks: Marks) -> None
                 if version != (last_seen(steps, earlier) if is_read else steps.argument[earlier]):
                     problems[m] |= INTERNAL
                 break
+
+        # If only one write can be its source, that must be a proper one.
         if version < 0 or writes.repeated[version]:
             continue
         w = writes.writer[version]
@@ -88,12 +93,15 @@ def link_register_reads(
         t, version = txn_of[m], last_seen(steps, m)
         if version >= 0 and writes.repeated[version]:
             continue
+
         slot[i] = version if version >= 0 else steps.version_count + key[m]
         w = writes.writer[version] if version >= 0 else -1
         if w >= 0 and steps.outcome[txn_of[w]] != FAILED and txn_of[w] != t:
             add_edge(edges, txn_of[w], t, WR, key[m])
         elif not external[m]:
             continue
+
+        # Find the last write with which the transaction replaced what it has read.
         for later in range(m + 1, steps.offset[t + 1]):
             if key[later] == key[m]:
                 if steps.f[later] == WRITE:

@@ -132,12 +132,15 @@ class CaseSearch:
         if not self._tries_left or self._budget.deadline():
             raise TimeoutError
         self._tries_left -= 1
+
         rank = self._ranks(fixed)
         if rank is None:
             return _Refutation(self._cyclic_pairs(fixed), ())
         case = self._forbidden_cycle(rank)
         if case is None:
             return None
+
+        # The cycle goes away only if one of its assumptions is reversed, so try each that is free.
         initial = self._accesses.txn_count - 1
         assumptions = [pair for pair in dict.fromkeys(case.assumptions) if pair[0] != initial]
         conflict_set = {pair for pair in assumptions if pair in fixed}
@@ -145,15 +148,17 @@ class CaseSearch:
         implied: set[Pair] = set()
         for first, second in (pair for pair in assumptions if pair not in fixed):
             reverse = self._refute((*fixed, (second, first)))
-            # If the reversal is not to blame, the other reversals would fail in the same way.
-            if reverse is None or (second, first) not in reverse.conflict_set:
-                return reverse
-            if (
-                len(reverse.conflict_set) == 1 and not reverse.cases
-            ):  # It contradicts what is known.
+            if reverse is None:
+                return None
+            if (second, first) not in reverse.conflict_set:
+                return reverse  # The reversal is not to blame, so the others would fail alike.
+
+            contradicts_known_order = len(reverse.conflict_set) == 1 and not reverse.cases
+            if contradicts_known_order:
                 implied.add((first, second))
             conflict_set |= reverse.conflict_set - {(second, first)}
             cases += reverse.cases
+
         case = Case(tuple(pair for pair in assumptions if pair not in implied), case.cycle)
         return _Refutation(frozenset(conflict_set), (case, *cases))
 
@@ -168,6 +173,8 @@ class CaseSearch:
         for first, second in fixed:
             successors[first] = [*successors[first], second]
             degree[second] += 1
+
+        # Sort topologically, and always take the ready node that ended first.
         priority = polygraph.priority.tolist()
         ready = [(priority[node], node) for node in range(polygraph.node_count) if not degree[node]]
         heapify(ready)
@@ -195,8 +202,11 @@ class CaseSearch:
         order = np.lexsort((rank[accesses.writer], accesses.key))
         if self._model in ("monotonic-atomic-view", "update-atomic"):
             return next(self._missed_write_cases(order, rank), None)
+
+        # For each write, find the transaction that writes its key next.
         successor = np.full(len(order), -1, dtype=np.int32)
         successor[order[:-1]] = np.where(np.diff(accesses.key) == 0, accesses.writer[order[1:]], -1)
+
         # The writer and the readers of each version come before the writer of the next.
         read = np.repeat(np.arange(len(order)), np.diff(accesses.reader_offset))
         version = np.append(np.arange(len(order)), read)
@@ -206,6 +216,7 @@ class CaseSearch:
         graph = self._inferred.graph
         new = (dst >= 0) & (src != dst) & (src < graph.txn_count)
         graph = graph.with_edges(src[new], dst[new], kind[new], accesses.key[version[new]])
+
         cycles = find_cycles(
             graph,
             cyclic_edge_mask(graph),
@@ -230,34 +241,38 @@ class CaseSearch:
             order: The writes, sorted by key and then by ``rank``.
             rank: The position of each transaction in the order of commits.
         """
-        accesses, columns = self._accesses, self._inferred.columns
+        accesses = self._accesses
         sort_keys = list(
             zip(accesses.key.tolist(), rank[accesses.writer[order]].tolist(), strict=True)
         )
         is_update = self._model == "update-atomic"
-        for row in np.flatnonzero(columns.outcome == OK).tolist():
-            reads = [
-                micro_op
-                for micro_op in self._describer.micro_ops(row)
-                if columns.f[micro_op] == READ
-            ]
-            sources = [
-                (self._source(micro_op, row), int(columns.key[micro_op])) for micro_op in reads
-            ]
+        for row in np.flatnonzero(self._inferred.columns.outcome == OK).tolist():
+            reads, sources = self._reads_with_sources(row)
             written = self._keys_written(row) if is_update else set()
             for i, (source, key) in enumerate(sources):
                 if source is None or not self._inferred.external[reads[i]]:
                     continue
-                seen = dict(sources if is_update else sources[:i])
-                begin, end = (bisect(sort_keys, (key, rank[each])) for each in (source, row))
+
+                # The read has missed the writers of its key that commit between its source and
+                # its own transaction.
+                key_by_seen_txn = dict(sources if is_update else sources[:i])
+                begin = bisect(sort_keys, (key, rank[source]))
+                end = bisect(sort_keys, (key, rank[row]))
                 for missed in accesses.writer[order[begin:end]].tolist():
                     miss = Step(src=row, dst=missed, kind=RW, key=key)
-                    if missed in seen:
-                        saw = Step(src=missed, dst=row, kind=WR, key=seen[missed])
-                        yield Case(((source, missed),), (miss, saw))
+                    if missed in key_by_seen_txn:
+                        saw = Step(src=missed, dst=row, kind=WR, key=key_by_seen_txn[missed])
+                        yield Case(assumptions=((source, missed),), cycle=(miss, saw))
                     elif missed != row and (both := written & self._keys_written(missed)):
                         overwrote = Step(src=missed, dst=row, kind=WW, key=min(both))
-                        yield Case(((source, missed), (missed, row)), (miss, overwrote))
+                        assumptions = ((source, missed), (missed, row))
+                        yield Case(assumptions=assumptions, cycle=(miss, overwrote))
+
+    def _reads_with_sources(self, row: int) -> tuple[list[int], list[tuple[int | None, int]]]:
+        """Return the reads of a transaction, and for each of them its ``_source`` and its key."""
+        columns = self._inferred.columns
+        reads = [step for step in self._describer.micro_ops(row) if columns.f[step] == READ]
+        return reads, [(self._source(read, row), int(columns.key[read])) for read in reads]
 
     def _source(self, micro_op: int, row: int) -> int | None:
         """Return the other transaction whose write a read saw, or None if there is none.
@@ -283,17 +298,20 @@ class CaseSearch:
         """Return pairs of writers such that the cycle arises in every order that has them all."""
         accesses = self._accesses
         pairs: list[Pair] = []
-        run: Step | None = None
+        run: Step | None = None  # The step that began the last pair, while that may be extended.
         for step in cycle:
             if run and step.kind == WW and step.key == run.key and step.dst != run.src:
                 # The writes that the cycle only passes, on its way to a later one, do not matter.
                 pairs[-1] = pairs[-1][0], step.dst
                 continue
+
+            # An rw edge assumes that the version which was read is older than the one missed.
             first = step.src
             if step.kind == RW:
                 read = accesses.read[slice(*accesses.read_offset[step.src : step.src + 2])]
                 sources = accesses.writer[read[accesses.key[read] == step.key]].tolist()
                 first = min(sources, key=rank.__getitem__, default=step.dst)
             run = step if step.kind != WR and rank[first] < rank[step.dst] else None
-            pairs += [(first, step.dst)] if run else []
+            if run:
+                pairs.append((first, step.dst))
         return tuple(pairs)

@@ -76,6 +76,8 @@ def chains_of(inferred: Inferred) -> SessionChains:
     last[process] = np.arange(len(process))
     began = columns.invoked[first].tolist()
     ended = np.where(columns.completed == FOREVER, columns.invoked, columns.completed)[last]
+
+    # Go through the processes as they begin, and give each a chain that is free by then.
     by_end = deque(np.lexsort((last, ended)).tolist())
     chain_of = [-1] * len(first)
     free: list[int] = []
@@ -87,6 +89,7 @@ def chains_of(inferred: Inferred) -> SessionChains:
             free.append(count)
             count += 1
         chain_of[new] = free.pop()
+
     chain = np.append(np.array(chain_of)[process], count).astype(np.int32)
     by_chain = stable_argsort(chain).astype(np.int32)
     same = np.diff(chain[by_chain]) == 0

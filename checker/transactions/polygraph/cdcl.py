@@ -59,9 +59,9 @@ class CdclSolver:
         while self._propagated < len(self._trail):
             literal = self._trail[self._propagated]
             self._propagated += 1
-            if conflict := [
-                each ^ 1 for each in assert_literal(literal)
-            ] or self._propagate_watches(literal ^ 1):
+            if incompatible := assert_literal(literal):
+                return [each ^ 1 for each in incompatible]
+            if conflict := self._propagate_watches(literal ^ 1):
                 return conflict
         return []
 
@@ -74,9 +74,11 @@ class CdclSolver:
         level = max((self._level[each ^ 1] for each in conflict), default=0)
         if not level:
             return False
+
         # A theory may notice only now that earlier decisions have violated a clause.
         if level < len(self._level_starts):
             self._backjump(level)
+
         clause = self._analyze_conflict(conflict)
         self._backjump(self._level[clause[1] ^ 1] if len(clause) > 1 else 0)
         for literal in clause[:2]:
@@ -105,6 +107,8 @@ class CdclSolver:
         self._watched[literal] = []
         conflict: Clause = []
         for clause in clauses:
+            # Put the false literal second. Unless the first is true, replace it by one that is not
+            # false. If there is none, the first must hold.
             if clause[0] == literal:
                 clause[0], clause[1] = clause[1], literal
             if not conflict and not is_true[clause[0]]:
@@ -129,8 +133,12 @@ class CdclSolver:
         causes = [each ^ 1 for each in conflict]
         while True:
             for cause in causes:
-                if level := self._level[cause]:
-                    (latest if level == len(self._level_starts) else earlier).add(cause)
+                level = self._level[cause]
+                if level == len(self._level_starts):
+                    latest.add(cause)
+                elif level > 0:  # What holds without any decision is left out of the clause.
+                    earlier.add(cause)
+
             last = next(each for each in backwards if each in latest)
             latest.remove(last)
             if not latest:

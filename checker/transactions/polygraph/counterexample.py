@@ -18,7 +18,7 @@ from hearsay.checker.transactions.inference.base import Inferred, writer_mask
 from hearsay.checker.transactions.inference.client_orders import with_client_orders
 from hearsay.checker.transactions.polygraph.cases import FORBIDDEN_ANOMALY, Case
 from hearsay.checker.transactions.polygraph.decide import ORDER_SPECS, OrderSolver, OrderSpec
-from hearsay.checker.transactions.polygraph.explain import ProofBuilder
+from hearsay.checker.transactions.polygraph.explain import ProofBuilder, StaleRead
 from hearsay.checker.transactions.polygraph.refuter import REFUTER_TXNS_MAX, TransactionRefuter
 from hearsay.checker.transactions.polygraph.shrink import minimal_subset, shrink_txns
 from hearsay.checker.transactions.polygraph.solve import Solution
@@ -92,6 +92,8 @@ def explain_no_order(
         )
         return answer is Solution.NO_ORDER
 
+    # Shrink the history to a few transactions that fail by themselves. The refuter is faster than
+    # the solver, but may find nothing.
     txns = len(inferred.columns.index)
     rows: tuple[int, ...] = ()
     if model in ORDER_SPECS and not is_list_append and txns <= REFUTER_TXNS_MAX:
@@ -103,15 +105,26 @@ def explain_no_order(
     # Unanswered reads prove nothing, but are still there if the time did not suffice to shrink.
     matters = writer_mask(inferred.columns) | (inferred.columns.outcome == OK)
     rows = tuple(row for row in rows if matters[row])
+
     if model in FORBIDDEN_ANOMALY:
         search = solver_for(part(rows)).case_search(model)
         search.answer()
         return _explain_by_cases(FORBIDDEN_ANOMALY[model], search.cases, rows, describer)
     spec = ORDER_SPECS[model]
-    description = describe_no_order(spec)
     if len(rows) > _PROOF_TXNS_MAX:
-        return Finding(kind=spec.anomaly, txns=rows, description=description)
-    shrunk = part(rows)
+        return Finding(kind=spec.anomaly, txns=rows, description=describe_no_order(spec))
+    return _explain_by_proof(spec, part(rows), rows, describer, is_list_append=is_list_append)
+
+
+def _explain_by_proof(
+    spec: OrderSpec,
+    shrunk: Inferred,
+    rows: tuple[int, ...],
+    describer: TxnDescriber,
+    *,
+    is_list_append: bool,
+) -> Finding:
+    """Prove that ``shrunk``, the part ``rows`` of the history of ``describer``, has no order."""
     shrunk_describer = TxnDescriber(shrunk, is_list_append=is_list_append)
     proof = ProofBuilder(
         shrunk, shrunk_describer, spec.kind, spec.ignored_edges, is_list_append=is_list_append
@@ -121,22 +134,14 @@ def explain_no_order(
         f" {shrunk_describer.key(int(shrunk.columns.version_key[version]))}"
         for version, reader in shrunk.final_reader.items()
     )
-    headline = ""
+
+    description, headline = describe_no_order(spec), ""
     if spec.kind == "past" and proof.stale is not None:
-        reader, key, seen, later = proof.stale
-        value = (
-            shrunk_describer.value(seen) if seen >= 0 else shrunk_describer.describe_initial(key)
-        )
-        newer = shrunk_describer.value(later)
-        what = f"read {shrunk_describer.key(key)} "
-        if is_list_append:
-            what += f"without {newer}, although that append causally precedes the read"
-        else:
-            what += f"-> {value}, although a later write of {newer} causally precedes the read"
-        description, headline = (
-            f"T{reader + 1} {what}",
-            f"{describer.processes(rows[reader])} {what}",
-        )
+        reader = proof.stale.reader
+        what = _describe_stale_read(proof.stale, shrunk_describer, is_list_append=is_list_append)
+        description = f"T{reader + 1} {what}"
+        headline = f"{describer.processes(rows[reader])} {what}"
+
     return Finding(
         kind=spec.anomaly,
         txns=rows,
@@ -146,6 +151,14 @@ def explain_no_order(
         alternatives=_with_original_rows(proof.alternatives, rows),
         given="that the final reads must see every write" if shrunk.final_reader else "",
     )
+
+
+def _describe_stale_read(stale: StaleRead, describer: TxnDescriber, *, is_list_append: bool) -> str:
+    key, newer = describer.key(stale.key), describer.value(stale.later)
+    if is_list_append:
+        return f"read {key} without {newer}, although that append causally precedes the read"
+    seen = describer.value(stale.seen) if stale.seen >= 0 else describer.describe_initial(stale.key)
+    return f"read {key} -> {seen}, although a later write of {newer} causally precedes the read"
 
 
 def _explain_by_cases(

@@ -110,10 +110,12 @@ def without_client_order(model: str) -> str:
 
     If there is none, return ``model``.
     """
-    levels = {
-        it.kind: name for name, it in ORDER_SPECS.items() if it.ignored_edges == _NO_CLIENT_ORDER
-    }
-    return levels.get(ORDER_SPECS[model].kind, model) if model in ORDER_SPECS else model
+    if model not in ORDER_SPECS:
+        return model
+    for level, spec in ORDER_SPECS.items():
+        if spec.kind == ORDER_SPECS[model].kind and spec.ignored_edges == _NO_CLIENT_ORDER:
+            return level
+    return model
 
 
 class OrderSolver:
@@ -154,6 +156,7 @@ class OrderSolver:
     def _are_writes_ordered(self) -> bool:
         if not self._is_list_append:
             return are_writes_ordered(self._accesses)
+        # Reads order the appends that they saw, so at most one of each key may be unseen.
         unseen = self._accesses.key[~self._accesses.has_position]
         return len(distinct(unseen)) == len(unseen)
 
@@ -167,31 +170,36 @@ class OrderSolver:
         # A search that needs too much memory may still be settled by implication.
         if model in self.answers and self.answers[model] is not Solution.MEMORY_LIMIT:
             return self.answers[model]
+
         equivalent = EQUIVALENT_MODEL.get(model, model)
         if equivalent in ORDER_SPECS:
             own = self._decide_cached(equivalent)
-            return (
-                own
-                if own is not Solution.MEMORY_LIMIT
-                else self._implied_answer(equivalent, ORDER_SPECS) or own
-            )
+            if own is Solution.MEMORY_LIMIT:
+                return self._implied_answer(equivalent, ORDER_SPECS) or own
+            return own
         if equivalent in _CYCLE_BASED or self._cycles_decide_model(equivalent):
             return Solution.ORDER
-        free = (
-            ["serializable"] if self._is_list_append else []
-        )  # The check for cycles has decided it.
+        return self._indirect_answer(model, equivalent, tries_cases=tries_cases)
+
+    def _indirect_answer(self, model: str, equivalent: str, *, tries_cases: bool) -> Solution:
+        """Decide a model that has no ``OrderSpec``: by other models, or else by trying cases."""
+        # For lists, the check for cycles has decided serializability, so that costs nothing.
+        free = ["serializable"] if self._is_list_append else []
         if (implied := self._implied_answer(model, [*free, *ORDER_SPECS])) is not None:
             return implied
+
         if tries_cases and equivalent in FORBIDDEN_ANOMALY:
             self.answers[model] = self.answers[equivalent] = self.case_search(equivalent).answer()
             return self.answers[model]
         if tries_cases and (implied := self._implied_answer(model, FORBIDDEN_ANOMALY)) is not None:
             return implied
-        stronger = (answer for each, answer in self.answers.items() if model in implied_by(each))
-        given_up = (
-            each for each in stronger if each in (Solution.TIME_LIMIT, Solution.MEMORY_LIMIT)
-        )
-        return next(given_up, Solution.UNKNOWN)
+
+        # If the search for a stronger model was given up, that is why we do not know.
+        limits = (Solution.TIME_LIMIT, Solution.MEMORY_LIMIT)
+        for other, answer in self.answers.items():
+            if model in implied_by(other) and answer in limits:
+                return answer
+        return Solution.UNKNOWN
 
     def case_search(self, model: str) -> CaseSearch:
         """Return the search that decides ``model``, a key of ``FORBIDDEN_ANOMALY``."""

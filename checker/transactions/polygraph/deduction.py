@@ -57,6 +57,8 @@ def deduce(polygraph: Polygraph, deadline: Deadline) -> Polygraph | None:
     if paths.is_contradictory:
         return None
     src, dst = paths.src, paths.dst
+
+    # The edges of process order are only a guess, so they serve for the estimate alone.
     by_process = np.argsort(polygraph.process, kind="stable")
     same = np.diff(polygraph.process[by_process]) == 0
     paths.add(polygraph.commit[by_process[:-1][same]], polygraph.begin[by_process[1:][same]])
@@ -106,13 +108,17 @@ class _Reachability:
         self._pairs, edges, is_contradictory = sized(prune, self._work)(
             self._pairs, graph.accesses, graph.begin, graph.commit, self._reach
         )
-        self.is_contradictory |= is_contradictory
+        if is_contradictory:
+            self.is_contradictory = True
         if len(edges):
             self.add(*edges.T)
         return len(edges) > 0
 
     def estimate_times(self) -> Int64s:
-        """Estimate the time of each node: of the moments ordered with it, the share before it."""
+        """Estimate the time of each node from the moments that are ordered with it.
+
+        If 30 moments must come before a node and 10 after it, its time is about 3/4 of the scale.
+        """
         events = self._polygraph.event_count
         before, after = np.ones((2, events), dtype=np.int64)
         for u in range(events):

@@ -120,7 +120,8 @@ class ProofBuilder:
         self._describer = describer
         self._order_kind = order_kind
         self._is_list_append = is_list_append
-        self._commit = int(order_kind == "snapshot")
+        self._commit = 1 if order_kind == "snapshot" else 0
+        """The second number of the ``TxnEvent`` of a commit."""
         self._out_edges: dict[TxnEvent, list[_Edge]] = {}
         self._conclusions: list[_Conclusion] = []
         self.alternatives: tuple[tuple[Step, ...], ...] = ()
@@ -144,17 +145,20 @@ class ProofBuilder:
         cases.
         """
         pairs = [pair for pair in combinations(self._readers, 2) if pair[0].key == pair[1].key]
+
+        # Each pair that is ordered adds edges, which may decide further pairs.
         progress = True
         while progress:
             progress = False
             for pair in list(pairs):
-                one, other = self._refute(*pair), self._refute(*pair[::-1])
-                if one is not None and other is not None:
-                    return tuple(self._proof_lines(pair, one, other))
-                if one is not None:
-                    self._conclude(*pair[::-1], one)
-                elif other is not None:
-                    self._conclude(*pair, other)
+                a, b = pair
+                against_a_first, against_b_first = self._refute(a, b), self._refute(b, a)
+                if against_a_first is not None and against_b_first is not None:
+                    return tuple(self._proof_lines(pair, against_a_first, against_b_first))
+                if against_a_first is not None:
+                    self._conclude(b, a, against_a_first)
+                elif against_b_first is not None:
+                    self._conclude(a, b, against_b_first)
                 else:
                     continue
                 pairs.remove(pair)
@@ -169,6 +173,8 @@ class ProofBuilder:
             key, version = int(columns.key[m]), int(columns.argument[m])
             entry[key, version] = _Write(key, version, int(writes.txn_of[m]))
         self._readers = {each: [] for each in entry.values()}
+
+        # A read of a value that was written twice does not show which write it saw.
         for repeated in np.flatnonzero(writes.repeated):
             entry.pop((int(columns.version_key[repeated]), int(repeated)), None)
         for m in external_reads(self._inferred):
@@ -181,6 +187,7 @@ class ProofBuilder:
             if seen is not None and reader != seen.writer:
                 self._readers.setdefault(seen, []).append(reader)
                 self._add_wr_edge(seen.writer, reader, key)
+
         graph = self._inferred.graph  # The graph also has reads after the reader's own append.
         for at in np.flatnonzero(graph.kind == WR):
             self._add_wr_edge(int(graph.src[at]), int(graph.dst[at]), int(graph.key[at]))
@@ -216,7 +223,9 @@ class ProofBuilder:
         """Return the reason why ``first`` cannot have been written before ``second``, or None."""
         if self._is_known_before(second, first):
             return _Refutation()
-        found = []
+
+        # The writer of ``second`` may have to precede the writer of ``first``, or a reader of it.
+        found = []  # Each item is (that reader or -1, the edge that closes the cycle, the path).
         path = self._shortest_path(
             (second.writer, 0),
             (first.writer, self._commit),
@@ -232,12 +241,13 @@ class ProofBuilder:
                 found.append((reader, _step(reader, second.writer, RW, first.key), path))
         if not found:
             return None
+
         reader, closing, path = min(found, key=lambda each: len(each[2]))
         return _Refutation(
-            tuple(edge for edge in path if edge.why),
-            reader,
-            frozenset().union(*(edge.premises for edge in path)),
-            (closing, *(edge.step for edge in path if edge.step is not None)),
+            path=tuple(edge for edge in path if edge.why),
+            reader=reader,
+            premises=frozenset().union(*(edge.premises for edge in path)),
+            cycle=(closing, *(edge.step for edge in path if edge.step is not None)),
         )
 
     def _is_known_before(self, one: _Write, other: _Write) -> bool:
@@ -248,8 +258,10 @@ class ProofBuilder:
         """
         if one.version < 0 or other.version < 0:
             return one.version < 0
-        position = self._inferred.position[[one.version, other.version]]
-        return bool(position[0] >= 0 and (position[1] < 0 or position[0] < position[1]))
+        one_at, other_at = self._inferred.position[[one.version, other.version]].tolist()
+        if one_at < 0:
+            return False
+        return bool(other_at < 0 or one_at < other_at)  # An append that nobody saw comes last.
 
     def _shortest_path(
         self, src: TxnEvent, dst: TxnEvent, *, visibility_only: bool = False
@@ -262,13 +274,15 @@ class ProofBuilder:
         serializability and snapshot isolation, it makes no difference.
         """
         limited = visibility_only and self._order_kind not in _TOTAL_ORDERS
+        only_one_edge = limited and self._order_kind == "atomic"
+
         paths: dict[TxnEvent, tuple[_Edge, ...]] = {src: ()}
         queue = deque([src])
         while queue:
             node = queue.popleft()
             if node == dst:
                 return paths[node]
-            if limited and self._order_kind == "atomic" and paths[node]:
+            if only_one_edge and paths[node]:
                 continue
             for edge in self._out_edges.get(node, ()):
                 if edge.dst not in paths and (edge.implies_visibility or not limited):
@@ -286,16 +300,26 @@ class ProofBuilder:
         if refutation.path and not _is_restatement(first, second, refutation):
             premises = frozenset([len(self._conclusions)])
             self._conclusions.append(_Conclusion(first, second, refutation))
+
         step = _step(first.writer, second.writer, WW, first.key)
-        ww_edge = _Edge((second.writer, 0), order, False, premises, step)
+        ww_edge = _Edge(
+            (second.writer, 0), order, implies_visibility=False, premises=premises, step=step
+        )
         self._add((first.writer, self._commit), ww_edge)
+
         if self._order_kind in _TOTAL_ORDERS:
             source = f" from {_name(first.writer)}" if first.version >= 0 else ""
             read = f"read {self._describer.key(first.key)}{source}"
             for reader in self._readers[first]:
                 reason = f"{_name(reader)} {read} before {_name(second.writer)} wrote it"
                 step = _step(reader, second.writer, RW, first.key)
-                missed = _Edge((second.writer, self._commit), reason, False, premises, step)
+                missed = _Edge(
+                    (second.writer, self._commit),
+                    reason,
+                    implies_visibility=False,
+                    premises=premises,
+                    step=step,
+                )
                 self._add((reader, 0), missed)
 
     def _proof_lines(
@@ -306,6 +330,7 @@ class ProofBuilder:
         ``one`` is the evidence against the order (pair[0], pair[1]), and ``other`` against the
         reverse. The proof begins with the orders of other writes on which that evidence relies.
         """
+        # A conclusion rests only on earlier ones, so one pass backwards finds all that are needed.
         needed = set(one.premises | other.premises)
         for number in range(len(self._conclusions) - 1, -1, -1):
             if number in needed:
@@ -315,6 +340,7 @@ class ProofBuilder:
             yield _with_reason(
                 first, second, refutation, self._why_before(first, second, refutation)
             )
+
         reasons = (*(each.refutation for each in conclusions), one, other)
         self.alternatives = tuple(reason.cycle for reason in (one, other) if reason.cycle)
         steps = (step for reason in reasons for step in reason.cycle)
@@ -325,12 +351,12 @@ class ProofBuilder:
         self, first: _Write, second: _Write, one: _Refutation, other: _Refutation
     ) -> Iterator[str]:
         """Yield the proof's last lines: why two versions of a key fit in neither order."""
+        # The proof ends with ``one``, so make that the refutation with a reader, or else a path.
         if (other.reader >= 0, bool(other.path)) > (one.reader >= 0, bool(one.path)):
             first, second, one, other = second, first, other, one
-        order, opposite = (
-            _describe_order(first.writer, second.writer),
-            _describe_order(second.writer, first.writer),
-        )
+        order = _describe_order(first.writer, second.writer)
+        opposite = _describe_order(second.writer, first.writer)
+
         if one.reader >= 0:
             self.stale = StaleRead(one.reader, first.key, first.version, second.version)
         if one.reader >= 0 and other.reader >= 0:
@@ -340,6 +366,7 @@ class ProofBuilder:
             yield f"If {order}: {self._reason(first, second, one)}"
             yield f"If {opposite}: {self._reason(second, first, other)}"
             return
+
         # Give no reason if ``first`` is the initial state, or if it would only repeat ``order``.
         if first.version >= 0 and not _is_restatement(first, second, other):
             how = (

@@ -25,6 +25,7 @@ from hearsay.checker.transactions.inference.base import Inferred, writer_mask
 from hearsay.checker.transactions.inference.client_orders import with_client_orders
 from hearsay.checker.transactions.polygraph.decide import OrderSpec
 from hearsay.checker.transactions.polygraph.problem import (
+    Accesses,
     OpenReads,
     Polygraph,
     accesses_of,
@@ -64,6 +65,7 @@ class OpenReadSolver:
         self._original = original
         self._blind = {choice: EFFECTIVE for choice in ambiguity.blind if choice not in left_out}
         inferred = infer(ambiguity.resolve(self._blind))
+
         # A transaction of unknown outcome may be what a read saw.  It does no harm to assume that
         # it committed, because it can always do so after all others.
         write_ops = np.flatnonzero((columns.f == WRITE) & (columns.outcome[txn_of] != FAILED))
@@ -71,15 +73,8 @@ class OpenReadSolver:
         committed[txn_of[write_ops[original.writes.repeated[columns.argument[write_ops]] == 1]]] = 1
         inferred = replace(inferred, committed=committed)
         accesses = accesses_of(inferred, is_list_append=False)
-        # Find the step behind each write of ``accesses``, by its transaction and its key.
-        final = write_ops[original.writes.final[write_ops] == 1]
-        places = txn_of[final].astype(np.int64) * len(columns.keys) + columns.key[final]
-        by_place = np.argsort(places)
-        wanted = accesses.writer.astype(np.int64) * len(columns.keys) + accesses.key
-        # The initial state is the last transaction, so its writes land behind the end.
-        self._steps = np.append(final[by_place], INITIAL_WRITER)[
-            np.searchsorted(places[by_place], wanted)
-        ]
+        self._steps = _steps_behind(accesses, original, write_ops)
+
         unsure_keys = columns.key[[ambiguity.blind[choice] for choice in left_out]]
         is_open = original.external[ambiguity.read] == 1
         is_open &= ~np.isin(columns.key[ambiguity.read], unsure_keys)
@@ -94,6 +89,8 @@ class OpenReadSolver:
                 columns.argument[self._steps],
             ),
         )
+
+        # Each of these writers must commit before its final reader begins.
         writer, reader = txn_of[before_final[np.isin(before_final[:, 0], self._steps)]].T
 
         def polygraph(graph: Graph, ignored_edges: tuple[int, ...]) -> Polygraph:
@@ -162,11 +159,17 @@ class OpenReadSolver:
             return order_for(some) is Solution.NO_ORDER
 
         needed = minimal_subset(range(len(self._choices)), fails, budget.deadline)
-        decided, todo = dict(self._blind), list(needed)
+        decided = dict(self._blind)
+
         # All but the last of these reads can be explained, and the proof is clearest if they are.
-        if needed and not isinstance(order := order_for(needed[:-1]), Solution):
-            writes = self._steps[self._last_writes(order)]
-            decided |= {self._choices.item(at): writes.item(at) for at in needed[:-1]}
+        if needed:
+            order = order_for(needed[:-1])
+            if not isinstance(order, Solution):
+                writes = self._steps[self._last_writes(order)]
+                decided |= {self._choices.item(at): writes.item(at) for at in needed[:-1]}
+
+        # Each remaining read gets its likeliest source.
+        todo = list(needed)
         while todo:
             at = todo.pop()
             if (choice := self._choices.item(at)) in decided:
@@ -179,11 +182,28 @@ class OpenReadSolver:
         return decided
 
 
+def _steps_behind(accesses: Accesses, original: Inferred, write_ops: Int64s) -> Int64s:
+    """Return the step of ``original`` that made each write of ``accesses``.
+
+    The two are matched by their transaction and their key, which are packed into one number.
+    """
+    columns, writes = original.columns, original.writes
+    final = write_ops[writes.final[write_ops] == 1]
+    packed = writes.txn_of[final].astype(np.int64) * len(columns.keys) + columns.key[final]
+    wanted = accesses.writer.astype(np.int64) * len(columns.keys) + accesses.key
+
+    # The initial state is the last transaction, so its writes land behind the end.
+    order = np.argsort(packed)
+    steps: Int64s = np.append(final[order], INITIAL_WRITER)[np.searchsorted(packed[order], wanted)]
+    return steps
+
+
 def _with_stale_readers(graph: Graph, inferred: Inferred) -> Graph:
     """Return ``graph`` without the real-time edges into transactions that only read."""
     only_reads = np.zeros(graph.node_count, dtype=np.bool_)
     only_reads[: graph.txn_count] = writer_mask(inferred.columns) == 0
-    kept = ~(only_reads[graph.dst] & (graph.key < 0) & (graph.kind != PROCESS))
+    is_real_time = (graph.key < 0) & (graph.kind != PROCESS)  # This includes auxiliary edges.
+    kept = ~(is_real_time & only_reads[graph.dst])
     return replace(
         graph, src=graph.src[kept], dst=graph.dst[kept], kind=graph.kind[kept], key=graph.key[kept]
     )

@@ -53,10 +53,12 @@ class IncrementalOrder:
         self._backward = _side(adjacency(nodes, polygraph.dst, polygraph.src))
         self._assumed = _unset(2, 3)  # Each edge has a row, and the next row has it reversed.
         self._rows = 0
+
         time = polygraph.priority.copy()
         sized(propagate_times, self._work)(out, topo_order, time)
         node_at = topo_order[np.argsort(time[topo_order], kind="stable")].astype(np.int64)
         self.position = np.argsort(node_at)
+
         txn_of = _unset(nodes)
         txn_of[polygraph.begin] = txn_of[polygraph.commit] = np.arange(accesses.txn_count)
         self._execution = Execution(
@@ -90,7 +92,7 @@ class IncrementalOrder:
         """Add an edge and return ``[]``; or return the labels on the cycle that it would close."""
         low, high = self.position.item(dst), self.position.item(src)
         forward, backward = self._forward, self._backward
-        if low < high:
+        if low < high:  # The edge points backwards, so nodes must move.
             search = sized(explore, self._work)
             following, has_cycle = search(forward, self._assumed, self.position, dst, src)
             self._visits += following
@@ -103,6 +105,7 @@ class IncrementalOrder:
                 self._move(forward.visited[:following], low, high, to_end=True)
             else:
                 self._move(backward.visited[:preceding], low, high, to_end=False)
+
         row = self._rows
         if row == len(self._assumed):
             self._assumed = np.concatenate([self._assumed, self._assumed])

@@ -76,6 +76,8 @@ def explore(
     start, known, newest, visited, is_visited, parent, label = side
     low = min(position[source], position[goal])
     high = max(position[source], position[goal])
+
+    # Two cursors go through ``visited``. Assumed edges are followed only when no known one is left.
     visited[0], is_visited[source] = source, True
     count, known_head, assumed_head = 1, 0, 0
     while assumed_head < count and not is_visited[goal]:
@@ -88,6 +90,7 @@ def explore(
                     is_visited[v], parent[v], label[v], visited[count] = True, u, -1, v
                     count += 1
             continue
+
         u = visited[assumed_head]
         assumed_head += 1
         edge = newest[u]
@@ -96,6 +99,7 @@ def explore(
             if not is_visited[v] and low <= position[v] <= high:
                 is_visited[v], parent[v], label[v], visited[count] = True, u, its_label, v
                 count += 1
+
     has_goal = is_visited[goal]
     for at in range(count):
         is_visited[visited[at]] = False
@@ -119,12 +123,17 @@ def replay(
     node_at, position, begin, commit, txn_of, open_offset, current, log = execution
     writer, key, has_position = accesses.writer, accesses.key, accesses.has_position
     _, open_key, open_value, written = open_reads
+
     while log_size > 0 and log[log_size - 1, 0] >= first:
         log_size -= 1
         current[log[log_size, 1]] = log[log_size, 2]
+
+    # This is a hot loop, which also runs uncompiled, so it calls no helpers.
     for cursor in range(first, len(node_at)):
         u = node_at[cursor]
         t = txn_of[u]
+
+        # When a transaction begins, each key must hold what it read there.
         if t >= 0 and u == begin[t]:
             for at in range(accesses.read_offset[t], accesses.read_offset[t + 1]):
                 a = accesses.read[at]
@@ -133,6 +142,8 @@ def replay(
             for r in range(open_offset[t], open_offset[t + 1]):
                 if written[current[open_key[r]]] != open_value[r]:
                     return cursor, log_size, current[open_key[r]], ~r
+
+        # When it commits, nobody else must have written its keys since it began.
         if t >= 0 and u == commit[t]:
             for at in range(accesses.write_offset[t], accesses.write_offset[t + 1]):
                 b = accesses.write[at]

@@ -111,12 +111,15 @@ def accesses_of(inferred: Inferred, *, is_list_append: bool) -> Accesses:
     txns, versions, keys = len(columns.index), len(columns.values), len(columns.keys)
     final = (columns.f == WRITE) & (writes.final == 1) & (inferred.committed[writes.txn_of] == 1)
     written = np.flatnonzero(final)
+
     # Slots number the versions first, then each key's state before all writes.
     slots = np.concatenate([columns.argument[written], versions + np.arange(keys)])
     key = np.concatenate([columns.key[written], np.arange(keys, dtype=np.int32)])
     writer = np.concatenate([writes.txn_of[written], np.full(keys, txns, dtype=np.int32)])
     by_key = stable_argsort(key)
     slots, key, writer = slots[by_key], key[by_key], writer[by_key]
+
+    # Find the write that each read saw. ``entry`` maps a slot to the number of its only write.
     entry = np.full(versions + keys, -1, dtype=np.int64)
     entry[slots] = np.arange(len(slots))
     entry[np.flatnonzero(writes.repeated)] = -1
@@ -125,10 +128,13 @@ def accesses_of(inferred: Inferred, *, is_list_append: bool) -> Accesses:
     last = np.append(columns.seen, 0)[columns.seen_offset[reads + 1] - 1]
     found = entry[np.where(empty, versions + columns.key[reads], last)]
     reader = writes.txn_of[reads]
+
+    # Keep each pair (write, other transaction that read it) once, sorted by the write.
     from_other_txn = (found >= 0) & (writer[found] != reader)
     found, reader = np.divmod(
         distinct(found[from_other_txn] * (txns + 1) + reader[from_other_txn]), txns + 1
     )
+
     by_reader, by_writer = map(stable_argsort, (reader, writer))
     has_position = np.append(inferred.position, np.zeros(keys, dtype=np.int32))[slots] >= 0
     return Accesses(
@@ -153,18 +159,26 @@ def are_writes_ordered(accesses: Accesses) -> bool:
     """
     keys = int(accesses.key.max(initial=0)) + 1
     initial = accesses.writer == accesses.txn_count - 1
+
+    # Pack (transaction, key) into one number, for each write and for each read.
     written = accesses.writer.astype(np.int64) * keys + accesses.key
     source = np.repeat(np.arange(len(written)), np.diff(accesses.reader_offset))
-    wanted = accesses.reader.astype(np.int64) * keys + accesses.key[source]
-    follows = np.isin(written, wanted)
-    first = np.bincount(accesses.key[~initial & ~follows], minlength=keys)
-    if (first > 1).any():
+    read = accesses.reader.astype(np.int64) * keys + accesses.key[source]
+
+    # A write begins a chain if its transaction has not read the key. A key may have one chain.
+    has_read_key = np.isin(written, read)
+    chain_count = np.bincount(accesses.key[~initial & ~has_read_key], minlength=keys)
+    if (chain_count > 1).any():
         return False
-    replaced = source[np.isin(wanted, written)]
+
+    # The chain must not fork, as it does if two writers have read the same value.
+    replaced = source[np.isin(read, written)]
     if len(distinct(replaced)) < len(replaced):
         return False
-    first += np.bincount(accesses.key[replaced[initial[replaced]]], minlength=keys)
-    return bool((first <= 1).all())
+
+    # A writer that read the initial state begins a chain, too.
+    chain_count += np.bincount(accesses.key[replaced[initial[replaced]]], minlength=keys)
+    return bool((chain_count <= 1).all())
 
 
 def external_reads(inferred: Inferred) -> Int64s:
@@ -197,15 +211,19 @@ def polygraph_of(
     continued = np.zeros(len(inferred.columns.keys) + 1, dtype=np.bool_)
     continued[graph.key[kept & (graph.kind != AUXILIARY) & (graph.dst >= graph.txn_count)]] = True
     kept &= (graph.kind != AUXILIARY) | continued[graph.key]
+
     nodes, events = graph.node_count + 1, graph.txn_count + 1
     node = np.arange(events, dtype=np.int32)
     txns, initial = node[:-1], node[-1]
     # The initial state's node goes right after the transactions, so auxiliary nodes move up by one.
     src, dst = (ends[kept] + (ends[kept] >= initial) for ends in (graph.src, graph.dst))
+
     columns = inferred.columns
     ended = np.where(columns.completed == FOREVER, columns.invoked, columns.completed)
     priority = np.zeros(nodes, dtype=np.int64)
     priority[np.argsort(ended, kind="stable")] = txns + 1
+
+    # The initial state precedes every transaction, as if each had read from it.
     polygraph = Polygraph(
         accesses=accesses,
         node_count=nodes,
@@ -230,6 +248,7 @@ def _split_start_commit(polygraph: Polygraph, kind: UInt8s) -> Polygraph:
     two as well.
     """
     is_aux = kind == AUXILIARY
+    # An rw edge leads from a start to a commit, and any other from a commit to a start.
     source = 2 * polygraph.src + (kind != RW)
     target = 2 * polygraph.dst + (kind == RW)
     source[is_aux], target[is_aux] = 2 * polygraph.src[is_aux], 2 * polygraph.dst[is_aux]

@@ -37,6 +37,7 @@ class TransactionRefuter:
         self._order_kind = spec.kind
         self._accesses = accesses = accesses_of(inferred, is_list_append=False)
         self._is_ok = np.append(columns.outcome == OK, True)
+
         # _read[u, v] says that v read from u; _visible[u, v] says that v must see the writes of u.
         self._read = np.zeros((accesses.txn_count, accesses.txn_count), dtype=np.bool_)
         self._write_seen = np.repeat(np.arange(len(accesses.key)), np.diff(accesses.reader_offset))
@@ -77,6 +78,7 @@ class TransactionRefuter:
         """
         kind = self._order_kind
         part = np.append(np.array(rows, dtype=np.int64), self._accesses.txn_count - 1)
+
         # Under snapshot isolation, a transaction reads at one moment and writes at a second one.
         moments = 2 if kind == "snapshot" else 1
         begin, commit = slice(0, None, moments), slice(moments - 1, None, moments)
@@ -88,6 +90,8 @@ class TransactionRefuter:
         visible = precedes.copy() if kind in ("atomic", "causal") else precedes
         if kind == "causal":
             _close_transitively(visible)
+
+        # Add what follows from the order so far, until there is a cycle or nothing new.
         share_key, (reader, source, rival) = self._rivals(part)
         while _close_transitively(order):
             known = np.count_nonzero(order)
@@ -118,17 +122,18 @@ class TransactionRefuter:
         took_effect[part] = self._is_ok[part] | self._read[np.ix_(part, part)].any(axis=1)
         is_made = took_effect[accesses.writer]
         key, writer = accesses.key[is_made], index[accesses.writer[is_made]]
+
         share_key = np.zeros((len(part), len(part)), dtype=np.bool_)
         one, other = _matches(key, key)
         share_key[writer[one], writer[other]] = one != other
+
         reads = np.flatnonzero(is_made[self._write_seen] & (index[accesses.reader] >= 0))
         seen = self._write_seen[reads]
         read, other = _matches(accesses.key[seen], key)
         reader, source = index[accesses.reader[reads]][read], index[accesses.writer[seen]][read]
         rival = writer[other]
-        return share_key, np.stack([reader, source, rival])[
-            :, (rival != reader) & (rival != source)
-        ]
+        is_third = (rival != reader) & (rival != source)
+        return share_key, np.stack([reader, source, rival])[:, is_third]
 
 
 def _matches(numbers: Int32s, ascending: Int32s) -> tuple[Int64s, Int64s]:

@@ -36,6 +36,7 @@ def shrink_txns(
     )
     if len(rows) <= _READABLE_TXNS_MAX:
         return rows
+
     margin = len(window) // 2
     wide = range(max(0, window[0] - margin), min(txn_count, window[-1] + 1 + margin))
     orders = (
@@ -63,12 +64,17 @@ def minimal_subset(
     while candidates and not fails(tuple(sorted(needed))):
         if deadline():
             return tuple(sorted((*candidates, *needed)))
+
         low = 0
         high = len(candidates)
         while high - low > 1 and not deadline():
             middle = (low + high) // 2
             part = tuple(sorted((*candidates[:middle], *needed)))
-            low, high = (low, middle) if fails(part) else (middle, high)
+            if fails(part):
+                high = middle
+            else:
+                low = middle
+
         needed.append(candidates[high - 1])
         candidates = candidates[: high - 1][::-1]
     return tuple(sorted(needed))

@@ -76,13 +76,12 @@ def is_valid_order(polygraph: Polygraph, position: Int64s) -> bool:
     older, replacer = writes[:-1][same], accesses.writer[writes[1:][same]]
     replaced_at = np.full(len(accesses.key), polygraph.node_count)
     replaced_at[older] = commits[replacer]
-    return bool(
-        (position[polygraph.src] < position[polygraph.dst]).all()
-        and (commits[accesses.writer[older]] < begins[replacer]).all()
-        and (
-            begins[accesses.reader] <= np.repeat(replaced_at, np.diff(accesses.reader_offset))
-        ).all()
-    )
+
+    keeps_edges = (position[polygraph.src] < position[polygraph.dst]).all()
+    keeps_writers_apart = (commits[accesses.writer[older]] < begins[replacer]).all()
+    read_deadlines = np.repeat(replaced_at, np.diff(accesses.reader_offset))
+    reads_before_replacement = (begins[accesses.reader] <= read_deadlines).all()
+    return bool(keeps_edges and keeps_writers_apart and reads_before_replacement)
 
 
 def _preprocess(polygraph: Polygraph) -> Polygraph:
@@ -92,6 +91,7 @@ def _preprocess(polygraph: Polygraph) -> Polygraph:
     unplaced = ~accesses.has_position[read]
     src = np.append(polygraph.src, polygraph.commit[accesses.writer[read[unplaced]]])
     dst = np.append(polygraph.dst, polygraph.begin[accesses.reader[unplaced]])
+
     kept = (np.bincount(src, minlength=nodes) > 0) & (np.bincount(dst, minlength=nodes) > 0)
     kept[: polygraph.event_count] = True
     number = np.cumsum(kept, dtype=np.int32) - 1
@@ -111,6 +111,7 @@ def _search(polygraph: Polygraph, budget: Budget, conflicts_max: float) -> Int64
     topo_order = topological_order(out)
     if topo_order is None:
         return Solution.NO_ORDER
+
     order = IncrementalOrder(polygraph, out, topo_order)
     solver = CdclSolver()
     theory = _OrderTheory(polygraph, order, solver)
@@ -119,10 +120,13 @@ def _search(polygraph: Polygraph, budget: Budget, conflicts_max: float) -> Int64
             return Solution.UNKNOWN
         if solver.size * _LITERAL_BYTES > budget.bytes_max:
             return Solution.MEMORY_LIMIT
+
         clause = solver.propagate(theory.assert_literal) or theory.violated_clause()
         if clause is None:
             assert is_valid_order(polygraph, order.position), "the order that was found is wrong"
             return order.position
+
+        # Satisfy the clause by the smallest move. If all its literals are false, it is a conflict.
         if possible := [literal for literal in clause if not solver.is_true[literal ^ 1]]:
             solver.decide(min(possible, key=theory.distance))
         elif solver.learn(clause):
@@ -148,7 +152,7 @@ class _OrderTheory:
         if (conflict := self._order.first_conflict()) is None:
             return None
         write, other = conflict
-        if other < 0:
+        if other < 0:  # It stands for the open read ``~other``.
             if conflict not in self._read_clauses:
                 self._read_clauses[conflict] = self._read_clause(write, ~other)
             return self._read_clauses[conflict]
@@ -185,6 +189,8 @@ class _OrderTheory:
         reader, key = reads.reader.item(read), reads.key[read]
         of_key = slice(*np.searchsorted(graph.accesses.key, (key, key + 1)))
         sources = writer[of_key][reads.written[of_key] == reads.value[read]]
+
+        # The reader begins before the write commits, or a write of the right value comes between.
         hidden, begin = graph.commit.item(writer.item(write)), graph.begin.item(reader)
         between = graph.commit[sources[(sources != reader) & (sources != initial)]].tolist()
         ways = [] if writer[write] == initial else [[(begin, hidden)]]

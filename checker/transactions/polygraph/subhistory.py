@@ -28,23 +28,30 @@ def subhistory(
     """
     kept = np.zeros(len(columns.index), dtype=np.bool_)
     kept[rows] = True
+
+    # A version remains if its writer does, or if nobody wrote it.
     writer = writes.writer
-    known = (writer < 0) | kept[np.append(writes.txn_of, 0)[writer]]
-    micro_of_seen = np.repeat(np.arange(len(columns.f)), np.diff(columns.seen_offset))
-    shown = known[columns.seen]
-    micro = kept[writes.txn_of]
+    is_version_kept = (writer < 0) | kept[np.append(writes.txn_of, 0)[writer]]
+    is_seen_kept = is_version_kept[columns.seen]
+    step_of_seen = np.repeat(np.arange(len(columns.f)), np.diff(columns.seen_offset))
+
+    is_step_kept = kept[writes.txn_of]
     if not is_list_append:
-        micro[micro_of_seen[~shown]] = False
+        is_step_kept[step_of_seen[~is_seen_kept]] = False
     # A read without an answer must not look like one that saw the state before all writes.
-    micro &= (columns.f != READ) | (columns.outcome[writes.txn_of] == OK)
-    shown &= micro[micro_of_seen]
-    number = np.cumsum(micro)
-    argument, seen = columns.argument[micro], columns.seen[shown]
+    is_step_kept &= (columns.f != READ) | (columns.outcome[writes.txn_of] == OK)
+    is_seen_kept &= is_step_kept[step_of_seen]
+    steps_before = np.append(0, np.cumsum(is_step_kept))
+    seen_counts = np.bincount(step_of_seen[is_seen_kept], minlength=len(columns.f))[is_step_kept]
+
+    # Number the remaining versions from 0. The extra last element stands for ``NO_VERSION``.
+    argument, seen = columns.argument[is_step_kept], columns.seen[is_seen_kept]
     used = np.zeros(len(columns.values) + 1, dtype=np.bool_)
     used[argument] = used[seen] = True
     versions = np.flatnonzero(used[:-1])
     renumbered = np.full(len(used), NO_VERSION, dtype=np.int32)
     renumbered[versions] = np.arange(len(versions))
+
     return replace(
         columns,
         ops=(),
@@ -54,13 +61,11 @@ def subhistory(
         process=columns.process[rows],
         session=columns.session[rows],
         outcome=columns.outcome[rows],
-        offset=np.append(0, np.append(0, number)[columns.offset[rows + 1]]).astype(np.int64),
-        f=columns.f[micro],
-        key=columns.key[micro],
+        offset=np.append(0, steps_before[columns.offset[rows + 1]]).astype(np.int64),
+        f=columns.f[is_step_kept],
+        key=columns.key[is_step_kept],
         argument=renumbered[argument],
-        seen_offset=np.append(
-            0, np.cumsum(np.bincount(micro_of_seen[shown], minlength=len(columns.f))[micro])
-        ).astype(np.int64),
+        seen_offset=np.append(0, np.cumsum(seen_counts)).astype(np.int64),
         seen=renumbered[seen],
         reset=renumbered[columns.reset],
         version_key=columns.version_key[versions],

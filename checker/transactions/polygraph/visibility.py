@@ -80,20 +80,25 @@ def check_visibility(
     if not causal:
         processes = inferred.columns.process if sessions else None
         return _check_acyclic(polygraph, [*read_atomic_overwrites(accesses, processes)])
+
     if is_list_append:  # A read after the reader's own append also shows whose appends came before.
         read = graph.src[graph.kind == WR], graph.dst[graph.kind == WR]
     chains = chains_of(inferred)
     process = (graph.kind == PROCESS) & sessions
     followers = graph.dst[process]
+
     # A session that branches at a time-out does not fit into one chain.
     branches = (inferred.columns.process[followers] != inferred.columns.session[followers]).any()
-    if not branches and chains.count and chains.count * VECTOR_CLOCK_TXNS_MIN <= accesses.txn_count:
+    has_long_chains = chains.count * VECTOR_CLOCK_TXNS_MIN <= accesses.txn_count
+    if chains.count and has_long_chains and not branches:
         # Suppose first that each transaction knew of all earlier ones of its client. A history
         # that passes this stricter check also passes the exact one.
         clocks = VectorClocks(accesses, chains, *_concatenate([read, chains.links]))
         answer = _check_causal_order(clocks, polygraph, [chains.links], budget, converges=converges)
-        if answer is not Solution.NO_ORDER or (sessions and chains.are_processes):
+        is_exact = sessions and chains.are_processes
+        if is_exact or answer is not Solution.NO_ORDER:
             return answer
+
     src, dst = _concatenate([read, (graph.src[process], followers)])
     bits = ReachabilityMatrix(accesses, src, dst)
     return _check_causal_order(bits, polygraph, [], budget, converges=converges)
@@ -116,6 +121,7 @@ def _check_causal_order(
     """
     if causal_order.topo_order is None:
         return Solution.NO_ORDER
+
     found = []
     for first, table in causal_order.blocks():
         found.append(causal_order.overwrite_pairs(first, table))
@@ -123,6 +129,8 @@ def _check_causal_order(
             return Solution.TIME_LIMIT
     if converges:
         return _check_acyclic(polygraph, [*assumed, *found])
+
+    # ``other`` must have overwritten ``one``, which is impossible if it causally precedes ``one``.
     one, other = _concatenate(found)
     # The last transaction stands for the initial state, so no write can come before it.
     if (other == polygraph.accesses.txn_count - 1).any():
