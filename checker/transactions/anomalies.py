@@ -26,7 +26,7 @@ from hearsay.checker.transactions.common_jit import (
     WR,
 )
 from hearsay.checker.transactions.consistency_models import implied_by, ruled_out_by, weakest_of
-from hearsay.checker.transactions.cycles.classes import EDGE_NAMES, Step
+from hearsay.checker.transactions.cycles.classes import EDGE_NAMES, CycleEdge
 from hearsay.checker.transactions.cycles.find import EXAMPLES_MAX, Cycle
 from hearsay.checker.transactions.describer import OTHER_READS, TxnDescriber
 from hearsay.checker.transactions.inference.base import Inferred
@@ -127,8 +127,8 @@ class Finding:
     txns: tuple[int, ...]
     description: str
     details: tuple[str, ...] = ()
-    steps: tuple[Step, ...] = ()
-    alternatives: tuple[tuple[Step, ...], ...] = ()
+    steps: tuple[CycleEdge, ...] = ()
+    alternatives: tuple[tuple[CycleEdge, ...], ...] = ()
     headline: str = ""
     elements: tuple[str, ...] = ()
     is_example: bool = False
@@ -180,7 +180,7 @@ class Finding:
         return text
 
 
-def dependency_of(columns: TxnColumns, step: Step, reason: str = "") -> Dependency:
+def dependency_of(columns: TxnColumns, step: CycleEdge, reason: str = "") -> Dependency:
     """Return an edge between two rows of ``columns`` as an edge between operations."""
     return Dependency(
         earlier=int(columns.index[step.src]),
@@ -312,7 +312,7 @@ def find_vanishing_txns(
                 and _misses_write(inferred, describer, micro_op, writer, is_list_append)
             ]
             if vanished:
-                wr_edge = Step(src=vanished[0], dst=row, kind=WR, key=observed[vanished[0]])
+                wr_edge = CycleEdge(src=vanished[0], dst=row, kind=WR, key=observed[vanished[0]])
                 yield _vanishing_finding(wr_edge, key, fractured.get((wr_edge, key)), describer)
                 break
 
@@ -325,7 +325,7 @@ def find_vanishing_txns(
 
 
 def _vanishing_finding(
-    wr_edge: Step, missed_key: int, fractured_read: Finding | None, describer: TxnDescriber
+    wr_edge: CycleEdge, missed_key: int, fractured_read: Finding | None, describer: TxnDescriber
 ) -> Finding:
     """Describe a reader that saw a writer by ``wr_edge``, and then missed it at ``missed_key``."""
     kind = "observed-transaction-vanishes"

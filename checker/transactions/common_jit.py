@@ -70,7 +70,7 @@ has an unknown outcome, and counts as committed only because its write was read.
 """
 
 
-class Steps(NamedTuple):
+class MicroOpArrays(NamedTuple):
     """The part of ``TxnColumns`` that JIT functions read, under the same names.
 
     Attributes:
@@ -168,13 +168,13 @@ def bisect_left(ascending: Int32s, value: int, low: int, high: int) -> int:
 
 
 @jit_helper
-def last_seen(steps: Steps, m: int) -> int:
+def last_seen(steps: MicroOpArrays, m: int) -> int:
     """Return the version that read m saw, or the last one of its list; -1 for the initial state."""
     end = steps.seen_offset[m + 1]
     return int(steps.seen[end - 1]) if end > steps.seen_offset[m] else -1
 
 
-def index_writes(steps: Steps) -> WriteIndex:
+def index_writes(steps: MicroOpArrays) -> WriteIndex:
     """Find the writer of each version, and each transaction's last write to each key.
 
     If a version was written more than once, prefer a write that did not fail. The version is
@@ -203,7 +203,7 @@ def index_writes(steps: Steps) -> WriteIndex:
     return WriteIndex(txn_of, writer, final, repeated)
 
 
-def lost_updates(steps: Steps, writes: WriteIndex, external: UInt8s) -> Int32s:
+def lost_updates(steps: MicroOpArrays, writes: WriteIndex, external: UInt8s) -> Int32s:
     """Find pairs of transactions that read the same slot and then both wrote its key.
 
     Return a row (one transaction, the other, slot) for each pair.

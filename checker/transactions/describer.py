@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from hearsay.base.units import Nanos
 from hearsay.checker.transactions.common_jit import PROCESS, RW, WR, WW, WW_INFERRED
-from hearsay.checker.transactions.cycles.classes import Step
+from hearsay.checker.transactions.cycles.classes import CycleEdge
 from hearsay.checker.transactions.inference.base import Inferred
 from hearsay.histories.calls.call import Ok, Read, Scan, answered_steps, as_txn, rows_of
 from hearsay.histories.columns.txn_columns import FAILED, OK, READ, TxnColumns
@@ -267,7 +267,7 @@ class TxnDescriber:
             if columns.f[micro_op] == READ and columns.key[micro_op] == key
         ]
 
-    def dependency(self, step: Step, names: Sequence[str]) -> str:
+    def dependency(self, step: CycleEdge, names: Sequence[str]) -> str:
         """Explain one edge of a cycle in a sentence: ``T1 must precede T2: ...``.
 
         ``names`` has the labels for the earlier and the later transaction.
@@ -291,7 +291,7 @@ class TxnDescriber:
             f"before {other} began at {clock(Nanos(int(began)))}"
         )
 
-    def is_self_evident(self, step: Step) -> bool:
+    def is_self_evident(self, step: CycleEdge) -> bool:
         """Return whether the two transactions of an edge show it without the help of others."""
         if self._columns.outcome[step.src] != OK and step.kind != WR:
             return False  # Only another transaction's read shows that this one committed.
@@ -307,7 +307,7 @@ class TxnDescriber:
             for version in earlier
         )
 
-    def _describe_ww(self, step: Step, one: str, other: str) -> str:
+    def _describe_ww(self, step: CycleEdge, one: str, other: str) -> str:
         if self._is_list_append:
             return self._describe_append_order(step, one, other)
         key = self.key(step.key)
@@ -323,7 +323,7 @@ class TxnDescriber:
         reason = self._why_later(later[-1])
         return f"{one} wrote {old} to {key}, and {other} overwrote it with {new}{reason}"
 
-    def ordered_appends(self, step: Step) -> list[tuple[int, int]]:
+    def ordered_appends(self, step: CycleEdge) -> list[tuple[int, int]]:
         """Return the pairs of appends that a read shows in the order of a ww edge; else []."""
         if not self._is_list_append or step.kind not in (WW, WW_INFERRED) or step.src == step.dst:
             return []
@@ -331,7 +331,7 @@ class TxnDescriber:
         pairs = product(self.writes(step.src, step.key), self.writes(step.dst, step.key))
         return [(a, b) for a, b in pairs if 0 <= position[a] < position[b]]
 
-    def _describe_append_order(self, step: Step, one: str, other: str) -> str:
+    def _describe_append_order(self, step: CycleEdge, one: str, other: str) -> str:
         """Name two appends that show the order of a ww edge.
 
         The appends of two transactions may be interleaved, so not every pair of them shows it.
@@ -357,7 +357,7 @@ class TxnDescriber:
             return _ASSUMED
         return f", as the final read in op {self._columns.index[reader]} shows"
 
-    def _describe_wr(self, step: Step, one: str, other: str) -> str:
+    def _describe_wr(self, step: CycleEdge, one: str, other: str) -> str:
         written = self.writes(step.src, step.key)
         for micro_op in self.all_reads(step.dst, step.key):
             own = self.writes(step.dst, step.key) if self._is_list_append else ()
@@ -373,7 +373,7 @@ class TxnDescriber:
             return f"{read}, whose {element} was appended by {one}"
         raise AssertionError(f"no read justifies the wr edge {step}")
 
-    def describe_rw(self, step: Step, one: str, other: str) -> tuple[str, str]:
+    def describe_rw(self, step: CycleEdge, one: str, other: str) -> tuple[str, str]:
         """Return two phrases for an rw edge: which write the read missed, and how that is known.
 
         ``one`` is the name to use for the reader, ``other`` that for the writer.
@@ -436,7 +436,7 @@ class TxnDescriber:
         for number, row in enumerate(rows, start=1):
             yield f"T{number} = {self.label(row, keys, focus)}"
 
-    def describe_cycle(self, steps: Sequence[Step]) -> Iterator[str]:
+    def describe_cycle(self, steps: Sequence[CycleEdge]) -> Iterator[str]:
         """Yield a line for each transaction of a cycle, then one for each dependency."""
         yield from self.legend((step.src for step in steps), {step.key for step in steps})
         name = {step.src: f"T{number}" for number, step in enumerate(steps, start=1)}

@@ -31,7 +31,7 @@ _LATER_MAX: Final = 8
 """Pairs are chosen among this many answers before and after the impossible one."""
 
 
-class _Step(Struct, frozen=True, eq=False):
+class _Addition(Struct, frozen=True, eq=False):
     """An op that adds ``delta``, certainly or perhaps; its answer may show the sum ``after``."""
 
     op: Op
@@ -97,31 +97,31 @@ def explain_sums(ops: Sequence[Op], culprit: Op, noun: str) -> tuple[Explanation
     return Explanation(symptom, description, "Impossible answer", brief, is_generic=True), proof
 
 
-def _is_lost_update(one: _Step, other: _Step) -> bool:
+def _is_lost_update(one: _Addition, other: _Addition) -> bool:
     return bool(one.delta and other.delta) and one.before == other.before
 
 
-def _steps(ops: Sequence[Op]) -> Iterator[_Step]:
+def _steps(ops: Sequence[Op]) -> Iterator[_Addition]:
     """Yield the ops that change or show a counter's sum, or a register's version."""
     for op in ops:
         match op.call, op.outcome:
             case (_, Failed()) | (Put(), Ok(values=(False,))):
                 pass
             case Put(version=version), Ok(values=(True,)):
-                yield _Step(op, 1, version + 1)
+                yield _Addition(op, 1, version + 1)
             case Put(), _:
-                yield _Step(op, 1, None, is_certain=False)
+                yield _Addition(op, 1, None, is_certain=False)
             case Increment(by=by), Ok(values=(int(after),)):
-                yield _Step(op, by, after)
+                yield _Addition(op, by, after)
             case Increment(by=by), outcome:
-                yield _Step(op, by, None, isinstance(outcome, Ok))
+                yield _Addition(op, by, None, isinstance(outcome, Ok))
             case Read(), Ok(values=((int() | None) as after,) | ((_, int(after)),)):
-                yield _Step(op, 0, after or 0)
+                yield _Addition(op, 0, after or 0)
             case _:
                 pass
 
 
-def _refute(first: _Step, second: _Step, changes: Sequence[_Step]) -> list[Op] | None:
+def _refute(first: _Addition, second: _Addition, changes: Sequence[_Addition]) -> list[Op] | None:
     """Return the changes which show that ``second`` cannot come after ``first``; None if it can."""
     if precedes(second.op, first.op):
         return []

@@ -205,7 +205,7 @@ G_UPDATE: Final = CycleClass(
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Step:
+class CycleEdge:
     """One edge of a dependency cycle; ``src`` and ``dst`` index transactions in ``TxnColumns``."""
 
     src: int
@@ -214,7 +214,7 @@ class Step:
     key: int
 
 
-def classify_cycle(steps: Sequence[Step]) -> str:
+def classify_cycle(steps: Sequence[CycleEdge]) -> str:
     """Name a cycle by the kinds of its edges alone (Adya's phenomena, as Elle names them)."""
     kinds = [step.kind for step in steps]
     name = _name_without_suffix(kinds)

@@ -35,7 +35,7 @@ from hearsay.checker.transactions.cycles.classes import (
     SUFFIXES,
     WRITE_CONFLICT,
     CycleClass,
-    Step,
+    CycleEdge,
     classify_cycle,
 )
 from hearsay.checker.transactions.cycles.graph import (
@@ -75,7 +75,7 @@ class Cycle:
     """An anomaly that is a cycle of dependencies; each step ends where the next begins."""
 
     name: str
-    steps: tuple[Step, ...]
+    steps: tuple[CycleEdge, ...]
 
 
 @dataclass(frozen=True, slots=True)
@@ -412,10 +412,10 @@ class _CycleSearch:
                 break
         return best, done
 
-    def _steps(self, edges: Sequence[int]) -> tuple[Step, ...]:
+    def _steps(self, edges: Sequence[int]) -> tuple[CycleEdge, ...]:
         """Convert a path to dependencies between transactions, skipping its auxiliary nodes."""
         subgraph = self._subgraph
-        steps: list[Step] = []
+        steps: list[CycleEdge] = []
         first_edge: int | None = None  # The edge with which the current dependency began.
         for edge in edges:
             if first_edge is None:
@@ -423,7 +423,7 @@ class _CycleSearch:
             if subgraph.auxiliary[subgraph.dst[edge]]:
                 continue
             steps.append(
-                Step(
+                CycleEdge(
                     src=int(subgraph.original_node[subgraph.src[first_edge]]),
                     dst=int(subgraph.original_node[subgraph.dst[edge]]),
                     kind=int(subgraph.kind[first_edge]),
@@ -434,11 +434,11 @@ class _CycleSearch:
         return tuple(steps)
 
 
-def _simple_cycle(kind: CycleClass, steps: tuple[Step, ...]) -> tuple[Step, ...]:
+def _simple_cycle(kind: CycleClass, steps: tuple[CycleEdge, ...]) -> tuple[CycleEdge, ...]:
     """Reduce a closed walk to a simple cycle, of the same class of anomaly if possible."""
     wanted = classify_cycle(steps)
 
-    def is_other(part: tuple[Step, ...]) -> bool:
+    def is_other(part: tuple[CycleEdge, ...]) -> bool:
         if kind is PREFIX_VIOLATION:
             return any(step.kind == RW and part[at - 1].kind != WR for at, step in enumerate(part))
         return classify_cycle(part) != wanted
@@ -457,7 +457,7 @@ def _simple_cycle(kind: CycleClass, steps: tuple[Step, ...]) -> tuple[Step, ...]
             return steps
 
 
-def _specific_name(kind: CycleClass, steps: Sequence[Step]) -> str:
+def _specific_name(kind: CycleClass, steps: Sequence[CycleEdge]) -> str:
     """Return the most specific name for a cycle, such as ``write-skew`` instead of ``G2-item``."""
     if kind not in _ADYA:
         return kind.name

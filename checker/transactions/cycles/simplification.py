@@ -9,7 +9,7 @@ from typing import Final
 from hearsay.checker.transactions.common_jit import PROCESS, REALTIME, RW
 from hearsay.checker.transactions.consistency_models import ruled_out_by
 from hearsay.checker.transactions.cycles.classes import (
-    Step,
+    CycleEdge,
     classify_cycle,
 )
 from hearsay.checker.transactions.cycles.find import Cycle
@@ -20,7 +20,7 @@ _SHORTENED_MAX: Final = 100
 
 
 def simplify_cycles(
-    cycles: Iterable[Cycle], columns: TxnColumns, is_proven: Callable[[Step], object]
+    cycles: Iterable[Cycle], columns: TxnColumns, is_proven: Callable[[CycleEdge], object]
 ) -> Iterator[Cycle]:
     """Yield each cycle shortened and rotated for the reader, skipping near duplicates.
 
@@ -57,7 +57,9 @@ def simplify_cycle(cycle: Cycle, columns: TxnColumns) -> Cycle:
     return Cycle(cycle.name, (*steps[first:], *steps[:first]))
 
 
-def _merge_edges(steps: tuple[Step, ...], is_proven: Callable[[Step], object]) -> tuple[Step, ...]:
+def _merge_edges(
+    steps: tuple[CycleEdge, ...], is_proven: Callable[[CycleEdge], object]
+) -> tuple[CycleEdge, ...]:
     """Merge consecutive edges of one kind and key into single edges, where these are proven."""
     joined = [steps[0]]
     for step in steps[1:]:
@@ -94,7 +96,7 @@ def _shortcut(cycle: Cycle, columns: TxnColumns) -> Cycle | None:
                 continue
 
             rest = (*cycle.steps[end:], *cycle.steps[:end])[: size - skipped - 1]
-            steps = (Step(src=rows[begin], dst=rows[end], kind=kind, key=-1), *rest)
+            steps = (CycleEdge(src=rows[begin], dst=rows[end], kind=kind, key=-1), *rest)
             name = classify_cycle(steps)
             if ruled_out <= frozenset(ruled_out_by([name])):
                 return Cycle(name, steps)

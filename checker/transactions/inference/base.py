@@ -15,7 +15,7 @@ from hearsay.checker.transactions.common_jit import (
     EdgeList,
     FanOuts,
     Marks,
-    Steps,
+    MicroOpArrays,
     WriteIndex,
     link_fan_outs,
 )
@@ -62,9 +62,9 @@ class Inferred:
     final_reader: Mapping[int, int] = field(default_factory=dict)
 
 
-def steps_of(columns: TxnColumns) -> Steps:
+def steps_of(columns: TxnColumns) -> MicroOpArrays:
     lengths = np.diff(columns.offset)
-    return Steps(
+    return MicroOpArrays(
         offset=columns.offset,
         outcome=columns.outcome,
         f=columns.f,
@@ -80,7 +80,7 @@ def steps_of(columns: TxnColumns) -> Steps:
     )
 
 
-def initial_marks(steps: Steps) -> Marks:
+def initial_marks(steps: MicroOpArrays) -> Marks:
     """Return the marks before any read is checked: only acknowledged transactions are committed."""
     return Marks(
         committed=(steps.outcome == OK).astype(np.uint8),

@@ -14,7 +14,7 @@ from hearsay.checker.transactions.common_jit import (
     WW,
     FanOuts,
     Marks,
-    Steps,
+    MicroOpArrays,
     WriteIndex,
     index_writes,
     lost_updates,
@@ -65,7 +65,7 @@ def infer_from_lists(columns: TxnColumns) -> Inferred:
 
 
 def _dependencies(
-    steps: Steps, writes: WriteIndex, order: lists_jit.ListOrder, marks: Marks
+    steps: MicroOpArrays, writes: WriteIndex, order: lists_jit.ListOrder, marks: Marks
 ) -> Graph:
     """Return the graph of the ww, wr and rw dependencies."""
     edges = new_edges(2 * steps.version_count + 2 * len(steps.reads))

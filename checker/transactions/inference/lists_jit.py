@@ -28,7 +28,7 @@ from hearsay.checker.transactions.common_jit import (
     WW,
     EdgeList,
     Marks,
-    Steps,
+    MicroOpArrays,
     WriteIndex,
     add_edge,
     last_seen,
@@ -69,13 +69,13 @@ class Appends(NamedTuple):
 
 
 @jit_helper
-def _length(steps: Steps, m: int) -> int:
+def _length(steps: MicroOpArrays, m: int) -> int:
     """Return the length of the list that read m saw."""
     return int(steps.seen_offset[m + 1] - steps.seen_offset[m])
 
 
 @jit_helper
-def _is_prefix(steps: Steps, m: int, longer: int) -> bool:
+def _is_prefix(steps: MicroOpArrays, m: int, longer: int) -> bool:
     """Return whether the list of the read ``longer`` begins with that of read m."""
     seen, start, other = steps.seen, steps.seen_offset[m], steps.seen_offset[longer]
     for i in range(_length(steps, m)):  # noqa: SIM110  Numba cannot compile a generator here.
@@ -91,7 +91,7 @@ def _writing_txn(writes: WriteIndex, version: int) -> int:
     return int(writes.txn_of[w]) if w >= 0 else -1
 
 
-def order_versions(steps: Steps, writes: WriteIndex, marks: Marks) -> ListOrder:
+def order_versions(steps: MicroOpArrays, writes: WriteIndex, marks: Marks) -> ListOrder:
     """Order the versions of each key as they appear in the longest list that was read from it.
 
     A transaction that wrote an element of that list is marked as committed, unless it failed.
@@ -130,7 +130,7 @@ def order_versions(steps: Steps, writes: WriteIndex, marks: Marks) -> ListOrder:
     return ListOrder(longest, position, dirty_update, has_bad_element)
 
 
-def compare_lists(steps: Steps, writes: WriteIndex, order: ListOrder, marks: Marks) -> None:
+def compare_lists(steps: MicroOpArrays, writes: WriteIndex, order: ListOrder, marks: Marks) -> None:
     """Mark reads that are not a prefix of their key's longest read, and reads of bad elements."""
     problems = marks.problem_flags
     for m in steps.reads:
@@ -151,7 +151,9 @@ def compare_lists(steps: Steps, writes: WriteIndex, order: ListOrder, marks: Mar
                 marks.committed[t] = 1
 
 
-def check_list_reads(steps: Steps, writes: WriteIndex, order: ListOrder, marks: Marks) -> None:
+def check_list_reads(
+    steps: MicroOpArrays, writes: WriteIndex, order: ListOrder, marks: Marks
+) -> None:
     """Check each read of a list against its own transaction, and mark the external reads.
 
     A read must end with the transaction's own earlier appends.  If the transaction has read the key
@@ -195,7 +197,9 @@ def check_list_reads(steps: Steps, writes: WriteIndex, order: ListOrder, marks: 
                     problems[m] |= FUTURE
 
 
-def check_append_order(steps: Steps, writes: WriteIndex, order: ListOrder, marks: Marks) -> None:
+def check_append_order(
+    steps: MicroOpArrays, writes: WriteIndex, order: ListOrder, marks: Marks
+) -> None:
     """Mark reads that show an append, but not its transaction's previous one before it.
 
     A prefix of a key's longest read is skipped.
@@ -219,7 +223,7 @@ def check_append_order(steps: Steps, writes: WriteIndex, order: ListOrder, marks
 
 
 def link_appends(
-    steps: Steps, writes: WriteIndex, order: ListOrder, marks: Marks, edges: EdgeList
+    steps: MicroOpArrays, writes: WriteIndex, order: ListOrder, marks: Marks, edges: EdgeList
 ) -> Appends:
     """Add ww edges between the writers of consecutive versions.
 
@@ -258,7 +262,7 @@ def link_appends(
 
 
 def link_list_reads(
-    steps: Steps, writes: WriteIndex, appends: Appends, marks: Marks, edges: EdgeList
+    steps: MicroOpArrays, writes: WriteIndex, appends: Appends, marks: Marks, edges: EdgeList
 ) -> UInt8s:
     """Add the wr and rw edges of reads; return 1 for each external read that saw all ``appends``.
 

@@ -23,7 +23,7 @@ from hearsay.checker.transactions.common_jit import (
     WR,
     EdgeList,
     Marks,
-    Steps,
+    MicroOpArrays,
     WriteIndex,
     add_edge,
     last_seen,
@@ -33,7 +33,7 @@ from hearsay.histories.columns.txn_columns import FAILED, READ, WRITE
 
 
 class RegisterReads(NamedTuple):
-    """The versions around each of ``Steps.reads``.
+    """The versions around each of ``MicroOpArrays.reads``.
 
     Attributes:
         slot: The slot that the read saw, or -1 if that version was written more than once.
@@ -44,7 +44,7 @@ class RegisterReads(NamedTuple):
     replaced_by: Int32s
 
 
-def check_register_reads(steps: Steps, writes: WriteIndex, marks: Marks) -> None:
+def check_register_reads(steps: MicroOpArrays, writes: WriteIndex, marks: Marks) -> None:
     """Mark the external reads, and those that no order of the transactions could explain.
 
     A writer whose value another transaction read is marked as committed, unless it failed.
@@ -83,7 +83,7 @@ def check_register_reads(steps: Steps, writes: WriteIndex, marks: Marks) -> None
 
 
 def link_register_reads(
-    steps: Steps, writes: WriteIndex, external: UInt8s, edges: EdgeList
+    steps: MicroOpArrays, writes: WriteIndex, external: UInt8s, edges: EdgeList
 ) -> RegisterReads:
     """Add the wr edges, and return what each read saw and what replaced that."""
     key, txn_of = steps.key, writes.txn_of

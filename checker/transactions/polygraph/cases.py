@@ -23,7 +23,7 @@ import numpy as np
 from hearsay.checker.interface.base import Budget
 from hearsay.checker.transactions.common_jit import PROCESS, REALTIME, RW, WR, WW
 from hearsay.checker.transactions.consistency_models import ruled_out_by
-from hearsay.checker.transactions.cycles.classes import Step
+from hearsay.checker.transactions.cycles.classes import CycleEdge
 from hearsay.checker.transactions.cycles.find import find_cycles
 from hearsay.checker.transactions.cycles.graph import cyclic_edge_mask, strong_components
 from hearsay.checker.transactions.describer import TxnDescriber
@@ -57,7 +57,7 @@ class Case:
     """A forbidden cycle, and the orders of writes that would create it."""
 
     assumptions: tuple[Pair, ...]
-    cycle: tuple[Step, ...]
+    cycle: tuple[CycleEdge, ...]
 
 
 @dataclass(frozen=True, slots=True)
@@ -259,12 +259,12 @@ class CaseSearch:
                 begin = bisect(sort_keys, (key, rank[source]))
                 end = bisect(sort_keys, (key, rank[row]))
                 for missed in accesses.writer[order[begin:end]].tolist():
-                    miss = Step(src=row, dst=missed, kind=RW, key=key)
+                    miss = CycleEdge(src=row, dst=missed, kind=RW, key=key)
                     if missed in key_by_seen_txn:
-                        saw = Step(src=missed, dst=row, kind=WR, key=key_by_seen_txn[missed])
+                        saw = CycleEdge(src=missed, dst=row, kind=WR, key=key_by_seen_txn[missed])
                         yield Case(assumptions=((source, missed),), cycle=(miss, saw))
                     elif missed != row and (both := written & self._keys_written(missed)):
-                        overwrote = Step(src=missed, dst=row, kind=WW, key=min(both))
+                        overwrote = CycleEdge(src=missed, dst=row, kind=WW, key=min(both))
                         assumptions = ((source, missed), (missed, row))
                         yield Case(assumptions=assumptions, cycle=(miss, overwrote))
 
@@ -294,11 +294,13 @@ class CaseSearch:
         own = accesses.write[accesses.write_offset[row] : accesses.write_offset[row + 1]]
         return set(accesses.key[own].tolist())
 
-    def _assumptions_of(self, cycle: Sequence[Step], rank: Int64s) -> tuple[Pair, ...]:
+    def _assumptions_of(self, cycle: Sequence[CycleEdge], rank: Int64s) -> tuple[Pair, ...]:
         """Return pairs of writers such that the cycle arises in every order that has them all."""
         accesses = self._accesses
         pairs: list[Pair] = []
-        run: Step | None = None  # The step that began the last pair, while that may be extended.
+        run: CycleEdge | None = (
+            None  # The step that began the last pair, while that may be extended.
+        )
         for step in cycle:
             if run and step.kind == WW and step.key == run.key and step.dst != run.src:
                 # The writes that the cycle only passes, on its way to a later one, do not matter.

@@ -12,7 +12,7 @@ import numpy as np
 from hearsay.checker.interface.base import Budget
 from hearsay.checker.transactions.anomalies import Finding, title_of
 from hearsay.checker.transactions.common_jit import RW, WR
-from hearsay.checker.transactions.cycles.classes import Step
+from hearsay.checker.transactions.cycles.classes import CycleEdge
 from hearsay.checker.transactions.describer import TxnDescriber
 from hearsay.checker.transactions.inference.base import Inferred, writer_mask
 from hearsay.checker.transactions.inference.client_orders import with_client_orders
@@ -166,7 +166,7 @@ def _explain_by_cases(
 ) -> Finding:
     """Describe an anomaly that arises in each of the ``cases``, which number ``rows`` from 0."""
 
-    def phrase(step: Step) -> str:
+    def phrase(step: CycleEdge) -> str:
         one = f"T{step.src + 1}"
         other = f"T{step.dst + 1}"
         key = describer.key(step.key)
@@ -189,8 +189,8 @@ def _explain_by_cases(
 
 
 def _with_original_rows(
-    cycles: Iterable[tuple[Step, ...]], rows: Sequence[int]
-) -> tuple[tuple[Step, ...], ...]:
+    cycles: Iterable[tuple[CycleEdge, ...]], rows: Sequence[int]
+) -> tuple[tuple[CycleEdge, ...], ...]:
     """Renumber the transactions of cycles that were found in the part ``rows`` of a history."""
     return tuple(
         tuple(replace(step, src=rows[step.src], dst=rows[step.dst]) for step in cycle)

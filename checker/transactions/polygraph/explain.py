@@ -13,7 +13,7 @@ from typing import Final, NamedTuple
 import numpy as np
 
 from hearsay.checker.transactions.common_jit import PROCESS, REALTIME, RW, WR, WW
-from hearsay.checker.transactions.cycles.classes import Step
+from hearsay.checker.transactions.cycles.classes import CycleEdge
 from hearsay.checker.transactions.describer import TxnDescriber
 from hearsay.checker.transactions.inference.base import Inferred
 from hearsay.checker.transactions.polygraph.problem import external_reads
@@ -54,7 +54,7 @@ class _Edge(NamedTuple):
     why: str
     implies_visibility: bool
     premises: frozenset[int] = frozenset()
-    step: Step | None = None
+    step: CycleEdge | None = None
 
 
 class _Refutation(NamedTuple):
@@ -75,7 +75,7 @@ class _Refutation(NamedTuple):
     path: tuple[_Edge, ...] = ()
     reader: int = -1
     premises: frozenset[int] = frozenset()
-    cycle: tuple[Step, ...] = ()
+    cycle: tuple[CycleEdge, ...] = ()
 
 
 class _Conclusion(NamedTuple):
@@ -124,7 +124,7 @@ class ProofBuilder:
         """The second number of the ``TxnEvent`` of a commit."""
         self._out_edges: dict[TxnEvent, list[_Edge]] = {}
         self._conclusions: list[_Conclusion] = []
-        self.alternatives: tuple[tuple[Step, ...], ...] = ()
+        self.alternatives: tuple[tuple[CycleEdge, ...], ...] = ()
         """The dependency cycles with which the proof ends; the method ``lines`` sets them.
 
         The proof finds two writes A and B that fit in neither order: "A before B" would create one
@@ -448,8 +448,8 @@ def _describe_order(one: int, other: int) -> str:
     return f"{_name(one)} precedes {_name(other)}"
 
 
-def _step(src: int, dst: int, kind: int, key: int) -> Step:
-    return Step(src=src, dst=dst, kind=kind, key=key)
+def _step(src: int, dst: int, kind: int, key: int) -> CycleEdge:
+    return CycleEdge(src=src, dst=dst, kind=kind, key=key)
 
 
 def _name(row: int) -> str:

@@ -55,7 +55,7 @@ from hearsay.checker.linearizability.search.compiled.steps import (
     INITIAL_STEPS,
     MISSES_MAX,
     MODEL_STEP_COST,
-    Step,
+    Transition,
     add_known_steps,
     add_missing_steps,
 )
@@ -95,7 +95,7 @@ def decide(
     operations: Operations,
     budget: Budget,
     *,
-    step: Step | None = None,
+    step: Transition | None = None,
     look_ahead: bool = True,
     on_work: Callable[[int], None] | None = None,
 ) -> CompiledAnswer:
@@ -167,7 +167,7 @@ class _BeamSearch:
         mode: int,
         initial: Sequence[int],
         budget: Budget,
-        step: Step | None,
+        step: Transition | None,
         on_work: Callable[[int], None] | None,
     ) -> None:
         self._layout = layout

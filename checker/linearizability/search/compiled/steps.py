@@ -18,7 +18,7 @@ from hearsay.checker.linearizability.search.compiled.problem import (
 from hearsay.checker.linearizability.search.compiled.rows import insert_steps
 from hearsay.histories.columns.columns import Int64s
 
-Step: TypeAlias = Callable[[int, int], int]
+Transition: TypeAlias = Callable[[int, int], int]
 """Maps (state, kind of op) to the next state, all as numbers; -1 if the answer does not fit."""
 
 INITIAL_STEPS: Final = 1 << 12
@@ -27,7 +27,7 @@ MODEL_STEP_COST: Final = 50
 """Compiled code tries about this many configurations in the time of one call of the model."""
 
 
-def add_missing_steps(memory: Memory, kinds: int, step: Step) -> Memory:
+def add_missing_steps(memory: Memory, kinds: int, step: Transition) -> Memory:
     """Ask the model for the transitions that the JIT function lacked.
 
     Return ``memory`` with them added.
