@@ -69,8 +69,8 @@ def main(
                 ]
                 for _ in range(repeats)
             ]
-        theirs, ours = (min(it.seconds for it in side) for side in zip(*pairs, strict=True))
-        codes = ", ".join(str(it.exit_code) for it in pairs[-1])
+        theirs, ours = (min(timing.seconds for timing in side) for side in zip(*pairs, strict=True))
+        codes = ", ".join(str(timing.exit_code) for timing in pairs[-1])
         print(
             f"| {what} | {theirs:.2f} s | {ours:.2f} s | {ours / theirs:.2f} | {codes} |",
             flush=True,

@@ -32,11 +32,13 @@ _SAMPLE_INTERVAL_S: Final = 0.25
 
 def fault_seconds(events: Sequence[Event]) -> float:
     """Return for how long at least one fault was in force while the workload ran."""
-    marks = (it.time for it in events if isinstance(it, Note) and it.topic == "main-phase")
+    marks = (
+        event.time for event in events if isinstance(event, Note) and event.topic == "main-phase"
+    )
     over_ns = max(marks, default=0)
-    ends = {it.fault: it.time for it in events if isinstance(it, FaultEnded)}
+    ends = {event.fault: event.time for event in events if isinstance(event, FaultEnded)}
     total_ns = counted_until_ns = 0
-    for began in (it for it in events if isinstance(it, FaultBegan)):
+    for began in (event for event in events if isinstance(event, FaultBegan)):
         end_ns = min(ends.get(began.fault, over_ns), over_ns)
         total_ns += max(0, end_ns - max(began.time, counted_until_ns))
         counted_until_ns = max(counted_until_ns, end_ns)
@@ -55,16 +57,16 @@ def cpu_seconds(campaign: subprocess.Popen[bytes]) -> tuple[float, float]:
                 used_s[process] = max(used_s.get(process, 0), tree.cpu_seconds(process))
         with suppress(subprocess.TimeoutExpired):
             campaign.wait(_SAMPLE_INTERVAL_S)
-    return sum(used_s[it] for it in used_s if is_hearsay[it]), sum(used_s.values())
+    return sum(used_s[pid] for pid in used_s if is_hearsay[pid]), sum(used_s.values())
 
 
 def _describe_runs(store: Path) -> str:
     (path,) = store.glob("campaigns/*/*")
     with CampaignDirectory(path) as directory:
-        results = [it for it in directory.read_findings().by_task.values() if it.run]
-    journals = (read_journal(RunDirectory(store / it.run).journal).events for it in results)
-    share = sum(map(fault_seconds, journals)) / sum(it.seconds for it in results)
-    faults = sum(it.impact.faults for it in results if it.impact)
+        results = [result for result in directory.read_findings().by_task.values() if result.run]
+    journals = (read_journal(RunDirectory(store / result.run).journal).events for result in results)
+    share = sum(map(fault_seconds, journals)) / sum(result.seconds for result in results)
+    faults = sum(result.impact.faults for result in results if result.impact)
     return (
         f"{len(results)} runs had {faults} faults; one was in force for {share:.0%} of their time"
     )

@@ -57,9 +57,12 @@ def bugs_named(name: str) -> list[Bug]:
     """Return a planted bug, or the findings with this name or system."""
     if name in BUGS:
         return [Bug(name, f"--system {BUILT_IN} --bug {name}")]
-    if not (findings := [it for it in record.read().findings([name]) if it.campaign]):
+    if not (findings := [row for row in record.read().findings([name]) if row.campaign]):
         raise typer.BadParameter(f"{name!r} is no planted bug, and no finding with a campaign")
-    return [Bug(it.name, it.campaign, it.server, it.found, it.under) for it in findings]
+    return [
+        Bug(finding.name, finding.campaign, finding.server, finding.found, finding.under)
+        for finding in findings
+    ]
 
 
 def search(
@@ -86,8 +89,8 @@ def search(
             seconds = monotonic_seconds() - began
             cpu_s = cpu_count() * seconds - (idle_seconds() - idle)
             for bug in tuple(hidden):
-                shown = (first_shown(bug.found, store, bug.under, it) for it in _runs(store))
-                is_found = any(it is not None for it in shown)
+                shown = (first_shown(bug.found, store, bug.under, run) for run in _runs(store))
+                is_found = any(first is not None for first in shown)
                 if is_found or process.returncode is not None:
                     hidden.remove(bug)
                     yield bug, Search(is_found=is_found, seconds=round(seconds)), cpu_s, store
@@ -98,7 +101,7 @@ def _runs(store: Path) -> Iterator[str]:
     """Yield the stored runs that a campaign has recorded so far, but not those of shrinking."""
     for file in store.glob("campaigns/*/*/records.jsonl"):
         whole_lines = map(json.loads, file.read_bytes().split(b"\n")[:-1])
-        yield from (it["run"] for it in whole_lines if it["type"] == "Ran" and it["run"])
+        yield from (line["run"] for line in whole_lines if line["type"] == "Ran" and line["run"])
 
 
 def main(

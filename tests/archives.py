@@ -34,9 +34,12 @@ def build_archives(folder: Path) -> Path:
     subprocess.run([sys.executable, "-m", "twine", "check", "--strict", sdist, wheel], check=True)
 
     with tarfile.open(sdist) as sources, ZipFile(wheel) as built:
-        packed, installed = {it.partition("/")[2] for it in sources.getnames()}, built.namelist()
-    litter = tuple("/".join(Path(it).parts[-2:]) for it in LITTER)
-    assert [it for it in (*packed, *installed) if it.endswith(litter)] == []
+        packed, installed = (
+            {name.partition("/")[2] for name in sources.getnames()},
+            built.namelist(),
+        )
+    litter = tuple("/".join(Path(litter).parts[-2:]) for litter in LITTER)
+    assert [name for name in (*packed, *installed) if name.endswith(litter)] == []
     linked = [path for path in (source / "hearsay").iterdir() if path.is_symlink()]
     assert packed.isdisjoint(path.name for path in linked), "the sdist has a linked folder twice"
     modules = {

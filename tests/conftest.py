@@ -43,7 +43,7 @@ for _name in ("COLUMNS", "LINES", "FORCE_COLOR", "NO_COLOR", "TTY_COMPATIBLE", "
     os.environ.pop(_name, None)
     os.unsetenv(_name)  # readline sets the first two behind the back of ``os.environ``.
 # Child processes get no PYTHON* setting of this machine, since it could hide a bug.
-for _name in [it for it in os.environ if it.startswith("PYTHON")]:
+for _name in [name for name in os.environ if name.startswith("PYTHON")]:
     del os.environ[_name]
 # Or the tests of --network hosts could not run in a worker that has used gRPC before.
 os.environ["GRPC_ENABLE_FORK_SUPPORT"] = "0"

@@ -25,7 +25,9 @@ def test_the_seed_decides_the_examples(tmp_path: Path, monkeypatch: pytest.Monke
     for recipe in RECIPES:
         (search,) = re.findall(r"@(settings\(.*\))", (ROOT / recipe).read_text(encoding="utf-8"))
         searches.append(search)
-    tests = "".join(TEST.format(settings=it, index=index) for index, it in enumerate(searches))
+    tests = "".join(
+        TEST.format(settings=settings, index=index) for index, settings in enumerate(searches)
+    )
     imports = "from hypothesis import Phase, given, settings, strategies"
     (file := tmp_path / "test_it.py").write_text(imports + tests)
     monkeypatch.setenv("CI", "true")
@@ -38,5 +40,5 @@ def test_the_seed_decides_the_examples(tmp_path: Path, monkeypatch: pytest.Monke
 
     first, again, second = night(1), night(1), night(2)
     assert first == again
-    unchanged = [it for it, a, b in zip(searches, first, second, strict=True) if a == b]
+    unchanged = [settings for settings, a, b in zip(searches, first, second, strict=True) if a == b]
     assert unchanged == ["settings.get_profile('quick')"]

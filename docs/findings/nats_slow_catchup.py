@@ -20,7 +20,7 @@ servers = {}
 
 
 def start(node, folder):
-    routes = ",".join(f"nats://127.0.0.1:{ROUTE + it}" for it in NODES if it != node)
+    routes = ",".join(f"nats://127.0.0.1:{ROUTE + peer}" for peer in NODES if peer != node)
     options = (
         f"-js -sd {folder}/{node} -l {folder}/{node}.log -n {node} -a 127.0.0.1 -p {CLIENT + node}"
         f" -m {MONITOR + node} --cluster_name c --cluster nats://127.0.0.1:{ROUTE + node}"
@@ -62,9 +62,9 @@ async def main(entries, folder):
     for node in NODES:
         start(node, folder)
     await asyncio.sleep(2)
-    await until_it_works(0, lambda it: it.jetstream().add_stream(name="s", num_replicas=3))
+    await until_it_works(0, lambda client: client.jetstream().add_stream(name="s", num_replicas=3))
     await until_it_works(0, publish_acknowledged)
-    stream = await until_it_works(0, lambda it: it.jetstream().stream_info("s"))
+    stream = await until_it_works(0, lambda client: client.jetstream().stream_info("s"))
     old = int(stream.cluster.leader)
     others = [node for node in NODES if node != old]
 

@@ -71,7 +71,7 @@ run(b, c)
 link(a, b, is_up=True)
 run(b, a, c)  # b sends its snapshot to a: one chunk of data, then an empty last chunk.
 
-print("answers to append('stale'):", ["SUCCESS" if it == 0 else it for it in answers])
+print("answers to append('stale'):", ["SUCCESS" if answer == 0 else answer for answer in answers])
 for member in (a, b, c):
     print(member.node.id, "holds", member.items.rawData())
 sys.exit(FAIL_REASON.SUCCESS in answers)

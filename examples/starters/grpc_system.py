@@ -58,7 +58,9 @@ class MySystem(Replicated):
     workloads = ("register", "cas-register")  # These send only the three calls above.
 
     # TODO: delete the options if every node serves clients.  Longer runs find more.
-    defaults = Defaults(nodes=3, time_s=10, options={it: {"clients": "leader"} for it in workloads})
+    defaults = Defaults(
+        nodes=3, time_s=10, options={workload: {"clients": "leader"} for workload in workloads}
+    )
 
     messages = "grpc"  # Faults can then hit single requests.  Delete this line if you use TLS.
     automatic_failover = False  # TODO: delete this line if your nodes elect their leader.

@@ -43,7 +43,7 @@ class DriverOptions:
         lacks_changes: Given only if reads may lag.  It returns whether the final reads of a history
             lack a change, which may yet appear.
         has_final_check: True if the final calls are a check that fails unless the system has
-            recovered.  They then do not serve as probes, and may take ``recovery_max``.
+            recovered.  They then do not test recovery, and may take ``recovery_max``.
         is_burst: True if ``concurrency`` is meant to overwhelm the nodes (``--overload``).
     """
 

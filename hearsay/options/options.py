@@ -381,7 +381,7 @@ class RunOptions(Struct, frozen=True, kw_only=True):
     Before the earliest of these times, the run is identical to one without branches.
     """
     faults_until_ns: int | None = None
-    """The time of the branch after which no fault begins; the futures of a bisection have one."""
+    """The time of the branch after which no fault begins, in a continuation of a bisection."""
 
     def with_branch(self, at_ns: int, seed: int) -> RunOptions:
         """Return the options of a run that equals this one until ``at_ns``, and is reseeded."""

@@ -95,7 +95,7 @@ def _inspect(run: RunDirectory, analysis: Analysis) -> tuple[Analysis, Messages,
         analysis = _with_diagnoses(_with_logs_of_stalls(run, analysis))
     except UserCodeFailed:
         raise
-    # A bug in drawing must never spoil a run (see ``render``); the rest of the page is still made.
+    # A bug in drawing must not end the run (see ``render``); the rest of the page is still made.
     except Exception as error:  # noqa: BLE001
         remark = f"Messages could not be collected: {type(error).__name__}: {printable(str(error))}"
         messages = Messages(arrows=(), remark=remark)

@@ -1,9 +1,9 @@
-"""Find the interval in which a failure became nearly certain, from few futures of its run.
+"""Find the interval in which a failure became nearly certain, from few continuations of its run.
 
-The share of failing futures is taken to rise over time.  Two binary searches find the last time at
-which at most half of them fail, and the first at which all do.  Runs are expensive, so a search
-steps by a single future, and spends more only on the time at which it ends.  If these refute that
-time, the search goes on.  A share that rises slowly thus gives a wide interval::
+The share of failing continuations is taken to rise over time.  Two binary searches find the last
+time at which at most half of them fail, and the first at which all do.  Runs are expensive, so a
+search steps by a single continuation, and spends more only on the time at which it ends.  If these
+refute that time, the search goes on.  A share that rises slowly thus gives a wide interval::
 
     time      2.0   4.0   4.5   4.55  4.8   5.0   5.05  6.0
     failing   0/1   0/1   1/4   1/1   3/4   2/3   8/8   1/1
@@ -24,19 +24,19 @@ from hearsay.checker.verdicts.verdict import Inconclusive, Verdict
 from hearsay.histories.text.formatting import format_seconds
 
 RESOLUTION_NS: Final = 50 * MS
-FUTURES_AT_BEGIN: Final = 4
-FUTURES_AT_END: Final = 8
-"""If only half of all futures fail, so many in a row do with a probability of 0.4 %."""
+CONTINUATIONS_AT_BEGIN: Final = 4
+CONTINUATIONS_AT_END: Final = 8
+"""If only half of all continuations fail, so many in a row do with a probability of 0.4 %."""
 INCONCLUSIVE_MAX: Final = 8
-"""The search gives up at a time that has this many inconclusive futures."""
+"""The search gives up at a time that has this many inconclusive continuations."""
 
-FutureOutcome: TypeAlias = Literal["failed", "passed", "inconclusive"]
+ContinuationOutcome: TypeAlias = Literal["failed", "passed", "inconclusive"]
 
 
 def outcome_of(
     anomaly: str, verdicts: Mapping[str, Verdict], *, is_complete: bool
-) -> FutureOutcome:
-    """Return whether a future shows the signature ``anomaly``; another failure does not count."""
+) -> ContinuationOutcome:
+    """Return whether a continuation shows the signature ``anomaly``; no other failure counts."""
     if anomaly in signatures(verdicts):
         return "failed"
     causes = {it.cause for it in verdicts.values() if isinstance(it, Inconclusive)}
@@ -46,9 +46,9 @@ def outcome_of(
 
 
 class BranchPoint(Struct, frozen=True):
-    """The outcomes of the futures that branch off at one time of the journal.
+    """The outcomes of the continuations that branch off at one time of the journal.
 
-    ``last_fault_ns`` is when the last of their faults struck in the original.  That is after
+    ``last_fault_ns`` is when the last of their faults began in the original.  That is after
     ``at_ns`` if its injection was under way; an interval that ends here is extended to it.
     """
 
@@ -64,14 +64,15 @@ class BranchPoint(Struct, frozen=True):
 
     def describe(self) -> str:
         rest = f" ({self.inconclusive} more inconclusive)" if self.inconclusive else ""
-        return f"{self.failed} of {self.decided} futures fail at {format_seconds(self.at_ns)}{rest}"
+        when = format_seconds(self.at_ns)
+        return f"{self.failed} of {self.decided} continuations fail at {when}{rest}"
 
 
-class Probe(NamedTuple):
-    """The time at which to branch off next; more than ``futures_max`` would be wasted there."""
+class NextBranch(NamedTuple):
+    """The time at which to branch off next, and the most continuations that are of use there."""
 
     at_ns: int
-    futures_max: int
+    continuations_max: int
 
 
 class Bisection(Struct, frozen=True, kw_only=True):
@@ -86,14 +87,16 @@ class Bisection(Struct, frozen=True, kw_only=True):
     points: Annotated[tuple[BranchPoint, ...], Meta(min_length=1)]
 
     @property
-    def futures(self) -> int:
+    def continuations(self) -> int:
         return sum(it.decided + it.inconclusive for it in self.points)
 
     @property
     def is_finished(self) -> bool:
         return self._needed() is None
 
-    def with_outcome(self, at_ns: int, outcome: FutureOutcome, last_fault_ns: int = 0) -> Self:
+    def with_outcome(
+        self, at_ns: int, outcome: ContinuationOutcome, last_fault_ns: int = 0
+    ) -> Self:
         point = self.point_at(at_ns)
         point = structs.replace(
             point,
@@ -106,12 +109,12 @@ class Bisection(Struct, frozen=True, kw_only=True):
     def point_at(self, at_ns: int) -> BranchPoint:
         return next((it for it in self.points if it.at_ns == at_ns), BranchPoint(at_ns))
 
-    def next_probe(self) -> Probe | None:
-        """Return the futures to run next; ``None`` if the search has finished or given up."""
-        probe = self._needed()
-        if probe is None or self.point_at(probe.at_ns).inconclusive >= INCONCLUSIVE_MAX:
+    def next_branch(self) -> NextBranch | None:
+        """Return the continuations to run next; ``None`` if the search has finished or given up."""
+        branch = self._needed()
+        if branch is None or self.point_at(branch.at_ns).inconclusive >= INCONCLUSIVE_MAX:
             return None
-        return probe
+        return branch
 
     def interval_ns(self) -> tuple[int, int] | None:
         """Return when the failure became nearly certain; if that is unknown, see ``describe``."""
@@ -124,8 +127,8 @@ class Bisection(Struct, frozen=True, kw_only=True):
     def describe(self) -> str:
         """Return the result as a sentence."""
         begin, end = self._bounds()
-        if (probe := self._needed()) is not None:
-            return f"The bisection is incomplete: {self.point_at(probe.at_ns).describe()}."
+        if (branch := self._needed()) is not None:
+            return f"The bisection is incomplete: {self.point_at(branch.at_ns).describe()}."
         if begin < 0:
             return f"The failure needs no planned fault: {self.points[0].describe()}."
         if (interval_ns := self.interval_ns()) is None:
@@ -133,8 +136,8 @@ class Bisection(Struct, frozen=True, kw_only=True):
         first, last = self.points[begin], self.points[end]
         return (
             f"The failure became nearly certain between {format_seconds(interval_ns[0])} and"
-            f" {format_seconds(interval_ns[1])}: {first.failed} of {first.decided} futures fail"
-            f" before, and {last.failed} of {last.decided} after."
+            f" {format_seconds(interval_ns[1])}: {first.failed} of {first.decided} continuations"
+            f" fail before, and {last.failed} of {last.decided} after."
         )
 
     def _bounds(self) -> tuple[int, int]:
@@ -143,23 +146,27 @@ class Bisection(Struct, frozen=True, kw_only=True):
         unlikely = [it for it in passing if self.points[it].failed <= self.points[it].passed]
         return max(unlikely, default=-1), max(passing, default=-1) + 1
 
-    def _needed(self) -> Probe | None:
+    def _needed(self) -> NextBranch | None:
         for point in self.points:
             if point.inconclusive and not point.decided:
-                return Probe(point.at_ns, FUTURES_AT_END)
+                return NextBranch(point.at_ns, CONTINUATIONS_AT_END)
         begin, end = self._bounds()
         first = max(begin, 0)
-        probe = self._halve_after(first) or self._confirm(first, FUTURES_AT_BEGIN)
-        if probe is not None or begin < 0 or end == len(self.points):
-            return probe
-        return self._halve_after(end - 1) or self._confirm(end, FUTURES_AT_END)
+        branch = self._halve_after(first) or self._confirm(first, CONTINUATIONS_AT_BEGIN)
+        if branch is not None or begin < 0 or end == len(self.points):
+            return branch
+        return self._halve_after(end - 1) or self._confirm(end, CONTINUATIONS_AT_END)
 
-    def _halve_after(self, index: int) -> Probe | None:
+    def _halve_after(self, index: int) -> NextBranch | None:
         times_ns = [it.at_ns for it in self.points[index : index + 2]]
         if times_ns[-1] - times_ns[0] <= RESOLUTION_NS:
             return None
-        return Probe(sum(times_ns) // 2 // MS * MS, FUTURES_AT_END)
+        return NextBranch(sum(times_ns) // 2 // MS * MS, CONTINUATIONS_AT_END)
 
-    def _confirm(self, index: int, futures: int) -> Probe | None:
+    def _confirm(self, index: int, continuations: int) -> NextBranch | None:
         point = self.points[index]
-        return Probe(point.at_ns, futures - point.decided) if point.decided < futures else None
+        return (
+            NextBranch(point.at_ns, continuations - point.decided)
+            if point.decided < continuations
+            else None
+        )

@@ -3,7 +3,7 @@
 The search does no input or output. Its caller asks for trials (``propose``), makes several at a
 time, and reports each when it is over (``record``).
 
-Laws:
+Guarantees:
 
 1.  One failure is enough to go on from a candidate, but it may have been luck. While simpler ones
     pass, the candidate is tried again, and it is given up if it fails too seldom.

@@ -58,13 +58,15 @@ def make_run(
     has_failed = False
     try:
         execution = world.execute(plan, create_run, watcher)
-        if keep_valid or (result := _if_valid_in_memory(plan, execution, check_seconds)) is None:
+        result = None if keep_valid else _if_valid_in_memory(plan, execution, check_seconds)
+        if result is None:
             objects = replace(plan.objects, used_workload=execution.workload)
             with watcher.checking() as progress:
                 run_files, budget = execution.files(), budget_of(check_seconds, progress)
                 result = analyze_run(
                     store, run_files, budget, save_valid=keep_valid, objects=objects
                 )
+
         is_inconclusive = isinstance(result.overall, Inconclusive) and not execution.incomplete
         has_failed = isinstance(result.overall, Invalid) or is_inconclusive
     except (HearsayError, HistoryError, OSError) as error:
@@ -80,11 +82,14 @@ def make_run(
         # A database may write hundreds of megabytes, but an inspector needs the files again.
         if run is not None and not has_failed and not has_inspector(plan.options):
             run.delete_node_data()
+
     result = replace(
         result, impact=execution.impact or result.impact, incomplete=execution.incomplete
     )
     watcher.on_result(result)
-    if result and not keep_valid and run is not None:
+
+    is_valid = bool(result)
+    if is_valid and not keep_valid and run is not None:
         store.delete(run)
         return replace(result, directory=None, report=None)
     return result

@@ -89,6 +89,7 @@ class Pool(Generic[Item, Result]):
             for item in items:
                 yield item, self._work(item)
             return
+
         waiting = iter(items)
         is_throttled = self._dispatch(waiting)
         while busy := {one.connection: one for one in self._workers if one.busy}:
@@ -99,6 +100,7 @@ class Pool(Generic[Item, Result]):
                 yield item, result  # Yield before taking an item: the caller may end ``items``.
                 self._replace_if_dead(worker)
                 is_throttled = self._dispatch(waiting)
+
             if is_throttled:
                 is_throttled = self._dispatch(waiting)
             for worker in self._workers:
@@ -108,7 +110,8 @@ class Pool(Generic[Item, Result]):
     def _dispatch(self, waiting: Iterator[Item]) -> bool:
         """Give items to the idle workers; return whether one had to wait for room."""
         for idle in (one for one in self._workers if not one.busy):
-            if (busy := sum(one.busy for one in self._workers)) and not self._has_capacity(busy):
+            busy_count = sum(one.busy for one in self._workers)
+            if busy_count and not self._has_capacity(busy_count):
                 return True
             idle.submit_next(waiting)
         return False
@@ -187,10 +190,10 @@ class _Worker(Generic[Item, Result]):
         except (EOFError, OSError) as cause:
             self._process.join()
             self.is_dead = True
-            status = self._process.exitcode
-            reason = f"killed after {self._timeout_s(self.item):g} s"
-            if not self._is_overdue():
-                reason = f"died (status {status})"
+            if self._is_overdue():
+                reason = f"killed after {self._timeout_s(self.item):g} s"
+            else:
+                reason = f"died (status {self._process.exitcode})"
             raise WorkerDied(f"worker {reason}", str(self.item)) from cause
         if error is not None:
             raise error
@@ -212,6 +215,7 @@ def _serve(work: Callable[[Any], Any], connection: Connection, parent: int) -> N
     # The parent handles Ctrl-C, and kills this process.
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     signal.signal(signal.SIGTERM, signal.SIG_DFL)
+
     while True:
         item = connection.recv()
         try:

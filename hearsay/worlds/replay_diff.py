@@ -26,18 +26,27 @@ def first_difference(
     Raises:
         BadInput, HistoryError: A file of either run cannot be read.
     """
-    for file in (original.journal, *(original.logs().values() if until_ns is None else ())):
+    files = [original.journal]
+    if until_ns is None:
+        files += original.logs().values()
+
+    for file in files:
         name = file.relative_to(original.path)
-        ours, theirs = (
-            it.read_text(encoding="utf-8", errors="replace").splitlines() if it.exists() else []
-            for it in (file, replay.path / name)
-        )
+        ours, theirs = _lines_of(file), _lines_of(replay.path / name)
         if until_ns is not None:
             ours = ours[: max(len(theirs), _lines_until(original, until_ns))]
-        for number, pair in enumerate(zip_longest(ours, theirs, fillvalue="(its end)"), 1):
-            if pair[0] != pair[1]:
-                return name, number, *pair
+
+        pairs = zip_longest(ours, theirs, fillvalue="(its end)")
+        for number, (our_line, their_line) in enumerate(pairs, start=1):
+            if our_line != their_line:
+                return name, number, our_line, their_line
     return None
+
+
+def _lines_of(file: Path) -> list[str]:
+    if not file.exists():
+        return []
+    return file.read_text(encoding="utf-8", errors="replace").splitlines()
 
 
 def journal_lag_ns(run: RunDirectory) -> int:
@@ -49,9 +58,8 @@ def journal_lag_ns(run: RunDirectory) -> int:
 def _lines_until(run: RunDirectory, until_ns: int) -> int:
     """Return the number of lines that the journal of ``run`` certainly had at that time."""
     written_ns = until_ns - journal_lag_ns(run)
-    times = (
-        0 if isinstance(it, JournalHeader) else it.time for it in read_journal(run.journal).events
-    )
+    events = read_journal(run.journal).events
+    times = (0 if isinstance(event, JournalHeader) else event.time for event in events)
     due = list(takewhile(lambda time: time <= written_ns, times))
     return len(due) if any(due) else 0  # The lines of time 0 are written later than that.
 

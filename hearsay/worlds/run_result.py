@@ -89,7 +89,7 @@ class RunResult(Result):
     @property
     def stack_traces(self) -> list[str]:
         """The `warnings` about stack traces in the nodes' logs.  A valid run has none."""
-        return [it.text for it in self.typed_warnings if it.kind is WarningKind.STACK_TRACE]
+        return [text for kind, text in self.typed_warnings if kind is WarningKind.STACK_TRACE]
 
     def shrink_lines(self) -> list[str]:
         """Return a line with the command that shrinks the run, if it is stored and invalid."""

@@ -60,8 +60,8 @@ class World(PlanExecutor[P], Protocol[P]):
     def command(self, seed: int, given: GivenOptions) -> str:
         """Return the command that makes that run, even if it cannot be planned."""
 
-    def plan_again(self, run: RunDirectory, future: RunOptions | None = None) -> P:
-        """Return the plan that repeats a stored run, or else the ``future`` that branches off it.
+    def plan_again(self, run: RunDirectory, continuation: RunOptions | None = None) -> P:
+        """Return the plan that repeats a stored run, or else that of a ``continuation`` of it.
 
         Raises:
             BadInput: The run cannot be read, or its code can no longer be loaded.

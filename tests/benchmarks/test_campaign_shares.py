@@ -15,6 +15,6 @@ def fault(number: int, began_s: int, ended_s: int) -> list[Event]:
 
 
 def test_overlaps_and_the_time_after_the_main_phase_are_left_out() -> None:
-    marks = [Note(time=Nanos(it * SECOND), text="", topic="main-phase") for it in (1, 10)]
+    marks = [Note(time=Nanos(second * SECOND), text="", topic="main-phase") for second in (1, 10)]
     assert fault_seconds([*marks, *fault(0, 2, 5), *fault(1, 3, 4), *fault(2, 8, 15)]) == 5
     assert fault_seconds(marks) == 0

@@ -74,7 +74,7 @@ def is_shown_as(seen: str | tuple[str, ...], text: str) -> bool:
         return seen == text or (seen, text) == ((), "nil")
     parts = re.findall(rf"\.\.\.|{_VALUE}", text)
     pattern = "".join("(.+ )" if part == "..." else re.escape(f"{part} ") for part in parts)
-    return re.fullmatch(pattern, "".join(f"{it} " for it in elements(seen))) is not None
+    return re.fullmatch(pattern, "".join(f"{element} " for element in elements(seen))) is not None
 
 
 @dataclass(frozen=True)
@@ -98,11 +98,21 @@ class Facts:
 
     def reads(self, who: str | Sequence[Op], key: str) -> list[str | tuple[str, ...]]:
         ops = self.ops(who) if isinstance(who, str) else who
-        return [it.value for op in ops for it in steps(op) if not it.is_write and it.key == key]
+        return [
+            access.value
+            for op in ops
+            for access in steps(op)
+            if not access.is_write and access.key == key
+        ]
 
     def writes(self, who: str | Sequence[Op], key: str) -> list[Any]:
         ops = self.ops(who) if isinstance(who, str) else who
-        return [it.value for op in ops for it in steps(op) if it.is_write and it.key == key]
+        return [
+            access.value
+            for op in ops
+            for access in steps(op)
+            if access.is_write and access.key == key
+        ]
 
     def has_read(self, who: str, key: str, text: str) -> bool:
         return any(is_shown_as(seen, text) for seen in self.reads(who, key))

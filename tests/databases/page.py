@@ -29,7 +29,9 @@ def pages_of(record: Record) -> dict[Path, str]:
         parts.setdefault(_page_of(finding), []).extend(_details(record, finding))
     for seen in record.sighting:
         if not _has_write_up(seen):
-            page = next(_page_of(it) for it in record.finding if it.server == seen.server)
+            page = next(
+                _page_of(finding) for finding in record.finding if finding.server == seen.server
+            )
             parts[page].append(f"Also seen: {seen.title} ({seen.source}). Command: {seen.repeat}.")
     return {page: _filled(page, paragraphs) for page, paragraphs in parts.items()}
 

@@ -95,7 +95,7 @@ class ShownEdit:
         """Return ``text`` with the change. Each hunk must fit in exactly one place."""
         for hunk in self.diff.split("@@\n"):
             lines = hunk.splitlines(keepends=True)
-            old, new = ("".join(it[1:] for it in lines if it[0] != sign) for sign in "+-")
+            old, new = ("".join(line[1:] for line in lines if line[0] != sign) for sign in "+-")
             assert text.count(f"\n{old}") == 1, f"{self.name} does not have this once:\n{old}"
             text = text.replace(f"\n{old}", f"\n{new}")
         return text

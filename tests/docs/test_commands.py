@@ -38,7 +38,7 @@ BY_CHANCE = frozenset({("hearsay", "run"), ("nox", "-s")})
 """The commands that may miss a bug, since timing can hide it."""
 LINKED = ("campaigns", "docs", "examples", "tests")
 """The folders of a clone that commands may name."""
-PACKAGES = ("hearsay", *(it.name for it in (ROOT / "hearsay").iterdir() if it.is_symlink()))
+PACKAGES = ("hearsay", *(path.name for path in (ROOT / "hearsay").iterdir() if path.is_symlink()))
 """The folders that are copied for a page that changes Hearsay."""
 _IN_PROSE = re.compile(r"`(hearsay [a-z][^`]*)`")
 
@@ -140,7 +140,7 @@ def test_the_commands_of_a_page_run_in_their_order(page: Path, tmp_path: Path) -
 
 
 @pytest.mark.deep
-@pytest.mark.parametrize("page", [it for it in PAGES if compared_steps(it)], ids=name_of)
+@pytest.mark.parametrize("page", [page for page in PAGES if compared_steps(page)], ids=name_of)
 def test_a_page_shows_what_its_commands_print(page: Path, tmp_path: Path) -> None:
     follow(compared_steps(page), tmp_path)
 

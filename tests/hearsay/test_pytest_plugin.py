@@ -282,7 +282,7 @@ def test_seeds_are_fresh_and_printed_unless_they_are_fixed(suite: pytest.Pyteste
     def seeds(*options: str) -> tuple[list[str], ...]:
         message = suite.runpytest_subprocess(*options).stdout.str()
         patterns = (r"^E .*made with (\d+)", r"with --hearsay-seed=(\d+)")
-        return tuple(sorted(re.findall(it, message, re.MULTILINE)) for it in patterns)
+        return tuple(sorted(re.findall(pattern, message, re.MULTILINE)) for pattern in patterns)
 
     used, printed = seeds("-n", "2")
     assert (used, len(set(used))) == (sorted([*printed, "5"]), 3)

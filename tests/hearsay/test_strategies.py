@@ -77,12 +77,12 @@ def test_a_system_gets_its_own_faults_and_only_the_kinds_that_were_named() -> No
         return kinds
 
     strategy = schedules(OWN_SYSTEM, faults="pause,compact")
-    find(strategy, lambda it: len(kinds_in(it)) == 2, settings=FOUND)
+    find(strategy, lambda schedule: len(kinds_in(schedule)) == 2, settings=FOUND)
 
 
 def test_any_fault_shrinks_to_a_kill_if_that_suffices() -> None:
     strategy = schedules(simulated=True, faults="all")
-    smallest = find(strategy, lambda it: len(it.steps) > 1, settings=FOUND)
+    smallest = find(strategy, lambda schedule: len(schedule.steps) > 1, settings=FOUND)
     assert [type(step.fault) for step in smallest.steps[:-1]] == [Kill]
 
 

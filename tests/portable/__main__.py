@@ -134,7 +134,9 @@ def _lint_workflows(folder: Path, *repositories: Path) -> None:
         return
     tools = folder / "actionlint"
     run(*CONDA_CREATE, "-p", tools, "actionlint", "shellcheck")
-    workflows = (path for it in repositories for path in it.glob(".github/workflows/*.yml"))
+    workflows = (
+        path for repository in repositories for path in repository.glob(".github/workflows/*.yml")
+    )
     run(tools / "bin/actionlint", "-shellcheck", tools / "bin/shellcheck", *workflows)
 
 

@@ -42,7 +42,7 @@ class Job:
     @property
     def test_names(self) -> list[tuple[str | None, ...]]:
         elements = (*self.junit.iter("testsuite"), *self.junit.iter("testcase"))
-        return [(it.get("classname"), it.get("name")) for it in elements]
+        return [(element.get("classname"), element.get("name")) for element in elements]
 
 
 class Project:
@@ -88,9 +88,11 @@ class Project:
                 script = f"tar -xf {cache}"
             elif "cache/save" in step.get("uses", ""):
                 files = (
-                    it for line in step["with"]["path"].splitlines() for it in clone.glob(line)
+                    path for line in step["with"]["path"].splitlines() for path in clone.glob(line)
                 )
-                script = f"tar -cf {cache} {shlex.join(str(it.relative_to(clone)) for it in files)}"
+                script = (
+                    f"tar -cf {cache} {shlex.join(str(file.relative_to(clone)) for file in files)}"
+                )
             expected = code if "-s nightly" in script else 0
             user.run("bash", "-ec", script, code=expected, cwd=str(clone), **variables)
         assert "runs" not in user.run("git", "status", "--porcelain", cwd=str(clone))

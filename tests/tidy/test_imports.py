@@ -41,7 +41,9 @@ def _imported_by(package: str) -> set[str]:
 @pytest.mark.deep
 def test_the_contract_on_libraries_lists_every_library_in_use() -> None:
     settings = tomllib.loads((ROOT / "importlinter.toml").read_text())["tool"]["importlinter"]
-    (contract,) = (it for it in settings["contracts"] if it.get("id") == "libraries")
+    (contract,) = (
+        contract for contract in settings["contracts"] if contract.get("id") == "libraries"
+    )
     used = {target.partition(".")[0] for target in _imported_by("hearsay")}
     assert used - FOR_ALL == {"hearsay", *contract["forbidden_modules"]}
 
@@ -50,7 +52,9 @@ def test_the_contract_on_libraries_lists_every_library_in_use() -> None:
 @pytest.mark.parametrize("folder", MAY_IMPORT)
 def test_folders_outside_the_package_import_only_what_they_may(folder: str) -> None:
     allowed = (folder, *MAY_IMPORT[folder], *FOR_ALL)
-    assert {it for it in _imported_by(folder) if not _under(it, *allowed)} <= {"hearsay"}
+    assert {module for module in _imported_by(folder) if not _under(module, *allowed)} <= {
+        "hearsay"
+    }
 
 
 @pytest.mark.deep

@@ -27,14 +27,14 @@ LINKS = (
 )
 PACKETS = ('kind = "lossy"; target = NODE; loss = 0.1; duplication = 0.2; straggling = 0.2',)
 DISKS = (
-    *(f'kind = "power"; target = NODE; torn = {it}' for it in ("false", "true", '"sectors"')),
-    *(f'kind = "disk:{it}"; target = NODE' for it in ("full", "read-only", "fail-sync")),
+    *(f'kind = "power"; target = NODE; torn = {torn}' for torn in ("false", "true", '"sectors"')),
+    *(f'kind = "disk:{kind}"; target = NODE' for kind in ("full", "read-only", "fail-sync")),
     'kind = "disk:slow"; target = NODE; latency = "300 ms"',
     'kind = "crash"; target = NODE; moment = "after-rename"',
     'kind = "kill"; target = NODE',
 )
 CLOCKS = (
-    *(f'kind = "clock:rate"; target = NODE; ppm = {it}' for it in (-400_000, 1_000_000)),
+    *(f'kind = "clock:rate"; target = NODE; ppm = {ppm}' for ppm in (-400_000, 1_000_000)),
     'kind = "clock:bump"; target = NODE; offset = "-2 s"',
     'kind = "clock:skew"; target = NODE; offset = "3600 s"',
     'kind = "pause"; target = NODE',

@@ -60,18 +60,20 @@ def audit(
     assert run.directory is not None
     events = read_journal(run.directory.journal).events
     origin_ns = run.directory.read_record().clock_origin_ns
-    ends = {it.fault: it.time for it in events if isinstance(it, FaultEnded)}
+    ends = {event.fault: event.time for event in events if isinstance(event, FaultEnded)}
     steps = read_run_schedule(run.directory, run.options).steps
-    start = next(it for it in events if isinstance(it, Note) and it.topic == "main-phase")
+    start = next(
+        event for event in events if isinstance(event, Note) and event.topic == "main-phase"
+    )
     periods = [
         Period(
-            it,
-            origin_ns + it.time,
-            origin_ns + ends[it.fault],
-            origin_ns + start.time + steps[it.fault].end_ns,
+            event,
+            origin_ns + event.time,
+            origin_ns + ends[event.fault],
+            origin_ns + start.time + steps[event.fault].end_ns,
         )
-        for it in events
-        if isinstance(it, FaultBegan)
+        for event in events
+        if isinstance(event, FaultBegan)
     ]
     entries = [
         msgspec.json.decode(line, type=Entry)
@@ -79,26 +81,32 @@ def audit(
         for line in journal.read_bytes().splitlines()
         if line.endswith(b"}")
     ]
-    found: dict[str, object] = {law: it for it in entries for law in violations(it, periods)}
-    found |= {f"{it.node} does not die by itself": it for it in events if isinstance(it, NodeDied)}
-    if missing := missing_work(entries, max(it.ended_ns for it in periods)):
+    found: dict[str, object] = {
+        law: entry for entry in entries for law in violations(entry, periods)
+    }
+    found |= {
+        f"{event.node} does not die by itself": event
+        for event in events
+        if isinstance(event, NodeDied)
+    }
+    if missing := missing_work(entries, max(period.ended_ns for period in periods)):
         found["everything works after healing"] = missing
     return found
 
 
 def violations(entry: Entry, periods: Sequence[Period]) -> Iterator[str]:
     """Yield the laws that ``entry`` violates."""
-    throughout = [it.fault for it in periods if it.covers(entry)]
+    throughout = [period.fault for period in periods if period.covers(entry)]
     earlier = [
-        it
-        for it in periods
-        if entry.node in it.fault.nodes and it.began_ns - JOURNAL_LAG_NS < entry.ended_ns
+        period
+        for period in periods
+        if entry.node in period.fault.nodes and period.began_ns - JOURNAL_LAG_NS < entry.ended_ns
     ]
-    kinds = {it.kind for it in throughout if entry.node in it.nodes}
+    kinds = {fault.kind for fault in throughout if entry.node in fault.nodes}
     match entry.kind:
         case "received":
-            kinds |= {it.kind for it in throughout if entry.detail in it.nodes}
-            if any((entry.detail, entry.node) in it.cuts for it in throughout):
+            kinds |= {fault.kind for fault in throughout if entry.detail in fault.nodes}
+            if any((entry.detail, entry.node) in fault.cuts for fault in throughout):
                 yield "nothing crosses a cut"
             if "connections:refuse" in kinds:
                 yield "a refusing link carries nothing"
@@ -109,13 +117,13 @@ def violations(entry: Entry, periods: Sequence[Period]) -> Iterator[str]:
             if "disk:read-only" in kinds:
                 yield "a read-only disk stores nothing"
         case "disk error":
-            causes = {it.fault.kind for it in earlier if entry.began_ns < it.ended_ns}
+            causes = {period.fault.kind for period in earlier if entry.began_ns < period.ended_ns}
             if CAUSES.get(entry.detail) not in causes:
                 yield "a disk has only the errors of its faults"
         case "lost":
             if entry.detail != "unsynced":
                 yield "synced data survive"
-            elif not any(it.fault.kind.startswith("power") for it in earlier):
+            elif not any(period.fault.kind.startswith("power") for period in earlier):
                 yield "only a power loss takes unsynced data"
         case "waited":
             if "pause" in kinds:
@@ -130,5 +138,8 @@ def missing_work(entries: Sequence[Entry], healed_ns: int) -> set[tuple[str, str
     """Return each node with a sender that it has not heard since then, or a thing not done."""
     nodes = ("n0", "n1", "n2")
     expected = {*permutations(nodes, 2), *product(nodes, ("stored", "waited"))}
-    later = (it for it in entries if it.began_ns > healed_ns)
-    return expected - {(it.node, it.detail if it.kind == "received" else it.kind) for it in later}
+    later = (entry for entry in entries if entry.began_ns > healed_ns)
+    return expected - {
+        (logged.node, logged.detail if logged.kind == "received" else logged.kind)
+        for logged in later
+    }

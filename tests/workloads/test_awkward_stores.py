@@ -29,7 +29,7 @@ from tests.workloads.awkward_stores import (
 from tests.workloads.flawed_stores import Store
 from tests.workloads.test_flaws import MAY_LAG
 
-_ALL: Final[list[tuple[str, dict[str, Any]]]] = [(it, {}) for it in WORKLOADS]
+_ALL: Final[list[tuple[str, dict[str, Any]]]] = [(workload, {}) for workload in WORKLOADS]
 _QUEUES: Final[list[tuple[str, dict[str, Any]]]] = [("total-queue", {})]
 _POLLED: Final = [*_QUEUES, ("kafka", {}), ("watch", {"workload_options": {"events-max": 1}})]
 FITS: Final = {

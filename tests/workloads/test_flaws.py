@@ -94,7 +94,9 @@ ALLOWED: Final = {
 
 REASONS: Final = IMPOSSIBLE | ALLOWED
 CAUGHT: Final = [
-    cell for cell in product(WORKLOADS, FLAWS) if not any(cell in it for it in REASONS.values())
+    cell
+    for cell in product(WORKLOADS, FLAWS)
+    if not any(cell in cells for cells in REASONS.values())
 ]
 
 
@@ -103,7 +105,9 @@ def catches(
 ) -> Iterator[bool]:
     """Yield whether the verdict is invalid, for the first ``runs`` in which the flaw does harm."""
     stores = (kind(workload, seed, **options) for seed in range(1, 100))
-    for store in islice((it for it in stores if it.fake.journal() and it.is_harmed), runs):
+    for store in islice(
+        (store for store in stores if store.fake.journal() and store.is_harmed), runs
+    ):
         yield isinstance(combine(store.fake.verdicts().values()), Invalid)
 
 
@@ -120,7 +124,9 @@ def test_no_proof_has_an_unanswered_read_even_without_time_to_shrink(
     history = pair_events(fake.journal())
     for verdict in fake.verdicts().values():
         for anomaly in verdict.anomalies if isinstance(verdict, Invalid) else ():
-            assert not any(is_unanswered_read(history.op(it)) for it in anomaly.evidence), anomaly
+            assert not any(is_unanswered_read(history.op(index)) for index in anomaly.evidence), (
+                anomaly
+            )
 
 
 @pytest.mark.full
@@ -164,10 +170,13 @@ def test_a_correct_store_is_valid(workload: str) -> None:
 
 _EVENTUAL: Final = {"consistency": "eventual"}
 MAY_LAG: Final[list[tuple[str, dict[str, Any]]]] = [
-    *((it, {}) for it in ("broadcast", "log", "kafka", "watch", "bank", "insert")),
-    *((it, {}) for it in ("long-fork", "sequential", "causal-reverse")),
-    *((it, {"consistency_model": "serializable"}) for it in ("append", "wr", "mini", "phantom")),
-    *((it, {"workload_options": _EVENTUAL}) for it in ("set", "set-full")),
+    *((name, {}) for name in ("broadcast", "log", "kafka", "watch", "bank", "insert")),
+    *((name, {}) for name in ("long-fork", "sequential", "causal-reverse")),
+    *(
+        (name, {"consistency_model": "serializable"})
+        for name in ("append", "wr", "mini", "phantom")
+    ),
+    *((name, {"workload_options": _EVENTUAL}) for name in ("set", "set-full")),
     ("counter", {"workload_options": {**_EVENTUAL, "decrements-percent": 50}}),
     ("wr", {"consistency_model": "read-committed"}),
 ]
@@ -219,7 +228,7 @@ class Overwrites(Workload):
     model = "cas-register"
 
     def calls(self, rng: random.Random) -> Iterator[Call]:
-        return (Write(rng.choice("ab"), it) if it % 50 else Read("a") for it in count())
+        return (Write(rng.choice("ab"), number) if number % 50 else Read("a") for number in count())
 
 
 class ReadsOnlyAtTheEnd(Overwrites):
@@ -255,7 +264,10 @@ def test_a_worker_makes_one_change_at_most_until_it_is_answered(workload: str | 
 def test_reads_that_a_workload_never_repeats_stay_unique() -> None:
     class NewKeys(Overwrites):
         def calls(self, rng: random.Random) -> Iterator[Call]:
-            return (Write("a", it) if rng.random() < 0.5 else Read(f"k{it}") for it in count())
+            return (
+                Write("a", number) if rng.random() < 0.5 else Read(f"k{number}")
+                for number in count()
+            )
 
     history = pair_events(Store(NewKeys(), 1, is_smart=True).fake.journal())
     calls = [op.call for op in history if op.invoked < HEALED_AT and op.call.key != "a"]
@@ -289,7 +301,9 @@ def test_no_key_is_spared_if_the_options_ask_for_keys_that_last() -> None:
 
 
 def test_the_page_has_the_table(golden: GoldenFiles) -> None:
-    marks = {cell: number for number, it in enumerate(REASONS.values(), start=1) for cell in it}
+    marks = {
+        cell: number for number, cells in enumerate(REASONS.values(), start=1) for cell in cells
+    }
     lines = [f"- **{name}**: {kind.__doc__}" for name, kind in FLAWS.items()]
     lines += ["", f"| workload | {' | '.join(FLAWS)} |", "|---" * (len(FLAWS) + 1) + "|"]
     for workload in WORKLOADS:
@@ -298,7 +312,7 @@ def test_the_page_has_the_table(golden: GoldenFiles) -> None:
     lines += ["", *(f"{number}. {reason}" for number, reason in enumerate(REASONS, start=1))]
     text, found = re.subn(
         r"(<!-- flaws -->\n).*?(<!-- end -->)",
-        lambda it: "\n".join((it[1], *lines, "", it[2])),
+        lambda table: "\n".join((table[1], *lines, "", table[2])),
         PAGE.read_text(encoding="utf-8"),
         flags=re.DOTALL,
     )

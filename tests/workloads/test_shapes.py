@@ -61,7 +61,7 @@ def test_stock_shape_concerns_form_only(workload: str, call: Call, right: Any, w
         (set[int], {1}, {"a"}),
         (dict[str, list[int]], {"a": [1]}, {"a": 1}),
         (tuple[str, int], ["a", 1], ["a"]),
-        (Shape("[a, b]", "a pair", lambda it: len(it) == 2), [1, 2], 1),
+        (Shape("[a, b]", "a pair", lambda pair: len(pair) == 2), [1, 2], 1),
     ],
 )
 def test_type_is_a_shape(declared: Any, right: object, wrong: object) -> None:

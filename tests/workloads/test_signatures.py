@@ -42,7 +42,7 @@ class SometimesStale(Store):
     def serve(self, request: Request) -> Outcome | None:
         if not (request.call.read_only and self._rng.random() < 0.3):
             return super().serve(request)
-        older = {key: it.before.get(key) for it in self.log for key in keys_of(it.call)}
+        older = {key: entry.before.get(key) for entry in self.log for key in keys_of(entry.call)}
         return execute(older, request.call)
 
 
@@ -122,7 +122,7 @@ def test_a_change_that_some_final_read_shows_is_not_lost() -> None:
             ("last second", "set-full", STALE_READ),
             ("last second", "register", STALE_READ),
             ("garbage", "append", STALE_READ),
-            *(("drops", it, STALE_READ) for it in ("bank", "monotonic", "kafka", "counter")),
+            *(("drops", name, STALE_READ) for name in ("bank", "monotonic", "kafka", "counter")),
             ("stale and drops", "monotonic", STALE_READ),
             ("stale and loses", "set-full", STALE_READ),
             ("twice", "counter", LOST_WRITE),

@@ -73,5 +73,9 @@ def _code_of(source: str, original: CodeType) -> CodeType:
     padding = "\n" * (original.co_firstlineno - 2)
     code = compile(f"{padding}class {owner}:\n{source}", original.co_filename, "exec")
     for name in (owner, method):
-        code = next(it for it in code.co_consts if isinstance(it, CodeType) and it.co_name == name)
+        code = next(
+            const
+            for const in code.co_consts
+            if isinstance(const, CodeType) and const.co_name == name
+        )
     return code

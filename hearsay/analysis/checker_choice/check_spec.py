@@ -400,7 +400,7 @@ def _spec_for_workload(
         workload = catalogue.workload(workload, settings)
     except BadSetting as error:
         raise BadOption("--option", str(error)) from error
-    # Other histories are spared the checks that a run did enough.
+    # Only a run is checked for having tested enough.
     checkers = [it for it in catalogue.all_checkers(workload) if is_run or not it.needs_run]
     return CheckSpec(
         name=f"--workload {name}",

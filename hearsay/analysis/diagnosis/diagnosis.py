@@ -104,11 +104,11 @@ def add_diagnoses(
     # A value that was there before the run, or the reply to another client's call, can pass for an
     # old value of this key.  The count of lost writes would then be fiction.
     has_loss = any(anomaly.severity is Severity.LOSS for anomaly in diagnosed)
-    is_count_doubtful = has_loss or any(anomaly.hint for anomaly in unwritten)
+    is_count_uncertain = has_loss or any(anomaly.hint for anomaly in unwritten)
     return replace(
         verdict,
-        loss="" if is_count_doubtful else verdict.loss,
-        anomalies=tuple(map(_with_doubt_about_answers, diagnosed)),
+        loss="" if is_count_uncertain else verdict.loss,
+        anomalies=tuple(map(_with_hint_at_garbled_answers, diagnosed)),
     )
 
 
@@ -211,7 +211,7 @@ def _apply_diagnosis(diagnosis: Diagnosis, anomaly: Anomaly, *, is_leading: bool
     )
 
 
-def _with_doubt_about_answers(anomaly: Anomaly) -> Anomaly:
+def _with_hint_at_garbled_answers(anomaly: Anomaly) -> Anomaly:
     if anomaly.hint or anomaly.severity is not Severity.LOSS:
         return anomaly
     hint = (

@@ -11,7 +11,7 @@ from hearsay.histories.text.formatting import join_sentences
 
 
 def with_refusals(verdicts: Mapping[str, Verdict], events: Iterable[Event]) -> dict[str, Verdict]:
-    """Make the latest refusal the diagnosis of each anomaly after it; begin doubts with it."""
+    """Name the latest refusal in each anomaly after it, and in each inconclusive verdict."""
     refusals = [it for it in events if type(it) is Note and it.topic == "refusal"]
     return {name: _verdict_after(refusals, verdict) for name, verdict in verdicts.items()}
 

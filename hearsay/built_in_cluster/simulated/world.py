@@ -52,11 +52,13 @@ class SimulatedWorld(InMemory, Simulator[SimulatedPlan]):
         argv = ("hearsay", "simulate", "--seeds", f"{seed}..{seed}", *as_arguments(given))
         return shlex.join(argv if self._explore == RANDOM else (*argv, "--explore", self._explore))
 
-    def plan_again(self, run: RunDirectory, future: RunOptions | None = None) -> SimulatedPlan:
+    def plan_again(
+        self, run: RunDirectory, continuation: RunOptions | None = None
+    ) -> SimulatedPlan:
         """Return the plan of a simulated run, or one that approximates a live run."""
         record = run.read_record()
         plan = read_plan(run) if record.is_simulated else plan_from_live_run(run, record)
-        return replace(plan, options=future or plan.options)
+        return replace(plan, options=continuation or plan.options)
 
     def simplify(self, store: RunStore, run: RunDirectory, options: ShrinkOptions) -> Shrunk:
         return simplify_simulated(self, store, run, options)

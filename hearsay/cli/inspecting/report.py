@@ -39,7 +39,7 @@ def open_report(target: str, store: Path, *, model: str | None, workload: str | 
 
 def open_in_browser(report: Path, console: Console) -> None:
     """Open ``report`` in a browser, or say that there is none."""
-    # The browser inherits standard output, where its remarks would spoil the JSON.
+    # The browser inherits standard output, where its remarks would corrupt the JSON.
     sys.stdout.flush()
     output = os.dup(1)
     os.dup2(2, 1)

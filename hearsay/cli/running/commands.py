@@ -356,13 +356,13 @@ def replay(
     continuation has the same planned faults, but different calls, timing and fault targets. That
     shows how close a valid run came to failing.
     """
-    from hearsay.cli.running.futures import run_futures
+    from hearsay.cli.running.continuations import run_continuations
     from hearsay.cli.running.replay import debug_run, replay_and_inspect, replay_run
 
     first = _find_for_rerun(run, store, system)
     in_machine = first.read_record().options.deterministic and not simulated
-    has_futures = then is not None or (until is not None and not in_machine)
-    if jobs and not has_futures:
+    has_continuations = then is not None or (until is not None and not in_machine)
+    if jobs and not has_continuations:
         raise BadOption(
             "--jobs", "a replay is a single run; leave it out, or add --until and --then"
         )
@@ -378,8 +378,8 @@ def replay(
         raise BadOption("--exec", "it stops the run, so it cannot be combined with --then")
     if command is not None and (until is None or not in_machine):
         raise BadOption("--exec", "it needs --until, and a run made with --deterministic")
-    if has_futures:
-        raise typer.Exit(run_futures(first, store, until=until, then=then, jobs=jobs))
+    if has_continuations:
+        raise typer.Exit(run_continuations(first, store, until=until, then=then, jobs=jobs))
     if until is not None:
         raise typer.Exit(replay_and_inspect(first, store, until, command or ""))
     raise typer.Exit(replay_run(first, store, in_simulator=simulated))
@@ -407,7 +407,7 @@ def bisect(
     with other seeds and without new faults. The run's report then shows how many of these
     continuations fail. This takes 20 runs or more. If you press Ctrl-C, the counts so far are kept.
     """
-    from hearsay.cli.running.futures import bisect_run
+    from hearsay.cli.running.continuations import bisect_run
 
     failed = _find_for_rerun(run, store, system)
     raise typer.Exit(bisect_run(failed, store, anomaly=anomaly, jobs=jobs))

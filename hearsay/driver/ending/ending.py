@@ -9,8 +9,8 @@ from hearsay.base.units import SECOND, Nanos
 from hearsay.driver.caller import Caller
 from hearsay.driver.effects import AwaitCatchUp, ProbeConnectivity
 from hearsay.driver.ending.final_reads import FinalReads
-from hearsay.driver.ending.prober import Prober
 from hearsay.driver.ending.recovery import RecoveryTracker
+from hearsay.driver.ending.recovery_calls import RecoveryCalls
 from hearsay.driver.ending.recovery_limit import RecoveryLimit
 from hearsay.driver.in_flight import CallInFlight
 from hearsay.driver.options import DriverOptions
@@ -70,7 +70,7 @@ class Ending:
         workload = caller.generator
         self._workload = workload.inner if isinstance(workload, Stagger) else workload
         """The rest of the workload's calls, without the limit on their rate."""
-        self._prober: Prober | None = None
+        self._recovery_calls: RecoveryCalls | None = None
         self._final_reads: FinalReads | None = None
         self._is_connected = False
         self._connectivity_error: str | None = None
@@ -95,8 +95,8 @@ class Ending:
         self, process: ProcessId, call: CallInFlight, outcome: Outcome, node: str
     ) -> None:
         """Record the end of a call, which ``node`` has answered if it has succeeded."""
-        if self._prober is not None:
-            self._prober.record_call(process, outcome)
+        if self._recovery_calls is not None:
+            self._recovery_calls.record_call(process, outcome)
         elif self._final_reads is not None and type(outcome) is Ok:
             self._final_reads.record_answer(call, outcome, node)
 
@@ -185,20 +185,20 @@ class Ending:
         # Other keys take turns with it, since that one key may be all that is broken.
         kind = kind_of(first.call)
         others = [read for read in self._read_back.latest_reads() if kind_of(read) == kind]
-        prober = self._begin_probing(Phase.READING, self.limit.reads_deadline)
+        calls = self._begin_recovery_calls(Phase.READING, self.limit.reads_deadline)
 
         def is_awaited() -> bool:
             if state.has_expired:
                 return False
-            if prober.has_succeeded:
-                return recovery.lacks_reads(prober.began, kind)  # Another node may still start.
+            if calls.has_succeeded:
+                return recovery.lacks_reads(calls.began, kind)  # Another node may still start.
             # One try is enough if no node has to serve such reads, as when a majority is dead.
-            return not prober.has_failed or recovery.expects(kind)
+            return not calls.has_failed or recovery.expects(kind)
 
-        yield from prober.probe(Repeat(Calls([first.call, *others])), is_awaited)
-        self._prober = None
-        self._has_served_read = prober.has_succeeded
-        self._awaited_read_in_vain = state.has_expired and not prober.has_succeeded
+        yield from calls.make(Repeat(Calls([first.call, *others])), is_awaited)
+        self._recovery_calls = None
+        self._has_served_read = calls.has_succeeded
+        self._awaited_read_in_vain = state.has_expired and not calls.has_succeeded
 
     def _read_finally(self, *, is_last: bool) -> Waiting:
         state, pause_ns = self._state, self._options.final_pause
@@ -225,7 +225,7 @@ class Ending:
         """Go on with the workload, gently, until ``RecoveryTracker`` awaits no more calls."""
         state, limit, recovery = self._state, self.limit, self._recovery
         limit.begin_changes()
-        prober = self._begin_probing(Phase.RECOVERING, limit.deadline)
+        calls = self._begin_recovery_calls(Phase.RECOVERING, limit.deadline)
 
         def is_awaited() -> bool:
             limit.report_violation()
@@ -236,14 +236,14 @@ class Ending:
             if not only_kinds and recovery.awaits_rates(state.now, limit.deadline):
                 return True
             return recovery.awaits_calls(
-                first_op=prober.first_op,
+                first_op=calls.first_op,
                 next_op=self._processes.next_op,
-                only_failing=state.now >= prober.began + GRACE_NS,
+                only_failing=state.now >= calls.began + GRACE_NS,
                 only_kinds=only_kinds,
             )
 
-        yield from prober.probe(self._workload, is_awaited)
-        self._prober = None
+        yield from calls.make(self._workload, is_awaited)
+        self._recovery_calls = None
         self._workload = self._caller.generator  # It must not write the same values again.
 
     def _needs_final_reads(self) -> bool:
@@ -269,9 +269,9 @@ class Ending:
         while self._awaits_lag_result and not state.has_expired:
             yield
 
-    def _begin_probing(self, phase: Phase, deadline: Nanos) -> Prober:
+    def _begin_recovery_calls(self, phase: Phase, deadline: Nanos) -> RecoveryCalls:
         self._state.enter(phase, deadline)
-        self._prober = Prober(
+        self._recovery_calls = RecoveryCalls(
             state=self._state,
             processes=self._processes,
             caller=self._caller,
@@ -279,7 +279,7 @@ class Ending:
             limit=self.limit,
             expire_calls=self._expire_calls,
         )
-        return self._prober
+        return self._recovery_calls
 
     def _final_reads_interval(self) -> tuple[Nanos | None, Nanos | None]:
         reads = self._final_reads

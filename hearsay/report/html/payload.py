@@ -524,7 +524,7 @@ def payload_of(
         "ops": ops_payload(sample, evidence, data.routes, elements),
         "faults": faults_payload(data.history.faults, end_ns),
         "series": series_payload(columns, began_ns, end_ns),
-        "futures": _futures(data.bisection) if data.bisection else None,
+        "continuations": _continuations(data.bisection) if data.bisection else None,
         "unavailable": [[window.began, window.ended] for window in unavailable],
         "anomalies": anomalies_payload(anomalies, data.history, end_ns),
         "cause": cause_position(data.verdict),
@@ -534,7 +534,7 @@ def payload_of(
     }
 
 
-def _futures(bisection: Bisection) -> Json:
+def _continuations(bisection: Bisection) -> Json:
     return {
         "points": [
             {"at": it.at_ns, "failed": it.failed, "decided": it.decided}

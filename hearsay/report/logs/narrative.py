@@ -259,8 +259,8 @@ def _arrow_line(arrow: Arrow, nodes: Collection[str]) -> LogLine:
     if arrow.target in nodes and arrow.arrived is not None:
         at_ns, who, action = arrow.arrived, arrow.target, f"receives from {arrow.source}"
     else:
-        doubt = " (not seen to arrive)" if arrow.arrived is None else ""
-        at_ns, who, action = arrow.departed, arrow.source, f"sends to {arrow.target}{doubt}"
+        remark = " (not seen to arrive)" if arrow.arrived is None else ""
+        at_ns, who, action = arrow.departed, arrow.source, f"sends to {arrow.target}{remark}"
     text = f"{action}: {printable(arrow.text)}"
     return LogLine(at=Nanos(at_ns), source="messages", who=who, text=text)
 

@@ -284,30 +284,8 @@ class LiveRun(RunListener):
         events: list[Event] = []
         calls: dict[ProcessId, Call] = {}
         for effect in effects:
-            match effect:
-                case WriteEvent(event=Completed() as completed):
-                    events += self._completion_events(completed)
-                case WriteEvent():
-                    events.append(effect.event)
-                case Dispatch():
-                    calls[effect.process] = effect.call
-                case OpenClient(process=process, node_index=node_index):
-                    self._clients[process] = self._system.client(process, node_index)
-                case CloseClient(process=process):
-                    calls.pop(process, None)
-                    self._close_client(process)
-                case Inject() | Undo() | HealCluster() | ProbeConnectivity() | AwaitCatchUp():
-                    if type(effect) is Inject:
-                        self._has_injected = True
-                    self._steps.put_nowait(effect)
-                case ExpediteUndo():
-                    self._system.nodes.skip_start_wait.set()
-                case WaitUntil(time=time):
-                    self._wait_until = time
-                case Finished(abort_reason=abort_reason):
-                    self._abort_reason = abort_reason
-                case _:
-                    assert_never(effect)
+            self._apply_effect(effect, events, calls)
+
         self._journal.write(*events)
 
         sent_ns = monotonic_ns()
@@ -316,6 +294,36 @@ class LiveRun(RunListener):
             self._record_route(process)
         for event in events:
             self._watcher.on_event(event)
+
+    def _apply_effect(
+        self, effect: Effect, events: list[Event], calls: dict[ProcessId, Call]
+    ) -> None:
+        """Perform ``effect``, or add it to the ``events`` or the ``calls`` of its batch."""
+        match effect:
+            case WriteEvent(event=Completed() as completed):
+                events += self._completion_events(completed)
+            case WriteEvent():
+                events.append(effect.event)
+            case Dispatch():
+                calls[effect.process] = effect.call
+            case OpenClient(process=process, node_index=node_index):
+                self._clients[process] = self._system.client(process, node_index)
+            case CloseClient(process=process):
+                calls.pop(process, None)
+                self._close_client(process)
+            case Inject():
+                self._has_injected = True
+                self._steps.put_nowait(effect)
+            case Undo() | HealCluster() | ProbeConnectivity() | AwaitCatchUp():
+                self._steps.put_nowait(effect)
+            case ExpediteUndo():
+                self._system.nodes.skip_start_wait.set()
+            case WaitUntil(time=time):
+                self._wait_until = time
+            case Finished(abort_reason=abort_reason):
+                self._abort_reason = abort_reason
+            case _:
+                assert_never(effect)
 
     def _record_route(self, process: ProcessId) -> None:
         client = self._clients.get(process)

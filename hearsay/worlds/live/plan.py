@@ -103,11 +103,13 @@ def resolve(
     workload = workload_of(options, objects)
     if schedule is None:
         schedule = plan_faults(options, catalogue)
+
     _check_system_fits(system, options, workload)
     try:
         catalogue.check(schedule)
     except MalformedSchedule as error:
         raise BadOption("--system", f"the schedule does not fit: {error}") from error
+
     options = _with_declarations(options, system, workload)
     return LivePlan(
         options=options,
@@ -141,12 +143,15 @@ def with_images(plan: LivePlan) -> LivePlan:
     directory = system_directory(plan.options.system)
     images = {name: load_image(str(source), directory) for name, source in sources.items()}
     digests = {name: image.digest for name, image in images.items()}
+
+    # A run that is repeated has the digests of its original among its options.
     for name, digest in digests.items():
         if (recorded := plan.options.images.get(name, digest)) != digest:
             raise BadInput(
                 f"the image {sources[name]} is {digest:.19}, but the run used {recorded:.19};"
                 f" restore that, or test the new image by adding --system {plan.options.system}"
             )
+
     if images and not plan.options.deterministic:  # A machine has its own kernel.
         require_sandbox()
     return dataclasses.replace(plan, options=replace(plan.options, images=digests), images=images)

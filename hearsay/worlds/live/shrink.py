@@ -112,7 +112,8 @@ def simplify_live(
 
     def on_trial(state: ShrinkResult) -> None:
         nonlocal message
-        if not (trials := state.total.completed + len(state.errors)):
+        trials = state.total.completed + len(state.errors)
+        if not trials:
             size = describe_size(state.original)
             options.on_note(f"Shrinking a run with {size}. Ctrl-C keeps the smallest so far.")
         best = "none has failed" if state.best is None else f"best: {describe_size(state.best)}"
@@ -202,11 +203,13 @@ def shrink_live(
     options = plan.options
     symptom = violation_timing(anomaly, verdicts, read_journal(run.journal).events)
     assert symptom is not None
+
     seed = machine_settings(options.machine, options.seed).seed if options.deterministic else None
     search = LiveSearch(original, symptom, partial(_is_supported, plan, original), seed)
     jobs = jobs or (cpu_count() if options.deterministic else default_jobs())
     if overrides(plan.system, "address"):
         jobs = 1  # Trials would share nodes that run elsewhere, and a killed worker heals nothing.
+
     state = ShrinkResult(
         anomaly=anomaly,
         original=original,
@@ -240,6 +243,7 @@ def shrink_live(
             end_reason = str(ended)
         except KeyboardInterrupt:
             end_reason = "it was interrupted"
+
         if trials.errors and not search.total.completed:
             raise EnvironmentFailure(f"no trial reached a verdict: {trials.errors[-1]}")
         return replace(result.update(search, trials), end_reason=end_reason)
@@ -304,12 +308,14 @@ class _TrialScheduler:
         self.errors: list[str] = []
         self.end_reason = ""
         self._is_late = False
+        """True once the rest of the budget is needed to measure how often the best run fails."""
         self._search = search
         self._seconds = seconds
         self._runs_max = runs_max
         self._jobs = jobs
         self._deadline_s = monotonic_seconds() + seconds
         self._overhead_s = 0.0
+        """How much longer a trial takes than its time under load."""
         self._consecutive_errors = 0
 
     def __iter__(self) -> Self:
@@ -317,27 +323,41 @@ class _TrialScheduler:
 
     def __next__(self) -> LiveTrial:
         runs_left = self._runs_max - self._search.total.started
-        best = self._search.best
-        trial_s = 0 if best is None else best.time_ns / 1e9 + self._overhead_s
-        # One round more, since the trials under way must end first.
-        measuring_s = trial_s * (math.ceil(self._search.measurements / self._jobs) + 1)
-        if runs_left <= min(self._search.measurements, self._runs_max // 2):
-            self.end_reason, self._is_late = "it reached the limit of --runs", True
-        elif self._deadline_s - monotonic_seconds() < min(measuring_s, self._seconds / 2):
-            self.end_reason, self._is_late = _OUT_OF_BUDGET, True
-        if runs_left <= 0 or (trial := self._search.propose(measure_only=self._is_late)) is None:
+        self._keep_budget_for_measuring(runs_left)
+        if runs_left <= 0:
             raise StopIteration
-        end_s = monotonic_seconds() + trial.candidate.time_ns / 1e9 + self._overhead_s
+        trial = self._search.propose(measure_only=self._is_late)
+        if trial is None:
+            raise StopIteration
+
+        end_s = monotonic_seconds() + self._expected_s(trial.candidate)
         if self._jobs == 1 and end_s > self._deadline_s:  # No other process could stop this trial.
             raise _SearchStopped(_OUT_OF_BUDGET)
         return trial
+
+    def _keep_budget_for_measuring(self, runs_left: int) -> None:
+        """End the search once the last measurements need the rest, but at most half of all."""
+        best, measurements = self._search.best, self._search.measurements
+        trial_s = 0 if best is None else self._expected_s(best)
+        # One round more, since the trials under way must end first.
+        measuring_s = trial_s * (math.ceil(measurements / self._jobs) + 1)
+
+        if runs_left <= min(measurements, self._runs_max // 2):
+            self.end_reason, self._is_late = "it reached the limit of --runs", True
+        elif self._deadline_s - monotonic_seconds() < min(measuring_s, self._seconds / 2):
+            self.end_reason, self._is_late = _OUT_OF_BUDGET, True
+
+    def _expected_s(self, candidate: Candidate) -> float:
+        return candidate.time_ns / 1e9 + self._overhead_s
 
     def record(self, trial: LiveTrial, outcome: _TrialOutcome) -> None:
         self._consecutive_errors = self._consecutive_errors + 1 if outcome.error else 0
         if outcome.error:
             self.errors.append(outcome.error)
             return
+
         overhead_s = outcome.seconds - trial.candidate.time_ns / 1e9
+        # The estimate rises at once, but falls only by half the difference.
         self._overhead_s = max(overhead_s, (self._overhead_s + overhead_s) / 2)
         if outcome.run is not None:
             self.failed.setdefault(trial.candidate, outcome.run)
@@ -364,17 +384,20 @@ class _BestRunStore:
         """Store what the search has found, and return its state."""
         state = replace(self._state, errors=tuple(trials.errors))
         if (best := search.best) is not None:
-            fresh = search.counts_for(best, is_fresh=True)
-            counts = search.counts_for(best, is_fresh=bool(fresh.completed))
+            # Fresh trials give a fairer rate than those by which the search chose this candidate.
+            is_measured = search.counts_for(best, is_fresh=True).completed > 0
+            counts = search.counts_for(best, is_fresh=is_measured)
             options = trials.failed[best].read_record().options
             test = pytest_file(
                 options, best, state.anomaly, counts, repository_root() or Path.cwd()
             )
+
             if best != state.best:
                 state = replace(state, best=best, run=self._save(trials.failed[best], best, test))
             with wrap_os_errors(self._stored[-1].path):
                 self._stored[-1].write_test(test)
-            state = replace(state, best_counts=counts, is_measured=bool(fresh.completed))
+            state = replace(state, best_counts=counts, is_measured=is_measured)
+
         self._state = state
         while state.run is not None and len(self._stored) > 1:
             self._store.delete(self._stored.pop(0))
@@ -449,19 +472,24 @@ def _is_supported(plan: LivePlan, original: Candidate, candidate: Candidate) -> 
     """
     system = plan.system
     sizes = (system.defaults.nodes or OPTIONS["nodes"].default, *system.campaign.nodes)
-    if candidate.node_count != original.node_count and (
-        has_fixed_size(system) or candidate.node_count not in sizes
-    ):
+    may_have_size = not has_fixed_size(system) and candidate.node_count in sizes
+    if candidate.node_count != original.node_count and not may_have_size:
         return False
-    new, old = (set(names_in(step.fault for step in it.steps)) for it in (candidate, original))
-    if not all(map(system.campaign.allows, new - old)):
+
+    new_kinds = _fault_names(candidate) - _fault_names(original)
+    if not all(map(system.campaign.allows, new_kinds)):
         return False
+
     try:
         check_against_cluster(candidate.schedule, node_names(options_of(plan.options, candidate)))
         plan.catalogue.check(candidate.schedule)
     except (MalformedSchedule, EnvironmentFailure):
         return False
     return True
+
+
+def _fault_names(candidate: Candidate) -> set[str]:
+    return set(names_in(step.fault for step in candidate.steps))
 
 
 @contextmanager

@@ -617,6 +617,7 @@ class LiveSystem:
                 text = f"faults could not reach the {resource.value}: {reason}"
                 yield Note(time=now, text=text, topic="bypass")
 
+        # ``None`` means that the run could not tell whether a resource was used.
         measured = {
             Resource.FILES: self.disks.has_written,
             Resource.CLOCKS: self._clocks.were_read_since(self._set_up_ns),

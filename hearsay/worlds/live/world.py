@@ -56,13 +56,13 @@ class LiveWorld(World[LivePlan]):
             options = options_for_schedule(options, load_catalogue(options))
         return command_for(options, with_settings(load_system(options.system), options.settings))
 
-    def plan_again(self, run: RunDirectory, future: RunOptions | None = None) -> LivePlan:
+    def plan_again(self, run: RunDirectory, continuation: RunOptions | None = None) -> LivePlan:
         record = run.read_record()
-        options = future or record.options
+        options = continuation or record.options
         if not options.deterministic:
             return resolve(options, read_run_schedule(run, options))
         machine = read_machine(run)
-        if future is not None:  # A future goes on where Ctrl-C has ended the original.
+        if continuation is not None:  # A continuation goes on where Ctrl-C has ended the original.
             machine = structs.replace(machine, interrupt_ns=None)
         plan = replace(resolve(options, machine.plan), original=machine)
         # ``hearsay run`` cannot make a run that has branches.
@@ -120,10 +120,10 @@ def _run_in_thread(coroutine: Coroutine[Any, Any, T]) -> T:
         return await started.result()
 
     with ThreadPoolExecutor(1, "hearsay run") as pool:
-        future = pool.submit(run_in_loop, main())
+        job = pool.submit(run_in_loop, main())
         try:
-            return future.result()
+            return job.result()
         finally:
-            if not future.done():  # Ctrl-C: stop the nodes.  Leaving the pool waits for that.
+            if not job.done():  # Ctrl-C: stop the nodes.  Leaving the pool waits for that.
                 task = started.result()
                 task.get_loop().call_soon_threadsafe(task.cancel)

@@ -60,5 +60,5 @@ def test_client_program_reports_a_version() -> None:
 
 def test_outcomes_differ_by_their_answers_and_not_by_their_versions() -> None:
     outcomes = [Ok(3, version=9), Ok(3), Ok(4, version=9)]
-    assert [it == Ok(3, version=8) for it in outcomes] == [True, True, False]
-    assert [it != Ok(3, version=8) for it in outcomes] == [False, False, True]
+    assert [outcome == Ok(3, version=8) for outcome in outcomes] == [True, True, False]
+    assert [outcome != Ok(3, version=8) for outcome in outcomes] == [False, False, True]

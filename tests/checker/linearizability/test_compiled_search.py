@@ -99,7 +99,9 @@ def test_the_searches_agree_on_long_histories_with_rare_writes_and_slow_calls(se
         else:
             seen = rng.randrange(3) if rng.random() < wrong_share else held
             steps.append((Read("x"), Ok(seen), span))
-    ops = [op_of(at, at, *step) for at, step in enumerate(sorted(steps, key=lambda it: it[2]))]
+    ops = [
+        op_of(at, at, *step) for at, step in enumerate(sorted(steps, key=lambda entry: entry[2]))
+    ]
     expected = type(search_breadth_first(ops, MODEL, Budget())) if wrong_share else Linearizable
     assert type(search_compiled(ops, MODEL, Budget())) is expected
     assert type(DepthFirstSearch(ops, MODEL).run(Budget())) is expected

@@ -51,7 +51,7 @@ def test_the_breadth_first_search_refutes_where_many_calls_have_crashed() -> Non
 def test_calls_that_took_effect_as_they_began_are_decided_however_late_they_returned() -> None:
     items = [n * n % 7 for n in range(40)]
     lines = [f"{n}: enqueue q {item} [{n}, {100 - n}]" for n, item in enumerate(items)]
-    lines += [f"{n}: dequeue q -> {it} [{200 + n}, {200 + n}]" for n, it in enumerate(items)]
+    lines += [f"{n}: dequeue q -> {item} [{200 + n}, {200 + n}]" for n, item in enumerate(items)]
     verdict = check(parse_history("\n".join(lines)), Queue(), budget=Budget(states_max=5_000))
     assert isinstance(verdict, Valid)
 

@@ -44,8 +44,9 @@ def _legend(facts: Facts, who: str, process: str, text: str) -> bool:
         and isinstance(op.outcome, Ok) != text.endswith(("(failed)", "(unknown)"))
         and all(
             any(
-                (it.is_write, it.key) == (verb != "read", key) and is_shown_as(it.value, value)
-                for it in remaining
+                (access.is_write, access.key) == (verb != "read", key)
+                and is_shown_as(access.value, value)
+                for access in remaining
             )
             for verb, key, value in shown
         )
@@ -56,8 +57,8 @@ def _has_in_order(facts: Facts, who: str, *wanted: Step) -> bool:
     """Return whether one transaction has these steps in this order, perhaps among others."""
     return any(
         all(
-            it[:2] == step[:2] and is_shown_as(it.value, str(step.value))
-            for it, step in zip(chosen, wanted, strict=True)
+            access[:2] == step[:2] and is_shown_as(access.value, str(step.value))
+            for access, step in zip(chosen, wanted, strict=True)
         )
         for op in facts.ops(who)
         for chosen in combinations(steps(op), len(wanted))
@@ -67,7 +68,7 @@ def _has_in_order(facts: Facts, who: str, *wanted: Step) -> bool:
 def _op_read(facts: Facts, index: str, key: str, text: str) -> tuple[str, ...]:
     """Return the elements of the list that an operation read, if ``text`` shows it."""
     reads = facts.reads([facts.history.op(int(index))], key)
-    return max((elements(it) for it in reads if is_shown_as(it, text)), key=len, default=())
+    return max((elements(read) for read in reads if is_shown_as(read, text)), key=len, default=())
 
 
 def _append_order(facts: Facts, *groups: str) -> bool:
@@ -126,7 +127,9 @@ def _missed(facts: Facts, *groups: str) -> bool:
 
 
 def _reads_from(facts: Facts, reader: str, key: str, writer: str) -> bool:
-    seen = {element for it in facts.reads(reader, key) for element in (*elements(it), it)}
+    seen = {
+        element for answer in facts.reads(reader, key) for element in (*elements(answer), answer)
+    }
     return not seen.isdisjoint(facts.writes(writer, key))
 
 
@@ -154,7 +157,7 @@ def _differ(facts: Facts, *groups: str) -> bool:
 
 def _misordered(facts: Facts, *groups: str) -> bool:
     one, first, key, second, other, text, _, relation, _ = groups
-    lists = [elements(it) for it in facts.reads(other, key) if is_shown_as(it, text)]
+    lists = [elements(answer) for answer in facts.reads(other, key) if is_shown_as(answer, text)]
     return _has_in_order(facts, one, Step(True, key, first), Step(True, key, second)) and any(
         second in seen and first in seen[seen.index(second) :] for seen in lists
     ) == (relation == "before")
@@ -168,7 +171,9 @@ def _in_session(facts: Facts, process: str, key: str, text: str) -> bool:
 
     def positions(who: str) -> list[int]:
         written = facts.writes(who, key)
-        return [longest.index(it) if it in longest else len(longest) for it in written]
+        return [
+            longest.index(element) if element in longest else len(longest) for element in written
+        ]
 
     if "shorter list" in text:
         is_true = min(map(len, second)) < max(map(len, first))
@@ -179,7 +184,9 @@ def _in_session(facts: Facts, process: str, key: str, text: str) -> bool:
     elif "did not land" in text:
         is_true = min(positions("T2")) < max(map(len, first))
     else:
-        known = [(it,) for it in facts.writes("T1", key)] if "had written" in text else first
+        known = (
+            [(element,) for element in facts.writes("T1", key)] if "had written" in text else first
+        )
         is_true = any(a != b for a, b in product(known, second))
     return is_true and str(other.session) == process == str(one.process) and one.index < other.index
 
@@ -188,7 +195,7 @@ def _witnesses(facts: Facts, writes: Sequence[Op]) -> Iterator[Op]:
     """Yield the operations of the proof that read a value which only one of ``writes`` wrote."""
     for write, op in product(writes, facts.evidence):
         for key in {step.key for step in steps_of(write.call)}:
-            seen = {each for it in facts.reads([op], key) for each in elements(it)}
+            seen = {each for answer in facts.reads([op], key) for each in elements(answer)}
             if any(list(facts.writers(key, value)) == [write] for value in seen):
                 yield op
 
@@ -200,7 +207,7 @@ def _missed_write(facts: Facts, *groups: str) -> bool:
     writes = [op for op in facts.ops(writer) if value in facts.writes([op], key)]
     seen = facts.reads([read], key)
     if absent:
-        is_missed = absent == value and any(value not in elements(it) for it in seen)
+        is_missed = absent == value and any(value not in elements(answer) for answer in seen)
     else:
         sources = facts.writers(key, older)
         initial = describe_value(facts.history.initial.contents.get(key))
@@ -364,7 +371,10 @@ CLAIMS: Final = (
     claim(
         "<who> read <key> -> <seen>, which has <value> twice",
         lambda f, who, key, text, value: (
-            any(is_shown_as(it, text) and it.count(value) > 1 for it in f.reads(who, key))
+            any(
+                is_shown_as(answer, text) and answer.count(value) > 1
+                for answer in f.reads(who, key)
+            )
             and len(f.writers(key, value)) <= 1
         ),
     ),

@@ -239,7 +239,10 @@ def with_deletes_and_scans(seeds: range) -> Counter[str]:
         broken = [model for model, holds in truth.items() if not holds]
         kept = [model for model, holds in truth.items() if holds]
         # Most errors would be at the border between the models that hold and those that do not.
-        border = [*weakest_of(broken), *(it for it in strongest_without(broken) if it in kept)]
+        border = [
+            *weakest_of(broken),
+            *(model for model in strongest_without(broken) if model in kept),
+        ]
         for model in dict.fromkeys([*border, *rng.sample(sorted(truth), 2)]):
             verdict = check_exported(history, workload="wr", consistency_model=model)
             counts[type(verdict).__name__] += 1

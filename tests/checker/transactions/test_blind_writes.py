@@ -215,7 +215,7 @@ def test_the_note_does_not_blame_what_only_a_guessed_writer_breaks() -> None:
 @pytest.mark.parametrize("stale", [STALE, FORGOTTEN, DISAGREEING])
 def test_a_stale_read_neither_hides_nor_feigns_broken_isolation(stale: str) -> None:
     alone, both = (
-        {it.kind for it in broken(text, "strict-serializable").anomalies}
+        {anomaly.kind for anomaly in broken(text, "strict-serializable").anomalies}
         for text in (stale, stale + SKEW_WITHOUT_CYCLE)
     )
     assert "no-serial-order" not in alone

@@ -198,7 +198,9 @@ def test_final_read_of_nil_needs_a_delete_that_can_come_last(
     values = ("[[:w 1 1]]", "[[:r 1 1] [:delete 1] [:w 2 1]]", "[[:r 2 1] [:w 1 2]]")
     calls = [*(f":value {value}" for value in values), f":final? true, :value [[:r 1 {last}]]"]
     lines = (
-        f"{{:type :{it}, :process 0, :f :txn, {call}}}" for call in calls for it in ("invoke", "ok")
+        f"{{:type :{kind}, :process 0, :f :txn, {call}}}"
+        for call in calls
+        for kind in ("invoke", "ok")
     )
     (path := tmp_path / "history.edn").write_text("\n".join(lines))
     result = hearsay.check(path, workload="wr", consistency_model="serializable")

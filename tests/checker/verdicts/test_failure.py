@@ -44,7 +44,7 @@ LOSS = found("loss", Severity.LOSS, 5)
 
 def test_the_order_does_not_depend_on_the_order_of_the_checks() -> None:
     for anomalies in permutations((AUDIT, COMMIT_RULE, LOG_MATCHING, STALE, LOSS)):
-        verdicts = {it.kind: Invalid((it,)) for it in anomalies}
+        verdicts = {anomaly.kind: Invalid((anomaly,)) for anomaly in anomalies}
         failure = told(*verdicts.values())
         assert failure.leading == (LOSS, LOG_MATCHING, AUDIT)
         assert failure.others == (STALE, COMMIT_RULE)
@@ -171,7 +171,7 @@ def test_a_write_that_stays_missing_comes_before_an_earlier_stale_read() -> None
     history = parse_history(f"{REGISTER}1: read x -> 2 [6, 7]\n{missing}")
     failure = told(run_checker(LinearizabilityChecker(CasRegister()), history, Budget()))
     assert headline_of(failure.headline).startswith("Missed write on y")
-    assert [headline_of(it)[:15] for it in failure.others] == ["Stale read on x"]
+    assert [headline_of(other)[:15] for other in failure.others] == ["Stale read on x"]
 
 
 def test_a_loss_after_a_stale_read_has_its_own_proof_and_signature() -> None:
@@ -181,7 +181,7 @@ def test_a_loss_after_a_stale_read_has_its_own_proof_and_signature() -> None:
         checker, replace(history, last_reads_from=history.ops[-1].invoked), Budget()
     )
     assert told(verdict).headline.culprit == 4
-    symptoms = [it.rpartition(": ")[2] for it in signatures({"": verdict})]
+    symptoms = [signature.rpartition(": ")[2] for signature in signatures({"": verdict})]
     assert symptoms == ["lost-write", "stale-read"]
 
 

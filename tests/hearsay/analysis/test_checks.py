@@ -44,7 +44,7 @@ def test_a_stall_counts_in_the_journal_alone_whatever_checks_its_answers(
     tmp_path: Path, model: str | None
 ) -> None:
     store = FakeStore(
-        lambda it: REFUSES if SECOND < it.now < 3 * SECOND else SERVES, has_fault=False
+        lambda request: REFUSES if SECOND < request.now < 3 * SECOND else SERVES, has_fault=False
     )
     for limit_s, word in ((1, "invalid"), (3, "valid")):
         header: dict[str, object] = {"live_nodes": 3, "stall_max_s": limit_s}
@@ -104,7 +104,7 @@ def test_a_checker_gets_the_state_that_its_workload_had(
     assert state.values == {"written": "60"}
     fresh = Rows()
     result = checked(tmp_path, [*events, state], {"options": options}, workload=fresh)
-    assert [it.kind for it in result.anomalies] == ["written"]
+    assert [anomaly.kind for anomaly in result.anomalies] == ["written"]
     assert not fresh.written
 
 

@@ -53,7 +53,9 @@ def stored(
         FaultEnded(time=Nanos(8 * SECOND), fault=0, evidence="", effect=True),
         Note(time=Nanos(15 * SECOND), text="main phase over", topic="main-phase"),
     ]
-    events += [Note(time=Nanos(1), text="left out: why", fault=1 + it) for it in range(skipped)]
+    events += [
+        Note(time=Nanos(1), text="left out: why", fault=1 + number) for number in range(skipped)
+    ]
     for op, tick in enumerate(tick for tick in range(300) if is_made(tick / 20)):
         time, node = Nanos(tick * SECOND // 20 + 1), tick % concurrency
         outcome = Failed("not now", code=code) if fails(tick / 20, node) else Ok()
@@ -97,7 +99,7 @@ def test_dequeues_that_fail_at_an_empty_queue_get_a_hint(
     events.append(Note(time=Nanos(2), text="", topic="main-phase"))
     record = new_record(RunOptions(seed=1, system="x.py"), "hearsay run", (), 0)
     history = replace(pair_events(events), last_reads_from=Nanos(1))
-    kinds = [it.kind for it in coverage_warnings(record, events, history)]
+    kinds = [warning.kind for warning in coverage_warnings(record, events, history)]
     assert (WarningKind.FAILED_DEQUEUES in kinds) == is_warned
 
 
@@ -107,7 +109,9 @@ def test_a_final_call_that_is_never_answered_is_reported(key: str, *, is_warned:
     events = [Note(time=Nanos(time), text="", topic="main-phase") for time in (0, 1)]
     record = new_record(RunOptions(seed=1, system="x.py"), "hearsay run", (), 0)
     warnings = coverage_warnings(record, events, replace(history, last_reads_from=Nanos(2)))
-    assert any(it.kind is WarningKind.UNANSWERED_FINAL_CALLS for it in warnings) == is_warned
+    assert (
+        any(warning.kind is WarningKind.UNANSWERED_FINAL_CALLS for warning in warnings) == is_warned
+    )
 
 
 def test_a_missed_rate_is_reported(tmp_path: Path) -> None:
@@ -146,7 +150,7 @@ def test_even_one_crash_of_the_client_is_reported(
     tmp_path: Path, code: Code, second: int, *, is_reported: bool
 ) -> None:
     warnings = warnings_of(stored(tmp_path, fails=lambda at, _: at == second, code=code))
-    assert any("your client crashed" in it for it in warnings) is is_reported
+    assert any("your client crashed" in warning for warning in warnings) is is_reported
 
 
 @pytest.mark.parametrize(("since", "is_reported"), [(1, True), (5, False)])
@@ -154,7 +158,7 @@ def test_time_outs_are_reported_unless_a_fault_explains_them(
     tmp_path: Path, since: int, *, is_reported: bool
 ) -> None:
     run = stored(tmp_path, fails=lambda at, _: since <= at < since + 2, code=Code.TIMED_OUT)
-    assert any("got no definite answer" in it for it in warnings_of(run)) is is_reported
+    assert any("got no definite answer" in text for text in warnings_of(run)) is is_reported
 
 
 def test_a_single_node_is_not_expected_to_answer_during_faults(tmp_path: Path) -> None:

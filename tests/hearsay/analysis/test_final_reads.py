@@ -246,7 +246,7 @@ def test_a_lost_write_is_proved_by_a_read_and_not_by_a_cycle(
     proof, *others = verdict.anomalies
     assert (proof.kind, proof.evidence) == (LOST, evidence)
     assert ("final read" in caption_of(proof)) == (level == "serializable")
-    assert any(it.cycle for it in others)
+    assert any(other.cycle for other in others)
 
 
 @pytest.mark.parametrize(

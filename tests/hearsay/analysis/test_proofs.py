@@ -43,8 +43,8 @@ def anomaly_of(checker: Checker, history: History) -> Anomaly:
 @pytest.mark.parametrize(
     ("checker", "write", "read"),
     [
-        *((it, "cas x 1 -> {}: saw nil", "read x -> 8") for it in REGISTER_CHECKERS),
-        *((it, "write x {}: failed", "read x -> 8") for it in REGISTER_CHECKERS),
+        *((checker, "cas x 1 -> {}: saw nil", "read x -> 8") for checker in REGISTER_CHECKERS),
+        *((checker, "write x {}: failed", "read x -> 8") for checker in REGISTER_CHECKERS),
         (LinearizabilityChecker(VersionedRegister()), "put x {} 3 -> false", "read x -> [8, 7]"),
         (SessionChecker(), "append x {}: failed", "read x -> [8]"),
     ],

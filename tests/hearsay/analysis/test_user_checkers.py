@@ -121,7 +121,7 @@ def test_final_reads_are_repeated_if_they_may_lag(
             visible_at[request.call.item] = request.now + (lag_s * SECOND if is_late else 0)
             return Reply(SERVES.delay, Ok())
         return Reply(
-            SERVES.delay, Ok(tuple(it for it in visible_at if visible_at[it] <= request.now))
+            SERVES.delay, Ok(tuple(name for name in visible_at if visible_at[name] <= request.now))
         )
 
     assert FakeStore(shop, Shop(checker), has_fault=False).result(checker.name) == result

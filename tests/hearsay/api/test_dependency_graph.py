@@ -41,7 +41,9 @@ def test_the_cycle_of_an_anomaly_is_in_the_graph() -> None:
     verdict = checked(
         "rw-register", [["r", "x", None], ["w", "y", 1]], [["r", "y", None], ["w", "x", 1]]
     )
-    cycle = sorted((it.earlier, it.later, it.kind, it.key) for it in verdict.anomalies[0].cycle)
+    cycle = sorted(
+        (edge.earlier, edge.later, edge.kind, edge.key) for edge in verdict.anomalies[0].cycle
+    )
     assert edges_of(verdict) == cycle == [(0, 1, "rw", "x"), (1, 0, "rw", "y")]
 
 

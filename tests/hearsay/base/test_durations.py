@@ -68,4 +68,7 @@ def test_a_matrix_takes_durations(tmp_path: Path) -> None:
     file = tmp_path / "night.toml"
     file.write_text('[[matrix]]\nworld = "live"\nseeds = "1"\ntime = ["1m", 5]\ntimeout = "2s"')
     found = combinations(read_spec(file)[0].matrix[0])
-    assert [(it["time_s"], it["operation_timeout_ms"]) for it in found] == [(60, 2_000), (5, 2_000)]
+    assert [(options["time_s"], options["operation_timeout_ms"]) for options in found] == [
+        (60, 2_000),
+        (5, 2_000),
+    ]

@@ -7,13 +7,13 @@ from hearsay.checker.verdicts.verdict import Invalid, Valid, Verdict
 
 
 def checked(*indexes: int | None) -> Verdict | None:
-    attempts = (Attempt(client="p0", node="n0", departed=0, index=it) for it in indexes)
+    attempts = (Attempt(client="p0", node="n0", departed=0, index=index) for index in indexes)
     return check_indexes({op: [attempt] for op, attempt in enumerate(attempts)})
 
 
 def test_a_write_that_gets_the_index_of_another_is_a_violation() -> None:
     assert isinstance(verdict := checked(4, 5, None, 4), Invalid)
-    assert [it.evidence for it in verdict.anomalies] == [(0, 3)]
+    assert [anomaly.evidence for anomaly in verdict.anomalies] == [(0, 3)]
 
 
 def test_attempts_without_an_index_prove_nothing() -> None:

@@ -79,7 +79,7 @@ def is_constrained_election(plan: SimulatedPlan) -> bool:
 def test_a_simulated_cluster_serves(seed: int) -> None:
     verdicts = simulate(long_partition(seed)).verdicts(Budget())
     assert isinstance(verdicts[STALLS], Valid)
-    assert not any(isinstance(it, Invalid) for it in verdicts.values())
+    assert not any(isinstance(verdict, Invalid) for verdict in verdicts.values())
 
 
 def assert_partial_stall(verdict: Verdict) -> None:
@@ -91,9 +91,11 @@ def assert_partial_stall(verdict: Verdict) -> None:
 def test_a_simulated_node_that_campaigns_without_pulling_stalls_the_cluster() -> None:
     """The plans are those of ``hearsay simulate``, whose faults are usually too short for that."""
     plans = (sample_plan(seed, {"faults": ("partition:hub",), "nodes": 5}) for seed in range(100))
-    quick = (it for it in plans if is_constrained_election(it) and (stall_max_s(it) or inf) < 15)
-    verdicts = (simulate(it, CATALOGUE[BUG]).verdict_of(STALLS, Budget()) for it in quick)
-    assert_partial_stall(next(it for it in verdicts if not isinstance(it, Valid)))
+    quick = (
+        plan for plan in plans if is_constrained_election(plan) and (stall_max_s(plan) or inf) < 15
+    )
+    verdicts = (simulate(plan, CATALOGUE[BUG]).verdict_of(STALLS, Budget()) for plan in quick)
+    assert_partial_stall(next(verdict for verdict in verdicts if not isinstance(verdict, Valid)))
 
 
 def live_verdict(seed: int, store: Path, bug: str | None = None) -> Verdict:

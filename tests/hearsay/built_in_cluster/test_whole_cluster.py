@@ -48,7 +48,7 @@ def test_calls_go_through_gateways_that_fail_with_their_nodes(
     assert bool(done.impact.exercised["acknowledgements to gateways"]) == (workload == "log")
     assert ("indexes" in done.verdicts) == (workload == "log")
     reads = [op.outcome for op in done.history.ops if isinstance(op.call, Read)]
-    assert any(not isinstance(it, Ok) and "gateway" in it.reason for it in reads)
+    assert any(not isinstance(read, Ok) and "gateway" in read.reason for read in reads)
 
 
 def test_an_added_node_is_reached_by_the_address_in_the_log(tmp_path: Path) -> None:

@@ -55,7 +55,7 @@ def test_a_session_adds_its_arguments_to_a_live_and_simulated_campaign(
     assert (verb, arguments) == ("campaign", session.posargs)
     assert file == f"campaigns/{name}.toml"
     spec = spec_of(name)
-    assert (spec.name, {it.world for it in spec.matrix}) == (name, {"live", "simulated"})
+    assert (spec.name, {matrix.world for matrix in spec.matrix}) == (name, {"live", "simulated"})
 
 
 @cache
@@ -67,7 +67,7 @@ def spec_of(name: str) -> Spec:
 @pytest.mark.parametrize("names", [("partitions", "crashes", "clocks", "disks"), ("nightly",)])
 def test_every_fault_is_in_the_pool_of_a_live_matrix(names: tuple[str, ...]) -> None:
     pools = (matrix.fault_pool or () for name in names for matrix in spec_of(name).matrix)
-    pooled = {it for pool in pools for kind in pool for it in with_variants(kind)}
+    pooled = {variant for pool in pools for kind in pool for variant in with_variants(kind)}
     assert pooled >= catalogue_of(system).supported().keys()
 
 
@@ -109,14 +109,17 @@ def test_the_default_campaign_tries_every_variant_alone_and_strikes_at_events_at
     tasks = [task for task in tasks_of(spec, 1234, choices_of(spec)) if not task.is_startup_check]
     alone_faults = [
         kind
-        for it in tasks
-        if it.explore == "alone"
-        for kind in alone(it.options.seed, {}).options.faults
+        for task in tasks
+        if task.explore == "alone"
+        for kind in alone(task.options.seed, {}).options.faults
     ]
     assert sorted(alone_faults) == sorted(VARIANTS)
-    (fixed,) = (it.given["faults"] for it in tasks if it.live and not it.is_random)
+    (fixed,) = (task.given["faults"] for task in tasks if task.live and not task.is_random)
     pooled = {
-        kind for it in choices_of(spec) for kind in it.values["faults"] if not variants_of(kind)
+        kind
+        for choices in choices_of(spec)
+        for kind in choices.values["faults"]
+        if not variants_of(kind)
     }
     assert pooled - {"none"} <= {*VARIANTS, *fixed}
     assert next(task for task in tasks if task.is_random).given["at_events"]

@@ -228,8 +228,8 @@ def test_options_of_the_command_hold_in_every_matrix(tmp_path: Path) -> None:
     typed = {"workload": "append", "nodes": 5, "option": ["retries=exactly-once"], "seed": 7}
     spec, text = read_spec(file, typed)
     tasks = tasks_of(spec, 7)
-    assert [(it.live, it.options.seed) for it in tasks] == [(False, 7), (False, 8), (True, 7)]
-    assert {(it.given["workload"], it.given["nodes"]) for it in tasks} == {("append", 5)}
+    assert [(task.live, task.options.seed) for task in tasks] == [(False, 7), (False, 8), (True, 7)]
+    assert {(task.given["workload"], task.given["nodes"]) for task in tasks} == {("append", 5)}
     assert tasks[2].given["workload_options"] == {
         "clients": "roaming",
         "retries": "exactly-once",

@@ -23,8 +23,8 @@ _OF_THE_CHECKOUT = re.compile(
 
 def shipped_texts() -> Iterator[tuple[str, str]]:
     """Yield the name and text of all code and templates that a wheel has."""
-    files = (it for it in (ROOT / "hearsay").rglob("*.*") if "node_modules" not in it.parts)
-    templates = (it for it in files if it.is_file() and it.suffix in _TEMPLATES)
+    files = (path for path in (ROOT / "hearsay").rglob("*.*") if "node_modules" not in path.parts)
+    templates = (file for file in files if file.is_file() and file.suffix in _TEMPLATES)
     for path in (*python_files(), *templates):
         if not relative(path).startswith(("tests/", "benchmarks/", "examples/", "noxfile")):
             yield relative(path), path.read_text(encoding="utf-8", errors="replace")
@@ -82,6 +82,8 @@ def test_hearsay_points_only_to_what_a_user_of_pip_can_open() -> None:
     for page in pointers:
         find_page(page)
     paths = {
-        (name, it[0]) for name, text in texts.items() for it in _OF_THE_CHECKOUT.finditer(text)
+        (name, found[0])
+        for name, text in texts.items()
+        for found in _OF_THE_CHECKOUT.finditer(text)
     }
     assert paths == set()

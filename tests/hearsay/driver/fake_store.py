@@ -106,8 +106,8 @@ class FakeStore:
         if not self.run.driver.finished:
             self.run.run()
         named = (
-            replace(it, node=f"n{self._nodes[it.op]}") if type(it) is Completed else it
-            for it in self.run.events
+            replace(event, node=f"n{self._nodes[event.op]}") if type(event) is Completed else event
+            for event in self.run.events
         )
         header = JournalHeader(
             workload=self._options.workload,

@@ -60,7 +60,9 @@ PLANNING = ["faults", "at-once", "at-events", "at-leader", "fault-time", "failov
 @pytest.mark.parametrize("unset", [PLANNING, ["schedule"]])  # These exclude each other.
 def test_the_replay_command_says_every_choice(unset: list[str]) -> None:
     # Parsed as the command line parses it, the command gives the same options again.
-    options = structs.replace(EVERY, **{OPTIONS[it].field: OPTIONS[it].default for it in unset})
+    options = structs.replace(
+        EVERY, **{OPTIONS[name].field: OPTIONS[name].default for name in unset}
+    )
     run = get_command(create_app()).commands["run"]  # type: ignore[attr-defined]
     typed = run.make_context("run", shlex.split(options.command())[2:])
     again = {name: value for name, value in typed.params.items() if name in TYPED}

@@ -91,4 +91,6 @@ def test_table_names_every_bundled_system_and_only_what_exists() -> None:
 
 
 def test_reads_that_can_be_requested_are_those_of_the_built_in_cluster() -> None:
-    assert {it for reads in READ_MODES for it in consistencies_of(reads)} == set(Consistency)
+    assert {consistency for reads in READ_MODES for consistency in consistencies_of(reads)} == set(
+        Consistency
+    )

@@ -100,7 +100,9 @@ def test_partial_traces_may_give_commands_too() -> None:
 
 
 def test_different_entries_with_equal_commands_are_told_apart_by_their_digests() -> None:
-    one, other = (LogExcerpt("n", (ExcerptEntry(1, 1, it, "put k1=22"),)) for it in ("a7", "b8"))
+    one, other = (
+        LogExcerpt("n", (ExcerptEntry(1, 1, digest, "put k1=22"),)) for digest in ("a7", "b8")
+    )
     assert _marked(Anomaly("", "", logs=LogDiff(one, other, 1))) == (
         *("1", "term 1  put k1=22 (a7)", "term 1  put k1=22 (b8)"),
     )

@@ -1,4 +1,4 @@
-"""The search for the interval in which a failure became nearly certain, on made-up futures."""
+"""The search for the interval in which a failure became nearly certain, on made-up runs."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from hearsay.shrinking.bisection import (
     RESOLUTION_NS,
     Bisection,
     BranchPoint,
-    FutureOutcome,
+    ContinuationOutcome,
     outcome_of,
 )
 from tests.checker.verdicts.verdicts import valid
@@ -26,28 +26,32 @@ def search(share: Callable[[float], float], seed: int = 0, inconclusive: float =
     """Bisect a run of 30 s; ``share`` maps seconds to the probability of the failure."""
     rng = random.Random(seed)
     state = Bisection(anomaly="a: b", points=(BranchPoint(0), BranchPoint(30 * SECOND)))
-    while (probe := state.next_probe()) is not None:
-        outcome: FutureOutcome = "failed" if rng.random() < share(probe.at_ns / 1e9) else "passed"
+    while (branch := state.next_branch()) is not None:
+        outcome: ContinuationOutcome = (
+            "failed" if rng.random() < share(branch.at_ns / 1e9) else "passed"
+        )
         if rng.random() < inconclusive:
             outcome = "inconclusive"
-        state = state.with_outcome(probe.at_ns, outcome)
+        state = state.with_outcome(branch.at_ns, outcome)
     return state
 
 
 @pytest.mark.parametrize("cause_s", [0.01, 7.3, 29.99])
 @pytest.mark.parametrize("inconclusive", [0, 0.2])
-def test_a_sudden_cause_is_found_with_few_futures(cause_s: float, inconclusive: float) -> None:
+def test_a_sudden_cause_is_found_with_few_continuations(
+    cause_s: float, inconclusive: float
+) -> None:
     found = search(lambda at_s: at_s >= cause_s, inconclusive=inconclusive)
     begin_ns, end_ns = found.interval_ns() or (0, 0)
     assert begin_ns < cause_s * SECOND <= end_ns <= begin_ns + RESOLUTION_NS
-    assert sum(it.decided for it in found.points) <= 21
+    assert sum(point.decided for point in found.points) <= 21
 
 
 @pytest.mark.deep
 @pytest.mark.parametrize(("before", "after"), [(0.2, 1), (0.5, 1), (0, 0.95)])
 def test_luck_seldom_misleads_the_search(before: float, after: float) -> None:
     found = [search(lambda at_s: after if at_s >= 7 else before, seed) for seed in range(100)]
-    intervals = filter(None, (it.interval_ns() for it in found))
+    intervals = filter(None, (bisection.interval_ns() for bisection in found))
     assert sum(begin < 7 * SECOND <= end for begin, end in intervals) >= 90
 
 
@@ -68,7 +72,7 @@ def test_the_interval_includes_an_injection_that_was_under_way(fault_ns: int, en
     assert state.with_outcome(20, "failed", fault_ns).interval_ns() == (10, end_ns)
 
 
-def test_only_the_same_signature_fails_and_only_a_checked_future_passes() -> None:
+def test_only_the_same_signature_fails_and_only_a_checked_continuation_passes() -> None:
     invalid = {"checker": invalid_report().verdict}
     assert outcome_of(signatures(invalid)[0], invalid, is_complete=False) == "failed"
     assert outcome_of("a: b", invalid, is_complete=True) == "passed"

@@ -181,6 +181,6 @@ def test_imports_search_the_current_directory_only_for_code_in_it(
         "import importlib.util\nfound = bool(importlib.util.find_spec('optional_driver'))\n"
     )
     monkeypatch.chdir(here)
-    monkeypatch.setattr(sys, "path", [it for it in sys.path if it])
+    monkeypatch.setattr(sys, "path", [entry for entry in sys.path if entry])
     assert load(f"{mine}/optional_user.py:found", bool, "--system") == is_inside
     del sys.modules["optional_user"]

@@ -224,7 +224,9 @@ def test_a_put_with_err_maybe_takes_effect_before_it_returns(
         (20, 30, GET, {"Err": "ErrNoKey"}),
         (60, 70, GET, stored),
     )
-    records = [dict(zip(("Call", "Return", "Input", "Output"), it, strict=True)) for it in calls]
+    records = [
+        dict(zip(("Call", "Return", "Input", "Output"), call, strict=True)) for call in calls
+    ]
     (path := tmp_path / "history.json").write_text(json.dumps(records))
     assert check(path, model="versioned-kv").word == word
     with pytest.raises(BadInput, match="fits --model versioned-kv"):

@@ -110,10 +110,12 @@ WRITERS: dict[str, Callable[[Any], str]] = {
     "history.json": json.dumps,
     "history.edn": lambda record: to_edn(record).replace('"process"', ":process"),
     "history.txt": in_columns,
-    "jepsen.log": lambda it: f"INFO [2026-03-02 10:11:12,355] jepsen.print: {in_columns(it)}",
-    "porcupine.log": lambda it: f"INFO  jepsen.util - {in_columns(it)}",
-    "page.html": lambda it: f"<html>Porcupine\nconst data = {json.dumps(it)}",
-    "isolation.txt": lambda it: f"{it[0]}({','.join(map(str, it[1:]))})",
+    "jepsen.log": lambda record: (
+        f"INFO [2026-03-02 10:11:12,355] jepsen.print: {in_columns(record)}"
+    ),
+    "porcupine.log": lambda record: f"INFO  jepsen.util - {in_columns(record)}",
+    "page.html": lambda record: f"<html>Porcupine\nconst data = {json.dumps(record)}",
+    "isolation.txt": lambda parts: f"{parts[0]}({','.join(map(str, parts[1:]))})",
 }
 JEPSENS_FILES = ("history.json", "history.edn", "history.txt", "jepsen.log", "porcupine.log")
 

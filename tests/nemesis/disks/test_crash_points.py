@@ -38,7 +38,7 @@ def crashable(
 
     (directory := tmp_path / "n0").mkdir(parents=True)
     (directory / "d").mkdir()
-    moments = [it for it in SYSCALL_MOMENTS if steps or it is not CrashMoment.RARE]
+    moments = [moment for moment in SYSCALL_MOMENTS if steps or moment is not CrashMoment.RARE]
     points = CrashPoints(
         directory, ["d/*.wal"], moments, kill, steps or RareSteps(Mock(random=lambda: 0.0))
     )

@@ -149,7 +149,7 @@ async def test_a_node_that_does_not_start_is_dead_unless_it_refuses_damaged_file
         with pytest.raises(ProcessFailed, match=last_words):
             await undo(await inject(fault(All()), system.controls, rng), system.controls)
     assert (len(refusals), len(deaths)) == (refusal_count, 1)
-    assert all(it.endswith(last_words) for it in refusals)
+    assert all(refusal.endswith(last_words) for refusal in refusals)
 
 
 class Removable(SetsOnDisk, Reconfigurable):

@@ -156,7 +156,9 @@ def test_in_a_container_a_write_is_short_or_the_run_ends(tmp_path: Path, extra_u
         assert program.do("for it in (a, b, c): os.write(it, b'.')") == "ok"
         contents = [(tmp_path / name).read_text() for name in "abc"]
         assert contents == ["1234.", "12.4", "123456." if extra_use else "1234."]
-        assert any("--cap-add SYS_PTRACE" in str(it) for it in program.failures) == bool(extra_use)
+        assert any("--cap-add SYS_PTRACE" in str(failure) for failure in program.failures) == bool(
+            extra_use
+        )
 
 
 @pytest.mark.parametrize(("length", "outcome", "end"), [(1400, "ok", 512), (100, "ENOSPC", 0)])

@@ -51,5 +51,5 @@ def test_each_step_has_its_chance_however_often_another_is_taken() -> None:
     for seed in range(20):
         steps = RareSteps(random.Random(seed))
         taken = {steps.record_call("n0", call, ["log"], 0.0) for call in calls}
-        first.add(min((it for it in taken if not it.is_rare), key=steps.wait_s).call)
+        first.add(min((step for step in taken if not step.is_rare), key=steps.wait_s).call)
     assert first == {*calls}

@@ -52,5 +52,9 @@ def test_a_silent_success_is_no_refusal() -> None:
 def test_a_refusal_explains_the_verdicts_that_follow(verdict: Verdict, expected: str) -> None:
     notes = Note(time=Nanos(5), text="n0 refused", topic="refusal"), Note(time=Nanos(6), text="x")
     explained = with_refusals({"it": verdict}, notes)["it"]
-    causes = [it.diagnosis for it in explained.anomalies] if isinstance(explained, Invalid) else []
+    causes = (
+        [anomaly.diagnosis for anomaly in explained.anomalies]
+        if isinstance(explained, Invalid)
+        else []
+    )
     assert " | ".join((describe_verdict(explained), *causes)) == expected

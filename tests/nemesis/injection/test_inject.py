@@ -199,7 +199,7 @@ async def test_only_the_links_of_a_hub_work(isolates_leader: bool) -> None:
     working = {Link(a, b) for a in node_names(5) for b in node_names(5) if a != b} - {*system.cuts}
     assert hub != injected.leader
     assert working == partition_shapes.between(
-        [hub], [it for it in node_names(5) if it not in lost]
+        [hub], [name for name in node_names(5) if name not in lost]
     )
 
 

@@ -107,7 +107,11 @@ def test_live_nodes_are_up_as_the_model_says(tmp_path: Path) -> None:
         nodes = system.nodes
         try:
             runner.run(
-                play(steps, system.controls, lambda it: nodes.is_running(it) != nodes.is_active(it))
+                play(
+                    steps,
+                    system.controls,
+                    lambda node: nodes.is_running(node) != nodes.is_active(node),
+                )
             )
         finally:
             runner.run(heal_all(system.controls))

@@ -20,7 +20,11 @@ BEGIN, END = "<!-- kinds: begin -->\n", "<!-- kinds: end -->\n"
 
 def table() -> str:
     rows = ["| kind | what happens |", "|---|---|"]
-    rows += (f"| `{name}` | {it.summary} |" for name, it in FAULT_KINDS.items() if ":" not in name)
+    rows += (
+        f"| `{name}` | {described.summary} |"
+        for name, described in FAULT_KINDS.items()
+        if ":" not in name
+    )
     return "\n".join(rows) + "\n"
 
 

@@ -43,7 +43,7 @@ def planned(seed: int, *kinds: str) -> Schedule:
 def test_sampling_changes_only_numbers_and_they_can_be_stored(name: str) -> None:
     rng = random.Random(1)
     templates = templates_of(name, SAMPLE_NODES, FAULT_KINDS)
-    sampled = [sample_parameters(rng, it) for it in templates]
+    sampled = [sample_parameters(rng, template) for template in templates]
     assert (sampled != templates) == (name in VARIED)
     for template, one in zip(templates, sampled, strict=True):
         assert names_in([one]) == names_in([template])
@@ -51,7 +51,8 @@ def test_sampling_changes_only_numbers_and_they_can_be_stored(name: str) -> None
             *map(breaks_leases, faults_of([template]))
         }
     steps = (
-        TimedFault(at_ns=Nanos(0), duration_ns=Nanos(0), fault=it) for it in faults_of(sampled)
+        TimedFault(at_ns=Nanos(0), duration_ns=Nanos(0), fault=fault)
+        for fault in faults_of(sampled)
     )
     schedule = Schedule(steps=(*steps, heal_at(0)))
     assert schedules.decode(schedules.encode(schedule)) == schedule
@@ -60,10 +61,13 @@ def test_sampling_changes_only_numbers_and_they_can_be_stored(name: str) -> None
 
 def test_the_links_of_the_leader_get_every_direction_and_very_different_delays() -> None:
     faults = (step.fault for seed in range(5) for step in planned(seed, "slow").steps)
-    slow = [it for it in faults if isinstance(it, SlowLinks) and it.target == Leader()]
-    assert {it.direction for it in slow} == set(Direction)
+    slow = [fault for fault in faults if isinstance(fault, SlowLinks) and fault.target == Leader()]
+    assert {fault.direction for fault in slow} == set(Direction)
     assert (
-        min(it.latency_ns for it in slow) < 20 * MS < 500 * MS < max(it.latency_ns for it in slow)
+        min(fault.latency_ns for fault in slow)
+        < 20 * MS
+        < 500 * MS
+        < max(fault.latency_ns for fault in slow)
     )
 
 
@@ -82,8 +86,8 @@ def test_a_seed_always_gives_the_same_parameters() -> None:
 async def test_a_direction_chooses_the_links(direction: Direction, ends: Sequence[str]) -> None:
     others = ("n1", "n2", CLIENTS)
     links = {
-        "target": {Link(it, "n0") for it in others},
-        "source": {Link("n0", it) for it in others},
+        "target": {Link(other, "n0") for other in others},
+        "source": {Link("n0", other) for other in others},
     }
     for fault in (
         SlowLinks(Leader(), Nanos(MS), direction=direction),
@@ -95,4 +99,6 @@ async def test_a_direction_chooses_the_links(direction: Direction, ends: Sequenc
 
 def test_shrinking_keeps_the_direction() -> None:
     fault = SlowLinks(Leader(), Nanos(730 * MS), Nanos(360 * MS), direction=Direction.IN)
-    assert {getattr(it, "direction", None) for it in simpler_faults(fault)} == {Direction.IN}
+    assert {getattr(simpler, "direction", None) for simpler in simpler_faults(fault)} == {
+        Direction.IN
+    }

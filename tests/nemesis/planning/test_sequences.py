@@ -52,7 +52,9 @@ def planned(
 
 
 def active_at(step: TimedFault, steps: Sequence[TimedFault]) -> list[TimedFault]:
-    return [it for it in steps if it is not step and it.at_ns <= step.at_ns < it.end_ns]
+    return [
+        other for other in steps if other is not step and other.at_ns <= step.at_ns < other.end_ns
+    ]
 
 
 @given(
@@ -107,7 +109,7 @@ def test_kills_rotate_only_if_the_system_survives_without_a_majority(
     kind: str, rotates: bool
 ) -> None:
     steps = planned(1, kind, at_once=3, at_events=True)
-    named = [it for it in steps if isinstance(getattr(it.fault, "target", None), Named)]
+    named = [step for step in steps if isinstance(getattr(step.fault, "target", None), Named)]
     assert bool(named) == rotates
     if rotates:
         first, second, again, third = named[:4]
@@ -152,9 +154,13 @@ def test_pressure_on_the_leader_has_only_the_kinds_that_were_named(
 @pytest.mark.parametrize("at_once", [1, 2])
 def test_pressure_awaits_many_failovers_and_still_tries_the_other_kinds(at_once: int) -> None:
     kinds = ("partition:isolate", "pause", "kill", "disk:full", "membership:transfer")
-    usual, pressed = (planned(1, *kinds, at_once=at_once, at_leader=it) for it in (False, True))
+    usual, pressed = (
+        planned(1, *kinds, at_once=at_once, at_leader=at_leader) for at_leader in (False, True)
+    )
     strikes = (Isolate(Leader()), Pause(Leader()), Kill(Leader()))
-    few, many = (sum(it.holds and it.fault in strikes for it in each) for each in (usual, pressed))
+    few, many = (
+        sum(step.holds and step.fault in strikes for step in each) for each in (usual, pressed)
+    )
     assert many > 2 * few
     assert {kind_of(step.fault) for step in pressed[:20]} == {*kinds}
     assert max(1 + len(active_at(step, pressed)) for step in pressed) == at_once
@@ -164,10 +170,10 @@ def test_pressure_awaits_many_failovers_and_still_tries_the_other_kinds(at_once:
 def test_pressure_soon_holds_one_fault_for_long(seed: int) -> None:
     kinds = ("kill", "partition:isolate", "membership:transfer")
     steps = planned(seed, *kinds, at_leader=True, lasting_ns=5 * SECOND)
-    lasting = [it for it in steps if it.duration_ns == 5 * SECOND]
+    lasting = [step for step in steps if step.duration_ns == 5 * SECOND]
     assert lasting[0] in [step for step in steps if not step.is_required][:5]
     assert 0 < len(lasting) < len(steps) / 5
-    assert not any(active_at(it, steps) for it in lasting)
+    assert not any(active_at(step, steps) for step in lasting)
 
 
 class Replicas(FakeSystem):

@@ -46,7 +46,7 @@ def test_who_lags_and_since_when(
     assert not lag.lagging(NODES, leader)
     lag.record_healing()
     record(Nanos(2), after)
-    assert {it.node: it.lags_since for it in lag.lagging(NODES, leader)} == lagging
+    assert {wait.node: wait.lags_since for wait in lag.lagging(NODES, leader)} == lagging
     assert not lag.lagging({"n0": "", "n1": ""}, leader)
 
 
@@ -112,7 +112,7 @@ def test_a_member_that_had_a_status_must_give_one_again() -> None:
         lag.record(poll(node, 1, Status(role="follower")))
     lag.record_healing()
     lag.record(poll("n0", 2, Status(role="follower")))
-    assert [(it.node, it.lags_since) for it in lag.lagging(NODES, None)] == [("n1", 1)]
+    assert [(wait.node, wait.lags_since) for wait in lag.lagging(NODES, None)] == [("n1", 1)]
     assert not lag.lagging({"n0": "", "n2": "router"}, None)
 
 
@@ -125,4 +125,4 @@ def test_a_member_must_give_a_status_if_another_of_its_role_does(
     assert not lag.lagging(members, "n0")
     lag.record_healing()
     lag.record(poll("n0", 2, Status(role="leader")))
-    assert [it.node for it in lag.lagging(members, "n0")] == lagging
+    assert [wait.node for wait in lag.lagging(members, "n0")] == lagging

@@ -34,7 +34,9 @@ def test_each_line_is_reported_once_for_each_node(tmp_path: Path) -> None:
 def test_json_lines_differ_by_their_messages_however_long_they_are(tmp_path: Path) -> None:
     log = tmp_path / "n0.log"
     watch = AlarmScanner(follower := LogFollower({"n0": log}), ("panic",))
-    lines = ({"level": "panic", "caller": "x" * 600, "msg": it} for it in ("hole", "lost", "hole"))
+    lines = (
+        {"level": "panic", "caller": "x" * 600, "msg": text} for text in ("hole", "lost", "hole")
+    )
     log.write_text("".join(f"{json.dumps(line)}\n" for line in lines))
     assert [alarm.line for alarm in read(follower, watch)] == ["hole", "lost"]
 

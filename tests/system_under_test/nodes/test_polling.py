@@ -43,7 +43,10 @@ class Cluster:
     """Two nodes of a system with these ``methods``, on a clock that ticks when it is read."""
 
     def __init__(self, methods: dict[str, Any]) -> None:
-        own = {name: staticmethod(it) if callable(it) else it for name, it in methods.items()}
+        own = {
+            name: staticmethod(method) if callable(method) else method
+            for name, method in methods.items()
+        }
         self.guarded = GuardedSystem(type("Mine", (Replicated,), {"connect": None, **own})())
         ticks = itertools.count(step=SECOND)
         self.polls: list[NodePoll] = []
@@ -86,7 +89,7 @@ async def async_log(node: Node) -> AsyncIterator[tuple[int, int, bytes]]:
 @pytest.mark.parametrize("log", [plain_log, async_log])
 async def test_log_is_read_between_two_statuses_and_stored_as_a_difference(log: object) -> None:
     async with polled(status=lambda _: Status(term=2), log=log) as cluster:
-        await until(lambda: sum(isinstance(it, LogPoll) for it in cluster.of("n0")) >= 2)
+        await until(lambda: sum(isinstance(poll, LogPoll) for poll in cluster.of("n0")) >= 2)
     polls = cluster.of("n0")
     assert list(map(type, polls[:3])) == [StatusPoll, LogPoll, StatusPoll]
     assert all(a.requested < a.answered < b.requested for a, b in itertools.pairwise(polls))

@@ -1,9 +1,9 @@
 """Short, dense runs that try the faults in order, or aim at states that chance seldom reaches.
 
-In a random mix of many faults, one hides the effects of another, and a rare variant may not come
+Among many random faults, one hides the effects of another, and a rare variant may not come
 up for minutes. Here consecutive seeds go through a list of cases, so that any stretch of seeds as
 long as the list has tried them all. For example, the seed 7 of ``alone`` stands for 3.5 s
-of a cluster with small limits, in which only the eighth of the ``CASES`` strikes, a few times.
+of a cluster with small limits, in which only the eighth of the ``CASES`` happens, a few times.
 """
 
 from __future__ import annotations
@@ -200,7 +200,7 @@ def alone(seed: int, given: GivenOptions) -> SimulatedPlan:
 def pairs(seed: int, given: GivenOptions) -> SimulatedPlan:
     """Return the plan of a run in which a variant overlaps with one of the ``COMPANIONS``.
 
-    In every other run, faults also strike at events such as votes, rollbacks and restarts.
+    In every other run, faults also begin at events such as votes, rollbacks and restarts.
     """
     rounds, position = divmod(seed, len(PAIRED))
     faults = (PAIRED[position], COMPANIONS[(position + rounds) % len(COMPANIONS)])

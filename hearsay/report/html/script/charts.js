@@ -3,7 +3,7 @@
 // uPlot's own zooming is off: the shared view `overview` sets the time axis of every chart.
 
 import uPlot from "uplot";
-import { BEGIN, END, OUTCOMES, SHADES, faultsDuring, futures, lastBefore, nameOfFault, nodes, names, ops, series, unavailable } from "./data.js";
+import { BEGIN, END, OUTCOMES, SHADES, faultsDuring, continuations, lastBefore, nameOfFault, nodes, names, ops, series, unavailable } from "./data.js";
 import { isKept, overview, pickMoment, pickOp } from "./chosen.js";
 import { markMoment, shadeFaults } from "./faults.js";
 import { duration, grouped, roundDuration, seconds } from "./format.js";
@@ -323,10 +323,10 @@ function startCommits() {
   key("commits-key", lines.map((one) => [one.name, one.colour]));
 }
 
-function startFutures() {
-  const { points, interval } = futures, shares = points.map((point) => point.failed / point.decided);
-  show("futures", {
-    label: "Share of failing futures, by the time at which they branch off", height: 150,
+function startContinuations() {
+  const { points, interval } = continuations, shares = points.map((point) => point.failed / point.decided);
+  show("continuations", {
+    label: "Share of failing continuations, by the time at which they branch off", height: 150,
     instants: points.map((point) => point.at), values: [shares], lines: [{ name: "failing", colour: "evidence", width: 1 }],
     scale: { range: () => [-0.1, 1.1] }, splits: () => [0, 0.5, 1], format: (share) => `${Math.round(100 * share)} %`,
     under: (context, plot, box) => {
@@ -344,11 +344,11 @@ function startFutures() {
       });
     },
   });
-  if (interval) key("futures-key", [["the failure became nearly certain", "focus"]]);
+  if (interval) key("continuations-key", [["the failure became nearly certain", "focus"]]);
 }
 
 export function start() {
-  if (document.getElementById("futures")) startFutures();
+  if (document.getElementById("continuations")) startContinuations();
   if (document.getElementById("commits")) startCommits();
   if (!document.getElementById("rate")) return;
   startLatency();

@@ -62,9 +62,9 @@ export const unavailable = raw.unavailable;
 export const anomalies = raw.anomalies;
 /** The index of the anomaly that the diagnosis is about, which the picture beside it shows. @type {number} */
 export const CAUSE = raw.cause;
-/** The result of `hearsay bisect`: for each time, how many futures were decided, and how many of them failed.
+/** The result of `hearsay bisect`: for each time, how many continuations were decided, and how many of them failed.
  * @type {{points: {at: number, failed: number, decided: number}[], interval: [number, number] | null}} */
-export const futures = raw.futures ?? { points: [], interval: null };
+export const continuations = raw.continuations ?? { points: [], interval: null };
 
 const columns = raw.ops;
 /** The drawn operations, as one array per column. A `row` is an index into these arrays, which are sorted by

@@ -9,7 +9,7 @@ import * as logs from "./logs.js";
 import * as messages from "./messages.js";
 import * as strip from "./strip.js";
 import * as timeline from "./timeline.js";
-import { BEGIN, CAUSE, END, TIMED, anomalies, completedAt, faults, futures, ops, rowOf } from "./data.js";
+import { BEGIN, CAUSE, END, TIMED, anomalies, completedAt, faults, continuations, ops, rowOf } from "./data.js";
 import { CLOSE, closeUp, overview, picked, pickMoment, pickOp } from "./chosen.js";
 import { seconds } from "./format.js";
 import { moved } from "./navigation.js";
@@ -104,8 +104,8 @@ function startPlots() {
   if (meanwhile && cause >= 0 && faults.length) meanwhile.textContent = `At ${seconds(cause, 1e6)}, ${bands.faultsAround(cause)}.`;
   if (first >= 0) {
     goTo(first);
-    if (futures.interval) {
-      const [from, to] = futures.interval, pad = Math.max(overview.span * 0.1, 500e6);
+    if (continuations.interval) {
+      const [from, to] = continuations.interval, pad = Math.max(overview.span * 0.1, 500e6);
       overview.show(Math.min(overview.from, from - pad), Math.max(overview.to, to + pad));
     }
     if (anomalies[first].keys.length === 1) filters.showKey(anomalies[first].keys[0]);

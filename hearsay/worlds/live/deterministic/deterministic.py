@@ -66,12 +66,13 @@ def run_deterministic(
     request = _guest_request(run, plan.schedule, plan.images, stop_on_violation=stop_on_violation)
     job = _job(request, run, original)
     listeners: dict[str, Callable[[Any], None]] = {
-        "news": partial(dispatch_update, watcher),
+        "updates": partial(dispatch_update, watcher),
         "time": clock.set,
     }
     if original is None:  # A replay has the original's environment, and not this one.
         listeners["attributes"] = partial(_require_same_attributes, describe_attributes(plan))
     result = run_in_guest(job, run.path, listeners, _branches(run))
+
     with wrap_os_errors(run.path):
         record = MachineRecord(
             kernel=digest_of(find_kernel()),
@@ -153,9 +154,10 @@ def _branches(run: RunDirectory) -> list[Branch]:
     options = run.read_record().options
     return [
         Branch(
-            at_ns,
-            derive_rng(seed, "machine").getrandbits(64),
-            msgspec.json.encode((seed, at_ns != options.faults_until_ns)).decode(),
+            at_ns=at_ns,
+            seed=derive_rng(seed, "machine").getrandbits(64),
+            # The guest reads this as the arguments (seed, new_faults) of ``LiveRun.reseed``.
+            message=msgspec.json.encode((seed, at_ns != options.faults_until_ns)).decode(),
         )
         for at_ns, seed in sorted(options.branches.items())
     ]

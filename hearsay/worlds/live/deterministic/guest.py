@@ -41,12 +41,15 @@ from hearsay.worlds.live.system import LiveSystem
 EXEC_TIMEOUT_S: Final = 60.0
 """The time limit of ``--exec``, in virtual time."""
 
-_ATTRIBUTE_ENCODER: Final = msgspec.json.Encoder(
-    enc_hook=lambda it: (
-        str(it) if isinstance(it, Path) else getattr(it, "__qualname__", type(it).__qualname__)
-    ),
-    order="sorted",
-)
+
+def _name_of(value: object) -> str:
+    """Return a text for a value that JSON cannot hold, which is the same in every process."""
+    if isinstance(value, Path):
+        return str(value)
+    return getattr(value, "__qualname__", type(value).__qualname__)
+
+
+_ATTRIBUTE_ENCODER: Final = msgspec.json.Encoder(enc_hook=_name_of, order="sorted")
 
 
 class GuestRequest(Struct, frozen=True, kw_only=True):
@@ -71,7 +74,9 @@ def describe_attributes(plan: LivePlan) -> dict[str, str]:
     ):
         if not is_import_path(import_path):
             continue
-        set_by_options = {it.attribute for it in options_of(owner, base) if it.name in given}
+
+        declared = options_of(owner, base)
+        set_by_options = {option.attribute for option in declared if option.name in given}
         for name in set(dir(owner)) - set_by_options:
             is_computed = isinstance(getattr(type(owner), name, None), property | cached_property)
             if not is_computed and not name.startswith("__"):
@@ -112,7 +117,7 @@ def guest_main(argument: str) -> Incomplete | tuple[str, int | None] | None:
         on_begin=on_begin,
         before_batch=partial(_take_branch, mailbox),
     )
-    watcher = ForwardingWatcher(partial(send_to_host, "news"))
+    watcher = ForwardingWatcher(partial(send_to_host, "updates"))
     await_start()
     try:
         if uses_hosts(plan.system):

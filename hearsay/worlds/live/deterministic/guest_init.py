@@ -23,7 +23,7 @@ from typing import IO, Any, Final, NoReturn
 
 SHARED_DIR: Final = Path("/run/door")
 """The one folder of the host that can be written.  It has the next files."""
-JOB_FILE, EVENTS_FILE, INTERRUPT_FILE = ".job", ".news", ".interrupt"
+JOB_FILE, EVENTS_FILE, INTERRUPT_FILE = ".job", ".events", ".interrupt"
 BRANCHES_FILE: Final = ".branches"
 OUTPUT_FILE: Final = "output.log"
 GUEST_DIR: Final = Path("/run/hearsay")

@@ -71,7 +71,9 @@ IDLE_MAX_S, BUSY_MAX_S = 30, 600
 _OPENED_FILES_LOG: Final = ".opened"
 _DATE_NS: Final = 1_800_000_000 * 10**9
 _POLL_HZ: Final = 20
-_WORKER: Final = f"import sys; sys.path[:] = sys.argv[1:]; import {__name__} as it; it.work()"
+_WORKER: Final = (
+    f"import sys; sys.path[:] = sys.argv[1:]; import {__name__} as machine; machine.work()"
+)
 
 
 class HostContext(Struct, frozen=True, kw_only=True):
@@ -278,6 +280,8 @@ def _read_events(kernel: subprocess.Popen[bytes], events: IO[bytes]) -> Iterator
     while not has_ended:
         with suppress(subprocess.TimeoutExpired):
             has_ended = kernel.wait(1 / _POLL_HZ) is not None
+
+        # Each message begins with its length, and the last one may not be complete yet.
         buffer = buffer + events.read()
         offset = 0
         while len(buffer) - offset > LENGTH_PREFIX.size:
@@ -287,7 +291,8 @@ def _read_events(kernel: subprocess.Popen[bytes], events: IO[bytes]) -> Iterator
             yield pickle.loads(buffer[offset + LENGTH_PREFIX.size : end])  # noqa: S301  It is no sandbox.
             offset = end
         buffer = buffer[offset:]
-        if offset:
+
+        if offset:  # A message shows that the machine is alive.
             watchdog = _Watchdog(kernel.pid)
         elif watchdog.check_hung():
             yield "hanging", None
@@ -309,11 +314,14 @@ class _Watchdog:
         self.polls += 1  # Unlike a clock, this does not count on after Ctrl-Z.
         if self.polls % _POLL_HZ:
             return False
+
         used_s = {member: tree.cpu_seconds(member) for member in tree.list_tree(self.kernel_pid)}
-        for member, cpu_s in list(used_s.items())[1:]:
+        programs = list(used_s.items())[1:]  # The first process is the kernel itself.
+        for member, cpu_s in programs:
             if cpu_s - self.signalled_at_cpu_s.setdefault(member, cpu_s) >= SPIN_CHECK_AFTER_S:
                 self.signalled_at_cpu_s[member] = cpu_s
                 tree.send_signal([member], signal.SIGALRM)
+
         self.idle_s = self.idle_s + 1 if sum(used_s.values()) == self.cpu_s else 0
         self.cpu_s = sum(used_s.values())
         return self.idle_s > IDLE_MAX_S or self.polls > BUSY_MAX_S * _POLL_HZ
@@ -347,37 +355,47 @@ def _raise_if_failed(last: dict[str, Any], job: MachineJob, directory: Path) -> 
     if "spinning" in last:
         command, folder = last["spinning"]
         owner = f" of {folder.name}" if folder.is_relative_to(GUEST_DIR) else ""
+        alternative = "" if job.lingers else ", or make a live run"
         raise EnvironmentFailure(
             f"{at}, a program{owner} spins without any system call, so time cannot pass:"
-            f" {command:.200}; let its loop sleep or yield"
-            + ("" if job.lingers else ", or make a live run")
+            f" {command:.200}; let its loop sleep or yield{alternative}"
         )
     if "lost" in last:
         raise EnvironmentFailure(f"cannot copy the run's files to {directory}: {last['lost']}")
     if "copied" not in last:
-        if "Out of memory" in log.read_text(errors="replace"):
-            raise EnvironmentFailure(
-                f"the machine ran out of memory {at}; its {job.settings.memory_mb:,} MiB also hold"
-                " the nodes' files; raise --machine memory-mb"
-            )
-        if not last:
-            raise EnvironmentFailure(
-                f"the machine did not start; see {log}. In Docker, it may need --security-opt"
-                " seccomp=unconfined and --tmpfs /dev/shm:exec"
-            )
-        how = "hangs" if "hanging" in last else "has crashed"
-        raise EnvironmentFailure(f"the machine {how} {at}; see {log}")
+        raise EnvironmentFailure(_describe_early_end(last, job, log, at))
+
+    # The machine itself has worked, so its log is of no use; the function may still have failed.
     log.unlink()
     if (error := last.get("error")) is not None:
-        error.args = tuple(
-            it.replace(str(GUEST_DIR), str(directory)) if isinstance(it, str) else it
-            for it in error.args
-        )
+        error.args = tuple(_with_host_paths(argument, directory) for argument in error.args)
         raise error
     if "answer" not in last and job.until_ns == FOREVER:
         raise EnvironmentFailure(
             f"Hearsay ended in the machine {at}; see {directory / OUTPUT_FILE}"
         )
+
+
+def _describe_early_end(last: Mapping[str, Any], job: MachineJob, log: Path, at: str) -> str:
+    """Say why the machine has ended before it copied the run's files out."""
+    if "Out of memory" in log.read_text(errors="replace"):
+        return (
+            f"the machine ran out of memory {at}; its {job.settings.memory_mb:,} MiB also hold"
+            " the nodes' files; raise --machine memory-mb"
+        )
+    if not last:
+        return (
+            f"the machine did not start; see {log}. In Docker, it may need --security-opt"
+            " seccomp=unconfined and --tmpfs /dev/shm:exec"
+        )
+    how = "hangs" if "hanging" in last else "has crashed"
+    return f"the machine {how} {at}; see {log}"
+
+
+def _with_host_paths(argument: object, directory: Path) -> object:
+    if isinstance(argument, str):
+        return argument.replace(str(GUEST_DIR), str(directory))
+    return argument
 
 
 def work() -> None:

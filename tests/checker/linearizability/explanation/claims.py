@@ -31,11 +31,11 @@ def _key(facts: Facts) -> str:
 
 
 def _seen(op: Op) -> str | tuple[str, ...] | None:
-    return next((it.value for it in steps(op) if not it.is_write), None)
+    return next((access.value for access in steps(op) if not access.is_write), None)
 
 
 def _written(op: Op) -> object:
-    return next((it.value for it in steps(op) if it.is_write), None)
+    return next((access.value for access in steps(op) if access.is_write), None)
 
 
 def _on_key(facts: Facts, who: str = "") -> list[Op]:
@@ -169,7 +169,7 @@ CLAIMS: Final = (
     claim("nobody (?:ever wrote|had tried to write that value)", lambda f: not _sources(f)),
     claim(
         "the newer value came back",
-        lambda f: any(_seen(it) != _seen(_culprit(f)) for it in _later(f)),
+        lambda f: any(_seen(later_op) != _seen(_culprit(f)) for later_op in _later(f)),
     ),
     claim(
         "before anyone wrote",
@@ -212,7 +212,7 @@ CLAIMS: Final = (
     claim(
         r"(?:must have held|no time for|began with|register held(?= .* at a time))"
         r" ((?:(?:\d+|nil)(?: and then )?)+)",
-        lambda f, values: all(len(_adds(f, it)) <= 1 for it in values.split(" and then ")),
+        lambda f, values: all(len(_adds(f, text)) <= 1 for text in values.split(" and then ")),
     ),
     claim("<noun>", _named),
     # Lists and sets.

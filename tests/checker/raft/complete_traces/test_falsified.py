@@ -32,7 +32,7 @@ POSITIONS: Final = 2
 @pytest.fixture(scope="module")
 def runs() -> tuple[Run, ...]:
     reading = Campaign(nodes=3, faults=("kill",), workload="register").run(0)
-    return tuple(Run(it.traces) for it in (*map(GOOD.run, SEEDS), reading))
+    return tuple(Run(simulated.traces) for simulated in (*map(GOOD.run, SEEDS), reading))
 
 
 def falsify_each(expected: str, runs: tuple[Run, ...]) -> list[Falsified]:

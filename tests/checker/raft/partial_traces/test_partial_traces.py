@@ -46,8 +46,8 @@ def step_of(node: str, line: int, text: str) -> PartialEvent:
     """
     text, _, at = text.partition("@")
     word, *values = (
-        int(it) if it.isdigit() else it.split("+") if "+" in it else it.strip("-")
-        for it in text.split()
+        int(word) if word.isdigit() else word.split("+") if "+" in word else word.strip("-")
+        for word in text.split()
     )
     kind, *names = WORDS.get(str(word), ("role_changed", "term"))
     fields = {name: value for name, value in zip(names, values, strict=False) if value != "None"}
@@ -439,6 +439,8 @@ def test_no_allowed_subset_of_kinds_makes_a_correct_run_invalid(seed: int) -> No
         for node, events in campaign.run(seed).traces.items()
     }
     for kept in subsets[seed::SHARES]:
-        traces = {node: [it for it in complete[node] if it.type in kept] for node in complete}
+        traces = {
+            node: [event for event in complete[node] if event.type in kept] for node in complete
+        }
         verdict = check_invariants([partial(record_partial_traces, traces, on_one_clock=traces)])
         assert not isinstance(verdict, Invalid), kept

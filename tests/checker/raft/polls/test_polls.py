@@ -140,10 +140,10 @@ class Polls:
         """Return a copy in which every status is declared atomic."""
         other = copy(self)
         other.polls = [
-            structs.replace(it, status=structs.replace(it.status, atomic=True))
-            if isinstance(it, StatusPoll)
-            else it
-            for it in self.polls
+            structs.replace(poll, status=structs.replace(poll.status, atomic=True))
+            if isinstance(poll, StatusPoll)
+            else poll
+            for poll in self.polls
         ]
         return other
 

@@ -324,7 +324,7 @@ def test_each_bug_of_the_zoo_keeps_its_headline_and_diagnosis(
         assert isinstance(verdict, Invalid), path.stem
         failure = failure_of(verdict)
         first, rule = failure.headline, rule_of(failure.broken)
-        nodes = next((it.nodes for it in failure.leading if it.nodes), ())
+        nodes = next((anomaly.nodes for anomaly in failure.leading if anomaly.nodes), ())
         assert nodes or first.cycle, path.stem  # No single answer of a cycle is wrong.
         assert first.at is not None, path.stem
         assert rule or first.kind == "unexpected death", path.stem

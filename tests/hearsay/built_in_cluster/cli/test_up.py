@@ -145,8 +145,14 @@ def test_a_node_that_lost_its_data_is_rebuilt_only_on_demand(tmp_path: Path) -> 
 def sound(data: Path) -> set[str]:
     """Return the nodes that answer and are not recovering from a lost disk."""
     done = hearsay_here("cluster", "status", "--data", data, "--json")
-    nodes = {name: it for name, it in json.loads(done.stdout)["nodes"].items() if it is not None}
-    records = {name: [r for r in it["records"] if r["node"] == name] for name, it in nodes.items()}
+    nodes = {
+        name: status
+        for name, status in json.loads(done.stdout)["nodes"].items()
+        if status is not None
+    }
+    records = {
+        name: [r for r in status["records"] if r["node"] == name] for name, status in nodes.items()
+    }
     return {name for name, own in records.items() if own and not own[0]["recovering"]}
 
 

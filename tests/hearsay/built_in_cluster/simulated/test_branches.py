@@ -1,4 +1,4 @@
-"""A simulated run that continues with another seed has the same past, but another future."""
+"""A simulated run that continues with another seed has the same past, but another continuation."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ def past(simulated: SimulationResult, until: int = MOMENT) -> list[bytes]:
 
 
 @pytest.mark.full
-def test_the_past_is_the_same_and_every_seed_has_a_future_of_its_own(depth: int) -> None:
+def test_the_past_is_the_same_and_every_seed_has_a_continuation_of_its_own(depth: int) -> None:
     for seed in range(2 * depth):  # Seeds vary the workload, faults and number of nodes.
         plan = sample_plan(seed, {"time_s": 5.0})
         first, one, other = (
@@ -53,36 +53,36 @@ def test_the_past_is_the_same_and_every_seed_has_a_future_of_its_own(depth: int)
 
 
 @pytest.mark.cpu_allowance(2)
-def test_the_same_seed_gives_the_same_future() -> None:
+def test_the_same_seed_gives_the_same_continuation() -> None:
     plan = branch(sample_plan(0, SMALL), MOMENT, 7)
     assert list(lines(simulate(plan))) == list(lines(simulate(plan)))
 
 
 @pytest.mark.deep
-def test_a_future_can_branch_again_later_or_earlier() -> None:
+def test_a_continuation_can_branch_again_later_or_earlier() -> None:
     plan = sample_plan(0, SMALL)
-    future = branch(plan, MOMENT, 7)
-    later = branch(future, MOMENT + SECOND, 8)
-    assert past(simulate(later), MOMENT + SECOND) == past(simulate(future), MOMENT + SECOND)
+    continuation = branch(plan, MOMENT, 7)
+    later = branch(continuation, MOMENT + SECOND, 8)
+    assert past(simulate(later), MOMENT + SECOND) == past(simulate(continuation), MOMENT + SECOND)
     assert branch(later, MOMENT - SECOND, 9) == branch(plan, MOMENT - SECOND, 9)
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("futures", [5, pytest.param(50, marks=pytest.mark.soak)])
-def test_correct_nodes_have_no_failing_future(futures: int) -> None:
+@pytest.mark.parametrize("continuations", [5, pytest.param(50, marks=pytest.mark.soak)])
+def test_correct_nodes_have_no_failing_continuation(continuations: int) -> None:
     plan = sample_plan(2, {**SMALL, "time_s": 4.5})
-    for seed in range(futures):
+    for seed in range(continuations):
         verdict = simulate(branch(plan, MOMENT, seed)).verdict(Budget())
         assert isinstance(verdict, Valid), f"seed {seed}"
 
 
 @pytest.mark.full
-def test_a_bug_that_needs_luck_shows_in_some_futures_but_not_in_all() -> None:
+def test_a_bug_that_needs_luck_shows_in_some_continuations_but_not_in_all() -> None:
     plans = (sample_plan(seed, {**SMALL, "bug": "old-term-commit"}) for seed in range(40))
-    plan = next(it for it in plans if isinstance(simulate(it).verdict(Budget()), Invalid))
+    plan = next(plan for plan in plans if isinstance(simulate(plan).verdict(Budget()), Invalid))
     kinds: set[type[Verdict]] = set()
     for seed in range(40):
         kinds.add(type(simulate(branch(plan, SECOND, seed)).verdict(Budget())))
         if kinds == {Valid, Invalid}:
             return
-    pytest.fail(f"all futures are alike: {kinds}")
+    pytest.fail(f"all continuations are alike: {kinds}")

@@ -76,7 +76,9 @@ def events_of(runs: Sequence[SimulationResult], kind: type[NodeEvent]) -> list[N
 
 
 @pytest.mark.cpu_allowance(5)
-@pytest.mark.parametrize("campaign", [ATTACKED, WIPED, CHURNING], ids=lambda it: it.faults[0])
+@pytest.mark.parametrize(
+    "campaign", [ATTACKED, WIPED, CHURNING], ids=lambda history: history.faults[0]
+)
 def test_a_correct_cluster_survives_one_run(campaign: Campaign) -> None:
     campaign.survived(1)
 

@@ -21,5 +21,5 @@ def test_only_a_leader_that_misses_the_end_of_its_lease_answers_stale_reads() ->
         "reads": "lease",
     }
     plans, bug = (sample_plan(seed, given) for seed in range(20)), CATALOGUE["lease-after-sleep"]
-    failing = (it for it in plans if isinstance(simulate(it, bug).verdict(Budget()), Invalid))
+    failing = (plan for plan in plans if isinstance(simulate(plan, bug).verdict(Budget()), Invalid))
     assert isinstance(simulate(next(failing)).verdict(Budget()), Valid)

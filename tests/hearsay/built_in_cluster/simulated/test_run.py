@@ -73,7 +73,7 @@ def test_the_background_noise_ends_with_the_healing(noisy: ClusterOptions) -> No
     options = RunOptions(seed=1, faults=(), time_s=4.0, rate_hz=5.0)
     plan = SimulatedPlan(options=options, schedule=Schedule(steps=(heal_at(0),)), simulation=noisy)
     events = simulate(plan).events
-    successes = [isinstance(it.outcome, Ok) for it in events if isinstance(it, Completed)]
+    successes = [isinstance(event.outcome, Ok) for event in events if isinstance(event, Completed)]
     assert not any(successes[:10])
     assert all(successes[-10:])
 

@@ -153,7 +153,7 @@ def test_a_resumed_campaign_looks_only_for_the_remaining_lines(
     )
     with directory:
         Coordinator(directory, record, workers, Nobody()).run()
-    assert {it.lines for it in workers.did if isinstance(it, RunJob) and it.lines} == {wanted}
+    assert {job.lines for job in workers.did if isinstance(job, RunJob) and job.lines} == {wanted}
 
 
 @pytest.mark.parametrize(
@@ -182,7 +182,10 @@ def test_measuring_does_not_change_a_simulated_run() -> None:
 @pytest.mark.full
 @pytest.mark.live
 def test_a_campaign_sees_imports_simulated_runs_and_live_processes(tmp_path: Path) -> None:
-    for path in (ROOT / "hearsay", *(it for it in (ROOT / "hearsay").iterdir() if it.is_symlink())):
+    for path in (
+        ROOT / "hearsay",
+        *(path for path in (ROOT / "hearsay").iterdir() if path.is_symlink()),
+    ):
         shutil.copytree(ROOT / path.name, tmp_path / path.name, symlinks=True)
     git(tmp_path, "init", f"add {CLUSTER}", "commit -m first")
     edit(tmp_path, "host.py", "\nclass Host", "\ndef unused():\n    return 1\nclass Host")
@@ -200,7 +203,9 @@ def test_a_campaign_sees_imports_simulated_runs_and_live_processes(tmp_path: Pat
         argv = [sys.executable, "-m", "hearsay", "campaign", "one.toml", "--base", "HEAD"]
         subprocess.run(argv, cwd=tmp_path, check=True, timeout=TIMEOUT_S)
         made = json.loads(max(tmp_path.glob("runs/campaigns/one/2*/summary.json")).read_text())
-        return {Path(path).stem: len(it) for path, it in made["changed_lines"]["missing"].items()}
+        return {
+            Path(path).stem: len(lines) for path, lines in made["changed_lines"]["missing"].items()
+        }
 
     assert missing('world = "simulated"') == {"host": 1, "__main__": 1, "gateway": 1}
     assert missing('world = "live"\nnodes = 1\nrate = 20\nset = "gateway=yes"') == {"host": 1}

@@ -65,7 +65,7 @@ class Night:
         summary = summarize(
             "", record, done.tasks, done.results, [], end_reason=end, ended="", seconds=0
         )
-        return [it.recurrence for it in summary.earlier]
+        return [retried.recurrence for retried in summary.earlier]
 
 
 def last_run(folder: Path, matrix: str, **typed: Any) -> tuple[Task, EarlierFailure]:
@@ -87,9 +87,13 @@ def test_the_same_run_comes_first_until_it_fails(
     tmp_path: Path, verdict: str, tries: int, recurrence: Recurrence
 ) -> None:
     failed, failure = last_run(tmp_path, RANDOM)
-    night = Night(lambda it: verdict if it.options.seed == failed.options.seed else "valid")
+    night = Night(lambda task: verdict if task.options.seed == failed.options.seed else "valid")
     assert night.run(tmp_path, RANDOM, failure) == [recurrence]
-    assert [it.options.seed for it in night.made] == [failed.options.seed] * tries + [100, 101, 102]
+    assert [task.options.seed for task in night.made] == [failed.options.seed] * tries + [
+        100,
+        101,
+        102,
+    ]
     assert night.made[0].options == failed.options
 
 
@@ -99,8 +103,8 @@ def test_repetitions_leave_most_of_the_time_to_the_search(
 ) -> None:
     failure, night = last_run(tmp_path, RANDOM)[1], Night(seconds=90)
     monkeypatch.setattr(Coordinator, "elapsed_s", property(lambda _: 190 * len(night.made)))
-    recurrences = night.run(tmp_path, RANDOM, *(replace(failure, seed=it) for it in (7, 8, 9)))
-    assert [it.options.seed for it in night.made] == [7, 8, 100, 101, 102]
+    recurrences = night.run(tmp_path, RANDOM, *(replace(failure, seed=seed) for seed in (7, 8, 9)))
+    assert [task.options.seed for task in night.made] == [7, 8, 100, 101, 102]
     assert recurrences[-1] is Recurrence.UNDECIDED
 
 
@@ -121,7 +125,7 @@ def test_a_listed_run_moves_to_the_front_and_has_the_current_settings(tmp_path: 
     matrix = 'world = "simulated"\nseeds = "1..3"'
     failure, night = last_run(tmp_path, matrix, bug="stale-read")[1], Night()
     assert night.run(tmp_path, matrix, failure) == [Recurrence.DID_NOT_COME_BACK]
-    assert [(it.options.seed, it.given) for it in night.made] == [(3, {}), (1, {}), (2, {})]
+    assert [(task.options.seed, task.given) for task in night.made] == [(3, {}), (1, {}), (2, {})]
     assert Night().run(tmp_path, matrix, failure, nodes=5) == [Recurrence.OUT_OF_SCOPE]
 
 

@@ -170,7 +170,9 @@ def test_an_entry_may_name_a_systems_own_fault(tmp_path: Path) -> None:
     matrix = 'world = "live"\nsystem = "own.py"\nrandomize = true\nseeds = "1"\nfaults = "kill"'
     (tmp_path / "night.toml").write_text(f'known = "known.toml"\n[[matrix]]\n{matrix}')
     entries = ('faults = ["evict-all", "power"]', 'system = "other.py"\nworkload = "its-own"')
-    (tmp_path / "known.toml").write_text("".join(f"[[known]]\n{ENTRY}{it}\n" for it in entries))
+    (tmp_path / "known.toml").write_text(
+        "".join(f"[[known]]\n{ENTRY}{entry}\n" for entry in entries)
+    )
     assert len(known_failures_of(read_spec(tmp_path / "night.toml")[0])) == 2
 
 
@@ -250,4 +252,4 @@ def test_a_suggested_entry_names_a_fault_only_if_no_other_will_do(
 def test_a_near_miss_says_what_differs(entry: dict[str, Any], difference: str | None) -> None:
     known = KnownFailure(reason="x", **entry)
     lines = near_misses([known], {"a: lost-entry": ["any: lost-write"]}, OPTIONS, ["kill"])
-    assert [it.endswith(f"{difference}.") for it in lines] == ([True] if difference else [])
+    assert [line.endswith(f"{difference}.") for line in lines] == ([True] if difference else [])

@@ -42,7 +42,7 @@ def checked(checker: Checker, text: str, *known: str, budget: Budget | None = No
     run = RunResult(
         verdicts=verdicts, history=history, options=RunOptions(seed=1), _checkers=[checker]
     )
-    entries = [KnownFailure(signature=it, reason="x") for it in known]
+    entries = [KnownFailure(signature=signature, reason="x") for signature in known]
     return apply_known_failures(
         task_result(0, "invalid"), task(0), run, entries, budget or Budget()
     )

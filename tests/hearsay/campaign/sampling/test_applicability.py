@@ -41,7 +41,11 @@ class Workers:
             assert isinstance(item, RunJob)
             task = item.task
             used = dict.fromkeys((Resource.FILES, Resource.PEER_LINKS), self.uses(len(self.made)))
-            hit = [it for it in task.faults if resource_of(it) not in used or any(used.values())]
+            hit = [
+                fault
+                for fault in task.faults
+                if resource_of(fault) not in used or any(used.values())
+            ]
             hit = hit if self.has_luck else []
             self.made.append(task)
             yield (
@@ -65,7 +69,7 @@ def campaign(folder: Path, workers: Workers, **options: str) -> Summary:
     with directory:
         end = (coordinator := Coordinator(directory, record, workers, Nobody())).run()
         resumed = Coordinator(directory, record, workers, Nobody())
-    assert all(resumed.tasks[it.number].faults == it.faults for it in workers.made)
+    assert all(resumed.tasks[task.number].faults == task.faults for task in workers.made)
     tasks, results = coordinator.tasks, coordinator.results
     return summarize("", record, tasks, results, (), end_reason=end, ended="", seconds=1)
 
@@ -116,7 +120,9 @@ def test_partitions_stay_if_the_clients_run_the_quorum(tmp_path: Path) -> None:
 
 def test_a_named_fault_that_cannot_apply_is_never_valid(tmp_path: Path) -> None:
     summary = campaign(tmp_path, Workers(lambda _: False), faults="kill,partition")
-    assert [it.headline for it in summary.inconclusive_reasons] == ["partition faults cannot apply"]
+    assert [reason.headline for reason in summary.inconclusive_reasons] == [
+        "partition faults cannot apply"
+    ]
 
 
 @pytest.mark.parametrize(

@@ -71,7 +71,7 @@ def test_a_majority_is_awaited_by_its_limit_and_needs_no_longer_failover_time() 
 def test_a_fault_time_that_fits_is_honoured(time_s: float) -> None:
     options = RunOptions(seed=1, faults=("kill",), fault_time="30s", time_s=time_s)
     *faults, _ = resolve(options).schedule.steps
-    assert {it.duration_ns for it in faults} == {30 * SECOND}
+    assert {fault.duration_ns for fault in faults} == {30 * SECOND}
     assert faults[-1].end_ns < time_s * SECOND
 
 
@@ -86,7 +86,7 @@ def test_a_campaign_makes_room_for_its_fault_time_or_refuses_it() -> None:
     typed = {"faults": "kill", "workload": "register", "fault_time": "30s"}
     spec, _ = default_spec(typed, 45)
     for task in tasks_of(spec, 1, choices_of(spec)):
-        assert {it.duration_ns for it in resolve(task.options).schedule.fault_steps} == {
+        assert {step.duration_ns for step in resolve(task.options).schedule.fault_steps} == {
             30 * SECOND
         }
     with pytest.raises(BadOption, match="--budget"):

@@ -110,7 +110,7 @@ def test_the_first_runs_cover_what_matters_and_all_can_be_made(tmp_path: Path) -
     assert values(first, "at_events") == {None, True}
     assert values(first, "operation_timeout_ms") == {1000, 8000}
     assert values(first, "nodes") >= {1, 3}
-    assert "roaming" in [it.given.get("workload_options", {}).get("clients") for it in first]
+    assert "roaming" in [task.given.get("workload_options", {}).get("clients") for task in first]
     assert kinds(first[:4]) >= {"partition", "power"}
     assert any("batch_size" not in task.given.get("settings", {}) for task in first)
     assert any("weak" in task.given.get("settings", {}) for task in tasks)
@@ -123,7 +123,7 @@ def test_the_first_runs_cover_what_matters_and_all_can_be_made(tmp_path: Path) -
 
 def first_runs(seed: int, count: int) -> list[dict[str, str]]:
     """Return the first runs for a system with all faults, a small variant and a weak one."""
-    names = [it for it in (*FAULT_KINDS, "compact") if not it.startswith("upgrade")]
+    names = [name for name in (*FAULT_KINDS, "compact") if not name.startswith("upgrade")]
     choices = Choices(
         fixed={"workload": "register"},
         values={
@@ -134,7 +134,9 @@ def first_runs(seed: int, count: int) -> list[dict[str, str]]:
             "set weak": ("yes", DEFAULT),
         },
         kinds={kind: (kind,) for kind in names},
-        conflicts=tuple((("nodes", "3"), ("faults", f"partition:{it}")) for it in ("hub", "ring")),
+        conflicts=tuple(
+            (("nodes", "3"), ("faults", f"partition:{shape}")) for shape in ("hub", "ring")
+        ),
         tuning=("set small",),
         knows_leader=True,
     )
@@ -237,7 +239,9 @@ def test_bursts_get_as_many_clients_as_the_system_accepts(
 ) -> None:
     tasks = random_tasks(system_in(tmp_path, PLAIN.replace("()", f"({limit})")), 20)
     assert values(tasks, "concurrency") == counts
-    assert all(("--overload" in it.command()) == (it.options.concurrency == 90) for it in tasks)
+    assert all(
+        ("--overload" in task.command()) == (task.options.concurrency == 90) for task in tasks
+    )
 
 
 @pytest.mark.deep
@@ -277,7 +281,7 @@ def test_a_fault_that_needs_more_nodes_than_usual_gets_them(tmp_path: Path) -> N
         ),
         10,
     )
-    assert values((it for it in tasks if "partition" in it.given["faults"]), "nodes") == {2}
+    assert values((task for task in tasks if "partition" in task.given["faults"]), "nodes") == {2}
 
 
 @pytest.mark.parametrize(("nodes", "is_tried"), [(5, True), (3, False)])
@@ -357,10 +361,17 @@ def conducted(folder: Path, outcome: Callable[[int], TaskResult]) -> Summary:
     spec = replace(spec, budget=replace(spec.budget, seconds=None))
     directory, record = open_campaign(folder / "runs", None, spec, text)
     with directory:
-        it = Coordinator(directory, record, Workers(outcome), Nobody())
-        ending = it.run()
+        coordinator = Coordinator(directory, record, Workers(outcome), Nobody())
+        ending = coordinator.run()
     return summarize(
-        "x/1", record, it.tasks, it.results, it.groups(), end_reason=ending, ended="", seconds=1
+        "x/1",
+        record,
+        coordinator.tasks,
+        coordinator.results,
+        coordinator.groups(),
+        end_reason=ending,
+        ended="",
+        seconds=1,
     )
 
 
@@ -459,7 +470,10 @@ def test_a_run_is_kept_unless_valid(
     task = tasks_of(spec, 0, record.choices)[0]
     made = steps_of(store, LIVE, resolve(task.options))
     began = (event for event in made.events if isinstance(event, FaultBegan))
-    ended = (FaultEnded(time=it.time, fault=it.fault, evidence="", effect=effect) for it in began)
+    ended = (
+        FaultEnded(time=event.time, fault=event.fault, evidence="", effect=effect)
+        for event in began
+    )
     recovered = {**made.verdicts, "liveness": valid()}
     made = dataclasses.replace(made, events=(*made.events, *ended), verdicts=recovered)
     calls = "0: read x -> 7 [1, 2]\n1: read x: failed [3, 4]\n2: write x 1: unknown [5, ?]"
@@ -552,7 +566,7 @@ def test_the_first_runs_of_a_pool_try_every_value_of_every_setting(tmp_path: Pat
     first = pooled(tmp_path, '["partition", "kill"]')[:8]
     for name, texts in LIVE_VALUES.items():
         assert {getattr(task.system(), name) for task in first} >= set(texts)
-    assert all(f"--set {it}=" in first[0].command() for it in first[0].given["settings"])
+    assert all(f"--set {name}=" in first[0].command() for name in first[0].given["settings"])
 
 
 @pytest.mark.deep

@@ -261,11 +261,11 @@ def test_junit_has_the_same_names_whatever_was_run_and_the_worst_run_counts(
     verdicts: tuple[str, ...], tags: list[str]
 ) -> None:
     fixed = {"schedule": f"/night/{len(verdicts)}/cut.toml", "set": ["sync=no"]}
-    tasks = [replace(task(it, seed=it + len(verdicts)), fixed=fixed) for it in range(3)]
-    results = findings(*(task_result(*it) for it in enumerate(verdicts)))
+    tasks = [replace(task(number, seed=number + len(verdicts)), fixed=fixed) for number in range(3)]
+    results = findings(*(task_result(*numbered) for numbered in enumerate(verdicts)))
     suite = ET.fromstring(junit(summary(), tasks, results))[0]  # noqa: S314  Hearsay wrote it.
     runs, whole = suite.iter("testcase")
-    assert [it.attrib["name"] for it in (suite, runs, whole)] == [
+    assert [tag.attrib["name"] for tag in (suite, runs, whole)] == [
         "small",
         "simulated gossip-raft schedule=cut.toml sync=no",
         "the campaign has a verdict",
@@ -403,7 +403,9 @@ def test_the_warnings_of_runs_are_counted_by_kind() -> None:
 )
 def test_a_campaign_needs_answers(answered: int, requested: int, code: int) -> None:
     impact = Impact(served_during=10, served_between=answered - 10)
-    runs = (replace(task_result(it), impact=impact, calls_requested=requested) for it in (0, 1))
+    runs = (
+        replace(task_result(number), impact=impact, calls_requested=requested) for number in (0, 1)
+    )
     assert summary(*runs, CAUGHT).exit_code == code
 
 
@@ -436,9 +438,11 @@ def test_markdown_shows_hostile_text_only_as_code(attack: str) -> None:
         bad = replace(task_result(0, "invalid", (text,), message=text, run=text), evidence=(text,))
         narrative = replace(shrunk(0), story=(text,))
         made = summary(bad, narrative, subject=CodeUnderTest(versions={"db.py": text}))
-        tokens = (it for one in MarkdownIt().parse(markdown(made)) for it in one.children or [one])
+        tokens = (
+            token for one in MarkdownIt().parse(markdown(made)) for token in one.children or [one]
+        )
         code = {"fence", "code_inline", "paragraph_open", "paragraph_close"}
-        return [f"{it.type} {it.content}" for it in tokens if it.type not in code]
+        return [f"{token.type} {token.content}" for token in tokens if token.type not in code]
 
     assert shape(attack) == shape("harmless")
 

@@ -125,9 +125,11 @@ def test_workloads_and_faults_are_listed_a_line_each() -> None:
     assert re.findall(r"^\S+", kinds, re.MULTILINE) == [*KINDS, *own]
     as_json = json.loads(hearsay_here("list", "faults", "--json").stdout)
     assert [fault["kind"] for fault in as_json] == [*FAULT_KINDS, *own]
-    assert [it["kind"] for it in as_json if ":" not in it["kind"] and not it["faults"]] == [
-        "upgrade"
-    ]
+    assert [
+        fault_kind["kind"]
+        for fault_kind in as_json
+        if ":" not in fault_kind["kind"] and not fault_kind["faults"]
+    ] == ["upgrade"]
 
 
 def test_a_workload_is_described_under_another_tools_name_with_that_tools_defaults() -> None:

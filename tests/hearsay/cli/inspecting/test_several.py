@@ -124,7 +124,8 @@ def test_each_file_gets_its_verdict_and_the_last_line_counts(folder: Path) -> No
 )
 def test_the_worst_exit_code_wins(names: str, code: int, folder: Path) -> None:
     assert (
-        hearsay_here("check", *(f"{it}.txt" for it in names.split()), cwd=folder).returncode == code
+        hearsay_here("check", *(f"{name}.txt" for name in names.split()), cwd=folder).returncode
+        == code
     )
 
 

@@ -58,7 +58,9 @@ def system_of(workflow: str | Path = WORKFLOW) -> str:
     args = argv_of(workflow, "python -m nox")
     noxfile = Path(args[args.index("-f") + 1] if "-f" in args else "noxfile.py")
     texts = (
-        it.value for it in ast.walk(ast.parse(noxfile.read_text())) if type(it) is ast.Constant
+        node.value
+        for node in ast.walk(ast.parse(noxfile.read_text()))
+        if type(node) is ast.Constant
     )
     (name,) = (text for text in map(str, texts) if text.endswith(".toml"))
     campaign = tomllib.loads(noxfile.with_name(name).read_text())
@@ -87,7 +89,9 @@ def test_our_own_workflow_is_the_one_that_users_get_except_for_its_installation(
     expected = yaml.safe_load(text) | {"name": "nightly"}
     steps = expected["jobs"]["nightly"]["steps"]
     steps[1]["with"]["python-version"] = "3.11"
-    restore = next(index for index, it in enumerate(steps) if "cache/restore" in it.get("uses", ""))
+    restore = next(
+        index for index, step in enumerate(steps) if "cache/restore" in step.get("uses", "")
+    )
     steps[2:restore] = [{"run": "./setup"}]
     assert yaml.safe_load((ROOT / ".github/workflows/nightly.yml").read_text()) == expected
 

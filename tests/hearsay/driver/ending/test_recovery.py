@@ -71,15 +71,21 @@ def swaps(request: Request) -> bool:
 
 WHAT: dict[str, tuple[Hits, str]] = {
     "all nodes": (lambda _: True, "reads"),
-    "one node": (lambda it: it.node == 1, "some nodes"),
-    "two nodes": (lambda it: it.node > 0, "some nodes"),
-    "reads": (lambda it: not changes(it), "reads"),
+    "one node": (lambda request: request.node == 1, "some nodes"),
+    "two nodes": (lambda request: request.node > 0, "some nodes"),
+    "reads": (lambda request: not changes(request), "reads"),
     "changes": (changes, "changes"),
     "one kind": (swaps, "changes"),
-    "one kind at one node": (lambda it: swaps(it) and it.node == 2, "some nodes"),
+    "one kind at one node": (lambda request: swaps(request) and request.node == 2, "some nodes"),
     "some keys": (has_odd_key, "some keys"),
-    "changes of some keys": (lambda it: changes(it) and has_odd_key(it), "some keys"),
-    "changes of one key": (lambda it: changes(it) and it.call.key == "k3", "some keys"),
+    "changes of some keys": (
+        lambda request: changes(request) and has_odd_key(request),
+        "some keys",
+    ),
+    "changes of one key": (
+        lambda request: changes(request) and request.call.key == "k3",
+        "some keys",
+    ),
 }
 HOW = {"hangs": HANGS, "refuses": REFUSES, "hangs up": HANGS_UP}
 every_breakage = pytest.mark.parametrize(
@@ -88,7 +94,9 @@ every_breakage = pytest.mark.parametrize(
 
 
 def broken(what: str, how: str, since: int = FAULT_AT, until: int = FOREVER) -> Behaviour:
-    return lambda it: HOW[how] if since <= it.now < until and WHAT[what][0](it) else SERVES
+    return lambda request: (
+        HOW[how] if since <= request.now < until and WHAT[what][0](request) else SERVES
+    )
 
 
 @every_breakage
@@ -100,9 +108,16 @@ def test_what_stays_broken_is_a_violation_unless_hearsay_spoiled_its_calls(
     for kind in set(InterferenceKind) - {InterferenceKind.CLIENT, InterferenceKind.FULL_DISK}:
         assert store.result(more=[interference(kind, FAULT_AT, FOREVER)]) == "possible side effect"
         assert store.result(more=[interference(kind, 0, HEALED_AT)]) == violation
-    failed = [it for it in store.journal() if type(it) is Completed and type(it.outcome) is not Ok]
-    assert store.result(more=[crash_of(it) for it in failed]) == "possible side effect"
-    assert store.result(more=[crash_of(it) for it in failed if it.time < HEALED_AT]) == violation
+    failed = [
+        event
+        for event in store.journal()
+        if type(event) is Completed and type(event.outcome) is not Ok
+    ]
+    assert store.result(more=[crash_of(event) for event in failed]) == "possible side effect"
+    assert (
+        store.result(more=[crash_of(event) for event in failed if event.time < HEALED_AT])
+        == violation
+    )
 
 
 def crash_of(call: Completed) -> Interference:
@@ -175,7 +190,11 @@ def test_a_node_that_was_slow_to_start_does_not_stand_in_for_a_broken_one(
     def starts_late(request: Request) -> Reply:
         return at_first if request.node in late and request.now < FAULT_AT + 100 * MS else SERVES
 
-    store = FakeStore(lambda it: later if it.node == 1 and it.now > breaks_at else starts_late(it))
+    store = FakeStore(
+        lambda request: (
+            later if request.node == 1 and request.now > breaks_at else starts_late(request)
+        )
+    )
     assert store.result() == NEVER + "some nodes"
     assert FakeStore(starts_late).result() == "valid"
 
@@ -193,7 +212,7 @@ def failing_by_chance(
     """Return a store that fails one share of some calls before the fault, and another after it."""
     rng, fails = random.Random(seed), broken(what, how, 0, until)
     return FakeStore(
-        lambda it: fails(it) if rng.random() < shares[it.now > FAULT_AT] else SERVES,
+        lambda request: fails(request) if rng.random() < shares[request.now > FAULT_AT] else SERVES,
         seed=seed,
         concurrency=10,
         options={"rate_hz": 150},
@@ -226,8 +245,8 @@ def test_a_healed_system_must_not_fail_more_calls_than_before(
         # Time-outs leave room for so few calls that all changes of one key may fail by chance.
         # Nobody knows then whether that key has recovered, but no rate has risen.
         for number, store in enumerate(stores):
-            doubts = [it for it in store.journal() if type(it) is NotRecovered]
-            if results[number] == "not serving" and doubts and all(it.key for it in doubts):
+            doubts = [event for event in store.journal() if type(event) is NotRecovered]
+            if results[number] == "not serving" and doubts and all(doubt.key for doubt in doubts):
                 results[number] = "valid"
     # A lucky start can end the test early, in one to two runs of ten.
     assert results.count("valid") in ((3,) if is_valid else (0, 1))
@@ -236,20 +255,26 @@ def test_a_healed_system_must_not_fail_more_calls_than_before(
 @pytest.mark.full
 @pytest.mark.parametrize("share", [0.02, 0.1, 0.3, 0.5])
 def test_chance_does_not_make_a_constant_rate_seem_to_rise(share: float) -> None:
-    stores = (failing_by_chance("all nodes", "refuses", (share, share), it) for it in range(100))
+    stores = (
+        failing_by_chance("all nodes", "refuses", (share, share), seed) for seed in range(100)
+    )
     assert {store.result() for store in stores} == {"valid"}
 
 
 def test_calls_that_an_unconfirmed_fault_breaks_are_not_taken_for_its_usual_failures() -> None:
     rng = random.Random(1)
-    store = FakeStore(lambda it: REFUSES if it.now > FAULT_AT and rng.random() < 0.5 else SERVES)
+    store = FakeStore(
+        lambda request: REFUSES if request.now > FAULT_AT and rng.random() < 0.5 else SERVES
+    )
     store.run.confirm_after = 300 * MS
     assert store.result() == "not serving"
 
 
 def test_a_workload_without_reads_does_not_wait_for_their_rate() -> None:
     rng = random.Random(1)
-    store = FakeStore(lambda it: SERVES if changes(it) or rng.random() < 0.8 else REFUSES, "insert")
+    store = FakeStore(
+        lambda request: SERVES if changes(request) or rng.random() < 0.8 else REFUSES, "insert"
+    )
     assert store.result() == "valid"
     assert store.run.now < HEALED_AT + RECOVERY_MAX
 
@@ -287,7 +312,9 @@ def test_each_test_program_is_a_kind_of_call(seed: int) -> None:
 
 def test_trouble_at_one_node_does_not_excuse_another() -> None:
     store = FakeStore(broken("two nodes", "refuses"))
-    one, other = (interference(InterferenceKind.SIDE_EFFECT, 0, FOREVER, it) for it in ("n1", "n2"))
+    one, other = (
+        interference(InterferenceKind.SIDE_EFFECT, 0, FOREVER, node) for node in ("n1", "n2")
+    )
     assert store.result(more=[one]) == NEVER + "some nodes"
     assert store.result(more=[one, other]) == "possible side effect"
 
@@ -316,8 +343,10 @@ def test_the_violation_names_the_nodes_the_time_the_fault_and_the_settings() -> 
 def led_by(
     leader: Callable[[Nanos], int], others: Reply, *, serve_reads: bool = False
 ) -> Behaviour:
-    return lambda it: (
-        SERVES if it.node == leader(it.now) or (serve_reads and not changes(it)) else others
+    return lambda request: (
+        SERVES
+        if request.node == leader(request.now) or (serve_reads and not changes(request))
+        else others
     )
 
 
@@ -357,7 +386,7 @@ def reading_only_after_a_change() -> Behaviour:
 
 
 ODD: dict[str, Callable[[], Behaviour]] = {
-    "a standby that ignores calls": lambda: lambda it: HANGS if it.node == 2 else SERVES,
+    "a standby that ignores calls": lambda: lambda request: HANGS if request.node == 2 else SERVES,
     "a leader among nodes that hang": lambda: led_by(lambda now: now > FAULT_AT, HANGS),
     "a leader that moves": lambda: led_by(lambda now: 2 * (now > FAULT_AT), REFUSES),
     "a leader that keeps moving": lambda: led_by(lambda now: now // (SECOND // 2) % 3, REFUSES),
@@ -367,8 +396,10 @@ ODD: dict[str, Callable[[], Behaviour]] = {
     "dead sockets": lambda: with_dead_sockets(HEALED_AT),
     "sockets that die while it warms up": lambda: with_dead_sockets(HEALED_AT + 3 * SECOND),
     "reads only after a change": reading_only_after_a_change,
-    "no compare-and-set": lambda: lambda it: REFUSES if swaps(it) else SERVES,
-    "a key that never existed": lambda: lambda it: REFUSES if it.call.key == "k1" else SERVES,
+    "no compare-and-set": lambda: lambda request: REFUSES if swaps(request) else SERVES,
+    "a key that never existed": lambda: (
+        lambda request: REFUSES if request.call.key == "k1" else SERVES
+    ),
 }
 
 
@@ -388,7 +419,7 @@ def test_no_seed_makes_a_false_alarm_of_an_odd_system(oddity: str) -> None:
 
 
 def test_a_system_that_stays_slower_than_the_time_out_has_not_recovered() -> None:
-    slow = FakeStore(lambda it: Reply(SECOND) if it.now > FAULT_AT else SERVES)
+    slow = FakeStore(lambda request: Reply(SECOND) if request.now > FAULT_AT else SERVES)
     assert slow.result().startswith(NEVER)
 
 
@@ -549,17 +580,22 @@ def test_a_users_checker_sees_the_final_calls_last(*, has_notes: bool) -> None:
 @pytest.mark.parametrize(
     ("workload", "options", "hits", "symptom"),
     [
-        ("queue", {}, lambda it: isinstance(it, Dequeue) and it.key == "k1", "some keys"),
+        ("queue", {}, lambda call: isinstance(call, Dequeue) and call.key == "k1", "some keys"),
         (
             "bank",
             {},
-            lambda it: isinstance(it, Transfer) and "a7" in (it.source, it.target),
+            lambda call: isinstance(call, Transfer) and "a7" in (call.source, call.target),
             "some keys",
         ),
-        ("bank", {}, lambda it: isinstance(it, Transfer) and it.amount > 0, "changes"),
-        ("append", {}, lambda it: len({step.key for step in it.micro}) > 1, "reads"),
-        ("register", {"deletes-percent": 50}, lambda it: it == Write(it.key, None), "changes"),
-        ("lock", {}, lambda it: isinstance(it, Acquire), "changes"),
+        ("bank", {}, lambda call: isinstance(call, Transfer) and call.amount > 0, "changes"),
+        ("append", {}, lambda call: len({step.key for step in call.micro}) > 1, "reads"),
+        (
+            "register",
+            {"deletes-percent": 50},
+            lambda call: call == Write(call.key, None),
+            "changes",
+        ),
+        ("lock", {}, lambda call: isinstance(call, Acquire), "changes"),
     ],
 )
 def test_each_workload_has_its_own_kinds_and_keys(
@@ -618,8 +654,12 @@ def test_a_rare_kind_of_call_that_failed_under_the_fault_is_waited_for() -> None
 
         def calls(self, rng: random.Random) -> Iterator[Call]:
             del rng
-            for it in count():
-                yield Write("k", it) if 120 < it < 330 else CompareAndSet(f"k{it}", None, 1)
+            for number in count():
+                yield (
+                    Write("k", number)
+                    if 120 < number < 330
+                    else CompareAndSet(f"k{number}", None, 1)
+                )
 
     store = FakeStore(broken("one kind", "refuses", until=HEALED_AT), RarelySwaps())
     assert store.result() == "valid"
@@ -643,7 +683,7 @@ def test_a_campaigns_burst_spoils_the_final_reads_but_hides_no_hang() -> None:
 
     def accepts_two_clients(request: Request) -> Reply:
         connected.intersection_update(store.run.open)
-        if sum(store.run.open[it] == request.node for it in connected) < 2:
+        if sum(store.run.open[process] == request.node for process in connected) < 2:
             connected.add(request.process)
         return SERVES if request.process in connected else HANGS
 
@@ -660,5 +700,7 @@ def test_a_client_must_not_keep_crashing_without_a_fault(
     since: int, until: int, result: str
 ) -> None:
     crash = Reply(MS, Indeterminate("KeyError: 'value'", code=Code.CLIENT_CRASHED))
-    store = FakeStore(lambda it: crash if since <= it.now < until and it.node == 0 else SERVES)
+    store = FakeStore(
+        lambda request: crash if since <= request.now < until and request.node == 0 else SERVES
+    )
     assert store.result(None) == result

@@ -82,7 +82,7 @@ class Cluster(Run):
         return [(b - a) / 1e9 for a, b in zip(self.times(Inject), self.times(Undo), strict=False)]
 
     def successors(self) -> list[object]:
-        return [it.successor for it in self.events if isinstance(it, FaultEnded)]
+        return [event.successor for event in self.events if isinstance(event, FaultEnded)]
 
 
 def dense(*, holds: bool = True) -> list[FaultTime]:
@@ -116,9 +116,11 @@ def test_a_fault_holds_until_the_system_serves_again(
     run.run()
     assert len(run.lengths_s()) >= 27 // (election_s + 1)
     assert all(election_s < length < election_s + 0.5 for length in run.lengths_s())
-    assert not any(isinstance(it, Note) and it.fault is not None for it in run.events)
+    assert not any(isinstance(event, Note) and event.fault is not None for event in run.events)
     if reports_leader:
-        assert run.successors() == [f"n{(it + 1) % 3}" for it in range(len(run.times(Inject)))]
+        assert run.successors() == [
+            f"n{(number + 1) % 3}" for number in range(len(run.times(Inject)))
+        ]
 
 
 @pytest.mark.deep
@@ -234,7 +236,8 @@ def test_the_times_that_were_used_make_the_same_faults_again(
     assert not used.is_paced
     again = cluster(fault_times(used)).run()
     one, other = (
-        {it.fault: it for it in run.events if isinstance(it, FaultBegan)} for run in (first, again)
+        {event.fault: event for event in run.events if isinstance(event, FaultBegan)}
+        for run in (first, again)
     )
     assert one.keys() == other.keys()
     assert all(abs(one[number].time - other[number].time) < 10 * MS for number in one)
@@ -250,8 +253,12 @@ def test_a_burst_comes_from_all_clients_of_the_node_that_is_hit(
     run = Cluster(driver, lambda *_: (), victims=("n1",), burst=burst)
     run.client = run.answer
     run.run()
-    calls = [it for it in run.events if isinstance(it, Invoked) and SECOND <= it.time < 2 * SECOND]
-    assert sorted(it.process for it in calls) == sorted(callers)
+    calls = [
+        event
+        for event in run.events
+        if isinstance(event, Invoked) and SECOND <= event.time < 2 * SECOND
+    ]
+    assert sorted(call.process for call in calls) == sorted(callers)
 
 
 @pytest.mark.parametrize("count", [1, 3])

@@ -80,7 +80,7 @@ def test_log_lines_are_shown_as_text_around_the_violation_and_can_be_filtered(sh
 def test_the_plots_open_at_the_interval_of_a_bisection(show: Show) -> None:
     points = (BranchPoint(SECOND, passed=4), BranchPoint(SECOND + 1_000, failed=8))
     with show(replace(invalid_report(), bisection=Bisection(anomaly="a", points=points))) as tab:
-        expect(tab.page.locator("#futures canvas")).to_be_visible()
+        expect(tab.page.locator("#continuations canvas")).to_be_visible()
         assert tab.view()[0] < 1_000
         assert tab.complaints == []
 

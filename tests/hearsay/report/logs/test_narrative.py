@@ -93,7 +93,9 @@ def test_it_has_the_messages_that_name_a_lost_element(run: RunDirectory) -> None
             record.write(
                 sent_ns=2 * SECOND, arrived_ns=None, source="n0", target=target, kind="", body=body
             )
-    assert [(it.text, it.is_proof) for it in narrated(run).lines if it.source == "messages"] == [
+    assert [
+        (line.text, line.is_proof) for line in narrated(run).lines if line.source == "messages"
+    ] == [
         ("n0 to n1, lost: [7]", True),
         ("n0 to n2, lost: [7]", False),
     ]

@@ -102,7 +102,7 @@ def violation(message: str, details: object = None) -> str:
 
 
 def messages(follower: AssertionFollower) -> list[str]:
-    return [it.message for it in follower.new_violations()]
+    return [assertion.message for assertion in follower.new_violations()]
 
 
 @pytest.fixture
@@ -121,7 +121,7 @@ def test_all_that_the_real_sdk_writes_is_understood(tmp_path: Path, output: Path
     assert fatal_line([*banner.splitlines(), "no quorum"]) == "no quorum"
 
     violations = list(AssertionFollower(output).new_violations())
-    verdict = check_liveness([it.as_event("n0", Nanos(1)) for it in violations], {})
+    verdict = check_liveness([violation.as_event("n0", Nanos(1)) for violation in violations], {})
     assert isinstance(verdict, Invalid)
     assert signatures({"it": verdict}) == tuple(f"it: failed assertion: rule {n}" for n in "123")
     location, details = verdict.anomalies[0].details
@@ -171,9 +171,11 @@ async def test_each_client_and_each_program_of_a_node_has_a_file(tmp_path: Path,
     client = ProgramClient(node, sdk_program(text, READY_LINE))
     await client.start()
     await client.close()
-    found = [it.as_event(name, Nanos(1)) for name, it in node.assertions.new_violations()]
+    found = [
+        assertion.as_event(name, Nanos(1)) for name, assertion in node.assertions.new_violations()
+    ]
     expected = [("n0", "run"), ("n0", "run"), ("n0", "client")]
-    assert [(it.node, it.program) for it in found] == (expected if text else [])
+    assert [(event.node, event.program) for event in found] == (expected if text else [])
     node.assertions.close()
     assert node.directory.with_name("n0.run.2.assertions").exists() == bool(text)
 
@@ -185,7 +187,7 @@ def test_a_released_file_is_read_once_more_at_the_end(tmp_path: Path) -> None:
     path.write_text(violation("by a daemon"))
     assert files.new_violations() == []
     files.close()
-    assert [it.message for _, it in files.new_violations()] == ["by a daemon"]
+    assert [assertion.message for _, assertion in files.new_violations()] == ["by a daemon"]
 
 
 @pytest.mark.parametrize(

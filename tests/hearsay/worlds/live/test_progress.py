@@ -52,7 +52,7 @@ def test_a_system_without_leaders_is_paced_and_its_schedule_has_the_times(projec
     message, made = run(project, "--faults kill --time 8 --seed 1", 0)
     assert "no leader is known" not in message
     assert "restart" in message
-    began = [it for it in read_journal(made.journal).events if isinstance(it, FaultBegan)]
+    began = [event for event in read_journal(made.journal).events if isinstance(event, FaultBegan)]
     assert not made.read_schedule().is_paced
     assert len(made.read_schedule().steps) == len(began) + 1
 
@@ -108,12 +108,12 @@ def test_the_others_get_their_final_reads_if_a_node_is_dead_for_good(project: Pa
     message, made = run(project, "--nodes 3 --faults none --time 1", 1)
     assert "n1 died by itself" in message
     events = read_journal(made.journal).events
-    [settled] = (it for it in events if isinstance(it, LagChecked))
+    [settled] = (event for event in events if isinstance(event, LagChecked))
     assert settled.detail == "n1 died for good"
-    last = [it for it in events if isinstance(it, Completed)]
-    last = [it for it in last if it.time > (settled.last_reads_from or 0)]
-    assert {it.node for it in last if isinstance(it.outcome, Ok)} == {"n0", "n2"}
-    assert all(isinstance(it.outcome, Ok) for it in last)
+    last = [event for event in events if isinstance(event, Completed)]
+    last = [event for event in last if event.time > (settled.last_reads_from or 0)]
+    assert {event.node for event in last if isinstance(event.outcome, Ok)} == {"n0", "n2"}
+    assert all(isinstance(event.outcome, Ok) for event in last)
 
 
 @pytest.mark.deep

@@ -14,7 +14,7 @@ def test_only_links_that_no_run_uses_are_removed(
 ) -> None:
     monkeypatch.setattr("hearsay.worlds.live.short_directory._LINKS", str(tmp_path))
     nodes, left, foreign = (
-        tmp_path / it for it in ("deep" * 20, "hearsay-link-1", "hearsay-link-2")
+        tmp_path / name for name in ("deep" * 20, "hearsay-link-1", "hearsay-link-2")
     )
     for folder in (nodes, left, foreign):
         folder.mkdir()

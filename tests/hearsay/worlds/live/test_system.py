@@ -48,18 +48,21 @@ async def test_a_quorum_is_a_majority_of_each_role(
 
 
 def test_clients_ask_only_nodes_of_their_roles(virtual: VirtualCluster) -> None:
-    assert {it.node for it in events_of(virtual.run(Routed), Completed)} == {"n3"}
+    assert {event.node for event in events_of(virtual.run(Routed), Completed)} == {"n3"}
 
 
 @pytest.mark.parametrize("clients", ["pinned", "roaming"])
 def test_the_others_serve_in_place_of_a_dead_node(virtual: VirtualCluster, clients: str) -> None:
     virtual.at(0.5, partial(virtual.crash, "n0", for_good=True))
     run = virtual.run(Store, options={"clients": clients})
-    assert {it.node for it in events_of(run, Completed) if it.time > 0.6 * SECOND} == {"n1", "n2"}
+    assert {event.node for event in events_of(run, Completed) if event.time > 0.6 * SECOND} == {
+        "n1",
+        "n2",
+    }
     (settled,) = events_of(run, LagChecked)
     assert (settled.caught_up, settled.detail) == (False, "n0 died for good")
     assert settled.time < 1.5 * SECOND, "nobody waits for the dead node"
-    assert {it.kind for it in run.anomalies} == {"unexpected death"}
+    assert {anomaly.kind for anomaly in run.anomalies} == {"unexpected death"}
 
 
 @pytest.mark.parametrize(("dead", "waits_s"), [(["n0"], DEGRADED_SETTLING_S), (["n0", "n1"], 0)])
@@ -95,7 +98,9 @@ def test_final_reads_are_cut_short_if_too_few_nodes_are_left(virtual: VirtualClu
 def test_a_node_with_damaged_files_may_stay_down(virtual: VirtualCluster) -> None:
     virtual.at(0.5, lambda: virtual.system.disks.absent.add("n2"))
     run = virtual.run(Store)
-    assert [it.detail for it in events_of(run, LagChecked)] == ["left down with damaged files: n2"]
+    assert [event.detail for event in events_of(run, LagChecked)] == [
+        "left down with damaged files: n2"
+    ]
     assert not run.anomalies
 
 
@@ -111,7 +116,7 @@ def test_a_member_that_lags_after_healing_never_settles(
     monkeypatch.setattr(Supervisors, "possible_cause", lambda *_: side_effect)
     run = virtual.run(Lagging)
     (settled,) = events_of(run, LagChecked)
-    assert ([it.node for it in settled.waits], settled.leader) == (["n2"], "n0")
+    assert ([wait.node for wait in settled.waits], settled.leader) == (["n2"], "n0")
     assert settled.time > (1 + Store.recovery_timeout_s) * SECOND
     assert run.exit_code == exit_code
 
@@ -144,7 +149,9 @@ def test_a_cluster_is_bootstrapped_again_only_if_no_node_gets_ready(
     (settled,) = events_of(run, LagChecked)
     assert settled.caught_up == ("a bootstrap" in settled.detail) == (len(stuck) == 3)
     assert settled.time > (1 + REBOOTSTRAP_AFTER_S) * SECOND
-    assert "not connected: n0: ready() returned False" in [it.text for it in events_of(run, Note)]
+    assert "not connected: n0: ready() returned False" in [
+        event.text for event in events_of(run, Note)
+    ]
 
 
 @pytest.mark.parametrize(

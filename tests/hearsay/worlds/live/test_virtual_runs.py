@@ -91,7 +91,9 @@ def test_a_correct_store_is_valid_and_its_run_is_recorded(virtual: VirtualCluste
     run = make_run(virtual.store, LIVE, virtual.spec(Led, kill("n1", 300, 400), rate=70), watcher)
     assert (run.exit_code, run.warnings) == (0, ())
     assert not events_of(run, Interference)
-    assert [(it.caught_up, it.leader) for it in events_of(run, LagChecked)] == [(True, "n1")]
+    assert [(event.caught_up, event.leader) for event in events_of(run, LagChecked)] == [
+        (True, "n1")
+    ]
     assert not any(process.running for process in virtual.processes.values())
 
     display = watcher.running.return_value.__enter__.return_value
@@ -103,10 +105,15 @@ def test_a_correct_store_is_valid_and_its_run_is_recorded(virtual: VirtualCluste
 
     assert run.directory is not None
     seen = read_observations(run.directory.observations)
-    assert [type(it) for it in seen if it.node == "n1" and type(it) in (Up, Down)] == [Up, Down] * 2
-    assert [it.node for it in seen if type(it) is Leading] == ["n1", "n2", "n1"]
-    assert [(it.node, it.size) for it in seen if type(it) is LogSize] == [("n0", len("hello\n"))]
-    assert {it.node for it in seen if type(it) is ProxyPort} == {"n0", "n1", "n2"}
+    assert [type(event) for event in seen if event.node == "n1" and type(event) in (Up, Down)] == [
+        Up,
+        Down,
+    ] * 2
+    assert [event.node for event in seen if type(event) is Leading] == ["n1", "n2", "n1"]
+    assert [(event.node, event.size) for event in seen if type(event) is LogSize] == [
+        ("n0", len("hello\n"))
+    ]
+    assert {event.node for event in seen if type(event) is ProxyPort} == {"n0", "n1", "n2"}
 
 
 @pytest.mark.parametrize(
@@ -122,8 +129,8 @@ def test_calls_go_where_the_option_clients_says(
 ) -> None:
     run = virtual.run(Led, options={"clients": clients})
     ended = events_of(run, Completed)
-    nodes = [[it.node for it in ended if it.process == process] for process in range(3)]
-    assert [" ".join(it[:3]) for it in nodes] == routes
+    nodes = [[event.node for event in ended if event.process == process] for process in range(3)]
+    assert [" ".join(node[:3]) for node in nodes] == routes
 
 
 @pytest.mark.parametrize("declared", [None, 2])
@@ -146,7 +153,7 @@ def test_a_node_may_stop_serving_only_if_that_is_declared(
 def test_a_first_fault_before_most_nodes_have_served_gets_a_warning(
     virtual: VirtualCluster, at_ms: int, *, is_early: bool
 ) -> None:
-    kinds = {it.kind for it in virtual.run(Store, kill("n0", at_ms, 100)).typed_warnings}
+    kinds = {warning.kind for warning in virtual.run(Store, kill("n0", at_ms, 100)).typed_warnings}
     assert (WarningKind.EARLY_FAULT in kinds) == is_early
 
 
@@ -156,15 +163,15 @@ def test_disks_learn_of_acknowledged_changes_but_not_of_reads(
     acks: list[str] = []
     monkeypatch.setattr(Disks, "record_ack", lambda _, node, __: acks.append(node))
     run = virtual.run(Store)
-    answers = [it for it in events_of(run, Completed) if it.outcome == Ok()]
-    assert sorted(acks) == sorted(it.node for it in answers) != []
+    answers = [event for event in events_of(run, Completed) if event.outcome == Ok()]
+    assert sorted(acks) == sorted(answer.node for answer in answers) != []
 
 
 @pytest.mark.parametrize(
     ("trouble", "kind"),
     [
-        (lambda it: it.crash("n1"), NodeDied),
-        (lambda it: it.processes["n1"].write("PANIC: bad page"), LogAlarm),
+        (lambda cluster: cluster.crash("n1"), NodeDied),
+        (lambda cluster: cluster.processes["n1"].write("PANIC: bad page"), LogAlarm),
         (violate_assertion, AssertionFailed),
     ],
     ids=["death", "alarm", "assertion"],
@@ -180,7 +187,7 @@ def test_the_trouble_of_a_node_is_excused_only_by_a_side_effect_on_that_node(
     monkeypatch.setattr(Supervisors, "possible_cause", lambda _, node: "ours" * (node == troubled))
     virtual.at(0.2, partial(trouble, virtual))
     run = virtual.run(Store)
-    assert [it.node for it in events_of(run, kind) if it.time < SECOND] == ["n1"]
+    assert [event.node for event in events_of(run, kind) if event.time < SECOND] == ["n1"]
     expected = (3, Cause.SIDE_EFFECT) if troubled == "n1" else (1, None)
     assert (run.exit_code, cause_of(run)) == expected
 
@@ -200,7 +207,7 @@ def test_a_disk_error_excuses_a_death_but_no_assertion(
     virtual.at(0.1, partial(violate_assertion, virtual))
     virtual.at(0.6, partial(virtual.crash, "n0"))
     found = events_of(virtual.run(Store), Interference)
-    assert [it.node for it in found] == ["n1", "n0"][-excused:]
+    assert [event.node for event in found] == ["n1", "n0"][-excused:]
 
 
 FULL_DISK = os.statvfs_result((4096, 4096, 100, 0, 0, 100, 50, 50, 0, 255))
@@ -233,7 +240,7 @@ def test_a_full_disk_is_never_the_systems_verdict(
     if dies:
         virtual.at(0.2, partial(virtual.crash, "n0"))
     run = virtual.run(Forgetful)
-    assert [it.kind for it in events_of(run, Interference)] == [InterferenceKind.FULL_DISK]
+    assert [event.kind for event in events_of(run, Interference)] == [InterferenceKind.FULL_DISK]
     assert (run.exit_code, cause_of(run)) == (4, Cause.FULL_DISK)
     assert "choose another --store" in run.message
 
@@ -261,7 +268,9 @@ def test_loopback_traffic_never_goes_to_a_web_proxy(
     virtual: VirtualCluster, monkeypatch: pytest.MonkeyPatch, exempt: str
 ) -> None:
     variables = {"HTTP_PROXY": "http://proxy.example", "NO_PROXY": exempt}
-    others = {name: it for name, it in os.environ.items() if not name.lower().endswith("_proxy")}
+    others = {
+        name: value for name, value in os.environ.items() if not name.lower().endswith("_proxy")
+    }
     monkeypatch.setattr(os, "environ", others | variables)
     hosts = ("127.0.0.1:80", "localhost", "inner.example", "outer.example")
     bypasses: list[bool] = []
@@ -294,8 +303,10 @@ def test_an_overload_is_journaled_once_a_second_and_covers_the_failed_calls(
     monkeypatch.setattr(Supervisors, "describe_overload", lambda _: "too slow")
     run = virtual.run(Store, kill("n0", 200, 1500), time=2)
     found = events_of(run, Interference)
-    failed = [it.time for it in events_of(run, Completed) if not isinstance(it.outcome, Ok)]
-    assert [it.kind for it in found] == [InterferenceKind.OVERLOAD] * 2
+    failed = [
+        event.time for event in events_of(run, Completed) if not isinstance(event.outcome, Ok)
+    ]
+    assert [event.kind for event in found] == [InterferenceKind.OVERLOAD] * 2
     assert found[0].since < failed[0] < found[0].until <= found[1].time
     assert failed[-1] < found[1].until
 
@@ -310,7 +321,7 @@ def test_a_pause_of_hearsay_is_journaled_and_lets_no_call_time_out(virtual: Virt
     run = virtual.run(Freezing)
     (found,) = events_of(run, Interference)
     assert (found.kind, round((found.time - found.since) / SECOND)) == (InterferenceKind.PAUSE, 30)
-    assert {type(it.outcome) for it in events_of(run, Completed)} == {Ok}
+    assert {type(event.outcome) for event in events_of(run, Completed)} == {Ok}
     assert not run.anomalies
 
 
@@ -333,8 +344,8 @@ class Crashing(Store):
 
 def test_a_client_that_keeps_crashing_is_the_users_error(virtual: VirtualCluster) -> None:
     run = virtual.run(Crashing)
-    crashed = [it.op for it in events_of(run, Completed) if it.node == "n2"]
-    assert [it.op for it in events_of(run, Interference)] == crashed
+    crashed = [event.op for event in events_of(run, Completed) if event.node == "n2"]
+    assert [event.op for event in events_of(run, Interference)] == crashed
     assert (run.exit_code, cause_of(run)) == (2, Cause.USER_ERROR)
 
 
@@ -413,13 +424,19 @@ def test_clients_that_hang_in_connect_get_one_warning_and_programs_an_excuse(
 
     monkeypatch.setattr(GuardedSystem, "has_client_programs", is_program)
     run = virtual.run(Hanging, options={"reconnect_ops": 2}, timeout="100ms")
-    hung = {it.op: it.outcome for it in events_of(run, Completed) if not isinstance(it.outcome, Ok)}
-    assert {(type(it), it.code) for it in hung.values()} == {
+    hung = {
+        event.op: event.outcome
+        for event in events_of(run, Completed)
+        if not isinstance(event.outcome, Ok)
+    }
+    assert {(type(outcome), outcome.code) for outcome in hung.values()} == {
         (Failed, Code.CLIENT_STARTING if is_program else Code.TIMED_OUT)
     }
-    assert [it.op for it in events_of(run, Interference)] == (list(hung) if is_program else [])
+    assert [event.op for event in events_of(run, Interference)] == (
+        list(hung) if is_program else []
+    )
     (note,) = notes_on(run, "clients")
-    assert note.time == [it.time for it in events_of(run, Completed) if it.op in hung][2]
+    assert note.time == [event.time for event in events_of(run, Completed) if event.op in hung][2]
 
 
 @pytest.mark.parametrize(
@@ -444,7 +461,7 @@ def test_a_fault_begins_at_its_event(virtual: VirtualCluster, when: Trigger, at_
     virtual.at(0.6, lambda: virtual.processes["n2"].write("took a snapshot"))
     virtual.at(0.7, partial(write_epoch, "n2"))
     run = virtual.run(Logging, kill("n0", 0, 100, when), kill("n1", 200, 200), nodes=5)
-    began = next(it for it in events_of(run, FaultBegan) if it.nodes == ("n0",))
+    began = next(event for event in events_of(run, FaultBegan) if event.nodes == ("n0",))
     assert 0 <= began.time - notes_on(run, "main-phase")[0].time - at_ms * MS < 25 * MS
 
 
@@ -454,13 +471,13 @@ def test_a_leader_that_restarts_and_leads_again_is_a_new_leader(virtual: Virtual
             return nodes[1] if virtual.processes["n1"].running else None
 
     run = virtual.run(Reelected, kill("n0", 0, 100, BecomesLeader()), kill("n1", 200, 200))
-    assert [it.nodes for it in events_of(run, FaultBegan)] == [("n1",), ("n0",)]
+    assert [event.nodes for event in events_of(run, FaultBegan)] == [("n1",), ("n0",)]
 
 
 def test_the_journal_says_which_nodes_are_still_starting(virtual: VirtualCluster) -> None:
     virtual.at(0.1, lambda: setattr(virtual.processes["n0"], "start_s", 0.5))
     run = virtual.run(Store, kill("n1", 0, 100, Restarts()), kill("n0", 100, 100), nodes=5)
-    assert [it.nodes for it in notes_on(run, "starting")] == [("n0",), ()]
+    assert [event.nodes for event in notes_on(run, "starting")] == [("n0",), ()]
     assert events_of(run, FaultBegan)[1].time < 300 * MS, "a trigger does not wait for a start"
 
 
@@ -469,7 +486,7 @@ def test_a_signal_ends_the_calls_and_heals(virtual: VirtualCluster) -> None:
     run = make_run(virtual.store, LIVE, virtual.spec(Store, kill("n0", 100, 800)), MagicMock())
     assert run.incomplete is not None
     assert (run.incomplete.kind, run.exit_code) == (EarlyEnd.INTERRUPTED, 3)
-    assert max(it.time for it in events_of(run, Invoked)) < 520 * MS
+    assert max(event.time for event in events_of(run, Invoked)) < 520 * MS
     assert virtual.system.nodes["n0"].starts == 2
 
 
@@ -482,7 +499,7 @@ def test_the_first_violation_can_stop_the_run(virtual: VirtualCluster) -> None:
     run = make_run(virtual.store, LiveWorld(stop_on_violation=True), virtual.spec(Lying))
     assert run.incomplete is not None
     assert (run.incomplete.kind, run.exit_code) == (EarlyEnd.ABORTED, 1)
-    lie = next(it for it in events_of(run, Completed) if it.outcome == Ok(-1))
+    lie = next(event for event in events_of(run, Completed) if event.outcome == Ok(-1))
     assert events_of(run, Invoked)[-1].time < lie.time + 100 * MS
 
 
@@ -542,7 +559,7 @@ def test_an_assertion_counts_even_before_and_after_the_calls(
             violate_assertion(virtual)
 
     run = virtual.run(Asserting)
-    assert [it.node for it in events_of(run, AssertionFailed)] == ["n1"]
+    assert [event.node for event in events_of(run, AssertionFailed)] == ["n1"]
     assert (run.exit_code, run.incomplete is None) == (1, is_started)
 
 
@@ -550,7 +567,7 @@ def test_a_leader_that_is_never_named_gets_a_warning(virtual: VirtualCluster) ->
     class Unled(Store, Replicated):
         def leader(self, _: Sequence[Node]) -> None: ...
 
-    assert [it.text for it in notes_on(virtual.run(Unled), "leader")] == [
+    assert [event.text for event in notes_on(virtual.run(Unled), "leader")] == [
         "leader() never named a node"
     ]
 
@@ -560,8 +577,12 @@ def test_futures_agree_until_they_are_reseeded(virtual: VirtualCluster) -> None:
         virtual.at(0.5, lambda: virtual.live.reseed(seed, new_faults=False))
         run = virtual.run(Store, kill("n0", 700, 100))
         assert not events_of(run, FaultBegan)
-        return [(it.time > 500 * MS, it.call) for it in events_of(run, Invoked)]
+        return [(event.time > 500 * MS, event.call) for event in events_of(run, Invoked)]
 
     first, second = calls(1), calls(2)
     assert first != second
-    assert [it for it in first if not it[0]] == [it for it in second if not it[0]] != []
+    assert (
+        [entry for entry in first if not entry[0]]
+        == [entry for entry in second if not entry[0]]
+        != []
+    )

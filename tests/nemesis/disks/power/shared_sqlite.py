@@ -29,10 +29,10 @@ async def main(port: str, *options: str) -> None:
             while line := await reader.readline():
                 key, *elements = json.loads(line)
                 database.executemany(
-                    "insert into sets values (?, ?)", [(key, it) for it in elements]
+                    "insert into sets values (?, ?)", [(key, element) for element in elements]
                 )
                 rows = database.execute("select e from sets where k = ?", [key])
-                writer.write(json.dumps([it for (it,) in rows]).encode() + b"\n")
+                writer.write(json.dumps([cell for (cell,) in rows]).encode() + b"\n")
 
     await (await asyncio.start_server(serve, "127.0.0.1", int(port))).serve_forever()
 

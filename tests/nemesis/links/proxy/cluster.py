@@ -198,4 +198,7 @@ def open_connections(layer: ProxyLayer) -> int:
 
 def held_bytes(proxy: Proxy) -> int:
     """Return how many bytes are buffered in all connections now, in both directions."""
-    return sum(it.forward.held_bytes + it.backward.held_bytes for it in proxy._connections)
+    return sum(
+        connection.forward.held_bytes + connection.backward.held_bytes
+        for connection in proxy._connections
+    )

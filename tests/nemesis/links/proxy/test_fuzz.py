@@ -82,7 +82,11 @@ class Nemesis:
         return new
 
     def on(self, link: Link, condition: Condition) -> list[Imposed]:
-        return [it for it in self.active if link in it.links and it.condition == condition]
+        return [
+            imposed
+            for imposed in self.active
+            if link in imposed.links and imposed.condition == condition
+        ]
 
 
 @dataclass(slots=True)
@@ -206,7 +210,7 @@ async def test_grpc_calls(seed: int) -> None:
     kinds = [kind for kind in RpcFaultKind if may_repeat or kind is not RpcFaultKind.DUPLICATE]
     of_calls = [RpcFault(kind, (), 0.3, Nanos(10 * MS)) for kind in kinds]
     conditions: list[Condition] = [*MILD, *HARSH, *of_calls * 6, Lossy(0.05, 0.2 * may_repeat, 0.2)]
-    options = [(f"grpc.{it}_reconnect_backoff_ms", 100) for it in ("initial", "max")]
+    options = [(f"grpc.{which}_reconnect_backoff_ms", 100) for which in ("initial", "max")]
     with LoopErrors():
         async with (
             ProxyLayer("ab", rng) as layer,

@@ -144,7 +144,7 @@ def differing() -> dict[tuple[str, Rule], list[Path]]:
 
         def request(*arguments: object, **named: object) -> Any:
             answer = rule(*arguments, **named)
-            differ.update(it for it in broken if it[1](*arguments, **named) != answer)
+            differ.update(rule for rule in broken if rule[1](*arguments, **named) != answer)
             return answer
 
         return request
@@ -153,8 +153,8 @@ def differing() -> dict[tuple[str, Rule], list[Path]]:
     for path in sorted((*GOLDEN, *ZOO), key=lambda path: path.stat().st_size):
         differ.clear()
         assert not is_detected(type("Compared", (Rules,), rules), [path]), path
-        for it in differ:
-            found[it].append(path)
+        for differing in differ:
+            found[differing].append(path)
     return found
 
 

@@ -45,7 +45,8 @@ def outcomes(directory: Directory, torn: Tearing = True) -> set[tuple[tuple[str,
         directory.after_power_loss(rng, torn, lambda _: rng.random() < 0.5) for _ in range(80)
     )
     return {
-        tuple(sorted((name, bytes(it.data)) for name, it in copy.files.items())) for copy in copies
+        tuple(sorted((name, bytes(entry.data)) for name, entry in copy.files.items()))
+        for copy in copies
     }
 
 

@@ -140,9 +140,11 @@ def test_code_of_every_kind_stays_on_its_host_while_other_code_runs(never_blocks
         guarded.open()
         return {
             tuple(
-                await asyncio.gather(guarded.run(it), guarded.run_client(it, thread=UserThread()))
+                await asyncio.gather(
+                    guarded.run(function), guarded.run_client(function, thread=UserThread())
+                )
             )
-            for it in (where, where_later, where_in_task, where_in_thread) * 2
+            for function in (where, where_later, where_in_task, where_in_thread) * 2
         }
 
     assert inside(main) == {(HARNESS, CLIENTS)}

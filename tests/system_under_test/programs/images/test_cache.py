@@ -37,7 +37,11 @@ def test_every_form_of_an_image_is_unpacked_into_one_folder_once(
 @pytest.mark.deep
 @pytest.mark.parametrize(
     "damage",
-    [lambda _: b"", lambda it: it[:99_999], lambda it: it[:99_999] + b"damage" + it[100_005:]],
+    [
+        lambda _: b"",
+        lambda data: data[:99_999],
+        lambda data: data[:99_999] + b"damage" + data[100_005:],
+    ],
 )
 def test_a_damaged_archive_leaves_nothing_in_the_cache(
     archive: Path, damage: Callable[[bytes], bytes]

@@ -55,7 +55,7 @@ def values_of(settings: Any) -> Iterator[tuple[str, object]]:
 def test_the_default_campaign_varies_every_setting() -> None:
     spec, _ = read_spec(ROOT / "campaigns" / "campaign.toml")
     seen: dict[str, set[object]] = defaultdict(set)
-    for explorer in {it.explore for it in spec.matrix if it.world == "simulated"}:
+    for explorer in {matrix.explore for matrix in spec.matrix if matrix.world == "simulated"}:
         for seed in range(25):
             cluster = explorer_of(explorer)(seed, {}).simulation
             for settings in (cluster.node_config(NodeId("n0")), cluster.limits):
@@ -71,6 +71,6 @@ def test_the_default_campaign_varies_every_setting() -> None:
 
 
 def test_no_limit_is_out_of_the_reach_of_campaigns() -> None:
-    sources = (it.read_text() for it in CLUSTER.rglob("*.py") if "simulation" not in it.parts)
+    sources = (path.read_text() for path in CLUSTER.rglob("*.py") if "simulation" not in path.parts)
     found = set(re.findall(r"^(\w*(?:MAX|LIMIT)\w*)(?:: .*)? =", "".join(sources), re.MULTILINE))
     assert found == CONSTANTS.keys(), "make a new limit a field of NodeConfig or of Limits"

@@ -61,7 +61,9 @@ def killed_leader() -> SimulatedPlan:
     election = first_election(idle)
     assert election is not None
     at_ns, worker = Nanos(election.at_ns + 20 * MS), int(election.leader[1:])
-    calls = [ScriptedCall(at_ns=at_ns, worker=worker, call=it) for it in (Write("k", 1), Read("k"))]
+    calls = [
+        ScriptedCall(at_ns=at_ns, worker=worker, call=call) for call in (Write("k", 1), Read("k"))
+    ]
     kill = Kill(Named((election.leader,)))
     step = TimedFault(at_ns=Nanos(at_ns + 100 * MS), duration_ns=Nanos(MS), fault=kill)
     return with_faults(with_calls(idle, calls), [step])

@@ -211,7 +211,11 @@ def test_a_recorded_script_gets_the_same_answers_at_the_same_times(seed: int) ->
     run = simulate(plan := pairs(seed, {}))
     scripted = next(scripted_variants(plan, script_of(run.events, plan.options.concurrency)))
     before, again = (
-        [it for it in events if isinstance(it, Completed) and it.time < end_time_ns(plan)]
+        [
+            event
+            for event in events
+            if isinstance(event, Completed) and event.time < end_time_ns(plan)
+        ]
         for events in (run.events, simulate(scripted).events)
     )
     assert again == before
@@ -247,7 +251,7 @@ def test_a_shrunk_run_keeps_its_harm_its_two_logs_and_its_cause(
         failure = failure_of(verdict)
         return failure.headline.severity, bool(failure.broken.logs), bool(failure.step)
 
-    runs = (simulate(with_final_reads(it)) for it in options)
+    runs = (simulate(with_final_reads(option)) for option in options)
     whole = next(run for run in runs if outline(run) == (severity, has_logs, True))
     best = search_from(whole).best
     assert count_steps(best) <= 10 < count_steps(whole.plan)
@@ -396,8 +400,8 @@ def test_a_failure_with_another_signature_is_none() -> None:
 
 @pytest.mark.deep
 def test_the_harm_comes_before_the_invariants_and_the_audit_last() -> None:
-    checkers = [it.checker for it in by_signature(planted().verdicts(Budget()))]
-    assert [*dict.fromkeys(it for it in checkers if it != "liveness")] == [
+    checkers = [signature.checker for signature in by_signature(planted().verdicts(Budget()))]
+    assert [*dict.fromkeys(checker for checker in checkers if checker != "liveness")] == [
         "linearizable",
         "raft",
         "audits",

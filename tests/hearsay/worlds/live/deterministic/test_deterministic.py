@@ -64,7 +64,9 @@ class FakeMachine:
         if "attributes" in listeners:
             listeners["attributes"](describe_attributes(self.spec) | self.attributes)
         with JournalWriter(RunDirectory(directory).journal) as journal:
-            journal.write(*(Note(time=Nanos(round(it * SECOND)), text="") for it in self.seconds))
+            journal.write(
+                *(Note(time=Nanos(round(second * SECOND)), text="") for second in self.seconds)
+            )
         return JobResult(value=None, interrupt_ns=self.interrupt_ns, digests=self.digests)
 
     def run(
@@ -106,12 +108,15 @@ def test_a_replay_repeats_the_job_of_its_original(machine: FakeMachine, interrup
     assert msgspec.json.decode(first.argument, type=GuestRequest).stop_on_violation
 
 
-def test_a_future_learns_of_its_branches_only_when_they_come(machine: FakeMachine) -> None:
+def test_a_continuation_learns_of_its_branches_only_when_they_come(machine: FakeMachine) -> None:
     machine.run()
     machine.run({"branches": {9: 1, 5: 2}, "faults_until_ns": 9})
-    (past, _), (future, branches) = machine.jobs
-    assert future == past
-    assert [(it.at_ns, it.message) for it in branches] == [(5, "[2,true]"), (9, "[1,false]")]
+    (past, _), (continuation, branches) = machine.jobs
+    assert continuation == past
+    assert [(branch.at_ns, branch.message) for branch in branches] == [
+        (5, "[2,true]"),
+        (9, "[1,false]"),
+    ]
 
 
 def test_a_machine_must_test_the_same_configuration(machine: FakeMachine) -> None:

@@ -116,7 +116,7 @@ def test_the_same_options_give_the_same_records(typed: str, project: Path) -> No
         runs.append(latest(project))
     assert runs[0] != runs[1]
     assert records(runs[0]) == records(runs[1])
-    assert any(isinstance(it, FaultBegan) for it in read_journal(runs[0].journal).events)
+    assert any(isinstance(event, FaultBegan) for event in read_journal(runs[0].journal).events)
 
 
 def test_a_failure_that_a_client_program_found_is_replayed_exactly(project: Path) -> None:
@@ -227,7 +227,7 @@ def test_the_seed_of_the_machine_shifts_the_faults_against_the_nodes_timers(proj
             "run", *STORE, "--faults", "kill", "--time", "8", f"--machine=seed={seed}", cwd=project
         )
         events = read_journal(latest(project).journal).events
-        times.append(next(it.time for it in events if isinstance(it, FaultBegan)))
+        times.append(next(event.time for event in events if isinstance(event, FaultBegan)))
     assert max(times) - min(times) > 100_000_000
 
 
@@ -241,9 +241,9 @@ def test_runs_that_differ_in_one_fault_agree_until_it(project: Path, seed: str) 
         hearsay("run", *STORE, *typed, cwd=project)
         journals.append(read_journal(latest(project).journal).events[1:])
     due = main_phase_start_ns(journals[0]) + 3 * 10**9
-    before = [[it for it in events if getattr(it, "time", 0) < due] for events in journals]
+    before = [[event for event in events if getattr(event, "time", 0) < due] for events in journals]
     assert before[0] == before[1] == before[2]
-    assert any(isinstance(it, FaultBegan) for it in before[0])
+    assert any(isinstance(event, FaultBegan) for event in before[0])
     assert journals[0] != journals[1] != journals[2]
 
 
@@ -263,7 +263,7 @@ def test_a_replay_stops_at_any_moment_and_runs_a_command_there(project: Path) ->
     )
     requesting = f"{sys.executable} ask.py $N0 && ls $N0_DIRECTORY"
     message = say(project, "replay", "--until", "failure", "--exec", requesting, code=0)
-    assert all(it in message for it in ("identical", 'answer {"value"', "store.log"))
+    assert all(text in message for text in ("identical", 'answer {"value"', "store.log"))
     assert "exit code 7" in say(project, "replay", "--until", "2", "--exec", "exit 7", code=4)
     assert "within 60 s" in say(project, "replay", "--until", "2", "--exec", "sleep 99", code=4)
     assert "--then" in say(project, "replay", "--until=2", "--then=1", "--exec=ls", code=2)
@@ -281,22 +281,26 @@ threading.Thread(target=log, daemon=True).start()
 """
 
 
-def test_a_future_has_the_same_past_and_other_chance_and_replays(project: Path) -> None:
+def test_a_continuation_has_the_same_past_and_other_chance_and_replays(project: Path) -> None:
     at_start(project, RANDOM_LINES)
     first = made(project, "run", *STORE, "--faults", "kill", "--time", "6", code=1)
-    future = made(project, "replay", "--until", "1.25", "--then", "7", code=1)
+    continuation = made(project, "replay", "--until", "1.25", "--then", "7", code=1)
     ours, theirs = (
-        [it for it in read_journal(run.journal).events if isinstance(it, Invoked)]
-        for run in (first, future)
+        [event for event in read_journal(run.journal).events if isinstance(event, Invoked)]
+        for run in (first, continuation)
     )
-    past = sum(it.time < 1.25e9 for it in ours)
+    past = sum(event.time < 1.25e9 for event in ours)
     assert ours[:past] == theirs[:past] != []
-    assert [it.call for it in ours[: past + 9]] != [it.call for it in theirs[: past + 9]]
-    drawn = (re.findall("random .*", run.logs()["n0"].read_text())[:4] for run in (first, future))
+    assert [event.call for event in ours[: past + 9]] != [
+        event.call for event in theirs[: past + 9]
+    ]
+    drawn = (
+        re.findall("random .*", run.logs()["n0"].read_text())[:4] for run in (first, continuation)
+    )
     assert [one == other for one, other in zip(*drawn, strict=True)] == [True, True, True, False]
     assert "The replay is identical" in say(project, "replay", code=1)
     repeat = shlex.split(latest(project).read_record().command)[1:]
-    assert records(made(project, *repeat, code=1)) == records(future)
+    assert records(made(project, *repeat, code=1)) == records(continuation)
     at_start(project, "time.sleep(0.1)")
     assert "differs from the original" in say(project, *repeat, code=4)
 
@@ -389,7 +393,7 @@ def test_each_reading_of_a_clock_is_at_least_a_microsecond_after_the_last(projec
 def test_a_program_that_spins_is_named_and_the_logs_survive(project: Path) -> None:
     at_start(project, "print('here', flush=True)\nwhile True: pass")
     message = say(project, "run", *FAILING, code=4)
-    assert all(it in message for it in ("of n0 spins without any system call", "server.py"))
+    assert all(text in message for text in ("of n0 spins without any system call", "server.py"))
     assert "here" in latest(project).logs()["n0"].read_text()
 
 

@@ -143,7 +143,9 @@ def test_only_deterministic_campaigns_vary_the_machine(monkeypatch: pytest.Monke
     def machines(**typed: object) -> set[str]:
         spec, _ = default_spec({"workload": "register", "faults": "kill", **typed}, 20)
         tasks = tasks_of(spec, 0, choices_of(spec))
-        return {"=".join(it) for task in tasks for it in task.given.get("machine", {}).items()}
+        return {
+            "=".join(setting) for task in tasks for setting in task.given.get("machine", {}).items()
+        }
 
     assert machines() == set()
     varied = machines(deterministic=True, machine=["sync_us=7"])

@@ -130,7 +130,9 @@ async def test_put_all_answers_when_committed_whichever_node_leads(tmp_path: Pat
             roles = [status["role"] for status in statuses.values() if status is not None]
             assert roles.count("leader") == 1
 
-            others = [it for node, it in cluster.processes.nodes.items() if node != leader]
+            others = [
+                process for node, process in cluster.processes.nodes.items() if node != leader
+            ]
             for process in others:
                 await process.pause()
             answer = await http.post("/put_all", json=[{"it": "hangs"}], timeout=30)

@@ -44,7 +44,7 @@ async def test_an_error_in_tracking_the_membership_is_reported(
     service: GatewayService, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     reports: asyncio.Queue[dict[str, Any]] = asyncio.Queue()
-    asyncio.get_running_loop().set_exception_handler(lambda _, it: reports.put_nowait(it))
+    asyncio.get_running_loop().set_exception_handler(lambda _, report: reports.put_nowait(report))
     monkeypatch.setattr(service, "query", AsyncMock(side_effect=KeyError))
     await service.start()
     try:

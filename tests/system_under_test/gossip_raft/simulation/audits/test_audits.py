@@ -177,7 +177,7 @@ FURTHER_MISTAKES: Final = (
 @pytest.mark.parametrize(
     ("audit", "mistake"),
     [*((audit, MISTAKES[audit]) for audit in Audit), *full_after(0, FURTHER_MISTAKES)],
-    ids=lambda it: it.name.lower() if isinstance(it, Audit) else it.method.__name__,
+    ids=lambda case: case.name.lower() if isinstance(case, Audit) else case.method.__name__,
 )
 def test_an_audit_names_its_mistake(audit: Audit, mistake: Mistake) -> None:
     found = set()
@@ -197,7 +197,10 @@ def test_a_follower_that_cannot_reach_its_leader_must_pull_from_one_that_can() -
     plans = (long_faults(seed, {"faults": ("partition:non-transitive",)}) for seed in range(10))
     violations = (simulate(plan, audit_until_ns=60 * SECOND).audits.violation for plan in plans)
     with Mistake(Puller._may_chain, "self._is_usable(peer)", "False").planted():
-        assert any(it and "which is ahead of it" in it.explanation for it in violations)
+        assert any(
+            violation and "which is ahead of it" in violation.explanation
+            for violation in violations
+        )
 
 
 @pytest.mark.deep

@@ -1,4 +1,4 @@
-"""``hearsay replay --then`` and ``hearsay bisect``, which try other futures of a run."""
+"""``hearsay replay --then`` and ``hearsay bisect``, which try other continuations of a run."""
 
 from __future__ import annotations
 
@@ -22,10 +22,10 @@ from hearsay.cli.running.progress_line import ProgressLine
 from hearsay.cli.running.replay import parse_until_ns
 from hearsay.cli.signals import interrupted_once
 from hearsay.options.limits import parse_seeds
-from hearsay.shrinking.bisection import FUTURES_AT_END, Bisection, BranchPoint
+from hearsay.shrinking.bisection import CONTINUATIONS_AT_END, Bisection, BranchPoint
 from hearsay.shrinking.target_failure import stored_verdicts, target_signature
 from hearsay.store.store import RunDirectory, RunStore
-from hearsay.worlds.futures import Futures, bisect, exact_seconds
+from hearsay.worlds.continuations import Continuations, bisect, exact_seconds
 from hearsay.worlds.live.shrink import scratch_dir
 from hearsay.worlds.pool import imap_unordered
 from hearsay.worlds.run_result import analyze_run
@@ -34,16 +34,16 @@ DEFAULT_SEEDS: Final = "0..99"
 """The default of ``--then`` for a simulated run."""
 
 
-def run_futures(
+def run_continuations(
     run: RunDirectory, store: Path, *, until: str | None, then: str | None, jobs: int
 ) -> ExitCode:
     """Replay a run up to ``until``, then continue and check it once per seed.
 
-    Keep the futures that are not valid, and return the worst exit code of all.
+    Keep the continuations that are not valid, and return the worst exit code of all.
 
     Raises:
         BadInput: An option is wrong, or the run is a live one.
-        EnvironmentFailure: See ``Futures.run``.
+        EnvironmentFailure: See ``Continuations.run``.
     """
     if until is None:
         raise BadOption(
@@ -51,35 +51,36 @@ def run_futures(
         )
     console = Terminal()
     runs = RunStore(store)
-    futures = Futures(run)
-    if (at_ns := parse_until_ns(run, store, until)) > futures.end_ns:
+    continuations = Continuations(run)
+    if (at_ns := parse_until_ns(run, store, until)) > continuations.end_ns:
         raise BadOption(
-            "--until", f"{run.path} ends after {futures.end_ns / 1e9:.3f} s; choose an earlier time"
+            "--until",
+            f"{run.path} ends after {continuations.end_ns / 1e9:.3f} s; choose an earlier time",
         )
     try:
         seeds = parse_seeds(DEFAULT_SEEDS if then is None else then)
     except BadInput as error:
         raise BadOption("--then", str(error)) from error
 
-    def run_seed(scratch: Path, seed: int) -> _Continuation:
-        with futures.run(scratch, at_ns, seed) as result:
+    def run_seed(scratch: Path, seed: int) -> _Outcome:
+        with continuations.run(scratch, at_ns, seed) as result:
             message = f"seed {seed}: {result.message}"
             if result.exit_code is not ExitCode.VALID and result.directory is not None:
                 kept = runs.adopt(result.directory)
                 message += f"\n  repeat  {kept.command('replay')}"
-            return _Continuation(result.exit_code, _first_anomaly_name(result.overall), message)
+            return _Outcome(result.exit_code, _first_anomaly_name(result.overall), message)
 
-    continuations: list[_Continuation] = []
+    outcomes: list[_Outcome] = []
     with interrupted_once(), scratch_dir(runs) as scratch, suppress(KeyboardInterrupt):
-        for _, continuation in imap_unordered(
+        for _, outcome in imap_unordered(
             partial(run_seed, scratch), seeds, min(jobs or cpu_count(), len(seeds))
         ):
-            continuations.append(continuation)
-            if continuation.code is not ExitCode.VALID:
-                console.print(continuation.message)
-    console.print(_summary(at_ns / 1e9, continuations), style="bold")
-    codes = [continuation.code for continuation in continuations]
-    if len(continuations) < len(seeds):
+            outcomes.append(outcome)
+            if outcome.code is not ExitCode.VALID:
+                console.print(outcome.message)
+    console.print(_summary(at_ns / 1e9, outcomes), style="bold")
+    codes = [outcome.code for outcome in outcomes]
+    if len(outcomes) < len(seeds):
         console.print("The search was interrupted.", style="yellow")
         codes.append(ExitCode.INCONCLUSIVE)
     return worst(codes)
@@ -90,11 +91,11 @@ def bisect_run(run: RunDirectory, store: Path, *, anomaly: str | None, jobs: int
 
     Raises:
         BadInput: The run is a live one, or has not failed in that way.
-        EnvironmentFailure: See ``Futures.run``.
+        EnvironmentFailure: See ``Continuations.run``.
     """
     console = Terminal()
     runs = RunStore(store)
-    futures = Futures(run)
+    continuations = Continuations(run)
     anomaly = target_signature(run, stored_verdicts(run), anomaly)
     console.print(f"Bisecting {run.name} ({anomaly}).", style="dim")
     started_s = monotonic_seconds()
@@ -102,12 +103,12 @@ def bisect_run(run: RunDirectory, store: Path, *, anomaly: str | None, jobs: int
     with interrupted_once(), suppress(KeyboardInterrupt), ProgressLine(console) as line:
 
         def refresh() -> None:
-            message = "trying the first futures" if point is None else point.describe()
+            message = "trying the first continuations" if point is None else point.describe()
             line.show(monotonic_seconds() - started_s, message)
 
         refresh()
-        jobs = min(jobs or cpu_count(), FUTURES_AT_END)
-        for point in bisect(runs, futures, anomaly, jobs, refresh):  # noqa: B007  refresh reads it.
+        jobs = min(jobs or cpu_count(), CONTINUATIONS_AT_END)
+        for point in bisect(runs, continuations, anomaly, jobs, refresh):  # noqa: B007  refresh reads it.
             refresh()
     if point is None:
         raise KeyboardInterrupt
@@ -121,7 +122,7 @@ def bisect_run(run: RunDirectory, store: Path, *, anomaly: str | None, jobs: int
     return ExitCode.INVALID if bisection.is_finished else ExitCode.INCONCLUSIVE
 
 
-class _Continuation(NamedTuple):
+class _Outcome(NamedTuple):
     """The result of one seed.
 
     ``anomaly_name`` is the rule that its worst violation breaks, or "".
@@ -138,18 +139,15 @@ def _first_anomaly_name(verdict: Verdict) -> str:
     return name_of_kind(verdict.anomalies[0].kind)
 
 
-def _summary(until_s: float, continuations: Sequence[_Continuation]) -> str:
+def _summary(until_s: float, outcomes: Sequence[_Outcome]) -> str:
     """Return how many continuations failed, and in which ways."""
-    found = Counter(
-        continuation.anomaly_name for continuation in continuations if continuation.anomaly_name
-    )
-    undecided = (
-        sum(continuation.code is not ExitCode.VALID for continuation in continuations)
-        - found.total()
-    )
-    findings = ", ".join(f"{label} {count:,}" for label, count in found.most_common())
-    return (
-        f"{found.total():,} of {len(continuations):,} futures that branch off at {until_s:g} s fail"
-        + (f": {findings}" if findings else "")
-        + (f"; {undecided:,} are inconclusive" if undecided else "")
-    )
+    found = Counter(outcome.anomaly_name for outcome in outcomes if outcome.anomaly_name)
+    share = f"{found.total():,} of {len(outcomes):,}"
+    text = f"{share} continuations that branch off at {until_s:g} s fail"
+    if found:
+        text += ": " + ", ".join(f"{label} {count:,}" for label, count in found.most_common())
+
+    not_valid = sum(outcome.code is not ExitCode.VALID for outcome in outcomes)
+    if undecided := not_valid - found.total():
+        text += f"; {undecided:,} are inconclusive"
+    return text

@@ -28,7 +28,7 @@ RECONNECT_FAILURES: Final = 10
 """A client is replaced after this many failures, because it may have a dead socket."""
 
 
-class Prober:
+class RecoveryCalls:
     """The calls of the current phase, one at a time at each node.  Nodes go by their numbers.
 
     Attributes:
@@ -69,7 +69,7 @@ class Prober:
         """Return whether one of the calls has failed."""
         return bool(self._failures)
 
-    def probe(self, generator: Generator, is_awaited: Callable[[], bool]) -> Waiting:
+    def make(self, generator: Generator, is_awaited: Callable[[], bool]) -> Waiting:
         """Make calls of ``generator`` while ``is_awaited()``, and wait for the last of them."""
         state, processes = self._state, self._processes
         self._caller.switch_to(generator)

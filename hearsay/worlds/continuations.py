@@ -1,4 +1,4 @@
-"""Make *futures* of a deterministic or simulated run: the same past, then other randomness."""
+"""Make *continuations* of a run that can be replayed: the same past, then other randomness."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from hearsay.base.files import wrap_os_errors, write_atomically
 from hearsay.histories.cluster.event import FaultBegan, JournalHeader, main_phase_start_ns
 from hearsay.histories.journal.journal import encode_event, read_journal
 from hearsay.histories.text.formatting import format_seconds
-from hearsay.shrinking.bisection import Bisection, BranchPoint, FutureOutcome, outcome_of
+from hearsay.shrinking.bisection import Bisection, BranchPoint, ContinuationOutcome, outcome_of
 from hearsay.store.store import RunDirectory, RunStore
 from hearsay.worlds.live.deterministic.machine_record import read_machine
 from hearsay.worlds.live.shrink import scratch_dir
@@ -29,8 +29,8 @@ from hearsay.worlds.run_result import RunResult
 from hearsay.worlds.world_choice import can_simulate, world_of
 
 
-class Futures:
-    """The futures of the run ``original``.
+class Continuations:
+    """The continuations of the run ``original``.
 
     Attributes:
         start_ns, end_ns: The journal's times at which its calls began, and at which it ended.
@@ -43,27 +43,30 @@ class Futures:
         self.original = original
         record = original.read_record()
         if not record.is_exact:
-            similar = f", or simulate it: {original.command('replay', '--simulated')}"
+            advice = "repeat it with --deterministic"
+            if can_simulate(record.options.system):
+                advice += f", or simulate it: {original.command('replay', '--simulated')}"
             raise BadInput(
                 f"{original.path} is a live run, so it cannot be replayed up to a given time;"
-                " repeat it with --deterministic"
-                + (similar if can_simulate(record.options.system) else "")
+                f" {advice}"
             )
+
         self._options, self._world = record.options, world_of(record)
         self._lag_ns, interrupt_ns = 0, None
         if record.options.deterministic:
             self._lag_ns = journal_lag_ns(original)
             interrupt_ns = read_machine(original).interrupt_ns
+
         events = read_journal(original.journal).events
-        self._events = [it for it in events if not isinstance(it, JournalHeader)]
+        self._events = [event for event in events if not isinstance(event, JournalHeader)]
         self.start_ns = main_phase_start_ns(events)
-        self.end_ns = interrupt_ns or max((it.time for it in self._events), default=0)
+        self.end_ns = interrupt_ns or max((event.time for event in self._events), default=0)
 
     @contextmanager
     def run(
         self, scratch: Path, at_ns: int, seed: int, *, new_faults: bool = True
     ) -> Iterator[RunResult]:
-        """Make and check the future that branches off at ``at_ns``.
+        """Make and check the continuation that branches off at ``at_ns``.
 
         Its files are in ``scratch`` until the context ends.
 
@@ -77,35 +80,39 @@ class Futures:
         command = self.original.command("replay", "--until", until, "--then", str(seed))
         store = RunStore(scratch / str(seed))
         plan = replace(self._world.plan_again(self.original, options), command=command)
-        future = make_run(store, self._world, plan, keep_valid=False)
-        self._require_same_past(future, at_ns)
-        yield future
+
+        continuation = make_run(store, self._world, plan, keep_valid=False)
+        self._require_same_past(continuation, at_ns)
+        yield continuation
         mounts.remove_tree(store.root)
 
-    def last_fault_ns(self, future: RunResult) -> int:
-        """Return when the last of the faults that ``future`` has began in the original, or 0."""
-        faults = {it.fault for it in future.events if isinstance(it, FaultBegan)}
-        shared = (it for it in self._events if isinstance(it, FaultBegan) and it.fault in faults)
-        return max((it.time for it in shared), default=0)
+    def last_fault_ns(self, continuation: RunResult) -> int:
+        """Return when the last fault of ``continuation`` began in the original; 0 without any."""
+        faults = {event.fault for event in continuation.events if isinstance(event, FaultBegan)}
+        original_faults = (event for event in self._events if isinstance(event, FaultBegan))
+        return max((began.time for began in original_faults if began.fault in faults), default=0)
 
-    def _require_same_past(self, future: RunResult, at_ns: int) -> None:
-        events = [it for it in future.events if not isinstance(it, JournalHeader)]
+    def _require_same_past(self, continuation: RunResult, at_ns: int) -> None:
+        events = [event for event in continuation.events if not isinstance(event, JournalHeader)]
+        certain_until_ns = at_ns - self._lag_ns
         pasts = (
-            map(encode_event, takewhile(lambda it: it.time < at_ns - self._lag_ns, journal))
+            map(encode_event, takewhile(lambda event: event.time < certain_until_ns, journal))
             for journal in (self._events, events)
         )
-        for line, (ours, theirs) in enumerate(zip_longest(*pasts), 2):
+
+        # The first line of a journal is its header.
+        for line, (ours, theirs) in enumerate(zip_longest(*pasts), start=2):
             if ours != theirs:
                 raise EnvironmentFailure(
-                    f"a future differs from the original in line {line:,} of the journal, before it"
-                    f" branches off at {format_seconds(at_ns)}; to see what has changed:"
+                    f"a continuation differs from the original in line {line:,} of the journal,"
+                    f" before it branches off at {format_seconds(at_ns)}; to see what has changed:"
                     f" {self.original.command('replay')}"
                 )
 
 
 def bisect(
     store: RunStore,
-    futures: Futures,
+    continuations: Continuations,
     anomaly: str,
     jobs: int,
     on_tick: Callable[[], None] = lambda: None,
@@ -113,22 +120,26 @@ def bisect(
     """Search for the interval in which the signature ``anomaly`` became nearly certain.
 
     After each step, store the state with the run, and yield the point that has changed.
-    ``on_tick`` is that of ``Pool``.  Errors are those of ``Futures.run``.
+    ``on_tick`` is that of ``Pool``.  Errors are those of ``Continuations.run``.
     """
-    limits = (BranchPoint(futures.start_ns), BranchPoint(futures.end_ns))
+    limits = (BranchPoint(continuations.start_ns), BranchPoint(continuations.end_ns))
     state = Bisection(anomaly=anomaly, points=limits)
-    file = futures.original.bisection
+    file = continuations.original.bisection
     with (
         scratch_dir(store) as scratch,
-        Pool(partial(_try_future, futures, scratch, anomaly), jobs, on_tick=on_tick) as pool,
+        Pool(
+            partial(_try_continuation, continuations, scratch, anomaly), jobs, on_tick=on_tick
+        ) as pool,
     ):
-        while (probe := state.next_probe()) is not None:
-            seeds = range(state.futures, state.futures + min(jobs, probe.futures_max))
-            for _, result in pool.imap_unordered([(probe.at_ns, seed) for seed in seeds]):
-                state = state.with_outcome(probe.at_ns, *result)
+        while (branch := state.next_branch()) is not None:
+            seeds = range(
+                state.continuations, state.continuations + min(jobs, branch.continuations_max)
+            )
+            for _, result in pool.imap_unordered([(branch.at_ns, seed) for seed in seeds]):
+                state = state.with_outcome(branch.at_ns, *result)
             with wrap_os_errors(file):
                 write_atomically(file, msgspec.json.format(msgspec.json.encode(state)) + b"\n")
-            yield state.point_at(probe.at_ns)
+            yield state.point_at(branch.at_ns)
 
 
 def exact_seconds(time_ns: int) -> str:
@@ -136,10 +147,12 @@ def exact_seconds(time_ns: int) -> str:
     return f"{time_ns / 1e9:.9f}".rstrip("0").rstrip(".")
 
 
-def _try_future(
-    futures: Futures, scratch: Path, anomaly: str, branch: tuple[int, int]
-) -> tuple[FutureOutcome, int]:
+def _try_continuation(
+    continuations: Continuations, scratch: Path, anomaly: str, branch: tuple[int, int]
+) -> tuple[ContinuationOutcome, int]:
     # With its later faults, a schedule that provokes the bug reliably would fail from the start.
-    with futures.run(scratch, *branch, new_faults=False) as future:
-        outcome = outcome_of(anomaly, future.verdicts, is_complete=future.incomplete is None)
-        return outcome, futures.last_fault_ns(future)
+    with continuations.run(scratch, *branch, new_faults=False) as continuation:
+        outcome = outcome_of(
+            anomaly, continuation.verdicts, is_complete=continuation.incomplete is None
+        )
+        return outcome, continuations.last_fault_ns(continuation)

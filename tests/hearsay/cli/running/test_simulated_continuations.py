@@ -14,7 +14,7 @@ from hearsay.base.exit_codes import ExitCode
 from hearsay.base.files import read_json
 from hearsay.built_in_cluster.simulated.exploration.swarm import sample_plan
 from hearsay.built_in_cluster.simulated.run import simulate
-from hearsay.cli.running.futures import run_futures
+from hearsay.cli.running.continuations import run_continuations
 from hearsay.shrinking.bisection import Bisection
 from hearsay.store.provenance import new_record
 from hearsay.store.store import RunDirectory, RunStore
@@ -22,7 +22,7 @@ from tests.commands import hearsay_here
 from tests.hearsay.stored import store_run
 
 BAD_SEED = 16
-"""The seed of a future in which a node first learns of a new term from an answer."""
+"""The seed of a continuation in which a node first learns of a new term from an answer."""
 
 
 def stored(store: Path) -> RunDirectory:
@@ -33,13 +33,13 @@ def stored(store: Path) -> RunDirectory:
 
 
 @pytest.mark.full
-def test_futures_that_fail_are_counted_and_can_be_repeated(tmp_path: Path) -> None:
+def test_continuations_that_fail_are_counted_and_can_be_repeated(tmp_path: Path) -> None:
     run = stored(tmp_path)
     seeds = f"{BAD_SEED - 1}..{BAD_SEED}"
     here = ("--jobs", "1", "--store", tmp_path)
     done = hearsay_here("replay", run.path.name, "--until", "0.5", "--then", seeds, *here)
     assert done.returncode == ExitCode.INVALID, done
-    assert "1 of 2 futures that branch off at 0.5 s fail: higher terms win 1" in done.stdout
+    assert "1 of 2 continuations that branch off at 0.5 s fail: higher terms win 1" in done.stdout
     (command,) = re.findall("repeat  hearsay (.*)", done.stdout)
     failed = RunStore(tmp_path).find("latest-failed")
 
@@ -62,18 +62,18 @@ def test_impossible_moments_and_seeds_are_refused(tmp_path: Path) -> None:
         (None, "0", "--then: needs --until"),
     ):
         with pytest.raises(BadInput, match=problem):
-            run_futures(run, tmp_path, until=until, then=then, jobs=1)
+            run_continuations(run, tmp_path, until=until, then=then, jobs=1)
 
 
-def test_a_live_run_has_no_other_futures(tmp_path: Path) -> None:
+def test_a_live_run_has_no_other_continuations(tmp_path: Path) -> None:
     options = sample_plan(1, {"time_s": 5.0}).options
     run = RunStore(tmp_path).create(new_record(options, "hearsay run --seed 1", (), 17))
     with pytest.raises(BadInput, match=f"hearsay replay {run.path} --simulated"):
-        run_futures(run, tmp_path, until="1", then=None, jobs=1)
+        run_continuations(run, tmp_path, until="1", then=None, jobs=1)
 
 
 @pytest.mark.deep
-def test_a_future_with_another_past_gets_no_verdict(tmp_path: Path) -> None:
+def test_a_continuation_with_another_past_gets_no_verdict(tmp_path: Path) -> None:
     run = stored(tmp_path)
     record = run.read_record()
     run.write_record(structs.replace(record, options=record.options.with_branch(10**9, 1)))
@@ -89,7 +89,7 @@ def test_a_bisection_finds_the_fault_that_a_bug_needs(tmp_path: Path) -> None:
     plan = sample_plan(2, {**given, "rate_hz": 20.0, "bug": "forgets-the-wipe"})
     run = store_run(tmp_path, simulated := simulate(plan))
     hearsay_here("check", run.path, "--store", tmp_path)
-    assert 'id="futures"' not in run.report.read_text()
+    assert 'id="continuations"' not in run.report.read_text()
     done = hearsay_here("bisect", "--jobs", "2", "--store", tmp_path)
     assert done.returncode == ExitCode.INVALID, done
     begin_ns, end_ns = read_json(run.bisection, Bisection).interval_ns() or (0, 0)
