@@ -1,7 +1,9 @@
-"""Sample a fault that strikes at an event, while the system recovers from the fault before it.
+"""Sample a fault that begins at an event, while the system recovers from the fault before it.
 
 A system that is left alone elects no leader, restarts no node and hardly logs.  So a fault at a
-time provokes the events, and its *follow-up* waits for one of them from the moment it is undone.
+fixed time provokes the events, and its *follow-up* waits for one of them from the moment that the
+first fault is undone.  For example: kill and restart the leader, and then pause whichever node
+becomes the next leader, 10 ms after its election.
 """
 
 from __future__ import annotations
@@ -34,11 +36,17 @@ from hearsay.nemesis.schedules.trigger import (
 _DEFAULT_LOG_PATTERN: Final = (
     "(?i)elect|leader|primary|snapshot|checkpoint|compact|recover|truncat|sync"
 )
-"""The log lines at which faults strike, unless the system names its own."""
+"""The log lines at which faults begin, unless the system names its own."""
 _QUIET_NS: Final = Nanos(SECOND)
+"""A write to a file is an event only if the file had been unchanged for this long."""
+
+# One entry of each tuple is chosen at random, so a repeated entry is likelier.
 _TRIGGER_COUNTS: Final = (1, 1, 1, 2, 2, 3, 4, 5)
+"""The fault waits for this many log lines, or changes of files."""
 _AFTER_RESTART_MS: Final = (100, 200, 300, 500, 800)
+"""The time from the restart of a node to the fault."""
 _AFTER_ELECTION_MS: Final = (0, 0, 10, 100)
+"""The time from the election of a leader to the fault."""
 
 
 def add_follow_up(
@@ -58,10 +66,13 @@ def add_follow_up(
     if isinstance(trigger, BecomesLeader) and _restarts_node(last.fault):
         # Restart at once, or the election would be over before the trigger begins to wait.
         last = replace(last, duration_ns=Nanos(0), holds=False)
+
+    # The follow-up lasts for a quarter of the window, and may wait for its event during the rest.
     duration_ns = Nanos(window_ns // 4 // MS * MS)
     after_ns = min(trigger.after_ns, duration_ns)
     steps = steps_of(second, after_ns, duration_ns)
     within_ns = max(window_ns - steps[-1].end_ns, duration_ns)
+
     at_ns = Nanos(max(step.end_ns for step in (*earlier, last)))
     return (*earlier, last), [
         replace(
@@ -76,27 +87,35 @@ def add_follow_up(
 
 def _choose_trigger(rng: random.Random, first: Fault, catalogue: Catalogue) -> Trigger:
     """Sample a trigger; events that ``first`` provokes are likelier than others."""
-    hits_leader = isinstance(getattr(first, "target", None), Leader | All)
-    deposes = isinstance(first, TransferLeadership) or (
-        hits_leader and (_restarts_node(first) or isinstance(first, RemoveNode))
-    )
     pattern = rng.choice(catalogue.log_events or (_DEFAULT_LOG_PATTERN,))
-    weighted: list[tuple[Trigger, int]] = [
-        (BecomesLeader(after_ns=Nanos(rng.choice(_AFTER_ELECTION_MS) * MS)), 8 if deposes else 1),
-        (LogsLine(pattern, count=1 if catalogue.log_events else rng.choice(_TRIGGER_COUNTS)), 4),
-        (
-            ChangesFile(
-                "*", _QUIET_NS, count=rng.choice(_TRIGGER_COUNTS) if _restarts_node(first) else 1
-            ),
-            4,
-        ),
-    ]
+    election = BecomesLeader(after_ns=Nanos(rng.choice(_AFTER_ELECTION_MS) * MS))
+    line_count = 1 if catalogue.log_events else rng.choice(_TRIGGER_COUNTS)
+    file_count = rng.choice(_TRIGGER_COUNTS) if _restarts_node(first) else 1
+
+    weights: dict[Trigger, int] = {
+        election: 8 if _causes_election(first) else 1,
+        LogsLine(pattern, count=line_count): 4,
+        ChangesFile("*", _QUIET_NS, count=file_count): 4,
+    }
     if _restarts_node(first):
-        weighted.append((Restarts(after_ns=Nanos(rng.choice(_AFTER_RESTART_MS) * MS)), 3))
-    supported = [each for each in weighted if type(each[0]) not in catalogue.unsupported_triggers]
-    triggers, weights = zip(*(supported or [(Restarts(), 1)]), strict=True)
-    chosen: Trigger = rng.choices(triggers, weights)[0]
-    return chosen
+        restart = Restarts(after_ns=Nanos(rng.choice(_AFTER_RESTART_MS) * MS))
+        weights[restart] = 3
+
+    supported = {
+        trigger: weight
+        for trigger, weight in weights.items()
+        if type(trigger) not in catalogue.unsupported_triggers
+    }
+    if not supported:
+        supported = {Restarts(): 1}
+    return rng.choices(list(supported), list(supported.values()))[0]
+
+
+def _causes_election(fault: Fault) -> bool:
+    if isinstance(fault, TransferLeadership):
+        return True
+    hits_leader = isinstance(getattr(fault, "target", None), Leader | All)
+    return hits_leader and (_restarts_node(fault) or isinstance(fault, RemoveNode))
 
 
 def recovery_triggers(rng: random.Random, catalogue: Catalogue) -> Iterator[Trigger]:

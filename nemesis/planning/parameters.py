@@ -45,6 +45,7 @@ PROBABILITY_MAX: Final = 0.9
 _WIDE_SPREAD: Final = 10
 """For the latency of links, which must be able to reach the time-outs of any system."""
 _SPREAD: Final = 3
+"""For all other numbers."""
 _NARROW_SPREAD: Final = 1.5
 """For the period of a series, since several of its faults must fit into a short run."""
 
@@ -56,7 +57,8 @@ def sample_parameters(rng: random.Random, template: FaultTemplate) -> FaultTempl
             return template
         case FaultSeries(faults=faults, period_ns=period_ns, active_ns=active_ns):
             # With a fixed period, a node would always be hit at the same step of its start.
-            if not active_ns and isinstance(faults[0], Kill | Terminate | TransferLeadership):
+            is_undone_at_once = not active_ns
+            if is_undone_at_once and isinstance(faults[0], Kill | Terminate | TransferLeadership):
                 period_ns = _scaled(rng, period_ns, _NARROW_SPREAD)
             sampled = tuple(_sample_fault(rng, fault) for fault in faults)
             return dataclasses.replace(template, faults=sampled, period_ns=period_ns)

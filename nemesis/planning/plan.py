@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 import random
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial
-from itertools import chain
-from typing import Final, get_args
+from typing import Final, NamedTuple, get_args
 
 from msgspec.structs import replace
 
@@ -25,6 +24,19 @@ from hearsay.nemesis.planning.parameters import sample_parameters
 from hearsay.nemesis.planning.sequences import KINDS_MAX, SequenceSampler
 from hearsay.nemesis.schedules.schedule import Schedule, TimedFault, heal_at
 from hearsay.nemesis.schedules.trigger import BecomesLeader, Trigger
+
+_BRIEF_SHARE: Final = 0.2
+"""This share of paced faults ends too soon for a reaction, and the next one hits the recovery."""
+
+# The least and the most milliseconds that a paced plan allows ...
+_FIRST_MS: Final = (500, 1_000)  # before the first fault;
+_TAIL_MS: Final = 300  # after the last one;
+_BRIEF_MS: Final = (50, 600)  # for a brief fault, and after it;
+_GAP_MS: Final = (100, 400)  # after any other, since the next one also waits for service;
+_SILENCING_MS: Final = (600, 2_500)  # for a fault that stops nodes or cuts them off;
+_CLOCK_MS: Final = (3_000, 7_000)  # for a wrong clock, which shows only when timers expire;
+_OTHER_MS: Final = (1_500, 4_000)  # for any other fault, or a series;
+_EVENT_MS: Final = (2_500, 4_000)  # for a follow-up, with its wait for the event.
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -95,7 +107,7 @@ def plan(
         leader_first: True if each kind begins with the template aimed at the leader.
         at_once: The number of faults that may be active at the same time. This many independent
             plans are sampled and merged; but a paced plan with few kinds gets ``sequences``.
-        at_events: True if each fault is followed by one that strikes at an event.
+        at_events: True if each fault is followed by one that begins at an event.
         at_leader: True if a paced plan forces one change of the leader after another.
         lasting_ns: If not 0, such a plan now and then holds one fault for this long.
         catalogue: The faults that the system supports.
@@ -106,38 +118,36 @@ def plan(
         ImpossiblePlan: A kind is unknown or needs more nodes, or ``until_ns`` or ``at_once`` is not
             positive.
     """
-    if until_ns <= 0:
-        raise ImpossiblePlan(f"until_ns: {until_ns} is not positive")
-    if at_once < 1:
-        raise ImpossiblePlan(f"at_once: {at_once} is too small; it must be at least 1")
-    if at_events and catalogue.unsupported_triggers.keys() >= {*get_args(Trigger)}:
-        raise ImpossiblePlan(
-            f"--at-events has no event to wait for: {catalogue.unsupported_triggers[BecomesLeader]}"
-        )
+    _check_arguments(until_ns, catalogue, at_once=at_once, at_events=at_events)
     timing = timing or FaultTiming()
     # Seeds keep their schedules only as long as this order stays.
     ordered = sorted(frozenset(kinds), key=lambda kind: (kind == "lossy", kind.split(":")[::-1]))
-    templates = [catalogue.templates(kind, nodes) for kind in ordered]
-    has_sequences = is_paced and (at_leader or (at_once > 1 and len(templates) <= KINDS_MAX))
+    templates_by_kind = [catalogue.templates(kind, nodes) for kind in ordered]
+    if not templates_by_kind:
+        return _with_healing([], until_ns - timing.tail_ns)
+
+    overlaps_few_kinds = at_once > 1 and len(templates_by_kind) <= KINDS_MAX
+    has_sequences = is_paced and (at_leader or overlaps_few_kinds)
+    if has_sequences:
+        # A short run has only one sequence, which must not always be about the leader.
+        leader_first = False
+
     steps: list[TimedFault] = []
-    for _ in range(at_once if templates else 0):
-        cycles = [
-            # A short run has only one sequence, which must not always be about the leader.
-            _shuffled_cycle(rng, kind_templates, leader_first=leader_first and not has_sequences)
-            for kind_templates in templates
-        ]
+    for _ in range(at_once):
         windows = _sample_windows(rng, until_ns, timing)
-        interleaved = _interleave(rng, cycles)
+        templates = _interleave(rng, templates_by_kind, leader_first=leader_first)
         if parameters_rng is not None:
-            interleaved = map(partial(sample_parameters, parameters_rng), interleaved)
-        is_long = windows[0][0] == timing.first_ns  # Else the run is too short to wait in.
+            templates = map(partial(sample_parameters, parameters_rng), templates)
+
+        # A run that is too short for ``timing`` has no time to wait for the system, either.
+        is_long = windows[0].start_ns == timing.first_ns
         if is_paced and (is_long or at_leader):
             last_ns = until_ns - round(scale * _TAIL_MS) * MS
             if has_sequences:
                 steps = SequenceSampler(
                     rng=rng,
-                    templates=interleaved,
-                    kinds=templates,
+                    templates=templates,
+                    kinds=templates_by_kind,
                     nodes=nodes,
                     catalogue=catalogue,
                     scale=scale,
@@ -146,44 +156,76 @@ def plan(
                     at_leader=at_leader,
                     lasting_ns=lasting_ns,
                 ).steps(round(scale * _FIRST_MS[0]) * MS, last_ns)
-                break
-            follow_up = partial(add_follow_up, rng, catalogue=catalogue) if at_events else None
+                break  # The faults of a sequence already overlap, so one plan is enough.
             steps += _plan_paced(
-                rng, interleaved, last_ns, follow_up, scale, is_alone=len(nodes) == 1
+                rng,
+                templates,
+                last_ns,
+                catalogue,
+                scale=scale,
+                at_events=at_events,
+                is_single_node=len(nodes) == 1,
             )
         elif at_events:
-            steps += _fill_with_follow_ups(
-                rng, windows, interleaved, catalogue, until_ns - timing.tail_ns
-            )
+            last_ns = until_ns - timing.tail_ns
+            steps += _fill_with_follow_ups(rng, windows, templates, catalogue, last_ns)
         else:
-            steps += _fill_windows(windows, interleaved, until_ns, timing)
-    steps.sort(key=lambda step: step.at_ns)
+            steps += _fill_windows(windows, templates, until_ns, timing)
+    return _with_healing(steps, until_ns - timing.tail_ns)
+
+
+class _Window(NamedTuple):
+    """The time that a plan without pacing sets aside for one fault."""
+
+    start_ns: int
+    duration_ns: int
+
+    @property
+    def end_ns(self) -> int:
+        return self.start_ns + self.duration_ns
+
+
+def _check_arguments(until_ns: int, catalogue: Catalogue, *, at_once: int, at_events: bool) -> None:
+    if until_ns <= 0:
+        raise ImpossiblePlan(f"until_ns: {until_ns} is not positive")
+    if at_once < 1:
+        raise ImpossiblePlan(f"at_once: {at_once} is too small; it must be at least 1")
+    if at_events and catalogue.unsupported_triggers.keys() >= {*get_args(Trigger)}:
+        raise ImpossiblePlan(
+            f"--at-events has no event to wait for: {catalogue.unsupported_triggers[BecomesLeader]}"
+        )
+
+
+def _with_healing(steps: Sequence[TimedFault], earliest_ns: int) -> Schedule:
+    """Sort ``steps``, and heal when the last one has ended, but not before ``earliest_ns``."""
+    ordered = sorted(steps, key=lambda step: step.at_ns)
     ended_ns = max((step.end_ns for step in steps), default=0)
-    healed_ns = Nanos(max(ended_ns, until_ns - timing.tail_ns))
-    return Schedule(steps=(*steps, heal_at(healed_ns)))
+    return Schedule(steps=(*ordered, heal_at(max(ended_ns, earliest_ns))))
 
 
 def _fill_windows(
-    windows: Sequence[tuple[int, int]],
+    windows: Sequence[_Window],
     templates: Iterator[FaultTemplate],
     until_ns: int,
     timing: FaultTiming,
 ) -> list[TimedFault]:
     """Schedule one item of ``templates`` in each time window, and return the timed faults.
 
-    A window is a (start, duration) pair. An item is a single fault, or a ``FaultSeries`` of
-    several. If a series outlasts its window, the next item begins later. Faults that would last
-    into the final ``timing.tail_ns`` of the run are left out.
+    An item is a single fault, or a ``FaultSeries`` of several. If a series outlasts its window, the
+    next item begins later. Faults that would last into the final ``timing.tail_ns`` of the run are
+    left out.
     """
     steps: list[TimedFault] = []
     free_ns = 0
-    for window_ns, duration_ns in windows:
-        at_ns = max(window_ns, free_ns)
-        next_steps = steps_of(next(templates), at_ns, duration_ns)
-        last_ns = max(until_ns - timing.tail_ns, window_ns + duration_ns)
+    for window in windows:
+        at_ns = max(window.start_ns, free_ns)
+        next_steps = steps_of(next(templates), at_ns, window.duration_ns)
+
+        last_ns = max(until_ns - timing.tail_ns, window.end_ns)
         fitting = [step for step in next_steps if step.at_ns + step.duration_ns <= last_ns]
-        if not fitting and at_ns == window_ns:
-            fitting = [replace(next_steps[0], duration_ns=Nanos(duration_ns))]
+        if not fitting and at_ns == window.start_ns:
+            # Even the first fault of the series is too long, so it is cut to fit the window.
+            fitting = [replace(next_steps[0], duration_ns=Nanos(window.duration_ns))]
         steps += fitting
         free_ns = next_steps[-1].at_ns + next_steps[-1].duration_ns + timing.recovery_ns
     return steps
@@ -191,7 +233,7 @@ def _fill_windows(
 
 def _fill_with_follow_ups(
     rng: random.Random,
-    windows: Sequence[tuple[int, int]],
+    windows: Sequence[_Window],
     templates: Iterator[FaultTemplate],
     catalogue: Catalogue,
     last_ns: int,
@@ -202,29 +244,32 @@ def _fill_with_follow_ups(
     ``last_ns`` it is left out, unless it is the first: that one is cut short.
     """
     steps: list[TimedFault] = []
-    ends_ns = [start_ns + length_ns for start_ns, length_ns in windows]
-    last_ns = max(last_ns, ends_ns[-1])
+    last_ns = max(last_ns, windows[-1].end_ns)
     delay_ns = 0
     for number in range(0, len(windows), 2):
         at_ns, duration_ns = windows[number]
-        end_ns = ends_ns[min(number + 1, len(windows) - 1)]
-        if end_ns == at_ns + duration_ns:  # The last window is shared.
+        end_ns = windows[min(number + 1, len(windows) - 1)].end_ns
+        if end_ns == at_ns + duration_ns:  # No window follows, so both faults share this one.
             duration_ns = _floor_to_ms(duration_ns // 4)
+
         first = steps_of(next(templates), at_ns + delay_ns, duration_ns)
         window_ns = end_ns - at_ns - duration_ns
         for part in add_follow_up(rng, first, next(templates), window_ns, catalogue):
             fitting = [step for step in part if step.end_ns <= last_ns]
-            if len(fitting) < len(part):
-                return steps or fitting or [replace(part[0], duration_ns=Nanos(duration_ns))]
-            steps += part
+            if len(fitting) == len(part):
+                steps += part
+            elif steps:
+                return steps
+            elif fitting:
+                return fitting
+            else:
+                return [replace(part[0], duration_ns=Nanos(duration_ns))]
         delay_ns = max(0, max(step.end_ns for step in steps) - end_ns)
     return steps
 
 
-def _sample_windows(
-    rng: random.Random, until_ns: int, timing: FaultTiming
-) -> list[tuple[int, int]]:
-    """Sample the (start, duration) of each fault, in nanoseconds.
+def _sample_windows(rng: random.Random, until_ns: int, timing: FaultTiming) -> list[_Window]:
+    """Sample the start and the duration of each fault.
 
     Each fault and each recovery gets its minimum time, and the time left over is shared out at
     random, so all faults always fit. Times are rounded down to whole milliseconds.
@@ -232,16 +277,19 @@ def _sample_windows(
     available_ns = until_ns - timing.first_ns - timing.tail_ns
     min_ns = timing.duration_min_ns + timing.recovery_ns
     if available_ns < min_ns:
-        return [(until_ns // 4, until_ns // 2)]
+        return [_Window(start_ns=until_ns // 4, duration_ns=until_ns // 2)]
+
     count = max(1, available_ns // timing.interval_ns)
+    # On average, a fault gets twice as much of the spare time as the recovery after it.
     shares = [(rng.expovariate(1.0), rng.expovariate(2.0)) for _ in range(count)]
     unit_ns = (available_ns - count * min_ns) / sum(map(sum, shares))
     extra_max_ns = timing.duration_max_ns - timing.duration_min_ns
+
     windows = []
     at_ns = timing.first_ns
     for duration_share, recovery_share in shares:
         duration_ns = timing.duration_min_ns + min(extra_max_ns, int(duration_share * unit_ns))
-        windows.append((_floor_to_ms(at_ns), _floor_to_ms(duration_ns)))
+        windows.append(_Window(_floor_to_ms(at_ns), _floor_to_ms(duration_ns)))
         at_ns += duration_ns + timing.recovery_ns + int(recovery_share * unit_ns)
     return windows
 
@@ -251,12 +299,10 @@ def _floor_to_ms(time_ns: int) -> int:
 
 
 def _interleave(
-    rng: random.Random, cycles: Sequence[Iterator[FaultTemplate]]
+    rng: random.Random, kinds: Sequence[Sequence[FaultTemplate]], *, leader_first: bool
 ) -> Iterator[FaultTemplate]:
-    """Yield faults forever, in rounds: one of each fault kind, in random order.
-
-    ``cycles`` has one endless iterator for each kind.
-    """
+    """Yield templates forever, in rounds: one of each fault kind, in random order."""
+    cycles = [_shuffled_cycle(rng, templates, leader_first=leader_first) for templates in kinds]
     while True:
         for cycle in rng.sample(cycles, len(cycles)):
             yield next(cycle)
@@ -277,34 +323,17 @@ def _shuffled_cycle(
         yield from rng.sample(templates, len(templates))
 
 
-_BRIEF_SHARE: Final = 0.2
-"""This share of faults ends too soon for a reaction, and the next one hits the recovery."""
-
-# The least and the most milliseconds that are planned ...
-_FIRST_MS: Final = (500, 1_000)  # before the first fault;
-_TAIL_MS: Final = 300  # after the last one;
-_BRIEF_MS: Final = (50, 600)  # for a brief fault, and after it;
-_GAP_MS: Final = (100, 400)  # after any other, since the next one also waits for service;
-_SILENCING_MS: Final = (600, 2_500)  # for a fault that stops nodes or cuts them off;
-_CLOCK_MS: Final = (3_000, 7_000)  # for a wrong clock, which shows only when timers expire;
-_OTHER_MS: Final = (1_500, 4_000)  # for any other fault, or a series;
-_EVENT_MS: Final = (2_500, 4_000)  # for a follow-up, with its wait for the event.
-
-
 def _plan_paced(
     rng: random.Random,
     templates: Iterator[FaultTemplate],
     last_ns: int,
-    follow_up: Callable[
-        [Sequence[TimedFault], FaultTemplate, int],
-        tuple[Sequence[TimedFault], Sequence[TimedFault]],
-    ]
-    | None,
-    scale: float,
+    catalogue: Catalogue,
     *,
-    is_alone: bool,
+    scale: float,
+    at_events: bool,
+    is_single_node: bool,
 ) -> list[TimedFault]:
-    """Schedule ``templates`` one after another until ``last_ns``; ``follow_up`` adds follow-ups."""
+    """Schedule ``templates`` one after another until ``last_ns``."""
 
     def sample_ns(limits_ms: tuple[int, int]) -> int:
         return round(scale * rng.randint(*limits_ms)) * MS
@@ -314,24 +343,40 @@ def _plan_paced(
     waits = True
     while at_ns < last_ns:
         template = next(templates)
-        silences = isinstance(template, Partition) or getattr(template, "silences", False)
-        is_brief = bool(steps) and silences and rng.random() < _BRIEF_SHARE
-        default_ms = _SILENCING_MS if silences else _OTHER_MS
-        limits = (
-            _BRIEF_MS if is_brief else _CLOCK_MS if isinstance(template, ClockFault) else default_ms
-        )
+        is_brief = bool(steps) and _silences(template) and rng.random() < _BRIEF_SHARE
+        active_ms = _BRIEF_MS if is_brief else _usual_duration_ms(template)
         gap_ms = _BRIEF_MS if is_brief else _GAP_MS
-        if is_alone and isinstance(template, StopFault):
-            # Nobody takes over from a single node, so it had better gather something to lose.
-            limits, gap_ms = gap_ms, limits
-        first, *rest = (
+        if is_single_node and isinstance(template, StopFault):
+            # Nobody takes over from a single node, so a long outage tests nothing. The time is
+            # better spent between the faults, where the node takes writes that it could lose.
+            active_ms, gap_ms = gap_ms, active_ms
+
+        duration_ns = min(sample_ns(active_ms), last_ns - at_ns)
+        next_steps = [
             replace(step, holds=not is_brief and stays_active(template, step.fault))
-            for step in steps_of(template, at_ns, min(sample_ns(limits), last_ns - at_ns))
-        )
-        next_steps = [replace(first, waits=waits), *rest]
-        if follow_up is not None:
-            next_steps = [*chain(*follow_up(next_steps, next(templates), sample_ns(_EVENT_MS)))]
+            for step in steps_of(template, at_ns, duration_ns)
+        ]
+        next_steps[0] = replace(next_steps[0], waits=waits)
+        if at_events:
+            provoking, follow_up = add_follow_up(
+                rng, next_steps, next(templates), sample_ns(_EVENT_MS), catalogue
+            )
+            next_steps = [*provoking, *follow_up]
+
         steps += (step for step in next_steps if step.end_ns <= last_ns)
         at_ns = max(step.end_ns for step in next_steps) + sample_ns(gap_ms)
         waits = not is_brief
     return steps
+
+
+def _silences(template: FaultTemplate) -> bool:
+    """Return whether ``template`` stops nodes or cuts them off."""
+    return isinstance(template, Partition) or getattr(template, "silences", False)
+
+
+def _usual_duration_ms(template: FaultTemplate) -> tuple[int, int]:
+    if isinstance(template, ClockFault):
+        return _CLOCK_MS
+    if _silences(template):
+        return _SILENCING_MS
+    return _OTHER_MS

@@ -62,24 +62,16 @@ def read(
     Raises:
         MalformedSchedule: The message begins with the line, and names the field: "7: lasts: ...".
     """
-    try:
-        document = parse(text)
-    except MalformedToml as error:
-        if error.field:
-            raise _error(text, error.field, error.problem) from error
-        raise MalformedSchedule(str(error)) from error
-    unknown = sorted(document.keys() - set(_TOP_LEVEL_KEYS))
-    if unknown:
-        raise _error(
-            text, (unknown[0],), f"unknown field; {suggest_choices(unknown[0], _TOP_LEVEL_KEYS)}"
-        )
+    document = _parse_document(text)
     tables = document.get("fault", [])
     if not (isinstance(tables, list) and all(isinstance(table, dict) for table in tables)):
         raise _error(text, ("fault",), "begin each fault with a line [[fault]]")
+
     steps: list[TimedFault] = []
     for number, table in enumerate(tables):
         steps += _FaultTable(table, text, number, catalogue).steps(nodes, STEPS_MAX - len(steps))
     steps.sort(key=lambda step: step.at_ns)
+
     ended_ns = max((step.end_ns for step in steps), default=0)
     healed_ns = ended_ns
     if "heal_at" in document:
@@ -110,12 +102,28 @@ def write(schedule: Schedule) -> str:
     return "\n".join(lines) + "\n"
 
 
-def _fields(value: msgspec.Struct) -> dict[str, Any]:
+def _parse_document(text: str) -> Mapping[str, Any]:
+    try:
+        document = parse(text)
+    except MalformedToml as error:
+        if error.field:
+            raise _error(text, error.field, error.problem) from error
+        raise MalformedSchedule(str(error)) from error
+
+    unknown = sorted(document.keys() - set(_TOP_LEVEL_KEYS))
+    if unknown:
+        advice = suggest_choices(unknown[0], _TOP_LEVEL_KEYS)
+        raise _error(text, (unknown[0],), f"unknown field; {advice}")
+    return document
+
+
+def _fields(struct: msgspec.Struct) -> dict[str, Any]:
     """Return the tag of a struct and those of its fields that differ from their defaults."""
-    defaults = {
-        f.name for f in msgspec.structs.fields(value) if getattr(value, f.name) == f.default
-    }
-    return {name: it for name, it in msgspec.to_builtins(value).items() if name not in defaults}
+    stored: dict[str, Any] = msgspec.to_builtins(struct)
+    for field in msgspec.structs.fields(struct):
+        if getattr(struct, field.name) == field.default:
+            stored.pop(field.name, None)
+    return stored
 
 
 def _assignments(stored: Mapping[str, Any]) -> Iterator[str]:
@@ -124,13 +132,21 @@ def _assignments(stored: Mapping[str, Any]) -> Iterator[str]:
         if name.endswith("_ns"):
             yield f"{name.removesuffix('_ns')} = {_format_time(value)}"
         elif name in _TARGET_KEYS:
-            role = value.get("name")
-            named = value.get("nodes") or (f"role:{role}" if role in TARGETS_BY_NAME else role)
-            yield f"{name} = {json.dumps(named or value['role'], ensure_ascii=False)}"
+            yield f"{name} = {json.dumps(_target_name(value), ensure_ascii=False)}"
         elif isinstance(value, dict):
             yield f"{name} = {{{', '.join(_assignments(value))}}}"
         elif value is not None:
             yield f"{name} = {json.dumps(value, ensure_ascii=False)}"
+
+
+def _target_name(target: Mapping[str, Any]) -> Any:
+    """Return what users write for a stored target: a list of nodes, a role, or a stock target."""
+    if target.get("nodes"):
+        return target["nodes"]
+    system_role = target.get("name")
+    if system_role in TARGETS_BY_NAME:  # Without the prefix, it would be read as the stock target.
+        return f"role:{system_role}"
+    return system_role or target["role"]
 
 
 def _format_time(time_ns: int) -> str:
@@ -158,23 +174,18 @@ class _FaultTable:
         self._path: FieldPath = ("fault", number)
 
     def steps(self, nodes: Sequence[NodeId], steps_max: int) -> Iterator[TimedFault]:
+        """Yield one step for each repetition of the fault."""
         when = self._parse_nested("when", "event", Trigger) if "when" in self._table else None
-        at_ns, duration_ns = (
-            self._time_ns("at", None if when is None else 0),
-            self._time_ns("lasts", 0),
-        )
-        period_ns = self._time_ns("every", 0)
-        times = self._table.get("times", 1)
-        if not isinstance(times, int) or isinstance(times, bool) or times < 1:
-            raise self._error("times", f"{times!r} is not a positive whole number")
-        if times > 1 and period_ns <= 0 and when is None:
-            raise self._error("times", "needs the field 'every', the time between repetitions")
-        if times > steps_max:
-            raise self._error(
-                "times", f"{times} is too many; a schedule may have at most {STEPS_MAX:,} faults"
-            )
-        if not isinstance(burst := self._table.get("burst", False), bool):
+        if when is None and "at" not in self._table:
+            raise self._error("at", "is missing; set it to the time at which the fault begins")
+        at_ns = self._time_ns("at")
+        duration_ns = self._time_ns("lasts")
+        period_ns = self._time_ns("every")
+        times = self._times(steps_max, can_repeat=period_ns > 0 or when is not None)
+        burst = self._table.get("burst", False)
+        if not isinstance(burst, bool):
             raise self._error("burst", f"{burst!r} is neither true nor false")
+
         step = TimedFault(
             at_ns=Nanos(at_ns),
             duration_ns=Nanos(duration_ns),
@@ -186,16 +197,29 @@ class _FaultTable:
             raise self._error(
                 "times", f"{times}: the last repetition ends after the limit of {_TIME_MAX_TEXT}"
             )
-        if found := step_mismatch(step, nodes) or self._catalogue.step_error(step):
-            raise self._error(*found)
+        mismatch = step_mismatch(step, nodes) or self._catalogue.step_error(step)
+        if mismatch:
+            raise self._error(*mismatch)
+
         for number in range(times):
             yield replace(step, at_ns=Nanos(at_ns + number * period_ns))
 
-    def _time_ns(self, field: str, default: int | None) -> int:
-        if field not in self._table and default is not None:
-            return default
+    def _times(self, steps_max: int, *, can_repeat: bool) -> int:
+        times = self._table.get("times", 1)
+        if not isinstance(times, int) or isinstance(times, bool) or times < 1:
+            raise self._error("times", f"{times!r} is not a positive whole number")
+        if times > 1 and not can_repeat:
+            raise self._error("times", "needs the field 'every', the time between repetitions")
+        if times > steps_max:
+            raise self._error(
+                "times", f"{times} is too many; a schedule may have at most {STEPS_MAX:,} faults"
+            )
+        return times
+
+    def _time_ns(self, field: str) -> int:
+        """Return the time in ``field``, or 0 if the table does not have it."""
         if field not in self._table:
-            raise self._error(field, "is missing; set it to the time at which the fault begins")
+            return 0
         value = _parse_duration_ns(self._table[field], self._text, (*self._path, field))
         if value < 0:
             raise self._error(field, f"{self._table[field]!r} is negative")
@@ -210,7 +234,9 @@ class _FaultTable:
             raise self._error("kind", problem)
         if name not in self._catalogue.kinds:
             raise self._error("kind", unknown_kind_message(name, self._catalogue.kinds))
-        if name in (classes := _by_tag(Fault)):
+
+        classes = _by_tag(Fault)
+        if name in classes:
             return self._convert(self._table, classes[name], "", _STEP_KEYS)
         default = self._first_fault(name)
         return self._convert(
@@ -237,7 +263,8 @@ class _FaultTable:
         classes = _by_tag(union)
         if not isinstance(given, dict):
             raise self._error(field, f'{given!r} is not a table; write it like {{{tag} = "..."}}')
-        if (name := str(given.get(tag, ""))) not in classes:
+        name = str(given.get(tag, ""))
+        if name not in classes:
             problem = f"{name!r} is unknown" if name else "is missing"
             raise self._error(f"{field}.{tag}", f"{problem}; {suggest_choices(name, classes)}")
         return self._convert(given, classes[name], f"{field}.", (tag,))
@@ -259,6 +286,7 @@ class _FaultTable:
             elif name not in extra_keys:
                 advice = suggest_choices(name, sorted({*known, *extra_keys}))
                 raise self._error(prefix + name, f"unknown field; {advice}")
+
         try:
             return msgspec.convert(stored, kind)
         except msgspec.ValidationError as error:
@@ -278,7 +306,8 @@ class _FaultTable:
             return {"role": "named", "nodes": value}
         if not stored_name.endswith("_ns"):
             return value
-        if not (isinstance(value, str) or field.startswith("when.")):  # 30 s, or 30 ms?
+        # A fault's parameter needs its unit, because "latency = 30" could mean 30 s or 30 ms.
+        if not (isinstance(value, str) or field.startswith("when.")):
             raise self._error(field, f'{value!r} is not a time; write it like "500 ms"')
         return _parse_duration_ns(value, self._text, (*self._path, *field.split(".")))
 
