@@ -2,6 +2,10 @@
 
 Infinitely many values are possible, but few are worth a try: a register, for example, either began
 with a value that somebody read, or its initial value does not matter.
+
+Suppose that a read of 7 overlaps the first write, and that a read of 8 begins after that write has
+completed.  Only the first read is *early*: it may have taken effect before every write, so 7 is a
+candidate and 8 is not.  If the order need not respect real time, every read is early.
 """
 
 from __future__ import annotations
@@ -9,7 +13,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Collection, Hashable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
-from itertools import chain, islice, permutations, product
+from itertools import chain, compress, islice, permutations, product
 from typing import Any, Final, Generic, NamedTuple, TypeVar
 
 from hearsay.histories.calls.call import (
@@ -40,6 +44,7 @@ _VALUES_MAX: Final = 256
 """The most values that are listed for one object."""
 
 _UNSEEN_VALUE: Final = "a value that no call names"
+"""A candidate that stands for all the values that do not occur in the history."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,43 +76,29 @@ def initial_candidates(
             initial state gave.
     """
     if "transfer" in functions or "generate-id" in functions:
-        return {}  # A bank's first snapshot sets its total, and used identifiers excuse nothing.
-    by_key: dict[str, list[_Step[Any]]] = {}
+        # A bank's first snapshot sets its total, and identifiers that were handed out before the
+        # history began cannot explain a duplicate within it.
+        return {}
+
+    steps_by_key: dict[str, list[_KeyStep[Any]]] = {}
     for op in history.ops:
         for call, answer in external_steps(op):
-            by_key.setdefault(call.key, []).append(_Step(op, call, answer))
+            steps_by_key.setdefault(call.key, []).append(_KeyStep(op, call, answer))
+
     likely = infer_initial_values(history)
-    converges = bool(history.last_reads_from) or any(op.final for op in history.ops)
-    found = {}
-    for key, steps in by_key.items():
-        key_history = _KeyHistory(steps, likely.get(key), in_real_time)
-        if "increment" in functions:
-            found[key] = key_history.counter(converges=converges)
-        elif "put" in functions:
-            found[key] = key_history.versioned()
-        elif "send" in functions:
-            found[key] = InitialCandidates(
-                (key_history.likely,)
-            )  # Offsets tell which messages were there.
-        elif "acquire" in functions:
-            found[key] = key_history.lock()
-        elif "enqueue" in functions:
-            found[key] = key_history.queue()
-        elif "add" in functions:
-            found[key] = key_history.collection()
-        elif "append" in functions and "write" in functions and "txn" not in functions:
-            found[key] = key_history.text()
-        elif "write" not in functions or ("append" in functions and key_history.holds_list()):
-            found[key] = key_history.sequence()
-        else:
-            found[key] = key_history.register(allows_garbage_reads=allows_garbage_reads)
-    return found
+    has_final_reads = bool(history.last_reads_from) or any(op.final for op in history.ops)
+    return {
+        key: _KeyHistory(steps, likely.get(key), in_real_time).candidates(
+            functions, has_final_reads=has_final_reads, allows_garbage_reads=allows_garbage_reads
+        )
+        for key, steps in steps_by_key.items()
+    }
 
 
 _Kind_co = TypeVar("_Kind_co", covariant=True)
 
 
-class _Step(NamedTuple, Generic[_Kind_co]):
+class _KeyStep(NamedTuple, Generic[_Kind_co]):
     """A call, or a step of the transaction ``op``, with its answer if it got one."""
 
     op: Op
@@ -123,191 +114,288 @@ class _Step(NamedTuple, Generic[_Kind_co]):
         return not isinstance(self.op.outcome, Failed)
 
 
+class _SetRead(NamedTuple):
+    """An answered read of a whole set, and the elements that it found, by their ``value_key``."""
+
+    step: _KeyStep[Read]
+    elements: dict[Hashable, Scalar]
+
+
+class _AnsweredSum(NamedTuple):
+    op: Op
+    total: int
+
+
+class _QueueEvent(NamedTuple):
+    """The earliest time at which an element went in, or the latest at which it came out."""
+
+    at: int
+    is_dequeue: bool
+    element: Scalar
+
+
 @dataclass(frozen=True, slots=True)
 class _KeyHistory:
-    """The steps on one key, in order of invocation, with a method for each kind of object."""
+    """The steps on one key, in order of invocation, with a method for each kind of object.
 
-    steps: Sequence[_Step[Any]]
+    ``likely`` is the key's value according to ``infer_initial_values``.
+    """
+
+    steps: Sequence[_KeyStep[Any]]
     likely: Value
     in_real_time: bool
 
-    def register(self, *, allows_garbage_reads: bool) -> InitialCandidates:
+    def candidates(
+        self, functions: Collection[str], *, has_final_reads: bool, allows_garbage_reads: bool
+    ) -> InitialCandidates:
+        """Tell the kind of object from the workload's ``functions``, and list its candidates."""
+        if "increment" in functions:
+            return self._counter(has_final_reads=has_final_reads)
+        if "put" in functions:
+            return self._versioned()
+        if "send" in functions:
+            return InitialCandidates((self.likely,))  # Offsets tell which messages were there.
+        if "acquire" in functions:
+            return self._lock()
+        if "enqueue" in functions:
+            return self._queue()
+        if "add" in functions:
+            return self._set()
+        if "write" not in functions:
+            return self._list()
+        if "append" in functions and "txn" not in functions:
+            return self._text()
+        if "append" in functions and self._holds_list():  # Transactions on lists and on registers.
+            return self._list()
+        return self._register(allows_garbage_reads=allows_garbage_reads)
+
+    def _register(self, *, allows_garbage_reads: bool) -> InitialCandidates:
         """List a value that was read but never written, or else all that were read early."""
-        written = {value_key(each.call.value) for each in self._steps_of_type(Write)}
-        written |= {value_key(each.call.replacement) for each in self._steps_of_type(CompareAndSet)}
-        reads = [each for each in self.steps if isinstance(each.call, Read | CompareAndSet)]
-        reads = [each for each in reads if each.is_ok and not isinstance(each.answer, tuple)]
-        unwritten = [each.answer for each in reads if value_key(each.answer) not in written]
+        writes = self._steps_of_type(Write)
+        swaps = self._steps_of_type(CompareAndSet)
+        written = {value_key(step.call.value) for step in writes}
+        written |= {value_key(step.call.replacement) for step in swaps}
+
+        # A compare-and-set is also a read: it answers with the value that it found.
+        reads = [step for step in self.steps if isinstance(step.call, Read | CompareAndSet)]
+        reads = [step for step in reads if step.is_ok and not isinstance(step.answer, tuple)]
+        unwritten = [step.answer for step in reads if value_key(step.answer) not in written]
         if unwritten and not allows_garbage_reads:
             return InitialCandidates((unwritten[0],))
-        overwrites = [
-            *self._steps_of_type(Write),
-            *(each for each in reads if _is_successful_cas(each)),
-        ]
+
+        overwrites = [*writes, *filter(_is_successful_cas, reads)]
         likely = None if isinstance(self.likely, tuple) else self.likely
-        values = [likely, *(each.answer for each in self._may_precede(reads, overwrites))]
+        values = [likely, *(step.answer for step in self._may_precede(reads, overwrites))]
         if allows_garbage_reads:
             values.append(None)
         # A mismatch may need a value that nobody ever saw.
-        if any(each.answer == UNREPORTED for each in self.steps):
-            values += [
-                *(each.call.expected for each in self._steps_of_type(CompareAndSet)),
-                _UNSEEN_VALUE,
-            ]
+        if any(step.answer == UNREPORTED for step in self.steps):
+            values += [step.call.expected for step in swaps]
+            values.append(_UNSEEN_VALUE)
         return _candidates(values)
 
-    def text(self) -> InitialCandidates:
-        """List the prefixes of reads that an appended piece, or nothing, follows."""
-        pieces = tuple(str(each.call.element) for each in self._steps_of_type(Append))
-        reads = self._may_precede(
-            [*self._steps_of_type(Read), *self._steps_of_type(CompareAndSet)],
-            self._steps_of_type(Write),
-        )
-        is_replaced = bool(self._steps_of_type(Write)) or bool(self._steps_of_type(CompareAndSet))
-        answers = (each.answer or "" for each in reads if each.is_ok)
+    def _text(self) -> InitialCandidates:
+        """List the prefixes of early reads that an appended piece, or nothing, follows.
+
+        If "b" was appended and a read returned "abc", the text began as "a" or as "abc".
+        """
+        writes = self._steps_of_type(Write)
+        swaps = self._steps_of_type(CompareAndSet)
+        early_reads = self._may_precede([*self._steps_of_type(Read), *swaps], writes)
+        answers = (step.answer or "" for step in early_reads if step.is_ok)
         texts = sorted((answer for answer in answers if isinstance(answer, str)), key=len)
-        prefixes = (
-            text[:end] or None
-            for text in (texts if is_replaced else texts[:1])
-            for end in range(len(text) + 1)
-            if end == len(text) or text.startswith(pieces, end)
-        )
-        return _candidates(prefixes, is_complete=not self._steps_of_type(CompareAndSet))
+        if not (writes or swaps):
+            texts = texts[:1]  # The text only grows, so the shortest read has the initial one, too.
 
-    def holds_list(self) -> bool:
-        return any(type(each.call) is Append or type(each.answer) is tuple for each in self.steps)
+        pieces = tuple(str(step.call.element) for step in self._steps_of_type(Append))
+        prefixes = chain.from_iterable(_prefixes_before(pieces, text) for text in texts)
+        return _candidates(prefixes, is_complete=not swaps)
 
-    def sequence(self) -> InitialCandidates:
-        """List the prefixes of the shortest read that only appended elements follow."""
-        appended = {value_key(each.call.element) for each in self._steps_of_type(Append)}
-        reads = (_elements(each.answer) for each in self._steps_of_type(Read) if each.is_ok)
-        shortest = min(reads, key=len, default=())
+    def _holds_list(self) -> bool:
+        return any(type(step.call) is Append or type(step.answer) is tuple for step in self.steps)
+
+    def _list(self) -> InitialCandidates:
+        """List the prefixes of the shortest read that only appended elements follow.
+
+        If 3 was appended and that read returned [1, 2, 3], the list began as [1, 2] or [1, 2, 3].
+        """
+        appended = {value_key(step.call.element) for step in self._steps_of_type(Append)}
+        shortest = min((_elements(step.answer) for step in self._ok_reads()), key=len, default=())
         least = len(shortest)
         while least and value_key(shortest[least - 1]) in appended:
             least -= 1
         prefixes = (shortest[:end] or None for end in range(least, len(shortest) + 1))
         return _candidates(prefixes)
 
-    def collection(self) -> InitialCandidates:
+    def _set(self) -> InitialCandidates:
         """List the contents of a set; each element is in or out, whatever the others are."""
-        reads = [
-            (each, _by_identity(each.answer)) for each in self._steps_of_type(Read) if each.is_ok
-        ]
-        elements = {name: value for _, names in reads for name, value in names.items()}
-        in_reads = Counter(name for _, names in reads for name in names)
-        first_read: dict[Hashable, int] = {}
-        for each, names in sorted(reads, key=lambda read: -read[0].op.completed):
-            first_read |= dict.fromkeys(names, each.op.completed)
-        by_element: dict[Hashable, list[_Step[Any]]] = {}
-        for each in self.steps:
-            if isinstance(each.call, Add | Remove | Contains) and each.may_have_happened:
-                elements.setdefault(value_key(each.call.element), each.call.element)
-                by_element.setdefault(value_key(each.call.element), []).append(each)
+        reads = [_SetRead(step, _by_identity(step.answer)) for step in self._ok_reads()]
+        elements: dict[Hashable, Scalar] = {}
+        read_counts = Counter[Hashable]()
+        for read in reads:
+            elements |= read.elements
+            read_counts.update(read.elements.keys())
+        first_read_at: dict[Hashable, int] = {}
+        for read in sorted(reads, key=lambda read: read.step.op.completed, reverse=True):
+            first_read_at |= dict.fromkeys(read.elements, read.step.op.completed)
 
-        def choices(name: Hashable) -> list[bool]:
-            steps = by_element.get(name, [])
-            adds = [each for each in steps if isinstance(each.call, Add)]
-            queries = [each for each in steps if each.is_ok and not isinstance(each.call, Add)]
-            if any(isinstance(each.call, Remove) for each in steps):
-                queries += [each._replace(answer=name in names) for each, names in reads]
-                answers = [each for each in queries if each.answer != UNREPORTED]
-                early = self._may_precede(answers, [*queries, *adds])
-                return list(dict.fromkeys(each.answer is True for each in early)) or [False]
-            seen_times = [each.op.completed for each in queries if each.answer]
-            seen = min([*seen_times, first_read.get(name, FOREVER)])
-            was_absent = in_reads[name] < len(reads) or len(seen_times) < len(queries)
-            is_added = any(each.op.invoked <= seen or not self.in_real_time for each in adds)
-            return [seen < FOREVER and not (was_absent and is_added)]
+        steps_by_element: dict[Hashable, list[_KeyStep[Any]]] = {}
+        for step in self.steps:
+            if isinstance(step.call, Add | Remove | Contains) and step.may_have_happened:
+                identity = value_key(step.call.element)
+                elements.setdefault(identity, step.call.element)
+                steps_by_element.setdefault(identity, []).append(step)
 
-        return _candidates(
-            tuple(
-                value for value, is_in in zip(elements.values(), memberships, strict=True) if is_in
-            )
-            or None
-            for memberships in product(*map(choices, elements))
-        )
+        memberships = []  # For each element: [True], [False], or both.
+        for identity in elements:
+            steps = steps_by_element.get(identity, [])
+            if any(isinstance(step.call, Remove) for step in steps):
+                memberships.append(self._early_memberships(identity, steps, reads))
+            else:
+                was_member = self._was_member(
+                    steps,
+                    first_read_at=first_read_at.get(identity, FOREVER),
+                    is_missing_from_a_read=read_counts[identity] < len(reads),
+                )
+                memberships.append([was_member])
+        sets = (tuple(compress(elements.values(), chosen)) for chosen in product(*memberships))
+        return _candidates(members or None for members in sets)
 
-    def counter(self, *, converges: bool) -> InitialCandidates:
+    def _early_memberships(
+        self, identity: Hashable, steps: Sequence[_KeyStep[Any]], reads: Sequence[_SetRead]
+    ) -> list[bool]:
+        """Return what the early answers say about an element that some call removes."""
+        adds = [step for step in steps if isinstance(step.call, Add)]
+        queries = [step for step in steps if step.is_ok and not isinstance(step.call, Add)]
+        # A read of the whole set answers the same question as ``Contains``.
+        queries += [read.step._replace(answer=identity in read.elements) for read in reads]
+
+        answered = [step for step in queries if step.answer != UNREPORTED]
+        early = self._may_precede(answered, [*queries, *adds])
+        if not early:
+            return [False]
+        return list(dict.fromkeys(step.answer is True for step in early))
+
+    def _was_member(
+        self, steps: Sequence[_KeyStep[Any]], *, first_read_at: int, is_missing_from_a_read: bool
+    ) -> bool:
+        """Decide whether the set began with an element that no call removes."""
+        adds = [step for step in steps if isinstance(step.call, Add)]
+        queries = [step for step in steps if step.is_ok and not isinstance(step.call, Add)]
+        found_at = [step.op.completed for step in queries if step.answer]
+        first_seen_at = min([*found_at, first_read_at])
+        if first_seen_at >= FOREVER:
+            return False  # Nobody ever saw it.
+
+        was_seen_absent = is_missing_from_a_read or len(found_at) < len(queries)
+        if not was_seen_absent:
+            return True
+        # It was both present and absent. That fits only if it began absent and was added in time.
+        may_be_added = any(add.op.invoked <= first_seen_at or not self.in_real_time for add in adds)
+        return not may_be_added
+
+    def _counter(self, *, has_final_reads: bool) -> InitialCandidates:
         """List one answered sum, less each choice of the increments that it may include.
 
-        If the counter only ``converges``, only its last final read can be relied on.
+        Suppose that a read returns 10, after an increment by 1 has completed, and while one by 2 is
+        under way. Then the counter began at 9 or at 7.
         """
-        answers = [(each.op, each.answer or 0) for each in self._steps_of_type(Read) if each.is_ok]
-        sums = [(op, answer) for op, answer in answers if type(answer) is int]
-        if not converges:
-            sums += [
-                (op, answer)
-                for op, _, answer in self._steps_of_type(Increment)
-                if type(answer) is int
-            ]
-        if not sums:
+        reference = self._reliable_sum(has_final_reads=has_final_reads)
+        if reference is None:
             return InitialCandidates((None,))
-        if converges:
-            op, total = max(sums, key=lambda each: (each[0].final, each[0].index))
-        else:
-            op, total = min(sums, key=lambda each: each[0].completed)
-        included = {0: None}
-        for each in self.steps:
-            if not isinstance(each.call, Increment) or not each.may_have_happened:
-                continue
-            if each.op is op or (self.in_real_time and each.op.completed < op.invoked):
-                total -= each.call.by
-            elif len(included) <= _VALUES_MAX and (
-                each.op.invoked <= op.completed or not self.in_real_time
-            ):
-                included |= dict.fromkeys([subtotal + each.call.by for subtotal in included])
-        return _candidates(total - subtotal for subtotal in included)
+        op, total = reference
 
-    def versioned(self) -> InitialCandidates:
+        subtotals = {0: None}  # The sums of each subset of the concurrent increments, in order.
+        for step in self._steps_of_type(Increment):
+            if not step.may_have_happened:
+                continue
+            is_included = step.op is op or (self.in_real_time and step.op.completed < op.invoked)
+            may_be_included = step.op.invoked <= op.completed or not self.in_real_time
+            if is_included:
+                total -= step.call.by
+            elif may_be_included and len(subtotals) <= _VALUES_MAX:
+                subtotals |= dict.fromkeys([subtotal + step.call.by for subtotal in subtotals])
+        return _candidates(total - subtotal for subtotal in subtotals)
+
+    def _reliable_sum(self, *, has_final_reads: bool) -> _AnsweredSum | None:
+        """Return the operation whose answer the candidates are derived from, and that answer."""
+        answers: list[tuple[Op, Value]] = [(step.op, step.answer or 0) for step in self._ok_reads()]
+        if not has_final_reads:
+            answers += [(step.op, step.answer) for step in self._steps_of_type(Increment)]
+        sums = [_AnsweredSum(op, answer) for op, answer in answers if type(answer) is int]
+        if not sums:
+            return None
+        if has_final_reads:
+            # Such a counter may only converge, so only its last final read can be relied on.
+            return max(sums, key=lambda answered: (answered.op.final, answered.op.index))
+        return min(sums, key=lambda answered: answered.op.completed)
+
+    def _versioned(self) -> InitialCandidates:
         """List the states that were read early, and versions that fit or miss the puts."""
-        reads = [each for each in self._steps_of_type(Read) if each.is_ok]
-        observers = [*reads, *(each for each in self._steps_of_type(Put) if each.answer is True)]
-        states = [each.answer or None for each in self._may_precede(reads, observers)]
-        versions = [
-            each.call.version for each in self._may_precede(self._steps_of_type(Put), observers)
-        ]
-        if not observers:
+        reads = self._ok_reads()
+        puts = self._steps_of_type(Put)
+        # A put that succeeds shows the version, just as a read does.
+        observers = [*reads, *(step for step in puts if step.answer is True)]
+        states = [step.answer or None for step in self._may_precede(reads, observers)]
+
+        versions = [step.call.version for step in self._may_precede(puts, observers)]
+        if not observers:  # Every put may have expected the wrong version.
             versions.append(max(versions, default=0) + 1)
         states += [(None, version) if version else None for version in versions]
+
         valid = [state for state in states if state is None or _is_versioned(state)]
         return _candidates(valid, is_complete=len(valid) == len(states))
 
-    def lock(self) -> InitialCandidates:
+    def _lock(self) -> InitialCandidates:
         """List the free lock, and the owners who may have released it first."""
-        releases = self._may_precede(
-            [each for each in self._steps_of_type(Release) if each.may_have_happened], self.steps
-        )
-        return _candidates([self.likely, None, *(each.call.owner for each in releases)])
+        releases = [step for step in self._steps_of_type(Release) if step.may_have_happened]
+        owners = [step.call.owner for step in self._may_precede(releases, self.steps)]
+        return _candidates([self.likely, None, *owners])
 
-    def queue(self) -> InitialCandidates:
+    def _queue(self) -> InitialCandidates:
         """List the orders of the elements that came out before they were put in.
 
         The queue may have held any others, so the list is never complete.
         """
-        enqueues = [each for each in self._steps_of_type(Enqueue) if each.may_have_happened]
-        dequeues = [each for each in self._steps_of_type(Dequeue) if each.answer is not None]
-        events = [(each.op.invoked, 1, each.call.element) for each in enqueues]
-        events += [(each.op.completed, -1, _elements(each.answer)[0]) for each in dequeues]
+        events = [
+            _QueueEvent(step.op.invoked, is_dequeue=False, element=step.call.element)
+            for step in self._steps_of_type(Enqueue)
+            if step.may_have_happened
+        ]
+        events += [
+            _QueueEvent(step.op.completed, is_dequeue=True, element=_elements(step.answer)[0])
+            for step in self._steps_of_type(Dequeue)
+            if step.answer is not None
+        ]
+
         held = Counter[Hashable]()
         missing = []
-        for _, change, element in sorted(events, key=lambda event: (event[0], -event[1])):
-            if held[value_key(element)] + change < 0:
-                missing.append(element)
+        for event in sorted(events, key=lambda event: (event.at, event.is_dequeue)):
+            identity = value_key(event.element)
+            if not event.is_dequeue:
+                held[identity] += 1
+            elif held[identity]:
+                held[identity] -= 1
             else:
-                held[value_key(element)] += change
+                missing.append(event.element)
+
         orders = chain([tuple(missing), tuple(reversed(missing))], permutations(missing))
         return _candidates((order or None for order in orders), is_complete=False)
 
-    def _steps_of_type(self, kind: type[_Kind_co]) -> list[_Step[_Kind_co]]:
-        return [each for each in self.steps if isinstance(each.call, kind)]
+    def _steps_of_type(self, kind: type[_Kind_co]) -> list[_KeyStep[_Kind_co]]:
+        return [step for step in self.steps if isinstance(step.call, kind)]
+
+    def _ok_reads(self) -> list[_KeyStep[Read]]:
+        return [step for step in self._steps_of_type(Read) if step.is_ok]
 
     def _may_precede(
-        self, steps: Iterable[_Step[_Kind_co]], barriers: Iterable[_Step[Any]]
-    ) -> list[_Step[_Kind_co]]:
+        self, steps: Iterable[_KeyStep[_Kind_co]], barriers: Iterable[_KeyStep[Any]]
+    ) -> list[_KeyStep[_Kind_co]]:
         """Return the ``steps`` that may precede all answered ``barriers``."""
-        ends = (each.op.completed for each in barriers if each.is_ok and self.in_real_time)
-        end = min(ends, default=FOREVER)
-        return [each for each in steps if each.op.invoked <= end]
+        if not self.in_real_time:
+            return list(steps)
+        first_end = min((step.op.completed for step in barriers if step.is_ok), default=FOREVER)
+        return [step for step in steps if step.op.invoked <= first_end]
 
 
 def _candidates(values: Iterable[Value], *, is_complete: bool = True) -> InitialCandidates:
@@ -317,14 +405,21 @@ def _candidates(values: Iterable[Value], *, is_complete: bool = True) -> Initial
 
 
 def _distinct(values: Iterable[Value]) -> Iterator[Value]:
-    names: set[Hashable] = set()
+    seen: set[Hashable] = set()
     for value in values:
-        if value_key(value) not in names:
-            names.add(value_key(value))
+        if value_key(value) not in seen:
+            seen.add(value_key(value))
             yield value
 
 
-def _is_successful_cas(step: _Step[Any]) -> bool:
+def _prefixes_before(pieces: tuple[str, ...], text: str) -> Iterator[str | None]:
+    """Yield each prefix of ``text`` that one of ``pieces`` follows, and then the whole text."""
+    for end in range(len(text) + 1):
+        if end == len(text) or text.startswith(pieces, end):
+            yield text[:end] or None
+
+
+def _is_successful_cas(step: _KeyStep[Any]) -> bool:
     return isinstance(step.call, CompareAndSet) and strict_equal(step.answer, step.call.expected)
 
 
@@ -337,7 +432,9 @@ def _is_versioned(state: Value) -> bool:
 
 
 def _elements(answer: Value) -> tuple[Scalar, ...]:
-    return answer if isinstance(answer, tuple) else () if answer is None else (answer,)
+    if answer is None:
+        return ()
+    return answer if isinstance(answer, tuple) else (answer,)
 
 
 def _by_identity(answer: Value) -> dict[Hashable, Scalar]:

@@ -73,30 +73,42 @@ def with_initial_state(
         ValueError: An initial value does not suit its object, such as a list for a register.
     """
     known = frozenset(functions)
-    stores: dict[str, dict[str, Value]] = {}
+    # Counters and logs are objects of their own, even if a transaction reads them.
+    has_stores = known.isdisjoint({"increment", "send"})
+    stores: dict[str, dict[str, Value]] = {}  # The objects outside any store are under "".
     for op in history.ops:
-        # Counters and logs are objects of their own, even if a transaction reads them.
-        is_store = isinstance(op.call, Txn | Transfer) and known.isdisjoint({"increment", "send"})
+        store = op.call.key if has_stores and isinstance(op.call, Txn | Transfer) else ""
         for key in (*keys_of(op.call), *_scanned_keys(op, contents)):
             value = contents.get(key) if isinstance(contents, Mapping) else contents
             if value is not None:
-                stores.setdefault(op.call.key if is_store else "", {})[key] = value
-    calls = (each for store, held in stores.items() for each in _setup_calls(store, held, known))
-    merged = {key: value for held in stores.values() for key, value in held.items()}
+                stores.setdefault(store, {})[key] = value
+
+    calls: list[tuple[Call, Ok]] = []
+    merged: dict[str, Value] = {}
+    for store, held in stores.items():
+        calls += _setup_calls(store, held, known)
+        merged |= held
     ops = tuple(_without_idle_inserts(op, merged) for op in history.ops)
     return replace(history, ops=ops, initial=InitialState(merged, tuple(calls)))
 
 
 def _without_idle_inserts(op: Op, contents: Mapping[str, Value]) -> Op:
-    """Undo the inference that an unknown insert took effect, if its value is the initial one."""
+    """Undo the inference that an unknown insert took effect, if its value is the initial one.
+
+    Suppose that "insert x = 1" times out, and that somebody reads x = 1. The codec concludes that
+    the insert took effect, and records it as a read of nil and a write. But if x began as 1, the
+    read proves nothing.
+    """
     match op.call, op.outcome:
         case Txn(key=store, micro=steps), Indeterminate(code=Code.TOOK_EFFECT, reason=reason):
-            writes = [it for it in steps if type(it) is Write]
-            rest = [
-                it for it in writes if Read(it.key) not in steps or it.value != contents.get(it.key)
-            ]
-            if rest != writes:
-                call = Txn(store, tuple(rest or writes))
+            writes = [step for step in steps if type(step) is Write]
+
+            def is_idle_insert(write: Write) -> bool:
+                return Read(write.key) in steps and write.value == contents.get(write.key)
+
+            others = [write for write in writes if not is_idle_insert(write)]
+            if others != writes:
+                call = Txn(store, tuple(others or writes))
                 return replace_fields(op, call=call, outcome=Indeterminate(reason))
         case _:
             pass
@@ -108,7 +120,8 @@ def _scanned_keys(op: Op, contents: Mapping[str, Value] | Value) -> Iterator[str
     for step, answer in answered_steps(op.call, op.outcome):
         if type(step) is Scan:
             yield from (key for key, _ in rows_of(answer))
-            yield from filter(step.covers, contents if isinstance(contents, Mapping) else ())
+            if isinstance(contents, Mapping):
+                yield from filter(step.covers, contents)
 
 
 def _setup_calls(
@@ -121,44 +134,52 @@ def _setup_calls(
     if "transfer" in functions:
         # No call pays money into a bank, so a read of all accounts states the balances.
         yield Txn(store, tuple(map(Read, contents))), Ok(*contents.values())
-        return
-    steps: list[Write | Append | Send] = []
-    for key, value in contents.items():
-        elements = value if isinstance(value, tuple) else (value,)
-        if "increment" in functions:
-            if not isinstance(value, int) or isinstance(value, bool):
-                raise ValueError(
-                    f"counter {describe_key(key)} must be an integer, not {describe_value(value)}"
-                )
-            yield Increment(key, value), Ok()
-        elif "put" in functions:
+    elif "increment" in functions:
+        for key, value in contents.items():
+            yield Increment(key, _require_integer(key, value)), Ok()
+    elif "put" in functions:
+        for key, value in contents.items():
             held, version = _split_version(key, value)
             yield from ((Put(key, held, at), Ok(True)) for at in range(version))
-        elif "send" in functions:
-            steps += [Send(key, element) for element in elements]
-        elif "txn" in functions:
-            is_list = "write" not in functions or (
-                "append" in functions and isinstance(value, tuple)
-            )
-            appends = (Append(key, element) for element in elements)
-            steps += appends if is_list else [Write(key, _require_scalar(key, value))]
-        elif "write" in functions:
-            if "append" in functions and not isinstance(value, str):
-                raise ValueError(f"{describe_key(key)} must be a text, not {describe_value(value)}")
-            yield Write(key, _require_scalar(key, value)), Ok()
-        elif "acquire" in functions:
-            yield Acquire(key, _require_scalar(key, value)), Ok()
-        elif "generate-id" in functions:
-            yield from ((GenerateId(key), Ok(element)) for element in elements)
+    elif "send" in functions or "txn" in functions:
+        yield from _setup_transaction(store, contents, functions)
+    else:
+        for key, value in contents.items():
+            yield from _setup_object(key, value, functions)
+
+
+def _setup_transaction(
+    store: str, contents: Mapping[str, Value], functions: frozenset[str]
+) -> Iterator[tuple[Call, Ok]]:
+    """Yield one transaction that fills all logs, lists and registers, unless all are empty."""
+    steps: list[Write | Append | Send] = []
+    for key, value in contents.items():
+        if "send" in functions:
+            steps += [Send(key, element) for element in _elements(value)]
+        elif "write" not in functions or ("append" in functions and isinstance(value, tuple)):
+            steps += [Append(key, element) for element in _elements(value)]
         else:
-            make = next(make for f, make in _INSERT_CALLS.items() if f in functions)
-            yield from ((make(key, element), Ok()) for element in elements)
+            steps.append(Write(key, _require_scalar(key, value)))
+
     if steps:
         # The offsets of the initial messages are unknown: each send answers None.
-        yield (
-            Txn(store, tuple(steps)),
-            Ok(*((None,) * sum(isinstance(step, Send) for step in steps))),
-        )
+        offsets = [None for step in steps if isinstance(step, Send)]
+        yield Txn(store, tuple(steps)), Ok(*offsets)
+
+
+def _setup_object(key: str, value: Value, functions: frozenset[str]) -> Iterator[tuple[Call, Ok]]:
+    """Yield the calls that fill a register, a lock, a source of identifiers or a collection."""
+    if "write" in functions:
+        if "append" in functions and not isinstance(value, str):
+            raise ValueError(f"{describe_key(key)} must be a text, not {describe_value(value)}")
+        yield Write(key, _require_scalar(key, value)), Ok()
+    elif "acquire" in functions:
+        yield Acquire(key, _require_scalar(key, value)), Ok()
+    elif "generate-id" in functions:
+        yield from ((GenerateId(key), Ok(element)) for element in _elements(value))
+    else:
+        insert = next(call for function, call in _INSERT_CALLS.items() if function in functions)
+        yield from ((insert(key, element), Ok()) for element in _elements(value))
 
 
 _INSERT_CALLS: Final[Mapping[str, Callable[[str, Scalar], Call]]] = {
@@ -166,6 +187,16 @@ _INSERT_CALLS: Final[Mapping[str, Callable[[str, Scalar], Call]]] = {
     "add": Add,
     "enqueue": Enqueue,
 }
+
+
+def _elements(value: Value) -> tuple[Scalar, ...]:
+    return value if isinstance(value, tuple) else (value,)
+
+
+def _require_integer(key: str, value: Value) -> int:
+    if isinstance(value, int) and not isinstance(value, bool):
+        return value
+    raise ValueError(f"counter {describe_key(key)} must be an integer, not {describe_value(value)}")
 
 
 def _require_scalar(key: str, value: Value) -> Scalar:
@@ -196,14 +227,16 @@ def infer_initial_values(history: History, *, before_writes: bool = False) -> di
 
     Args:
         history: Any history.
-        before_writes: If true, use only answers from before the first call that changes the object.
+        before_writes: If true, use only answers from before the first write to the object.
     """
     inference = _InitialValueInference(before_writes)
-    events = chain(
-        ((op.invoked, 0, op) for op in history.ops if not isinstance(op.outcome, Failed)),
-        ((op.completed, 1, op) for op in history.ops if isinstance(op.outcome, Ok)),
-    )
-    for _, is_completion, op in sorted(events, key=lambda event: event[:2]):
+    # An event is (time, is_completion, operation). At equal times, invocations come first.
+    ops = history.ops
+    invocations = ((op.invoked, False, op) for op in ops if not isinstance(op.outcome, Failed))
+    completions = ((op.completed, True, op) for op in ops if isinstance(op.outcome, Ok))
+    events = sorted(chain(invocations, completions), key=lambda event: event[:2])
+
+    for _, is_completion, op in events:
         for call, answer in external_steps(op):
             if is_completion:
                 inference.record_answer(op.index, call, answer)
@@ -218,13 +251,13 @@ def observes_only_initial_state(history: History) -> bool:
     Suppose that each key is read just once, before any write. ``infer_initial_values`` takes each
     answer as that key's initial value, so no answer can be wrong, and a check would prove nothing.
     """
-    contents = infer_initial_values(history)
+    unread_keys = set(infer_initial_values(history))
     answered = [op for op in history.ops if observes(op.call, op.outcome)]
     for op in sorted(answered, key=lambda op: op.completed):
-        first = contents.keys() & set(keys_of(op.call))
-        if not first:
+        read_first_here = unread_keys.intersection(keys_of(op.call))
+        if not read_first_here:
             return False
-        contents = {key: value for key, value in contents.items() if key not in first}
+        unread_keys -= read_first_here
     return bool(answered)
 
 
@@ -252,8 +285,7 @@ class _InitialValueInference(Struct):
     """Infers the initial value of each key from calls and answers, given to it in time order.
 
     Attributes:
-        before_writes: A setting: if true, ignore a key's answers once a call has tried to change
-            it.
+        before_writes: A setting: if true, ignore a key's answers once a write to it has begun.
         contents: The result: each key's initial value, or ``None`` if the answers do not show it.
         written: The values that calls have written to each key so far; for an append, the piece
             added.
@@ -298,6 +330,7 @@ class _InitialValueInference(Struct):
         if self.before_writes and (key in self.written or key in self.sums):
             self.contents.setdefault(key, None)
             return
+
         match call:
             case Increment(by=by):
                 self.sums[key].completed += by
@@ -307,7 +340,7 @@ class _InitialValueInference(Struct):
                 self.contents[key] = (*held, answer)  # type: ignore[arg-type]  # A single value.
             case Poll() if isinstance(answer, tuple):
                 held = self.contents.get(key) or ()
-                new = self._unwritten_part(key, answer[1::2])
+                new = self._unwritten_part(key, answer[1::2])  # Offsets and messages alternate.
                 assert isinstance(held, tuple), "the contents of a log must be a tuple"
                 assert isinstance(new, tuple), "the new elements of a poll must be a tuple"
                 self.contents[key] = (*held, *new)
@@ -317,6 +350,7 @@ class _InitialValueInference(Struct):
                 self.contents.setdefault(key, owner)
             case Read() if key in self.sums:
                 completed_sum = self.sum_at_invocation[op_index, key]
+                # With a concurrent increment, we would not know what the answer includes.
                 if type(answer) is int and self.sums[key].invoked == completed_sum:
                     self.contents.setdefault(key, answer - completed_sum)
             case Read() | CompareAndSet() if answer not in (None, UNREPORTED):
@@ -336,12 +370,12 @@ class _InitialValueInference(Struct):
         Return ``None`` if the answer does not reveal the initial value.
         """
         written = self._written_to(key)
+        if isinstance(answer, tuple) and key in self.versioned:  # It is (value, version).
+            return None if answer and value_key(answer[0]) in written else answer
         if isinstance(answer, tuple):
-            if key in self.versioned:
-                return None if answer and value_key(answer[0]) in written else answer
             return tuple(element for element in answer if value_key(element) not in written)
-        return (
-            None
-            if value_key(answer) in written or (written and key in self.appended_keys)
-            else answer
-        )
+        if value_key(answer) in written:
+            return None
+        if written and key in self.appended_keys:
+            return None  # A text does not show where its initial part ends.
+        return answer
