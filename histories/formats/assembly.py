@@ -85,15 +85,16 @@ def assemble(
         adapted = with_nil_reads(adapted)
     known_fields = adapted.vocabulary.fields
     left_out = Counter(unparsed)
-    left_out += count_unknown_fields(
-        n for entry in entries for n in entry.unknown_fields if n not in known_fields
-    )
+    unknown_fields = (name for entry in entries for name in entry.unknown_fields)
+    left_out += count_unknown_fields(name for name in unknown_fields if name not in known_fields)
+
     notes = times.notes
     if has_invocations:
         spans = _pair_entries(entries, times.nanos, left_out)
     else:
         spans = _lone_completions(entries, times)
-        notes = notes if times.measured else (NO_ORDER_NOTE,)
+        if not times.measured:
+            notes = (NO_ORDER_NOTE,)
     spans.sort()
     next_process = max((entry.process for entry in entries), default=0) + 1
     faults = faults_of(nemesis, entries, times)
@@ -104,19 +105,29 @@ def assemble(
         ops = tuple(
             _operations(spans, calls, next_process, unused, setup, known_fields=known_fields)
         )
-        contents = {it.key: it.value for txn in setup for it in txn.micro if type(it) is Write}
-        initial = InitialState(contents, tuple((txn, Ok()) for txn in setup))
-        return Alternative(History(ops, faults, initial=initial), tuple(unused.items()))
+        history = History(ops, faults, initial=_initial_state(setup))
+        return Alternative(history, tuple(unused.items()))
 
+    # Read the file in each way that the codec finds sensible, the likeliest first. If that leaves
+    # out reads of nil, read it once more in each way, with nil for an absent key.
     readings, nil_readings = [], []
     alternatives = adapted.alternatives() if isinstance(adapted, AmbiguousCodec) else ()
-    for each in (adapted, *alternatives):
-        calls = [tuple(each.read(call, end)) for _, _, _, call, end in spans]
+    for variant in (adapted, *alternatives):
+        calls = [tuple(variant.read(invocation, end)) for _, _, _, invocation, end in spans]
         readings.append(reading(calls))
         if any(LeftOut(reason) in _NIL_READS for reason, _ in readings[0].left_out):
-            nil_readings.append(reading(_count_nil_reads(spans, calls, with_nil_reads(each))))
+            nil_readings.append(reading(_reread_nil_reads(spans, calls, with_nil_reads(variant))))
+
     best, *others = readings
-    return Assembled(*best, notes, times.measured, times.unit, tuple(others), tuple(nil_readings))
+    return Assembled(
+        history=best.history,
+        left_out=best.left_out,
+        notes=notes,
+        timed=times.measured,
+        time_unit=times.unit,
+        alternatives=tuple(others),
+        with_nil_reads=tuple(nil_readings),
+    )
 
 
 def count_unknown_fields(unused: Iterable[str]) -> Counter[str]:
@@ -127,11 +138,16 @@ def count_unknown_fields(unused: Iterable[str]) -> Counter[str]:
 
 
 _NAMED_MAX: Final = 8
+"""The most unknown fields that are reported by name."""
 _EXTRA_CHARS_MAX: Final = 80
+"""The value of a field that is shown beside an operation is cut to this length."""
 _NIL_READS: Final = (NIL_READ, NO_KEY_READ)
 
 _Span: TypeAlias = tuple[int, int, int, HistoryEntry, HistoryEntry | None]
-"""A call: (start time, position in the file, end time, invocation, completion or ``None``)."""
+"""A call: (start time, position in the file, end time, invocation, completion or ``None``).
+
+It is a plain tuple, because one is made and sorted for every call in a file.
+"""
 
 
 def _pair_entries(
@@ -185,7 +201,13 @@ def _lone_completions(entries: Sequence[HistoryEntry], times: Times) -> list[_Sp
     return spans
 
 
-def _count_nil_reads(
+def _initial_state(setup: Sequence[Txn]) -> InitialState:
+    steps = (step for txn in setup for step in txn.micro)
+    contents = {step.key: step.value for step in steps if type(step) is Write}
+    return InitialState(contents, tuple((txn, Ok()) for txn in setup))
+
+
+def _reread_nil_reads(
     spans: Sequence[_Span], calls: Iterable[Sequence[Decoded]], codec: Codec
 ) -> Iterator[Sequence[Decoded]]:
     """Yield the decoded ``calls``; ``codec`` decodes only the reads of nil among them again."""
@@ -214,6 +236,11 @@ def _operations(
         extra = ""
         if invocation.extra or (completion is not None and completion.extra):
             extra = _describe_extra(invocation, completion or invocation, known_fields)
+        node, final = invocation.node, invocation.final
+        if completion is not None:
+            node = completion.node or node
+            final = final or completion.final
+
         for part, decoded in enumerate(parts):
             if isinstance(decoded, LeftOut):
                 left_out[decoded.reason] += 1
@@ -221,10 +248,13 @@ def _operations(
             if isinstance(decoded, InitialValues):
                 initial.append(decoded.txn)
                 continue
+
             call, outcome = decoded
             process, left_by = invocation.process, None
             is_open = isinstance(outcome, Indeterminate)
-            if part or (is_open and position != last_calls[process]):
+            # A process makes one call at a time. So a new process is needed for each further part
+            # of a call, and for a call that may still be running when its process calls again.
+            if part > 0 or (is_open and position != last_calls[process]):
                 left_by = ProcessId(process) if is_open else None
                 process = next_process
                 next_process += 1
@@ -235,8 +265,8 @@ def _operations(
                 outcome=outcome,
                 invoked=Nanos(began),
                 completed=FOREVER if is_open else Nanos(ended),
-                node=(completion is not None and completion.node) or invocation.node,
-                final=invocation.final or (completion is not None and completion.final),
+                node=node,
+                final=final,
                 left_by=left_by,
                 extra=extra,
             )
@@ -248,9 +278,13 @@ def _describe_extra(
 ) -> str:
     """Return the ``Op.extra`` of a call; of a field that both entries have, the later value."""
     fields = {**(invocation.extra or {}), **(completion.extra or {})}
-    texts = [
-        f"{name}={text if len(text) <= _EXTRA_CHARS_MAX else text[:_EXTRA_CHARS_MAX] + '...'}"
-        for name, value in fields.items()
-        if name not in known_fields and (text := to_text(value))
-    ]
+    texts = []
+    for name, value in fields.items():
+        if name in known_fields:
+            continue
+        text = to_text(value)
+        if len(text) > _EXTRA_CHARS_MAX:
+            text = text[:_EXTRA_CHARS_MAX] + "..."
+        if text:
+            texts.append(f"{name}={text}")
     return ", ".join(texts)

@@ -133,6 +133,7 @@ def _parse(
             parsed.nemesis, parsed.notes = jepsen.nemesis, sorted(jepsen.notes)
             if isinstance(file, LogFile):
                 parsed.left_out += file.left_out
+
     if format_.startswith("porcupine") and any(
         entry.error == porcupine.NEVER_RETURNED for entry in parsed.entries
     ):
@@ -176,6 +177,7 @@ def _locate(
         number -= count
     else:
         source = sources[-1]
+
     if format_ in LOG_FORMATS:
         return source, _log_file(source, format_).locate(number, name)
     if format_ in {"porcupine-page", "isolation-text"}:

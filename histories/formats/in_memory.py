@@ -64,6 +64,7 @@ def read_items(
     ops = [item for item in items if isinstance(item, Op)]
     if len(ops) == len(items):
         return ParsedHistory(_rebase_times(History.of(ops)), "Op objects")
+
     try:
         if are_jepsen_entries(items):
             assembled = _assemble_entries(items, codec, JepsenReader(rename), time_unit)
@@ -80,7 +81,8 @@ def read_items(
 
 
 def _rebase_times(history: History) -> History:
-    if not (origin := time_origin(history.ops[0].invoked) if history.ops else 0):
+    origin = time_origin(history.ops[0].invoked) if history.ops else 0
+    if not origin:
         return history
 
     def shifted(time: Nanos) -> Nanos:
@@ -120,8 +122,11 @@ def _assemble_operations(
     pairs = [_entries(fields, number, jepsen) for number, fields in enumerate(operations)]
     pairs.sort(key=lambda pair: (pair[0].time, pair[1].time))
     entries = assign_process_ids([entry for pair in pairs for entry in pair])
+
     times: list[Any] = [entry.time for entry in entries]
-    unit = unit or guess_unit(times) or ("s" if float in map(type, times) else None)
+    unit = unit or guess_unit(times)
+    if not unit and float in map(type, times):
+        unit = "s"  # Python's clocks return seconds as floats.
     if any("call" in fields for fields in operations):
         codec = _CallObjectCodec(operations)
     return assemble(entries, codec, nil_is_absent=True, in_order=False, time_unit=unit)
@@ -168,6 +173,30 @@ def _entries(
 ) -> tuple[HistoryEntry, HistoryEntry]:
     """Return the invocation and the completion of an operation."""
     start, end = fields.get("start"), fields.get("end")
+    _check_times(start, end, number)
+    invocation = _invocation(fields, number, jepsen)
+
+    kind = _completion_type(fields, number)
+    error = str(fields.get("error") or "")
+    # A client that gave up may call again at any time; its operation stays open anyway.
+    gave_up = kind == "info" and not is_over(error)
+    ended = start if end is None or gave_up else end
+    completion = replace(
+        invocation, type=kind, time=ended, error=error, unknown_fields=(), record=None
+    )
+
+    result_field = next((name for name in _RESULT_FIELDS if name in fields), None)
+    if result_field is not None:
+        result = fields[result_field]
+        completion = replace(
+            completion, value=result, is_return_value=True, record={"result": result}
+        )
+    elif invocation.f in READS:
+        invocation = replace(invocation, value=None)  # The value of a read is its answer.
+    return invocation, completion
+
+
+def _check_times(start: Any, end: Any, number: int) -> None:
     if start is None:
         raise MalformedRecord(
             "is missing: each operation needs the time when it began", number, "start"
@@ -179,32 +208,22 @@ def _entries(
             )
     if end is not None and end < start:
         raise MalformedRecord(f"{end} is before the start, {start}", number, "end")
+
+
+def _invocation(fields: Mapping[Any, Any], number: int, jepsen: JepsenReader) -> HistoryEntry:
     invocation = {name: value for name, value in fields.items() if name not in _OPERATION_FIELDS}
-    invocation |= {"type": "invoke", "time": start}
+    invocation |= {"type": "invoke", "time": fields["start"]}
     if "call" in fields:
         invocation["f"] = function_of(fields["call"])
     if not invocation.get("f"):
         raise MalformedRecord("is missing: it names the call, such as read", number, "f")
     if fields.get("process", fields.get("client")) is None:
-        invocation["process"] = f"\0{number}"
-    invoke_entry = next(jepsen.entries([(number, invocation)]), None)
-    if invoke_entry is None:
+        invocation["process"] = f"\0{number}"  # A client of its own, with a name that nobody uses.
+
+    entry = next(jepsen.entries([(number, invocation)]), None)
+    if entry is None:
         raise MalformedRecord("the nemesis makes no operations; leave it out", number, "process")
-    kind = _completion_type(fields, number)
-    error = str(fields.get("error") or "")
-    # A client that gave up may call again at any time; its operation stays open anyway.
-    ended = start if end is None or (kind == "info" and not is_over(error)) else end
-    completion = replace(
-        invoke_entry, type=kind, time=ended, error=error, unknown_fields=(), record=None
-    )
-    if (result_field := next((name for name in _RESULT_FIELDS if name in fields), None)) is None:
-        return replace(
-            invoke_entry, value=None
-        ) if invoke_entry.f in READS else invoke_entry, completion
-    result = fields[result_field]
-    return invoke_entry, replace(
-        completion, value=result, is_return_value=True, record={"result": result}
-    )
+    return entry
 
 
 def _completion_type(fields: Mapping[Any, Any], number: int) -> str:
@@ -240,15 +259,14 @@ class _CallObjectCodec(Struct, frozen=True):
             raise CodecError("is missing, although other operations have one", invocation, "call")
         if completion is None or completion.type != "ok":
             return (DecodedOp(call, outcome_without_answer(completion)),)
-        answers = (
-            (freeze_data(completion.value),)
-            if completion.is_return_value or "value" in fields
-            else ()
-        )
+
+        answers: tuple[Any, ...] = ()
+        if completion.is_return_value or "value" in fields:
+            answers = (freeze_data(completion.value),)
         if isinstance(call, Txn) and answers and isinstance(answers[0], tuple):
             answers = answers[0]
         elif answers == (None,) and not is_valid_answer_count(call, 1):
-            answers = ()
+            answers = ()  # The result ``None`` of a call such as a write is no answer.
         if not is_valid_answer_count(call, len(answers)):
             raise CodecError(f"does not fit {call!r:.60}", invocation, "result")
         return (DecodedOp(call, Ok(*answers)),)

@@ -79,31 +79,34 @@ def faults_of(
     """
     if not clients:
         return ()
+
     faults: list[_OpenFault] = []
     latest = Nanos(max(times.nanos))
-    before: HistoryEntry | None = None
+    previous: HistoryEntry | None = None
     for entry, now in zip(nemesis, _nemesis_times(nemesis, clients, times), strict=True):
         latest = max(latest, now)
-        ended = [
-            fault
-            for fault in faults
-            if fault.is_ended_by(entry.f) and (fault.ended is None or fault.stop_entry is before)
-        ]
-        before = entry
-        for fault in ended:
-            fault.stop_entry, fault.ended = entry, now
-        if ended:
-            continue
-        same = next(
-            (one for one in faults if one.ended is None and one.start_entry.f == entry.f), None
+        # The second entry of a stop moves the end of the faults that its first entry has ended.
+        stoppable = (
+            fault for fault in faults if fault.ended is None or fault.stop_entry is previous
         )
-        if same is None:
-            faults.append(_OpenFault(entry, now, entry))
-        else:
-            same.last_entry = entry
-            if not same.needs_stop:
-                same.ended = now
+        stopped = [fault for fault in stoppable if fault.is_ended_by(entry.f)]
+        for fault in stopped:
+            fault.stop_entry, fault.ended = entry, now
+        if not stopped:
+            _record_start(faults, entry, now)
+        previous = entry
     return tuple(_window(fault, latest) for fault in faults)
+
+
+def _record_start(faults: list[_OpenFault], entry: HistoryEntry, now: Nanos) -> None:
+    """Add the fault that ``entry`` starts, unless it is a further entry of an open fault."""
+    for fault in faults:
+        if fault.ended is None and fault.start_entry.f == entry.f:
+            fault.last_entry = entry
+            if not fault.needs_stop:
+                fault.ended = now
+            return
+    faults.append(_OpenFault(start_entry=entry, began=now, last_entry=entry))
 
 
 def _nemesis_times(

@@ -126,8 +126,10 @@ def read_history(
     read = partial(
         _read, sources, head, codec, rename=rename, time_unit=time_unit, progress=progress
     )
-    if known_format := "etcd-report" if len(sources) > 1 else format:
-        return read(known_format)
+    if len(sources) > 1:
+        return read("etcd-report")  # No other format has several files.
+    if format:
+        return read(format)
 
     detected = None
     try:
@@ -159,6 +161,7 @@ def _read(
         )
     if file_format == "journal":
         return _load_journal(source, progress)
+
     try:
         if file_format == "notation":
             return ParsedHistory(
@@ -171,7 +174,8 @@ def _read(
             sources, file_format, codec, renames=rename, time_unit=time_unit, progress=progress
         )
     except MalformedHistory as error:
-        # Any JSON begins like Jepsen's, and any table of numbers like notation.
+        # Any JSON begins like Jepsen's, and any table of numbers like notation. So if the very
+        # first record is wrong, the file may have a format that we do not read at all.
         cause = error.__cause__
         if isinstance(cause, MalformedRecord):
             is_first_record = cause.number == 0

@@ -76,9 +76,11 @@ def times_of(
     numbered = range(len(entries))
     if not timed:
         return Times(numbered, measured=False, notes=(UNTIMED_NOTE,))
+
     times_ns, unit, notes = _convert_to_nanos(timed, numbers, unit)
     ordered = all(map(le, times_ns, islice(times_ns, 1, None)))
     if len(timed) < len(entries):
+        # Only the order of the file covers all entries, so the times must not contradict it.
         share = f"{len(timed):,} of {len(entries):,} entries have a time"
         if not ordered and not _is_jitter(timed, times_ns):
             untimed = next(
@@ -91,10 +93,11 @@ def times_of(
     if ordered and len(times_ns) > 1 and times_ns[0] == times_ns[-1]:
         note = "All entries have the same time: events are numbered in the order of the file."
         return Times(numbered, measured=False, notes=(note,))
+
     if not ordered:
         times_ns, changes = _repair_order(entries, times_ns, in_order=in_order)
         notes += changes
-    elif in_order and not all(map(lt, times_ns, islice(times_ns, 1, None))):
+    elif in_order and not all(map(lt, times_ns, islice(times_ns, 1, None))):  # Some are equal.
         times_ns = _break_ties(entries, times_ns)
     return Times(times_ns, measured=True, notes=notes, unit=unit)
 
@@ -109,6 +112,7 @@ def _timed_entries(entries: Sequence[HistoryEntry]) -> tuple[Sequence[HistoryEnt
     whole: list[float] = [entry.time for entry in entries if type(entry.time) is int]
     if len(whole) == len(entries):
         return entries, whole
+
     timed: list[HistoryEntry] = []
     numbers: list[float] = []
     latest: dict[int, float | None] = {}
@@ -157,10 +161,14 @@ def _convert_to_nanos(
             if entry.time is not None and not _is_dated(entry):
                 raise CodecError("is a number, but other times are dates", entry, "time")
         unit = "ns"
-    elif unit is None and (unit := guess_unit(numbers)) and unit != "ns":
-        notes = (unit_note(unit),)
+    elif unit is None:
+        unit = guess_unit(numbers)
+        if unit and unit != "ns":
+            notes = (unit_note(unit),)
+
     times_ns = to_nanos(numbers, unit or "ns")
-    if (latest := max(times_ns)) + len(times_ns) >= FOREVER:
+    latest = max(times_ns)
+    if latest + len(times_ns) >= FOREVER:  # ``_break_ties`` may add a nanosecond for each entry.
         problem = "is more than 292 years (2**63 ns) after the first entry"
         raise CodecError(problem, entries[times_ns.index(latest)], "time")
     return times_ns, unit, notes
@@ -177,20 +185,19 @@ def _repair_order(
     adjusted = _monotonic_per_process(entries, times_ns)
     if not in_order:
         raised = [new - old for new, old in zip(adjusted, times_ns, strict=True) if new > old]
-        return adjusted, (
-            f"{_describe_out_of_order(raised)}: each process keeps its order.",
-        ) if raised else ()
+        if not raised:
+            return adjusted, ()
+        return adjusted, (f"{_describe_out_of_order(raised)}: each process keeps its order.",)
+
     latest = accumulate(times_ns, max)
     late = _describe_out_of_order(
         [top - time for top, time in zip(latest, times_ns, strict=True) if top > time]
     )
     if not _is_jitter(entries, adjusted):
-        return adjusted, (
-            f"{late}: events are ordered by their times, not by their position in the file.",
-        )
-    return _break_ties(entries, _widen_intervals(entries, adjusted)), (
-        f"{late}: calls count as concurrent where times and file disagree.",
-    )
+        note = f"{late}: events are ordered by their times, not by their position in the file."
+        return adjusted, (note,)
+    note = f"{late}: calls count as concurrent where times and file disagree."
+    return _break_ties(entries, _widen_intervals(entries, adjusted)), (note,)
 
 
 def _describe_out_of_order(amounts_ns: Sequence[int]) -> str:
@@ -208,7 +215,8 @@ def _is_jitter(entries: Sequence[HistoryEntry], times: Sequence[int]) -> bool:
         tolerance_ns[begun] = tolerance_ns[ended] = min(
             JITTER_MAX_NS, abs(times[ended] - times[begun])
         )
-    top = 0
+
+    top = 0  # The index of the highest time so far.
     for index, time in enumerate(times):
         if time >= times[top]:
             top = index
@@ -233,22 +241,21 @@ def _monotonic_per_process(entries: Sequence[HistoryEntry], times: Sequence[int]
     Raises CodecError if that takes more than ``JITTER_MAX_NS``, or than a typical call lasts.
     """
     durations = (times[ended] - times[begun] for begun, ended in _call_positions(entries))
-    tolerance_ns = min(
-        JITTER_MAX_NS, median_low([each for each in durations if each > 0] or [JITTER_MAX_NS])
-    )
+    positive = [duration for duration in durations if duration > 0]
+    tolerance_ns = min(JITTER_MAX_NS, median_low(positive)) if positive else JITTER_MAX_NS
+
     last: dict[int, int] = {}
     repaired: list[int] = []
     for entry, time in zip(entries, times, strict=True):
         before = last.get(entry.process, time)
         if before - time > tolerance_ns:
+            if entry.type == "invoke":
+                problem = "made a call before its previous call had ended"
+            else:
+                problem = "got an answer before it made the call"
             raise CodecError(
-                f"process {entry.process} "
-                + (
-                    "made a call before its previous call had ended"
-                    if entry.type == "invoke"
-                    else "got an answer before it made the call"
-                )
-                + f": this entry is {describe_duration(before - time)} earlier than"
+                f"process {entry.process} {problem}: this entry is"
+                f" {describe_duration(before - time)} earlier than"
                 " the previous entry of that process",
                 entry,
                 "time",
@@ -276,7 +283,7 @@ def _break_ties(entries: Sequence[HistoryEntry], times: Sequence[int]) -> list[i
 
 
 def _widen_intervals(entries: Sequence[HistoryEntry], adjusted: Sequence[int]) -> list[int]:
-    """Return a new time for each entry, so that calls overlap where their order is in doubt.
+    """Return a new time for each entry, so that calls overlap where their order is uncertain.
 
     Suppose that the file lists A's completion at time 12, then B's invocation at time 10. The
     timestamps contradict the order of the lines, so the calls must count as concurrent. To ensure
@@ -286,7 +293,7 @@ def _widen_intervals(entries: Sequence[HistoryEntry], adjusted: Sequence[int]) -
     ``adjusted`` has the time of each entry.
     """
     times, latest = list(adjusted), list(accumulate(adjusted, max))
-    following: dict[int, int] = {}
+    following: dict[int, int] = {}  # The time of each process's next invocation.
     earliest = adjusted[-1]
     for index in range(len(adjusted) - 1, -1, -1):
         process = entries[index].process
@@ -296,6 +303,8 @@ def _widen_intervals(entries: Sequence[HistoryEntry], adjusted: Sequence[int]) -
             following[process] = adjusted[index]
         else:
             times[index] = min(latest[index], following.get(process, latest[index]))
+
+    # No invocation may have moved before the previous completion of its own process.
     ended: dict[int, int] = {}
     for index, entry in enumerate(entries):
         if entry.type == "invoke":

@@ -30,7 +30,7 @@ _PADDING: Final = b"\0 \t\r\n"
 _STRING: Final = re.compile(rb'"(?:[^"\\]|\\.)*+"')
 _OPENING: Final = re.compile(rb'\{\s*"')
 _OPENINGS_MAX: Final = 8
-"""The next incarnation's event is looked for at the last so many braces of a torn line."""
+"""In a torn line, we look for the next incarnation's event at this many of the last braces."""
 
 
 def find_traces(directory: Path) -> dict[str, Path]:
@@ -73,8 +73,11 @@ def read_partial_trace(path: Path, node: str) -> PartialTrace:
         return _parse_event(fields, node, file, number, unknown_fields)
 
     for number, line in numbered_lines(path):
-        if (text := line.strip(_PADDING)) and (step := decode_line(decode, text, file, number)):
+        text = line.strip(_PADDING)
+        if text and (step := decode_line(decode, text, file, number)):
             steps.append(step)
+
+    # Only a kill tears a line. So if the trace records restarts, one must follow each torn line.
     if any(step.type == "booted" for step in steps):
         for number, before in torn.items():
             if before < len(steps) and steps[before].type != "booted":
@@ -96,6 +99,7 @@ def _parse_event(
     for name in required_fields(kind):
         if fields.get(name) is None:
             raise MalformedHistory("is missing", file=file, line=line, field=name)
+
     for name in sorted(fields.keys() - _FIELDS[kind]):
         unknown_fields.setdefault(f"{name!r:.40} of {kind}", line)
         del fields[name]

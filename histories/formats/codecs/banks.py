@@ -64,6 +64,7 @@ class BankCodec(ObjectCodec):
         if balances is None:
             yield LeftOut("reads whose answer is not a map or a vector of balances")
             return
+
         # An account that the answer has twice is read twice, for the checker to report.
         seen = [(to_text(account), to_scalar(balance)) for account, balance in balances]
         named = {account for account, _ in seen}
@@ -99,7 +100,8 @@ def _balances(output: Data) -> list[tuple[Data, Data]] | None:
             pairs = [(each[0], each[1]) for each in output if type(each) is list and len(each) == 2]
             if len(pairs) == len(output):
                 return pairs
-            is_flat = not any(isinstance(each, list | dict) for each in output)
-            return list(enumerate(output)) if is_flat and not isinstance(output, EdnSet) else None
+            if isinstance(output, EdnSet) or any(isinstance(item, list | dict) for item in output):
+                return None
+            return list(enumerate(output))  # In [10 20], the accounts are the indexes.
         case _:
             return None

@@ -61,6 +61,7 @@ class KeyNames:
 
     def of(self, key: Data) -> str:
         """Return the name of ``key``, which is the same at every call."""
+        # Python takes 1, 1.0 and true for the same key, and cannot hash a list.
         exact = key if type(key) is int or type(key) is str else (to_edn(key),)
         name = self._names.get(exact)
         if name is None:
@@ -105,6 +106,7 @@ class ObjectCodec:
         return replace(self, nil_is_absent=True)
 
     def read(self, invocation: HistoryEntry, completion: HistoryEntry | None) -> Iterable[Decoded]:
+        # This runs for every call in a file, so it is not split into smaller methods.
         key, argument = self.split_key(invocation)
         if invocation.f in READS and completion is not None and finds_no_key(completion):
             if self.nil_is_absent:
@@ -116,6 +118,8 @@ class ObjectCodec:
                 self.decode_call(key, argument, invocation), outcome_without_answer(completion)
             )
             return
+
+        # A completion may fill in its invocation: ``:write nil`` may end as ``:write 3``.
         key, output = self.split_answer(key, completion)
         may_fill = (
             self.completion_fills_args
@@ -126,6 +130,8 @@ class ObjectCodec:
             argument = output
         call = self.decode_call(key, argument, invocation)
         yield from self.decode_answer(call, argument, output, completion)
+
+        # Report an argument that the call had no use for.
         is_delete = isinstance(call, Write) and invocation.f in DELETES
         takes_no_argument = invocation.f in READS or isinstance(call, Read | Dequeue | GenerateId)
         if is_delete or (takes_no_argument and not self.echoes_argument(argument, output)):
@@ -255,14 +261,15 @@ def are_keyed(entries: Sequence[HistoryEntry]) -> bool:
 
     An answer may lack the key, unless it is a list: then nobody could tell it from a pair.
     """
-    calls = [entry for entry in entries if entry.type == "invoke"]
+    invocations = [entry for entry in entries if entry.type == "invoke"]
     answers = [entry for entry in entries if entry.type == "ok"]
-    if calls:
+    if invocations:
         answers = [entry for entry in answers if isinstance(entry.value, list) and entry.f != "cas"]
-    calls += answers
-    return all(entry.key is None and _key_value_pair(entry) is not None for entry in calls) and any(
-        isinstance(entry.value, list) for entry in calls
-    )
+
+    need_keys = invocations + answers
+    if any(entry.key is not None or _key_value_pair(entry) is None for entry in need_keys):
+        return False
+    return any(isinstance(entry.value, list) for entry in need_keys)
 
 
 def _key_value_pair(entry: HistoryEntry) -> tuple[Data, Data] | None:

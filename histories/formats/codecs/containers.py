@@ -126,6 +126,7 @@ class QueueCodec(ObjectCodec):
         codec = super(QueueCodec, self).adapt_to(entries)
         if all(entry.f != "drain" for entry in entries):
             return codec
+
         queued: dict[str, Counter[Hashable]] = {}
         first_info_drain: dict[str, int] = {}
         for invocation, completion in calls_of(entries):
@@ -139,6 +140,7 @@ class QueueCodec(ObjectCodec):
                         first_info_drain.setdefault(key, invocation.number)
                     case _:
                         pass
+
         # Unary plus drops negative counts: elements that came out more often than they went in.
         never_dequeued = {
             at: (+queued.get(key, Counter())).total() for key, at in first_info_drain.items()
@@ -149,17 +151,17 @@ class QueueCodec(ObjectCodec):
         if invocation.f != "drain":
             yield from super(QueueCodec, self).read(invocation, completion)
             return
+
         key, argument = self.split_key(invocation)
         key, taken = (key, None) if completion is None else self.split_answer(key, completion)
-        is_ok = completion is not None and completion.type == "ok"
-        if completion is not None and is_ok and not isinstance(taken, list | None):
+        if completion is None or completion.type != "ok":
+            count = self.never_dequeued.get(invocation.number) or 1
+            yield from [DecodedOp(Dequeue(key), outcome_without_answer(completion))] * count
+        elif not isinstance(taken, list | None):
             raise CodecError("a drain must return a list of all elements that it took", completion)
-        if not is_ok:
-            yield from [DecodedOp(Dequeue(key), outcome_without_answer(completion))] * (
-                self.never_dequeued.get(invocation.number) or 1
-            )
         elif not taken:
-            yield DecodedOp(Dequeue(key), Ok())
+            yield DecodedOp(Dequeue(key), Ok())  # It found the queue empty.
+
         if isinstance(taken, list) and completion is not None and completion.type != "fail":
             # Even a drain of unknown outcome may say what it received before it broke off.
             yield from (DecodedOp(Dequeue(key), Ok(to_scalar(element))) for element in taken)

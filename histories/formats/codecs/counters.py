@@ -32,6 +32,7 @@ from hearsay.histories.formats.codecs.base import (
 from hearsay.histories.formats.entry import Data, HistoryEntry
 
 _RETURN_SUMS: Final = frozenset({"", "read", "get", "increment", "inc", "txn"})
+"""If one of these functions answers with a map, that holds the sums of several counters."""
 NON_NUMERIC_READ: Final = LeftOut("reads whose answer is not a number")
 _DIGITS: Final = re.compile(r"-?[0-9]{1,18}")
 _TOKENS: Final = ("fence", "token", "fencing-token")
@@ -56,14 +57,12 @@ class CounterCodec(ObjectCodec):
         match completion:
             case HistoryEntry(type="ok", value=dict() as sums) if returns_sums:
                 reads = tuple(Read(to_text(key)) for key in sums)
-                yield DecodedOp(
-                    Txn("", reads), Ok(*map(to_scalar, map(normalize_number, sums.values())))
-                )
-                named = (
-                    invocation.value
-                    if isinstance(invocation.value, list | dict)
-                    else [invocation.value]
-                )
+                answers = map(to_scalar, map(normalize_number, sums.values()))
+                yield DecodedOp(Txn("", reads), Ok(*answers))
+
+                # The invocation may list the counters to read. Report it if it says anything else.
+                argument = invocation.value
+                named = argument if isinstance(argument, list | dict) else [argument]
                 if not {read.key for read in reads}.issuperset(map(to_text, named)):
                     yield from unused_argument(invocation.value, invocation)
             case _:

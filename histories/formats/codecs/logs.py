@@ -58,13 +58,15 @@ class KafkaCodec:
     )
 
     def adapt_to(self, entries: Sequence[HistoryEntry]) -> Self:
-        consumers: dict[int, dict[str, int | None]] = {}
+        """Follow each consumer through the file, to find where each of its polls should start."""
+        consumers: dict[int, dict[str, int | None]] = {}  # For each process, its position by log.
         subscribed: set[int] = set()
         starts: dict[int, Mapping[str, int | None]] = {}
         for entry in entries:
             positions = consumers.setdefault(entry.process, {})
             if entry.record and entry.record.get(_SEEK):
-                positions.update(dict.fromkeys(positions))
+                positions.update(dict.fromkeys(positions))  # All positions become unknown.
+
             match entry:
                 case HistoryEntry(f="assign", type="ok" | "info", value=list() as logs):
                     # After a call of unknown outcome, the consumer may not read the new logs.
@@ -90,24 +92,29 @@ class KafkaCodec:
     def read(self, invocation: HistoryEntry, completion: HistoryEntry | None) -> Iterator[Decoded]:
         if invocation.f in _CONTROL:
             return
-        is_completion = completion is not None and completion.value is not None
-        entry = completion if is_completion and completion is not None else invocation
+        # The completion has the steps with their results, unless it has no value at all.
+        entry, is_completion = invocation, False
+        if completion is not None and completion.value is not None:
+            entry, is_completion = completion, True
         if any(step[0] in _OFFSET_STEPS for step in _steps(entry)):
             yield _decode_offset_txn(entry, completion)
             return
+
         sends = [
             _decode_send(step, is_completion=is_completion)
             for step in _steps(entry)
             if step[0] == "send"
         ]
+        steps = tuple(send for send, _ in sends)
+        offsets = [offset for _, offset in sends]
+
         starts = dict(self.starts.get(entry.number, {}))
         polls: list[Poll] = []
         seen: list[Value] = []
         for log, messages in _polled_messages(entry):
             polls.append(Poll(log, starts.pop(log, None)))
             seen.append(tuple(to_scalar(part) for message in messages for part in message))
-        steps = tuple(send for send, _ in sends)
-        offsets = [offset for _, offset in sends]
+
         if completion is not None and completion.type == "ok":
             if not polls and any(step[0] == "poll" for step in _steps(entry)):
                 # The consumer got nothing from any of the logs that it reads.
@@ -117,6 +124,8 @@ class KafkaCodec:
             if invocation.value is not None and invocation is not completion:
                 yield from _missing_from_completion(invocation, entry, steps)
             return
+
+        # Even a transaction that did not end "ok" may have polled, or have learned some offsets.
         outcome = outcome_without_answer(completion)
         if polls or any(offset is not None for offset in offsets):
             outcome = structs.replace(outcome, partial=(*offsets, *seen))

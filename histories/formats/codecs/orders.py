@@ -128,16 +128,8 @@ class SubkeyCodec(SnapshotCodec):
             case _, [key, list() as seen]:
                 name = self.keys.of(key)
                 reads = tuple(Read(f"{name}.{index}") for index in reversed(range(len(seen))))
-                values = [to_scalar(value) for value in seen]
-                expected: dict[object, int | None] = {
-                    f"{name}_{index}": 1 for index in range(len(seen))
-                }
-                expected[None] = None
-                present = (
-                    expected.get(each, str(each) if self.has_names else 1) for each in values
-                )
-                odd = (_ODD_SUBKEY for each in values if not (self.has_names or each in expected))
-                return *decoded_ok(Txn("", reads), *present), *odd
+                answers, left_out = self._subkey_values(name, seen)
+                return *decoded_ok(Txn("", reads), *answers), *left_out
             case _:
                 return (LeftOut("reads whose answer is not [key [subkeys]]"),)
 
@@ -151,3 +143,22 @@ class SubkeyCodec(SnapshotCodec):
                 return _PLACEHOLDER_READ
             case _:
                 raise self.unknown_function(invocation)
+
+    def _subkey_values(
+        self, name: str, seen: Sequence[Data]
+    ) -> tuple[list[int | str | None], list[LeftOut]]:
+        """Return what each subkey's register held: 1 if it was present, and nil if not."""
+        subkey_names = {f"{name}_{index}" for index in range(len(seen))}
+        answers: list[int | str | None] = []
+        left_out = []
+        for value in map(to_scalar, seen):
+            if value is None:
+                answers.append(None)
+            elif value in subkey_names:
+                answers.append(1)
+            elif self.has_names:
+                answers.append(str(value))  # Nobody wrote this, and the checker will report it.
+            else:
+                answers.append(1)
+                left_out.append(_ODD_SUBKEY)
+        return answers, left_out

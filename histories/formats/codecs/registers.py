@@ -87,12 +87,16 @@ class RegisterCodec(ObjectCodec):
             codec = codec.with_nil_reads()
         if not functions.isdisjoint(_INSERTS):
             codec = replace(codec, has_inserts=codec.inserts_create_keys(entries))
+
         writes = [entry for entry in entries if entry.f in _WRITES and entry.type == "invoke"]
         written = frozenset((key, to_scalar(value)) for key, value in map(codec.split_key, writes))
-        codec = replace(codec, written=written)
-        sent = list(codec.write_attempts(entries))
+        return replace(codec, written=written, interpretations=codec.interpret_writes(entries))
+
+    def interpret_writes(self, entries: Sequence[HistoryEntry]) -> Sequence[Interpretation]:
+        """Return what the writes may have stored, if some answer with more than "done"."""
+        sent = list(self.write_attempts(entries))
         if all(write.answer is None for write in sent):
-            return codec
+            return self.interpretations
         if writes_return_old_values(sent):
             entry = next(write.ok for write in sent if write.ok and write.answer is not None)
             raise CodecError(
@@ -100,14 +104,15 @@ class RegisterCodec(ObjectCodec):
                 f" value, use --rename {entry.f}=swap",
                 entry,
             )
-        seen = [(entry, ObservedValue(entry.number, *codec.split_key(entry))) for entry in entries]
-        reads = [s for e, s in seen if e.f in _READS and e.type == "ok" and s.value is not None]
-        swapped = [
-            each._replace(value=each.value[-1])
-            for entry, each in seen
-            if entry.f == "cas" and type(each.value) is list and each.value
-        ]
-        return replace(codec, interpretations=rank_interpretations(sent, reads, swapped))
+
+        reads, swapped = [], []
+        for entry in entries:
+            key, value = self.split_key(entry)
+            if entry.f in _READS and entry.type == "ok" and value is not None:
+                reads.append(ObservedValue(entry.number, key, value))
+            elif entry.f == "cas" and type(value) is list and value:
+                swapped.append(ObservedValue(entry.number, key, value[-1]))
+        return rank_interpretations(sent, reads, swapped)
 
     def inserts_create_keys(self, entries: Sequence[HistoryEntry]) -> bool:
         """Return whether inserts may create registers; if reads return more, they fill a set."""
@@ -128,12 +133,10 @@ class RegisterCodec(ObjectCodec):
                 yield WriteAttempt(invocation.number, key, argument)
             elif completion.type == "ok":
                 key, output = self.split_answer(key, completion)
-                has_answer = any(unused_answer(argument, output, completion)) and not (
-                    output is False or _is_previous(output)
-                )
-                yield WriteAttempt(
-                    invocation.number, key, argument, output if has_answer else None, completion
-                )
+                says_more_than_done = any(unused_answer(argument, output, completion))
+                if not says_more_than_done or output is False or _is_previous(output):
+                    output = None  # ``decode_answer`` understands these answers.
+                yield WriteAttempt(invocation.number, key, argument, output, completion)
 
     def alternatives(self) -> Iterator[Self]:
         """Yield a codec for each other interpretation of the writes' completions."""
@@ -153,15 +156,15 @@ class RegisterCodec(ObjectCodec):
             )
         if invocation.number not in stored:
             return super(RegisterCodec, self).read(invocation, completion)
+
+        # This write stored something other than what it sent.
         key, argument = self.split_key(invocation)
         value = stored[invocation.number]
         if completion is None or completion.type != "ok":
-            return DecodedOp(
-                self.decode_call(key, value, invocation), outcome_without_answer(completion)
-            ), INFERRED_WRITE
-        write = DecodedOp(
-            self.decode_call(self.split_answer(key, completion)[0], value, invocation), Ok()
-        )
+            call = self.decode_call(key, value, invocation)
+            return DecodedOp(call, outcome_without_answer(completion)), INFERRED_WRITE
+        key, _ = self.split_answer(key, completion)
+        write = DecodedOp(self.decode_call(key, value, invocation), Ok())
         return (write,) if fills_in(value, argument) else (write, CORRECTED_WRITE)
 
     def decode_call(self, key: str, value: Data, invocation: HistoryEntry) -> Call:
@@ -189,11 +192,14 @@ class RegisterCodec(ObjectCodec):
         if isinstance(call, Read):
             if self.interpretations[0].has_versions and type(output) is list and None in output:
                 output = None  # An absent key may have a version, as in [0 nil].
+            # The answer "not-found" means that the key was absent, unless somebody wrote that text.
             result = entry.error if output is None else to_scalar(output)
             if result == _NOT_FOUND and (call.key, result) not in self.written:
                 return decoded_ok(call, None)
-            is_blank = output is None and not self.nil_is_absent
-            return (NIL_READ,) if is_blank else decoded_ok(call, to_scalar(output))
+            if output is None and not self.nil_is_absent:
+                return (NIL_READ,)
+            return decoded_ok(call, to_scalar(output))
+
         if _is_previous(output) and not is_same(output, argument):
             return self.as_cas(call, to_scalar(output[PREVIOUS]))
         match call:
@@ -223,6 +229,7 @@ class RegisterCodec(ObjectCodec):
         if output is True and entry.is_return_value:
             yield DELETE_FOUND_KEY
             if self.absent is None:  # A text may be there, and yet be empty.
+                # A compare-and-set from nil that fails says just this: the key held something.
                 yield DecodedOp(CompareAndSet(call.key, None, None), Ok(UNREPORTED))
         yield from unused_answer(argument, output, entry)
 
@@ -270,9 +277,8 @@ def _decode_cas(
     """Return a compare-and-set that ended "ok", which means "swapped" unless it answered false."""
     if output is False:
         return decoded_ok(call, UNREPORTED)
-    if any(unused_answer(argument, output, entry)) and not is_same(
-        to_scalar(output), call.replacement
-    ):
+    says_more_than_done = any(unused_answer(argument, output, entry))
+    if says_more_than_done and not is_same(to_scalar(output), call.replacement):
         raise CodecError(
             f"a compare-and-set answers {to_edn(output)[:40]},"
             " which does not say whether it swapped;"

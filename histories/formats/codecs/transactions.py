@@ -6,7 +6,7 @@ import json
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
-from functools import cached_property, partial
+from functools import cached_property
 from typing import Final, Self
 
 from hearsay.histories.calls.call import (
@@ -97,7 +97,9 @@ class _FileSteps:
         for invocation, end in calls_of(self._entries):
             if end is not None and end.type == "fail":
                 continue
-            entry = end if end and end.type == "ok" and any(_raw_steps(end)) else invocation
+            entry = invocation
+            if end is not None and end.type == "ok" and any(_raw_steps(end)):
+                entry = end
             for name, value in self._accesses(entry, _WRITES):
                 written[name][value] += 1
         return written
@@ -154,54 +156,61 @@ class TxnCodec:
         if invocation.f == "init" and isinstance(argument, dict) and self == REGISTER_TXNS:
             argument = [["w", self.steps.row_key(key), value] for key, value in argument.items()]
             if completion is not None and completion.type == "ok":
-                yield InitialValues(self._txn(store, self._steps(argument, invocation), invocation))
-                return
+                setup = self._txn(store, self._steps(argument, invocation), invocation)
+                return iter([InitialValues(setup)])
+
         if completion is None or completion.type != "ok":
-            steps = self._steps(argument, invocation)
-            outcome = outcome_without_answer(completion)
-            txn = self._txn(store, steps, invocation)
-            if isinstance(outcome, Indeterminate) and any(map(_is_sql, steps)):
-                yield from self._unknown_sql(store, steps, outcome, invocation)
-            else:
-                yield DecodedOp(txn, outcome)
-            return
-        other, output = _split(completion)
+            return self._read_unanswered(store, argument, invocation, completion)
+        _, output = _split(completion)
         if output is None or is_status(output):
             txn = self._txn(store, self._steps(argument, invocation), invocation)
-            # The results of its reads are unknown, but its writes took effect.
-            writes = _writes_of(txn)
-            if output is False:
-                yield from (DecodedOp(txn, Failed("answered false")), ANSWERED_FALSE)
-            elif writes or not txn.micro:
-                yield DecodedOp(Txn(txn.key, writes), Ok())
-                if writes != txn.micro:
-                    yield UNREPORTED_READS
-            else:
-                yield DecodedOp(txn, Indeterminate("the answer does not say what was read"))
-            return
+            return _with_status(txn, output)
+        return self._read_answered(store, argument, invocation, completion)
+
+    def _read_unanswered(
+        self, store: Data, argument: Data, invocation: HistoryEntry, completion: HistoryEntry | None
+    ) -> Iterator[Decoded]:
+        steps = self._steps(argument, invocation)
+        outcome = outcome_without_answer(completion)
+        txn = self._txn(store, steps, invocation)
+        if isinstance(outcome, Indeterminate) and any(map(_is_sql, steps)):
+            yield from self._unknown_sql(store, steps, outcome, invocation)
+        else:
+            yield DecodedOp(txn, outcome)
+
+    def _read_answered(
+        self, store: Data, argument: Data, invocation: HistoryEntry, completion: HistoryEntry
+    ) -> Iterator[Decoded]:
+        """Read a transaction whose completion repeats its steps, with the results of the reads."""
+        completed_store, output = _split(completion)
+        if completed_store is None:
+            completed_store = store
         invoked_steps = [] if argument is None else self._steps(argument, invocation)
         steps = self._steps(output, completion)
         if any(map(_is_sql, invoked_steps)):
             invoked_steps = _effective_steps(invoked_steps, steps)
+
+        # The completion may differ from the invocation only where that has nil.
         invoked = None if argument is None else self._txn(store, invoked_steps, invocation)
-        txn = self._txn(store if other is None else other, steps, completion)
-        if (
-            invoked is not None
-            and txn != invoked
-            and not (txn.key == invoked.key and fills_in(output, argument))
-        ):
-            raise CodecError("the completion and the invocation have different steps", completion)
-        done = [each for step in steps for each in _with_implied_read(step)]
+        txn = self._txn(completed_store, steps, completion)
+        if invoked is not None and txn != invoked:
+            only_fills_in = txn.key == invoked.key and fills_in(output, argument)
+            if not only_fills_in:
+                problem = "the completion and the invocation have different steps"
+                raise CodecError(problem, completion)
+
+        done = [part for step in steps for part in _with_implied_read(step)]
         if len(done) > len(steps):
-            txn = self._txn(store if other is None else other, done, completion)
-        seen = (
-            self._rows(store, step, completion)
-            if step[0] == "rp"
-            else self._read_value(step, completion)
-            for step in done
-            if step[0] in _READS
-        )
-        yield DecodedOp(txn, Ok(*seen))
+            txn = self._txn(completed_store, done, completion)
+        answers = []
+        for step in done:
+            if step[0] == "rp":
+                answers.append(self._rows(store, step, completion))
+            elif step[0] in _READS:
+                answers.append(self._read_value(step, completion))
+        yield DecodedOp(txn, Ok(*answers))
+
+        # The invocation of a read should have no value, an empty one, or that of its completion.
         for step, completed in zip(invoked_steps, steps, strict=False):
             if step[0] in _READS and step[2:] not in ([], [None], [[]], [{}], completed[2:]):
                 yield from unused_argument(step[2], invocation)
@@ -209,21 +218,32 @@ class TxnCodec:
     def _unknown_sql(
         self, store: Data, steps: list[list[Data]], outcome: Indeterminate, entry: HistoryEntry
     ) -> Iterator[DecodedOp]:
-        """Yield the writes that took effect if any did, and then each doubtful one by itself."""
+        """Split an SQL transaction of unknown outcome, in which some steps may have done nothing.
+
+        Even if ``[[:w x 1] [:update y 2]]`` committed, its update may have found no row. So the
+        first operation has only the writes that took effect if the transaction did. Each other
+        write follows as an operation of its own.
+        """
         together: list[list[Data]] = []
-        doubtful: list[list[Data]] = []
-        for step in (step for step in steps if step[0] not in _READS):
-            if _is_sql(step) and self.steps.was_read(store, *step[1:]):
-                together += _with_implied_read(step)
-            elif not _is_sql(step) or (step[0] == "insert" and self.steps.is_free(store, step[1])):
+        uncertain: list[list[Data]] = []
+        for step in steps:
+            if step[0] in _READS:
+                continue
+            if not _is_sql(step):
                 together.append(step)
+            elif self.steps.was_read(store, *step[1:]):
+                together += _with_implied_read(step)
+            elif step[0] == "insert" and self.steps.is_free(store, step[1]):
+                together.append(step)  # No other row can have been in its way.
             else:
-                doubtful.append(step)
+                uncertain.append(step)
+
         if together:
+            # An insert whose value was read took effect, and so it found its key absent.
             absent = tuple(None for step in together if step[0] in _READS)
             known = Indeterminate(outcome.reason, absent, Code.TOOK_EFFECT) if absent else outcome
             yield DecodedOp(self._txn(store, together, entry), known)
-        yield from (DecodedOp(self._txn(store, [step], entry), outcome) for step in doubtful)
+        yield from (DecodedOp(self._txn(store, [step], entry), outcome) for step in uncertain)
 
     def _txn(self, store: Data, steps: list[list[Data]], entry: HistoryEntry) -> Txn:
         micro = tuple(self._step(store, step, entry) for step in steps)
@@ -268,21 +288,36 @@ class TxnCodec:
         return [*cells, [self.writes[0], f"{to_text(key)}.{cell}", element]]
 
     def _step(self, store: Data, step: list[Data], entry: HistoryEntry) -> MicroOp:
-        name = partial(self._name, store)
         match step:
             case ["r" | "read", key] | ["r" | "read", key, _]:
-                return Read(name(key))
+                return Read(self._name(store, key))
             case ["append", key, element] if "append" in self.writes:
-                return Append(name(key), to_scalar(element))
+                return Append(self._name(store, key), to_scalar(element))
             case ["w" | "write" | "insert" | "update", key, value] if "write" in self.writes:
-                return Write(name(key), to_scalar(value))
+                return Write(self._name(store, key), to_scalar(value))
             case ["delete", key] | ["delete", key, None] if "write" in self.writes:
-                return Write(name(key), None)
+                return Write(self._name(store, key), None)
             case ["rp", predicate] | ["rp", predicate, _] if self == REGISTER_TXNS:
                 return _scan(store, predicate)
             case _:
                 known = " or ".join(_STEP_SYNTAX[write] for write in ("read", *self.writes))
                 raise CodecError(f"{to_edn(step)[:60]} is not a possible step; use {known}", entry)
+
+
+def _with_status(txn: Txn, status: Data) -> Iterator[Decoded]:
+    """Read a transaction whose completion only says whether it was done."""
+    if status is False:
+        yield from (DecodedOp(txn, Failed("answered false")), ANSWERED_FALSE)
+        return
+
+    # The results of its reads are unknown, but its writes took effect.
+    writes = _writes_of(txn)
+    if writes == txn.micro:
+        yield DecodedOp(txn, Ok())
+    elif writes:
+        yield from (DecodedOp(Txn(txn.key, writes), Ok()), UNREPORTED_READS)
+    else:
+        yield DecodedOp(txn, Indeterminate("the answer does not say what was read"))
 
 
 def _scan(store: Data, predicate: Data) -> Scan:
@@ -294,13 +329,14 @@ def _scan(store: Data, predicate: Data) -> Scan:
             return Scan(first, end)
         case ["range", str() as key, str() | None as limit]:
             return Scan(first + key, end if limit is None else first + limit)
-        case [str(), *arguments] if not any(isinstance(it, list | dict) for it in arguments):
+        case [str(), *operands] if not any(isinstance(part, list | dict) for part in operands):
             return Scan(first, end, tuple(map(to_scalar, predicate)))
         case _:
             return Scan(first, end, (to_text(predicate),))
 
 
 def _with_implied_read(step: list[Data]) -> tuple[list[Data], ...]:
+    """Return the steps that a completed step stands for: an insert also found its key absent."""
     return (["r", step[1], None], step) if step[0] == "insert" else (step,)
 
 
@@ -326,9 +362,10 @@ def _raw_steps(entry: HistoryEntry) -> Iterator[tuple[Data, Data, Data]]:
     _, steps = _split(entry)
     if isinstance(steps, dict):
         yield entry.f, None, steps
-    for step in steps if isinstance(steps, list) else ():
-        if isinstance(step, list) and len(step) > 1:
-            yield step[0], step[1], step[2] if len(step) > 2 else None
+    elif isinstance(steps, list):
+        for step in steps:
+            if isinstance(step, list) and len(step) > 1:
+                yield step[0], step[1], step[2] if len(step) > 2 else None
 
 
 def _split(entry: HistoryEntry) -> tuple[Data, Data]:
@@ -347,7 +384,7 @@ REGISTER_TXNS: Final = TxnCodec(("write",))
 MIXED_TXNS: Final = TxnCodec(("append", "write"))
 
 _WRITES: Final = ("w", "write", "insert", "update", "delete", "init")
-_READS: Final = ("r", "read", "rp")
+_READS: Final = ("r", "read", "rp")  # "rp" is a predicate read.
 _STEP_SYNTAX: Final = {
     "read": "[:r key value]",
     "append": "[:append key element]",

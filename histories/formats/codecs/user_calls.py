@@ -51,6 +51,12 @@ class UserCallCodec:
     Attributes:
         classes: The classes that the user's code names, stock calls too; see ``of``.
         is_for_display: True if an entry that fits nothing is read as a ``StoredCall``.
+
+    The private attributes are set by ``adapt_to``:
+        _class_by_function: The class for each of the file's functions; ``None`` for ``StoredCall``.
+        _stock: The codec for all other functions.
+        _functions_with_answers: The functions whose completions have an answer as their value.
+        _fields: The unusual fields in the entries of the user's calls.
     """
 
     classes: tuple[type[Call], ...] = ()
@@ -71,31 +77,36 @@ class UserCallCodec:
 
     def adapt_to(self, entries: Sequence[HistoryEntry]) -> Codec:
         user_classes = [kind for kind in self.classes if kind in set(user_call_classes())]
-        by_name = {_normalize(kind.__name__): kind for kind in reversed(user_classes)}
+        by_name = _by_name(user_classes)
         others = [entry for entry in entries if _normalize(entry.f) not in by_name]
         wanted = {function_name(kind) for kind in self.classes if kind not in user_classes}
         stock = detect_codec(others, wanted)
         if stock is not None and len(others) == len(entries):
-            return stock
+            return stock  # The file has only stock calls.
+
         if stock is None and not self.is_for_display:
-            by_name = {
-                _normalize(k.__name__): k for k in reversed([*user_classes, *user_call_classes()])
-            }
-        kinds = {
-            f: by_name.get(_normalize(f))
-            for f in {entry.f for entry in entries}
-            if _normalize(f) in by_name or (stock is None and self.is_for_display)
-        }
-        fields = {name for entry in entries if entry.f in kinds for name in entry.unknown_fields}
+            # The remaining entries are no stock calls either, so try all classes that users have.
+            by_name = _by_name([*user_classes, *user_call_classes()])
+        kinds: dict[str, type[Call] | None] = {}
+        for f in {entry.f for entry in entries}:
+            if _normalize(f) in by_name:
+                kinds[f] = by_name[_normalize(f)]
+            elif stock is None and self.is_for_display:
+                kinds[f] = None
+
+        user_entries = (entry for entry in entries if entry.f in kinds)
+        fields = {name for entry in user_entries for name in entry.unknown_fields}
         adapted = replace(self, _class_by_function=kinds, _stock=stock, _fields=frozenset(fields))
         answering = adapted._find_answering_functions(entries)  # noqa: SLF001  It is a copy of self.
         return replace(adapted, _functions_with_answers=frozenset(answering))
 
     def with_nil_reads(self) -> Codec:
-        return replace(self, _stock=self._stock and with_nil_reads(self._stock))
+        if self._stock is None:
+            return self
+        return replace(self, _stock=with_nil_reads(self._stock))
 
     def read(self, invocation: HistoryEntry, completion: HistoryEntry | None) -> Iterable[Decoded]:
-        used = {_RESULT}
+        used_fields: set[str] = set()
         if invocation.f in self._class_by_function:
             try:
                 fields, is_value_used = self._arguments(invocation)
@@ -106,36 +117,39 @@ class UserCallCodec:
                     yield DecodedOp(call, Ok(*self._answers(invocation, completion)))
             except UnsupportedValue as error:
                 raise CodecError(str(error), invocation) from error
-            used.update(fields)
+            used_fields = {_RESULT, *fields}
             if not is_value_used and (completion is None or completion.value != invocation.value):
                 yield from unused_argument(invocation.value, invocation)
         elif self._stock is not None:
             yield from self._stock.read(invocation, completion)
-            used.clear()
         else:
             known = ", ".join(sorted(map(function_name, self.classes))) or "none"
             problem = f"{invocation.f!r} is not a call of this test; its code names {known}"
             raise CodecError(problem, invocation, "f")
-        unused = {
-            *invocation.unknown_fields,
-            *(completion.unknown_fields if completion else ()),
-        } & self._fields
-        yield from map(unknown_field, sorted(unused - used))
+
+        present = set(invocation.unknown_fields)
+        if completion is not None:
+            present.update(completion.unknown_fields)
+        yield from map(unknown_field, sorted((present & self._fields) - used_fields))
 
     def _find_answering_functions(self, entries: Sequence[HistoryEntry]) -> Iterator[str]:
         """Yield the function of each completion whose value says more than its invocation."""
-        for invocation, entry in calls_of(entries):
-            if entry is not None and invocation.f in self._class_by_function:
-                try:
-                    is_answer = not strict_equal(
-                        freeze_data(entry.value), freeze_data(invocation.value)
-                    )
-                    is_answer = is_answer or not self._arguments(invocation)[1]
-                except UnsupportedValue as error:
-                    raise CodecError(str(error), entry) from error
-                has_value = entry.value is not None and _RESULT not in (entry.record or ())
-                if entry.type == "ok" and is_answer and has_value:
-                    yield invocation.f
+        for invocation, completion in calls_of(entries):
+            if completion is None or invocation.f not in self._class_by_function:
+                continue
+            try:
+                repeats_arguments = self._repeats_arguments(invocation, completion)
+            except UnsupportedValue as error:
+                raise CodecError(str(error), completion) from error
+            has_value = completion.value is not None and _RESULT not in (completion.record or ())
+            if completion.type == "ok" and has_value and not repeats_arguments:
+                yield invocation.f
+
+    def _repeats_arguments(self, invocation: HistoryEntry, completion: HistoryEntry) -> bool:
+        if not strict_equal(freeze_data(completion.value), freeze_data(invocation.value)):
+            return False
+        _, is_value_used = self._arguments(invocation)
+        return is_value_used
 
     def _answers(self, invocation: HistoryEntry, completion: HistoryEntry) -> tuple[Any, ...]:
         if _RESULT in (completion.record or ()):
@@ -151,30 +165,25 @@ class UserCallCodec:
     def _arguments(self, invocation: HistoryEntry) -> tuple[dict[str, Any], bool]:
         """Return the fields of a call, and whether the value of its entry gave some of them."""
         kind = self._class_by_function[invocation.f]
-        value: Any = invocation.value
-        record = invocation.record or {}
         fields: dict[str, Any] = {} if invocation.key is None else {"key": invocation.key}
         if kind is None:
-            fields |= {
-                name: record[name]
-                for name in invocation.unknown_fields
-                if name in record.keys() - {_RESULT}
-            }
-            if value is None:
-                return fields, False
-            is_named = isinstance(value, dict) and all(isinstance(name, str) for name in value)
-            return fields | (value if is_named else {"value": value}), True
-        declared = {each.name: each for each in declared_fields(kind)}
-        fields |= {name: record[name] for name in declared if name in record.keys() - _ENTRY_FIELDS}
-        missing = [each for name, each in declared.items() if name not in fields]
-        is_needed = any(each.default is each.default_factory is MISSING for each in missing)
-        if not missing or (value is None and not is_needed):
+            return _undeclared_arguments(invocation, fields)
+
+        # Fields of the entry come first: {"f": "rename", "old": "a", "new": "b"}.
+        record = invocation.record or {}
+        declared = declared_fields(kind)
+        given = record.keys() - _ENTRY_FIELDS
+        fields |= {each.name: record[each.name] for each in declared if each.name in given}
+
+        # The value gives the rest, by name or by position.
+        value: Any = invocation.value
+        missing = [each for each in declared if each.name not in fields]
+        if not missing or (value is None and all(map(_has_default, missing))):
             return fields, False
         if isinstance(value, dict) and value and value.keys() <= {each.name for each in missing}:
             return fields | value, True
-        return fields | _bind_positional(
-            value, [f for f in missing if not f.kw_only] or missing
-        ), True
+        positional = [each for each in missing if not each.kw_only]
+        return fields | _bind_positional(value, positional or missing), True
 
     def _call(self, f: str, fields: Mapping[str, Any]) -> Call:
         kind = self._class_by_function[f]
@@ -182,10 +191,36 @@ class UserCallCodec:
         return StoredCall(f, frozen) if kind is None else build_call(kind, frozen)
 
 
+def _by_name(classes: Sequence[type[Call]]) -> dict[str, type[Call]]:
+    """Index classes by their normalized names; the first class with a name wins."""
+    return {_normalize(kind.__name__): kind for kind in reversed(classes)}
+
+
+def _undeclared_arguments(
+    invocation: HistoryEntry, fields: dict[str, Any]
+) -> tuple[dict[str, Any], bool]:
+    """Do what ``_arguments`` does for a call without a class, which takes whatever is there."""
+    record = invocation.record or {}
+    given = record.keys() - {_RESULT}
+    fields = fields | {name: record[name] for name in invocation.unknown_fields if name in given}
+
+    value: Any = invocation.value
+    if value is None:
+        return fields, False
+    if isinstance(value, dict) and all(isinstance(name, str) for name in value):
+        return fields | value, True
+    return fields | {"value": value}, True
+
+
+def _has_default(declared: Field[Any]) -> bool:
+    return declared.default is not MISSING or declared.default_factory is not MISSING
+
+
 def _bind_positional(value: Any, fields: Sequence[Field[Any]]) -> dict[str, Any]:
     """Return what the value of an invocation gives to ``fields``, in their order."""
     names = [each.name for each in fields]
-    is_single = fields[0].type in (str, int, "str", "int")
+    # A list is spread over the fields, unless there is only one, which may itself hold a list.
+    spreads = len(names) > 1 or fields[0].type in (str, int, "str", "int")
     match value:
         case EdnSet():
             return {names[0]: value}
@@ -193,11 +228,11 @@ def _bind_positional(value: Any, fields: Sequence[Field[Any]]) -> dict[str, Any]
             return {"key": key}
         case [key, [*rest]] if names[0] == "key" and len(names) > 2:
             return {"key": key, **_bind_positional(rest, fields[1:])}
-        case [*parts] if len(names) > 1 or is_single:
+        case [*parts] if spreads:
             if len(parts) > len(names):
                 raise UnsupportedValue(f"has {len(parts)} values for the fields {', '.join(names)}")
             return dict(zip(names, parts, strict=False))
-        case None if len(names) > 1 or is_single:
+        case None if spreads:
             raise UnsupportedValue(f"gives no value for {', '.join(names)}")
         case _:
             return {names[0]: value}

@@ -64,55 +64,25 @@ class VersionedRegisterCodec(ObjectCodec):
         key, argument = self.split_key(invocation)
         key, output = (key, None) if completion is None else self.split_answer(key, completion)
         call = self.decode_call(key, argument, invocation)
-        yield self._decode_op(call, output, invocation, completion)
+        if completion is None:
+            yield DecodedOp(call, outcome_without_answer(completion))
+        elif isinstance(call, Put):
+            yield _decode_put(call, output, invocation, completion)
+        else:
+            yield _decode_get(call, output, completion)
+
+        # Report whatever else the two entries say.
         yield from unused_fields(argument, *_FIELDS)
         if completion is None or completion.type != "ok":
             return
-        if (
-            isinstance(call, Read)
-            and not isinstance(argument, dict)
-            and not fills_in(output, argument)
-        ):
+        is_plain_get = isinstance(call, Read) and not isinstance(argument, dict)
+        if is_plain_get and not fills_in(output, argument):
             yield from unused_argument(argument, invocation)
         if isinstance(output, dict):
-            yield from unused_fields(output if output != argument else None, *_FIELDS)
+            if output != argument:
+                yield from unused_fields(output, *_FIELDS)
         elif isinstance(call, Put) and output is not False:
             yield from unused_answer(argument, output, completion)
-
-    def _decode_op(
-        self, call: Call, output: Data, invocation: HistoryEntry, completion: HistoryEntry | None
-    ) -> Decoded:
-        if completion is None:
-            return DecodedOp(call, outcome_without_answer(completion))
-        error = f"{completion.error} {to_text(_field(output, 'err'))}".lower()
-        if isinstance(call, Put):
-            # A call that never returned is given the time of its invocation as its end.
-            has_returned = completion.time is None or completion.time != invocation.time
-            if is_over(error) and (has_returned or completion.type != "info"):
-                return DecodedOp(call, Ok())
-            mismatch = "errversion" if completion.type == "info" else "version"
-            if "nokey" in error and call.version:  # It has changed nothing, and found no key.
-                return DecodedOp(Read(call.key), Ok(None))
-            if mismatch in error or "nokey" in error:
-                return DecodedOp(call, Ok(False))
-            if completion.type != "ok":
-                return DecodedOp(call, outcome_without_answer(completion))
-            if error.strip() not in ("", "ok"):
-                raise CodecError(
-                    f"a put ends :ok, but with the error {error.strip()!r}", completion
-                )
-            return DecodedOp(call, Ok(output is not False))
-        if "nokey" in error or finds_no_key(completion):
-            return DecodedOp(call, Ok(None))
-        if completion.type != "ok":
-            return DecodedOp(call, outcome_without_answer(completion))
-        match _pair(output):
-            case None if output is None:
-                return DecodedOp(call, Ok(None))
-            case (value, version) if is_integer(version):
-                return DecodedOp(call, Ok((to_scalar(value), version) if version else None))
-            case _:
-                return NO_VERSION
 
     def decode_call(self, key: str, value: Data, invocation: HistoryEntry) -> Call:
         if invocation.f in _GETS:
@@ -128,6 +98,47 @@ class VersionedRegisterCodec(ObjectCodec):
 _FIELDS: Final = ("key", "value", "version", "err")
 _PUTS: Final = frozenset({"put", "write"})
 _GETS: Final = frozenset({"get", "read"})
+
+
+def _decode_put(
+    put: Put, output: Data, invocation: HistoryEntry, completion: HistoryEntry
+) -> DecodedOp:
+    error = _error_text(completion, output)
+    # A call that never returned is given the time of its invocation as its end.
+    has_returned = completion.time is None or completion.time != invocation.time
+    if is_over(error) and (has_returned or completion.type != "info"):
+        return DecodedOp(put, Ok())  # "ErrMaybe": it has ended, and may or may not have written.
+    if "nokey" in error and put.version:  # It has changed nothing, and found no key.
+        return DecodedOp(Read(put.key), Ok(None))
+
+    # An unknown outcome counts as a mismatch only if its error has the exact name.
+    mismatch = "errversion" if completion.type == "info" else "version"
+    if mismatch in error or "nokey" in error:
+        return DecodedOp(put, Ok(False))
+    if completion.type != "ok":
+        return DecodedOp(put, outcome_without_answer(completion))
+    if error.strip() not in ("", "ok"):
+        raise CodecError(f"a put ends :ok, but with the error {error.strip()!r}", completion)
+    return DecodedOp(put, Ok(output is not False))
+
+
+def _decode_get(get: Call, output: Data, completion: HistoryEntry) -> Decoded:
+    if "nokey" in _error_text(completion, output) or finds_no_key(completion):
+        return DecodedOp(get, Ok(None))
+    if completion.type != "ok":
+        return DecodedOp(get, outcome_without_answer(completion))
+    if output is None:
+        return DecodedOp(get, Ok(None))
+
+    match _pair(output):
+        case (value, version) if is_integer(version):  # Version 0 means that the key is absent.
+            return DecodedOp(get, Ok((to_scalar(value), version) if version else None))
+        case _:
+            return NO_VERSION
+
+
+def _error_text(completion: HistoryEntry, output: Data) -> str:
+    return f"{completion.error} {to_text(_field(output, 'err'))}".lower()
 
 
 def _has_key(entry: HistoryEntry) -> bool:

@@ -65,43 +65,83 @@ def rank_interpretations(
 
     ``swapped`` has the values that calls of compare-and-set may have stored.
     """
-    filled = {w.number: w.answer for w in writes if w.answer is not None and w.is_filled_in}
-    with_answer = [w for w in writes if w.answer is not None and w.number not in filled]
-    found: list[tuple[int, Interpretation]] = []
+    answered = [write for write in writes if write.answer is not None]
+    # In every interpretation, ``write [nil 40]`` that ends as ``[101 40]`` stored the latter.
+    filled = {write.number: write.answer for write in answered if write.is_filled_in}
+    fills_parts = any(write.number in filled and write.value is not None for write in writes)
+    ambiguous = [write for write in answered if write.number not in filled]
 
-    def add(
-        known: dict[int, Data], fits: Callable[[Data, Data], bool], *, has_versions: bool
-    ) -> None:
-        stored = filled | known
-        unexplained = _infer_indeterminate_writes(stored, writes, reads, swapped, fits)
-        found.append((unexplained, Interpretation(stored, has_versions)))
+    # The answers of the other writes may always be mere receipts.
+    receipts = _Guess({}, fills_in if filled else _never_fits, has_versions=fills_parts)
 
-    has_gaps = any(w.number in filled and w.value is not None for w in writes)
-    add({}, fills_in if filled else lambda _read, _sent: False, has_versions=has_gaps)
-    answers = {w.number: w.answer for w in with_answer}
-    positions = dict.fromkeys(position for read in reads for position in _parts(read.value))
-    if with_answer and positions and all(_contains(w.answer, w.value) for w in with_answer):
-        add(answers, _contains, has_versions=True)
-    elif not {_lookup_key(w.key, w.answer) for w in with_answer}.isdisjoint(
-        _lookup_key(*r[1:]) for r in reads
-    ):
-        add(answers, lambda _read, _sent: True, has_versions=False)
-    elif with_answer:
-        for position in positions:
-            if joined := dict(_match_writes_to_reads(with_answer, reads, position)):
-                add(joined, _contains, has_versions=True)
-    return [each for _, each in sorted(found, key=lambda pair: pair[0])]
+    ranked: list[tuple[int, Interpretation]] = []
+    for guess in (receipts, *_guesses_from_reads(ambiguous, reads)):
+        stored = filled | guess.stored
+        unexplained = _infer_indeterminate_writes(stored, writes, reads, swapped, guess.fits)
+        ranked.append((unexplained, Interpretation(stored, guess.has_versions)))
+    return [interpretation for _, interpretation in sorted(ranked, key=lambda pair: pair[0])]
 
 
 def writes_return_old_values(writes: Sequence[WriteAttempt]) -> bool:
     """Return whether most answers of ``writes`` are values that other writes have sent before."""
-    first = {_lookup_key(w.key, w.value): w.number for w in reversed(writes)}
-    are_old = [
-        first.get(_lookup_key(w.key, w.answer), w.ok.number) < w.ok.number
-        for w in writes
-        if w.ok is not None and w.answer is not None and not w.is_filled_in
-    ]
-    return 2 * sum(are_old) > len(are_old)
+    first_sent = {_lookup_key(write.key, write.value): write.number for write in reversed(writes)}
+    answer_count = old_count = 0
+    for write in writes:
+        if write.ok is None or write.answer is None or write.is_filled_in:
+            continue
+        answer_count += 1
+        sent_at = first_sent.get(_lookup_key(write.key, write.answer))
+        if sent_at is not None and sent_at < write.ok.number:
+            old_count += 1
+    return 2 * old_count > answer_count
+
+
+class _Guess(NamedTuple):
+    """An ``Interpretation`` of the answered writes only.
+
+    ``fits(read, sent)`` says whether a write of unknown outcome that sent one value may have stored
+    the other.
+    """
+
+    stored: dict[int, Data]
+    fits: Callable[[Data, Data], bool]
+    has_versions: bool
+
+
+def _guesses_from_reads(
+    writes: Sequence[WriteAttempt], reads: Sequence[ObservedValue]
+) -> Iterator[_Guess]:
+    """Yield the ways in which the answers of ``writes`` may show up in the values of ``reads``."""
+    if not writes:
+        return
+    answers = {write.number: write.answer for write in writes}
+    # The indexes or keys of the values that were read, if those are lists or maps.
+    positions = dict.fromkeys(position for read in reads for position in _parts(read.value))
+
+    if positions and all(_contains(write.answer, write.value) for write in writes):
+        # ``write 40`` answers [101 40], and reads return such pairs.
+        yield _Guess(answers, _contains, has_versions=True)
+        return
+
+    answered = {_lookup_key(write.key, write.answer) for write in writes}
+    if any(_lookup_key(read.key, read.value) in answered for read in reads):
+        # ``write 40`` answers 41, and a read returns 41.
+        yield _Guess(answers, _always_fits, has_versions=False)
+        return
+
+    # ``write 40`` answers 101, and reads return [101 40]. Try each position for the written value.
+    for position in positions:
+        joined = dict(_match_writes_to_reads(writes, reads, position))
+        if joined:
+            yield _Guess(joined, _contains, has_versions=True)
+
+
+def _never_fits(_read: Data, _sent: Data) -> bool:
+    return False
+
+
+def _always_fits(_read: Data, _sent: Data) -> bool:
+    return True
 
 
 def _infer_indeterminate_writes(
@@ -115,36 +155,42 @@ def _infer_indeterminate_writes(
 
     Each value that is read, though no call stored it, goes to the earliest such write that fits.
     """
-    explained = {_lookup_key(w.key, stored.get(w.number, w.value)) for w in writes}
+    explained = {_lookup_key(write.key, stored.get(write.number, write.value)) for write in writes}
     explained.update(_lookup_key(each.key, each.value) for each in swapped)
     unanswered: dict[str, list[WriteAttempt]] = {}
     for write in writes:
         if write.ok is None:
             unanswered.setdefault(write.key, []).append(write)
+
     unexplained = 0
-    for number, key, value in reads:
-        if _lookup_key(key, value) not in explained:
-            explained.add(_lookup_key(key, value))
-            free = (w for w in unanswered.get(key, ()) if w.number not in stored)
-            if candidate := next(
-                (w for w in free if w.number < number and fits(value, w.value)), None
-            ):
-                stored[candidate.number] = value
-            else:
-                unexplained += 1
+    for read in reads:
+        if _lookup_key(read.key, read.value) in explained:
+            continue
+        explained.add(_lookup_key(read.key, read.value))
+        for write in unanswered.get(read.key, ()):
+            is_available = write.number not in stored and write.number < read.number
+            if is_available and fits(read.value, write.value):
+                stored[write.number] = read.value
+                break
+        else:
+            unexplained += 1
     return unexplained
 
 
 def _match_writes_to_reads(
     with_answer: Sequence[WriteAttempt], reads: Sequence[ObservedValue], position: Data
 ) -> Iterator[tuple[int, Data]]:
-    """Yield each write with a read with its value at ``position``, and its receipt elsewhere."""
+    """Yield the number of each write, with a value that was read and that belongs to it.
+
+    Such a value has what the write sent at ``position``, and the write's receipt in another part.
+    """
     reads_by_pair: dict[Hashable, Data] = {}
     for _, key, value in reads:
         parts = _parts(value)
         if position in parts:
             sent = parts.pop(position)
             reads_by_pair.update((_lookup_key(key, [sent, part]), value) for part in parts.values())
+
     for write in with_answer:
         for receipt in _parts(write.answer).values() or [write.answer]:
             if (name := _lookup_key(write.key, [write.value, receipt])) in reads_by_pair:

@@ -54,11 +54,11 @@ class RecordFile(Struct, frozen=True):
             MalformedHistory: The text is neither EDN nor JSON.  The error has line and column.
             UnreadableHistory: The file cannot be opened or read.
         """
-        text = ""
+        text = ""  # What has been read, but not yet parsed; it begins at ``location``.
         location = FILE_START
         min_chars = 0
-        closing = ""
-        for piece in chain(self.source.blocks(progress), (None,)):
+        closing = ""  # See ``_parse_chunk``.
+        for piece in chain(self.source.blocks(progress), (None,)):  # ``None`` marks the end.
             text += piece or ""
             if piece is not None and len(text) < min_chars:
                 continue
@@ -68,6 +68,7 @@ class RecordFile(Struct, frozen=True):
                 raise self.source.error_at(
                     error.problem, location.after(text, error.offset)
                 ) from error
+
             if end:
                 yield chunk
                 location = location.after(text, end)
@@ -80,6 +81,7 @@ class RecordFile(Struct, frozen=True):
                     location.after(text, begin),
                 )
             else:
+                # No value is complete yet. To try again after each block would take quadratic time.
                 min_chars = 2 * len(text)
 
     def records(self, progress: Progress = lambda _: None) -> Iterator[tuple[int, Data]]:
@@ -126,7 +128,9 @@ def _parse_chunk(
     if closing and (content := whole.rstrip(_BLANK)).endswith(closing):
         # Only the end of the file shows whether this bracket closes the list or one of its values.
         whole = content[:-1]
-        closing = "" if is_last else closing
+        if is_last:
+            closing = ""
+
     likely_end = len(whole) if is_last else _likely_end(whole)
     found, end = _parse_complete_values(whole, likely_end)
     if is_last:

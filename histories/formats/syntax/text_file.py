@@ -84,10 +84,8 @@ def sources_of(path: Path) -> list[TextFile]:
         UnreadableHistory: As for ``find_history_file``.
     """
     found = find_history_file(path)
-    return [
-        TextFile(file)
-        for file in (sorted(found.glob(_ETCD_REPORT_GLOB)) if found.is_dir() else [found])
-    ]
+    files = sorted(found.glob(_ETCD_REPORT_GLOB)) if found.is_dir() else [found]
+    return [TextFile(file) for file in files]
 
 
 class TextFile(Struct, frozen=True):

@@ -84,9 +84,14 @@ def _step(event: Data) -> list[Data] | None:
             return ["r", key, value]
         case {"Write": {"variable": key, "version": value, **more}, **rest} if not (more or rest):
             return ["w", key, value]
-        case {"write": bool(writes), "variable": key, "value": value, **rest} if rest.keys() <= {
-            "success"
-        } and isinstance(succeeded := rest.get("success", True), bool):
-            return ["w" if writes else "r", key, value] if succeeded else None
+        case {"write": bool(writes), "variable": key, "value": value, **rest} if _is_status(rest):
+            if not rest.get("success", True):
+                return None
+            return ["w" if writes else "r", key, value]
         case _:
             raise ValueError(f"{to_edn(event)[:80]} is not a read or a write of a variable")
+
+
+def _is_status(fields: dict[object, object]) -> bool:
+    """Return whether there is no field but "success", which is true or false if it is there."""
+    return fields.keys() <= {"success"} and isinstance(fields.get("success", True), bool)

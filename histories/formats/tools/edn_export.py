@@ -37,7 +37,7 @@ from hearsay.histories.formats.codecs.base import to_edn, to_text
 from hearsay.histories.formats.entry import Data, HistoryEntry, calls_of
 from hearsay.histories.formats.syntax.edn import parse_values
 from hearsay.histories.formats.tools.jepsen import JepsenReader, MalformedRecord
-from hearsay.histories.formats.tools.jepsen_writer import NEMESIS, Line, lines_of
+from hearsay.histories.formats.tools.jepsen_writer import NEMESIS, Line, Rank, lines_of
 from hearsay.histories.history import History
 from hearsay.histories.op import Op, ProcessId, replace_fields
 
@@ -69,13 +69,14 @@ def export(history: History, codec: Codec, events: Sequence[Event] = ()) -> Expo
     lines = lines_of(_drop_store_name(history))
     entries = list(JepsenReader({}).entries(_reparse(lines)))
     adapted = codec.adapt_to(entries)
-    exact: dict[int, str] = {}
+    exact: dict[int, str] = {}  # The field ``:hearsay`` of each line that needs one.
     for invocation, completion in _pair_entries(entries):
         assert completion is not None, "the writer completes every call"
         op = lines[completion.number].op
         if op is not None and not _round_trips(op, adapted, invocation, completion):
             payload = (_checksum(invocation, completion), op.call, op.outcome)
             exact[completion.number] = f", :{_HEARSAY_FIELD} {_encode_payload(to_json(payload))}"
+
     if events:
         lines = [
             replace(line, extra_fields=line.extra_fields + exact.get(at, ""))
@@ -106,6 +107,8 @@ def parse_events(
     records = dict(maps)
     entries = list(jepsen.entries((at, _strip_hearsay_field(each)) for at, each in records.items()))
     adapted = codec.adapt_to(entries)
+
+    # The nemesis's entries carry all events but the calls.
     events: dict[int, Event] = {
         entry.number: _decode_payload(entry.value, Event, entry.number, "value")
         for entry in jepsen.nemesis
@@ -114,20 +117,20 @@ def parse_events(
     left_out.update(
         unknown_field(name).reason for entry in entries for name in entry.unknown_fields
     )
+
     op = 0
     for invocation, completion in _pair_entries(entries):
         record = None if completion is None else records[completion.number]
-        fields = record if isinstance(record, dict) else {}
-        for at, decoded in enumerate(
-            _decode_entries(adapted, invocation, completion, fields.get(_HEARSAY_FIELD))
-        ):
+        exact = record.get(_HEARSAY_FIELD) if isinstance(record, dict) else None
+        for part, decoded in enumerate(_decode_entries(adapted, invocation, completion, exact)):
             if isinstance(decoded, LeftOut):
                 left_out[decoded.reason] += 1
                 continue
-            if at or isinstance(decoded, InitialValues):
+            if part > 0 or isinstance(decoded, InitialValues):
                 raise CodecError(
                     "stands for several operations, unlike any exported call", invocation
                 )
+
             process = ProcessId(invocation.process)
             events[invocation.number] = Invoked(
                 time=_time(invocation), op=op, process=process, call=decoded.call
@@ -146,11 +149,9 @@ def parse_events(
 
 def _strip_hearsay_field(record: Data) -> Data:
     """Return a record without the field that only we read."""
-    return (
-        {k: v for k, v in record.items() if k != _HEARSAY_FIELD}
-        if isinstance(record, dict)
-        else record
-    )
+    if not isinstance(record, dict):
+        return record
+    return {name: value for name, value in record.items() if name != _HEARSAY_FIELD}
 
 
 def _drop_store_name(history: History) -> History:
@@ -202,7 +203,10 @@ def _checksum(invocation: HistoryEntry, completion: HistoryEntry) -> int:
 
 
 def _line_of(event: Event) -> Line:
-    time, order = (Nanos(0), (-1,)) if isinstance(event, JournalHeader) else (event.time, (3,))
+    if isinstance(event, JournalHeader):
+        time, order = Nanos(0), (Rank.HEADER,)
+    else:
+        time, order = event.time, (Rank.EVENT,)
     return Line(time, order, NEMESIS, "info", _HEARSAY_FIELD, _encode_payload(event))
 
 

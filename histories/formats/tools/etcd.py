@@ -50,7 +50,7 @@ class _Range(_EtcdStruct, frozen=True):
     revision: int = 0
 
 
-class _Change(_EtcdStruct, frozen=True):
+class _Write(_EtcdStruct, frozen=True):
     key: str = ""
     value: _Value = _Value()
     lease: int = field(default=0, name="LeaseID")
@@ -59,8 +59,8 @@ class _Change(_EtcdStruct, frozen=True):
 class _Action(_EtcdStruct, frozen=True):
     type: Literal["range-operation", "put-operation", "delete-operation"]
     range: _Range | None = None
-    put: _Change | None = None
-    delete: _Change | None = None
+    put: _Write | None = None
+    delete: _Write | None = None
 
 
 class _Condition(_EtcdStruct, frozen=True):
@@ -220,7 +220,7 @@ class _Store:
 
     def __init__(self, operations: Sequence[_Operation], left_out: Counter[str]) -> None:
         self._left_out = left_out
-        self._value_at: dict[tuple[str, int], str] = {}
+        self._value_at: dict[tuple[str, int], str] = {}  # By key and revision.
         self._keys_by_lease: dict[int, dict[str, None]] = {}
         keys: set[str] = set()
         for operation in operations:
@@ -231,15 +231,17 @@ class _Store:
                     self._keys_by_lease.setdefault(put.lease, {})[put.key] = None
             if _is_answered(operation):
                 for action, result in operation.actions:
-                    if put := _put(action):
-                        self._value_at[put.key, operation.output.revision] = str(put.value)
-                    for pair in result.pairs or ():
-                        keys.add(pair.key)
-                        if not (action.range and action.range.keys_only):
-                            self._value_at.setdefault(
-                                (pair.key, pair.mod_revision), str(pair.value)
-                            )
+                    keys.update(pair.key for pair in result.pairs or ())
+                    self._record_values(action, result, operation.output.revision)
         self._keys = sorted(keys)
+
+    def _record_values(self, action: _Action, result: _Result, revision: int) -> None:
+        if put := _put(action):
+            self._value_at[put.key, revision] = str(put.value)
+        if action.range and action.range.keys_only:
+            return
+        for pair in result.pairs or ():
+            self._value_at.setdefault((pair.key, pair.mod_revision), str(pair.value))
 
     def transactions(self, operation: _Operation) -> list[tuple[str, _Steps]]:
         """Return the transactions that an operation stands for, each with the type of its end."""
@@ -255,14 +257,12 @@ class _Store:
         elif _is_answered(operation):
             found = [("ok", [*self._condition_reads(operation), *self._executed_steps(operation)])]
         elif request.type == "txn" and request.txn:
-            branches = (False, True) if request.txn.conditions else (False,)
-            found = [
-                (
-                    "info" if output.is_unknown else "fail",
-                    _writes(request.txn.branch(is_failure=each)),
-                )
-                for each in branches
-            ]
+            # Without an answer, either branch may be the one that was executed.
+            kind = "info" if output.is_unknown else "fail"
+            found = [(kind, _writes(request.txn.branch(is_failure=False)))]
+            if request.txn.conditions:
+                found.append((kind, _writes(request.txn.branch(is_failure=True))))
+
         found = [(kind, steps) for kind, steps in found if steps]
         if not found:
             self._left_out[reason] += 1
@@ -273,16 +273,15 @@ class _Store:
         request, output = operation.input.txn, operation.output.txn
         if request is None or output is None:
             return
-        for each in request.conditions or ():
-            value = self._value_at.get((each.key, each.expected_revision))
-            if (
-                output.failure
-                or each.expected_version
-                or (each.expected_revision and value is None)
-            ):
+        for condition in request.conditions or ():
+            value = self._value_at.get((condition.key, condition.expected_revision))
+            is_revision_unknown = condition.expected_revision and value is None
+            if output.failure or condition.expected_version or is_revision_unknown:
                 self._left_out["comparisons that show no value"] += 1
+            elif condition.expected_revision:
+                yield ["r", condition.key, value]
             else:
-                yield ["r", each.key, value if each.expected_revision else None]
+                yield ["r", condition.key, None]  # Revision 0 means that the key is absent.
 
     def _executed_steps(self, operation: _Operation) -> Iterator[Data]:
         """Yield the reads and writes of an answered request."""
@@ -290,7 +289,7 @@ class _Store:
             if action.type == "range-operation":
                 yield from self._reads(action.range or _Range(), result.pairs or ())
             elif action.type == "delete-operation" and not result.deleted:
-                yield ["r", (action.delete or _Change()).key, None]
+                yield ["r", (action.delete or _Write()).key, None]
             else:
                 yield from _writes((action,))
 
@@ -302,8 +301,10 @@ class _Store:
         else:
             for pair in pairs:
                 yield ["r", pair.key, str(pair.value)]
+
         covered = [request.start]
         if request.end:
+            # An answer that has reached its limit says nothing about the keys after its last one.
             end = max(seen) if 0 < request.limit <= len(pairs) else request.end
             stop = None if end == _OPEN_RANGE_END else bisect_left(self._keys, end)
             covered = self._keys[bisect_left(self._keys, request.start) : stop]
@@ -312,8 +313,10 @@ class _Store:
                 yield ["r", key, None]
 
 
-def _put(action: _Action) -> _Change | None:
-    return action.put or _Change() if action.type == "put-operation" else None
+def _put(action: _Action) -> _Write | None:
+    if action.type != "put-operation":
+        return None
+    return action.put or _Write()
 
 
 def _writes(actions: Iterable[_Action]) -> _Steps:
@@ -322,5 +325,5 @@ def _writes(actions: Iterable[_Action]) -> _Steps:
         if put := _put(action):
             steps.append(["w", put.key, str(put.value)])
         elif action.type == "delete-operation":
-            steps.append(["w", (action.delete or _Change()).key, None])
+            steps.append(["w", (action.delete or _Write()).key, None])
     return steps

@@ -61,12 +61,14 @@ class JepsenReader(Struct):
         Raises:
             MalformedRecord: A map is not what Jepsen writes.
         """
+        # This loop runs for every line of a file, so it calls no helper for an ordinary entry.
         renames = self.renames
         for number, entry in maps:
             if not isinstance(entry, dict):
                 raise MalformedRecord(
                     f"{to_text(entry)[:60] or 'nil'!r} is not an entry of a history", number
                 )
+
             get = entry.get
             process, kind, f, time, key = map(get, _FIELDS)
             if type(process) is not int or not 0 <= process <= PROCESS_MAX:
@@ -81,6 +83,7 @@ class JepsenReader(Struct):
                 )
             if f is not None and type(f) is not str:
                 raise MalformedRecord("must be the name of a call, such as read", number, "f")
+
             unknown = None if _KNOWN_FIELDS.issuperset(entry) else _unknown_fields(entry)
             yield HistoryEntry(
                 number=number,
@@ -127,6 +130,7 @@ class JepsenReader(Struct):
         if entry.get("type") == "invoke":
             self.pending_anonymous[number] = entry
             return number
+
         candidates = list(self.pending_anonymous)
         if len(candidates) > 1:
             candidates = [at for at in candidates if _completes(entry, self.pending_anonymous[at])]
@@ -190,8 +194,9 @@ def assign_process_ids(entries: list[HistoryEntry]) -> list[HistoryEntry]:
     """
     if min((entry.process for entry in entries), default=0) >= 0:
         return entries
-    next_id = max(entry.process for entry in entries) + 1
+    # The temporary numbers -1, -2 ... become ``first_free``, ``first_free`` + 1 ...
+    first_free = max(max(entry.process for entry in entries) + 1, 0)
     return [
-        entry if entry.process >= 0 else replace(entry, process=max(next_id, 0) - 1 - entry.process)
+        entry if entry.process >= 0 else replace(entry, process=first_free - 1 - entry.process)
         for entry in entries
     ]

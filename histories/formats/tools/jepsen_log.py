@@ -66,22 +66,24 @@ class LogFile(Struct, frozen=True):
         while batch := list(islice(lines, _BATCH_LINES)):
             parsed = self._values(batch)
             for (number, parts), items in zip(batch, parsed, strict=True):
+                value = items[0] if items else None
                 entry: dict[Data, Data] = {
                     "process": parts["process"].removeprefix(":"),
                     "type": parts["type"],
                     "f": parts["f"].removeprefix(":"),
-                    "value": parts["value"] if _is_nemesis(parts) else items[0] if items else None,
+                    "value": parts["value"] if _is_nemesis(parts) else value,
                     "error": _error(parts, items),
                 }
                 if items[1:] and entry["error"] != items[1]:
                     entry["after the value"] = items[1:]
+
                 timestamp = self.has_prefix and _TIMESTAMP.search(parts["head"])
                 if timestamp and (now_ns := parse_date(timestamp[0])) is not None:
                     # Threads read the clock before their turn to write, so the order of lines
                     # counts. A step back by a second or more is where another log begins.
-                    latest_ns = entry["time"] = (
-                        now_ns if now_ns <= latest_ns - SECOND else max(now_ns, latest_ns)
-                    )
+                    begins_other_log = now_ns <= latest_ns - SECOND
+                    latest_ns = now_ns if begins_other_log else max(now_ns, latest_ns)
+                    entry["time"] = latest_ns
                 yield number, entry
 
     def locate(self, number: int, name: str) -> Location:
@@ -129,6 +131,8 @@ class LogFile(Struct, frozen=True):
             parsed = []
         if len(parsed) == len(batch):
             return cast("list[list[Data]]", parsed)
+
+        # Some line is malformed. Parse them one by one, to find out which.
         for (number, parts), text in zip(batch, texts, strict=True):
             location = Location(number + 1, parts.start("value") + 1)
             try:

@@ -54,6 +54,16 @@ from hearsay.histories.op import FOREVER, Op, ProcessId
 NEMESIS: Final = ":nemesis"
 
 
+class Rank:
+    """The first number of ``Line.order``, which sorts the lines that have the same time."""
+
+    HEADER: Final = -1
+    COMPLETION: Final = 0  # Completions come before invocations, as in a journal.
+    INVOCATION: Final = 1  # Then follow the operation's index, and the line's place in it.
+    FAULT: Final = 2
+    EVENT: Final = 3
+
+
 @dataclass(frozen=True, slots=True)
 class Line:
     """One output line.
@@ -97,18 +107,16 @@ def lines_of(history: History) -> list[Line]:
     kinds = {type(op.call) for op in history.first_of_each_function()}
     is_bank = Transfer in kinds
     in_txns = Txn in kinds and not is_bank
-    lines = [
-        line
-        for op in history.ops
-        for line in _op_lines(op, as_txn(op.call) if in_txns else op.call, end, is_bank=is_bank)
-    ]
     finals = final_indices(history)
-    lines = [
-        replace(line, extra_fields=f"{line.extra_fields}, :final? true")
-        if line.op is not None and line.op.index in finals
-        else line
-        for line in lines
-    ]
+
+    lines: list[Line] = []
+    for op in history.ops:
+        call = as_txn(op.call) if in_txns else op.call
+        invocation, completion = _op_lines(op, call, end, is_bank=is_bank)
+        if op.index in finals:
+            marked = f"{completion.extra_fields}, :final? true"
+            completion = replace(completion, extra_fields=marked)
+        lines += (invocation, completion)
     lines += _assign_lines(history.ops)
     lines += [line for fault in history.faults for line in _fault_lines(fault)]
     return sorted(lines, key=lambda line: (line.time, line.order))
@@ -126,14 +134,14 @@ def _op_lines(op: Op, call: Call, end: Nanos, *, is_bank: bool) -> Iterator[Line
     """Yield the invocation and the completion of ``op``, written as ``call``."""
     f = "read" if is_bank and isinstance(call, Txn) else function_of(call)
     process = str(op.process)
-    # At the same instant completions come before invocations, as in a journal.
-    yield Line(
-        op.invoked, (1, op.index, 0), process, "invoke", f, _value(call, None, is_bank=is_bank)
-    )
+    argument = _value(call, answers=None, is_bank=is_bank)
+    yield Line(op.invoked, (Rank.INVOCATION, op.index, 0), process, "invoke", f, argument)
+
     completed = end if op.completed == FOREVER else op.completed
     kind, error = _completion_type(call, op.outcome)
     answers = op.outcome.values if isinstance(op.outcome, Ok) else None
-    order = (1, op.index, 1) if completed == op.invoked else (0,)
+    # A call that took no time must still end after its own invocation.
+    order = (Rank.INVOCATION, op.index, 1) if completed == op.invoked else (Rank.COMPLETION,)
     value = _value(call, answers, is_bank=is_bank)
     node = f", :node {to_edn(op.node)}" if op.node else ""
     yield Line(completed, order, process, kind, f, value, error, node, op)
@@ -150,11 +158,16 @@ def _assign_lines(ops: Iterable[Op]) -> Iterator[Line]:
         if not isinstance(op.call, Txn):
             continue
         polls = [step for step in op.call.micro if isinstance(step, Poll)]
-        known = next_offsets.setdefault(op.process, {}) if polls else {}
+        if not polls:
+            continue
+
+        known = next_offsets.setdefault(op.process, {})
         if any(known.get(poll.key, poll.start) != poll.start for poll in polls):
             known.clear()
+            just_before = (Rank.INVOCATION, op.index, -1)
             for kind in ("invoke", "ok"):
-                yield Line(op.invoked, (1, op.index, -1), str(op.process), kind, "assign", "[]")
+                yield Line(op.invoked, just_before, str(op.process), kind, "assign", "[]")
+
         for step, answer in answered_steps(op.call, op.outcome):
             if isinstance(step, Poll) and isinstance(answer, tuple) and answer:
                 assert isinstance(answer[-2], int), "a poll returns (offset, element) pairs"
@@ -163,8 +176,9 @@ def _assign_lines(ops: Iterable[Op]) -> Iterator[Line]:
 
 def _fault_lines(fault: FaultWindow) -> Iterator[Line]:
     nodes = to_edn(list(fault.nodes))
-    yield Line(fault.began, (2,), NEMESIS, "info", f"start-{fault.kind}", nodes, fault.detail)
-    yield Line(fault.ended, (2,), NEMESIS, "info", f"stop-{fault.kind}", nodes, fault.evidence)
+    order = (Rank.FAULT,)
+    yield Line(fault.began, order, NEMESIS, "info", f"start-{fault.kind}", nodes, fault.detail)
+    yield Line(fault.ended, order, NEMESIS, "info", f"stop-{fault.kind}", nodes, fault.evidence)
 
 
 def _completion_type(call: Call, outcome: Outcome) -> tuple[str, str | None]:
@@ -191,14 +205,10 @@ def _value(call: Call, answers: tuple[Value, ...] | None, *, is_bank: bool) -> s
     """Return the ``:value`` of a completion, or of an invocation if ``answers`` is ``None``."""
     output = answers[0] if answers else None
     match call:
-        case Txn(micro=micro) if is_bank:
-            if answers is None:
-                return "nil"
-            balances = zip(micro, answers, strict=True)
-            return to_edn({step.key: _to_data(balance) for step, balance in balances})
+        case Txn() if is_bank:
+            return _balances(call, answers)
         case Txn():
-            steps = answered_steps(call, Ok(*answers or ()))
-            return f"[{' '.join(_micro_op(*it, is_answered=answers is not None) for it in steps)}]"
+            return _micro_ops(call, answers)
         case Transfer(source=source, target=target, amount=amount):
             return f"{{:amount {amount}, :from {to_edn(source)}, :to {to_edn(target)}}}"
         case Read() | Dequeue() | GenerateId():
@@ -217,10 +227,23 @@ def _value(call: Call, answers: tuple[Value, ...] | None, *, is_bank: bool) -> s
             return f"[{to_edn(call.key)} {{:fence {_edn_of(output)}}}]"
         case Acquire() | Release():
             return _edn_vector(call.key, call.permits)
+        case _ if answers:
+            return _edn_of(output if len(answers) == 1 else answers)
         case _:
-            return (
-                _fields(call) if not answers else _edn_of(output if len(answers) == 1 else answers)
-            )
+            return _fields(call)
+
+
+def _balances(snapshot: Txn, answers: tuple[Value, ...] | None) -> str:
+    if answers is None:
+        return "nil"
+    balances = zip(snapshot.micro, answers, strict=True)
+    return to_edn({step.key: _to_data(balance) for step, balance in balances})
+
+
+def _micro_ops(txn: Txn, answers: tuple[Value, ...] | None) -> str:
+    steps = answered_steps(txn, Ok(*answers or ()))
+    texts = (_micro_op(step, answer, is_answered=answers is not None) for step, answer in steps)
+    return f"[{' '.join(texts)}]"
 
 
 def _fields(call: Call) -> str:

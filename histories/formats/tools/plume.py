@@ -50,16 +50,15 @@ def entries_of(lines: Iterable[str]) -> list[HistoryEntry]:
             raise MalformedRecord(
                 "must have the form r(key,value,session,transaction) or w(...)", number
             )
-        f = step[1]
-        key = int(step[2])
-        value = int(step[3])
+
+        f, key, value, session, txn_id = step.groups()
+        is_committed = txn_id != _ABORTED
         # Nothing tells which aborted steps belong together, so each becomes its own transaction.
-        name = (*step.groups()[3:], str(number) if step[5] == _ABORTED else "")
-        is_committed = step[5] != _ABORTED
+        name = (session, txn_id, "" if is_committed else str(number))
         new_txn = Transaction(
-            number, int(step[4]), is_committed, [], step[5] if is_committed else ""
+            number, int(session), is_committed, steps=[], id=txn_id if is_committed else ""
         )
-        transactions.setdefault(name, new_txn).steps.append([f, key, value])
+        transactions.setdefault(name, new_txn).steps.append([f, int(key), int(value)])
     return completion_entries(list(transactions.values()))
 
 

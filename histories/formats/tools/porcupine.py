@@ -64,6 +64,7 @@ _WRITES: Final = frozenset({"put", "write", "set", "append"})
 _LOOKUPS: Final = frozenset({"contains", "remove", *DELETES})
 _DEQUEUES: Final = frozenset({"dequeue", "pop", "poll", "delete-min"})
 
+# The names that users give to the fields of their Input and Output, in the order of preference.
 _OPS: Final = ("op", "f", "kind", "type", "method")
 _VALUES: Final = ("value", "v", "val", "arg", "arg1", "values", "element", "result")
 _EXPECTED: Final = ("expected", "old", "oldvalue", "from", "arg1")
@@ -107,6 +108,16 @@ class Operation(NamedTuple):
     extra: Mapping[str, Data]
 
 
+class _Call(NamedTuple):
+    """The part of an ``Operation`` that its Input and Output, or its description, give."""
+
+    f: str
+    key: Data
+    input: Data
+    output: Data
+    error: str
+
+
 def operations_of(
     maps: Iterable[tuple[int, Data]], renames: Mapping[str, str]
 ) -> Iterator[Operation]:
@@ -125,27 +136,9 @@ def operations_of(
                 "an operation needs the fields Call and Return, with times", number
             )
         is_open = returned is None or _never_returned(called, returned)
+
         request, output = _GoStruct(fields.get("input")), _GoStruct(fields.get("output"))
-        op = request.take(*_OPS)
-        if not isinstance(op, str | int):
-            raise MalformedRecord(
-                "needs a field Op that names the call, such as get, put or cas", number, "Input"
-            )
-        f = _function(op, renames)
-        key = request.take("key", "k")
-        argument = _argument(f, request)
-        error = _error_in(output)
-        is_empty = not error and not output.has(*_VALUES, *_PRESENCE)
-        answer = _answer(f, output)
-        if is_empty and (f in READS or f in _DEQUEUES) and output.unused_fields("Output"):
-            # To go on would take the answer as "nothing was there".
-            raise MalformedRecord(
-                "has no field Value with the answer of this call", number, "Output"
-            )
-        if argument is None and f in _WRITES and request.unused_fields("Input"):
-            raise MalformedRecord("has no field Value with the value to write", number, "Input")
-        if op == 3 and f == "append" and isinstance(answer, str):
-            answer = {PREVIOUS: answer}
+        call = _parse_structs(request, output, number, renames)
         others = {
             name: item
             for name, item in fields.items()
@@ -158,11 +151,11 @@ def operations_of(
             client=client if is_integer(client) else 0,
             called=called,
             returned=None if is_open else returned,
-            f=f,
-            key=key,
-            input=argument,
-            output=answer,
-            error=error,
+            f=call.f,
+            key=call.key,
+            input=call.input,
+            output=call.output,
+            error=call.error,
             unknown_fields=tuple(unknown),
             extra=_with_metadata(unknown, fields),
         )
@@ -179,26 +172,14 @@ def entries_of_events(
     Raises:
         MalformedRecord: An event is malformed, or its ``Id`` does not fit.
     """
-    records: dict[int, dict[Data, Data]] = {}
-    pending: dict[str, int] = {}
-    for number, value in maps:
-        fields = _fields(value)
-        kind = _KINDS.get(to_text(fields.pop("kind", None)).lower())
-        name = fields.pop("id", None)
-        if kind is None or name is None:
-            raise MalformedRecord("an event needs an Id, and a Kind that is false or true", number)
-        if (str(name) in pending) != (kind == "return"):
-            raise MalformedRecord("must be that of one call, and then of its return", number, "Id")
-        if kind == "call":
-            pending[str(name)] = number
-        record = records.setdefault(number if kind == "call" else pending.pop(str(name)), {})
-        record |= {kind: number, "input" if kind == "call" else "output": fields.pop("value", None)}
-        record |= {field: item for field, item in fields.items() if record.get(field) is None}
+    records = _join_events(maps)
     try:
         entries = entries_of(operations_of(records.items(), renames))
     except MalformedRecord as error:
         at = records[error.number]["return" if error.field == "Output" else "call"]
         raise MalformedRecord(error.problem, cast("int", at), "Value") from error
+
+    # The times are only the indexes of the events: they give the order, and are then dropped.
     entries.sort(key=lambda entry: cast("int", entry.time))
     return [replace(entry, time=None) for entry in entries]
 
@@ -221,6 +202,7 @@ def operations_from_page(page: Data, line: int, renames: Mapping[str, str]) -> I
         if not isinstance(partition, dict) or not isinstance(records, list | None):
             raise MalformedRecord("a partition must have a list of operations, its History", line)
         outer_unknown += tuple(_unknown_page_fields(partition))
+
         found: list[Operation] = []
         for value in records or ():
             fields = _fields(value)
@@ -242,6 +224,7 @@ def operations_from_page(page: Data, line: int, renames: Mapping[str, str]) -> I
                 )
             )
             outer_unknown = ()
+
         if any(each.key is not None for each in found):
             found = [_with_key(each) for each in found]
         elif len(partitions) > 1:
@@ -260,10 +243,13 @@ def entries_of(operations: Iterable[Operation]) -> list[HistoryEntry]:
     returning_old = _writes_returning_old(ordered)
     entries: list[HistoryEntry] = []
     for at, each in enumerate(ordered):
-        process = -1 - at if each.client in overlapping or each.client < 0 else each.client
+        process = each.client
+        if each.client in overlapping or each.client < 0:
+            process = -1 - at  # ``assign_process_ids`` replaces it by an unused number.
         kind, output, error = _completion(each)
         if each.f in returning_old and type(output) is type(each.input):
             output = {PREVIOUS: None if output == "" else output}
+
         invocation = HistoryEntry(
             number=each.number,
             process=process,
@@ -278,6 +264,56 @@ def entries_of(operations: Iterable[Operation]) -> list[HistoryEntry]:
         invocation = replace(invocation, unknown_fields=each.unknown_fields, extra=each.extra)
         entries += (invocation, completion)
     return assign_process_ids(entries)
+
+
+def _parse_structs(
+    request: _GoStruct, output: _GoStruct, number: int, renames: Mapping[str, str]
+) -> _Call:
+    """Take the fields that we understand out of an operation's Input and Output."""
+    op = request.take(*_OPS)
+    if not isinstance(op, str | int):
+        raise MalformedRecord(
+            "needs a field Op that names the call, such as get, put or cas", number, "Input"
+        )
+    f = _function(op, renames)
+    key = request.take("key", "k")
+    argument = _argument(f, request)
+
+    error = _error_in(output)
+    is_empty = not error and not output.has(*_VALUES, *_PRESENCE)
+    answer = _answer(f, output)
+    if is_empty and (f in READS or f in _DEQUEUES) and output.unused_fields("Output"):
+        # To go on would take the answer as "nothing was there".
+        raise MalformedRecord("has no field Value with the answer of this call", number, "Output")
+    if argument is None and f in _WRITES and request.unused_fields("Input"):
+        raise MalformedRecord("has no field Value with the value to write", number, "Input")
+    if op == 3 and f == "append" and isinstance(answer, str):  # See ``_OP_CODES``.
+        answer = {PREVIOUS: answer}
+    return _Call(f, key, argument, answer, error)
+
+
+def _join_events(maps: Iterable[tuple[int, Data]]) -> dict[int, dict[Data, Data]]:
+    """Join each call and its return into the record of an operation, by the index of the call."""
+    records: dict[int, dict[Data, Data]] = {}
+    pending: dict[str, int] = {}
+    for number, value in maps:
+        fields = _fields(value)
+        kind = _KINDS.get(to_text(fields.pop("kind", None)).lower())
+        call_id = fields.pop("id", None)
+        if kind is None or call_id is None:
+            raise MalformedRecord("an event needs an Id, and a Kind that is false or true", number)
+
+        is_pending = str(call_id) in pending
+        if kind == "call" and not is_pending:
+            pending[str(call_id)] = number
+            record = records[number] = {"call": number, "input": fields.pop("value", None)}
+        elif kind == "return" and is_pending:
+            record = records[pending.pop(str(call_id))]
+            record |= {"return": number, "output": fields.pop("value", None)}
+        else:
+            raise MalformedRecord("must be that of one call, and then of its return", number, "Id")
+        record |= {field: item for field, item in fields.items() if record.get(field) is None}
+    return records
 
 
 def _unknown_page_fields(part: Data) -> dict[str, Data]:
@@ -328,13 +364,17 @@ def _completion(operation: Operation) -> tuple[str, Data, str]:
         return "ok", operation.output, ""
     if any(word in error for word in _INDETERMINATE_ERRORS):
         return "info", operation.output, operation.error
+
+    # Some errors are answers, because they tell something about the state.
     if _NOT_FOUND_ERROR.search(error) and (f in READS or f in _DEQUEUES):
         return "ok", None, ""
     if _NOT_FOUND_ERROR.search(error) and (f in _LOOKUPS or f == "cas"):
         return "ok", False, ""
     if _MISMATCH_ERROR.search(error) and f == "cas":
         return "ok", False, ""
-    return "fail" if _DEFINITE_ERROR.search(error) else "info", operation.output, operation.error
+
+    kind = "fail" if _DEFINITE_ERROR.search(error) else "info"
+    return kind, operation.output, operation.error
 
 
 def _writes_returning_old(operations: Sequence[Operation]) -> set[str]:
@@ -348,20 +388,21 @@ def _writes_returning_old(operations: Sequence[Operation]) -> set[str]:
     differing: set[str] = set()
     for each in operations:
         argument, output = each.input, each.output
-        if (
-            each.f in _WRITES
-            and _completion(each)[0] == "ok"
-            and type(output) is type(argument) is not bool
-        ):
-            is_new = (
-                str(output).endswith(str(argument))
-                if each.f == "append"
-                else is_same(output, argument)
-            )
-            if output and (each.f == "append" or not is_new):
-                is_old = first_sent.get((str(each.key), str(output)), inf) <= _end_time(each)
-                old_value_votes[each.f] += 1 if each.f == "append" or is_old else -1
-            differing.update(() if is_new else [each.f])
+        if each.f not in _WRITES or _completion(each)[0] != "ok":
+            continue
+        if type(output) is not type(argument) or type(output) is bool:
+            continue
+
+        if each.f == "append":
+            if not str(output).endswith(str(argument)):
+                differing.add(each.f)
+            if output:
+                old_value_votes[each.f] += 1
+        elif not is_same(output, argument):
+            differing.add(each.f)
+            if output:
+                was_written = first_sent.get((str(each.key), str(output)), inf) <= _end_time(each)
+                old_value_votes[each.f] += 1 if was_written else -1
     return {f for f, votes in old_value_votes.items() if votes >= 0} & differing
 
 
@@ -455,29 +496,34 @@ def _answer(f: str, output: _GoStruct) -> Data:
     is_present, succeeded = output.flag(*_PRESENCE), output.flag(*_SUCCESS)
     answer: Data
     if f in READS or f in _DEQUEUES:
-        value, version = output.take(*_VALUES), output.take("version")
-        is_absent = is_present is False or (is_present is None and succeeded is False and not value)
-        answer = None if is_absent else value if version is None else [value, version]
+        answer = _read_answer(output, is_present=is_present, succeeded=succeeded)
     elif f in _LOOKUPS:
-        answer = (
-            is_present
-            if is_present is not None
-            else succeeded
-            if succeeded is not None
-            else output.take(*_VALUES)
-        )
+        flag = succeeded if is_present is None else is_present
+        answer = output.take(*_VALUES) if flag is None else flag
     elif succeeded is False and (f == "cas" or is_present is None):
         # With a field for reads beside it, the flag is one that only a compare-and-set sets.
         answer = False
     elif output.has(*_PREVIOUS) and (f != "cas" or succeeded is None):
         old = output.take(*_PREVIOUS)
         answer = {PREVIOUS: None if is_present is False or old == "" else old}
+    elif f == "cas" and succeeded is True:
+        answer = True
     else:
-        answer = True if f == "cas" and succeeded is True else output.take(*_VALUES)
+        answer = output.take(*_VALUES)
         if f in _WRITES and not answer and (version := output.take("version")):
             answer = {"version": version}  # Reads may return it with the value.
     output.drop_zeros(*_VALUES, *_PREVIOUS, *_PRESENCE, *_SUCCESS, "version")
     return answer
+
+
+def _read_answer(output: _GoStruct, *, is_present: bool | None, succeeded: bool | None) -> Data:
+    """Return what a read or a dequeue found; a flag is ``None`` if the Output does not have it."""
+    value, version = output.take(*_VALUES), output.take("version")
+    if is_present is False:
+        return None
+    if is_present is None and succeeded is False and not value:
+        return None  # As in Go's ``value, ok := m[key]``.
+    return value if version is None else [value, version]
 
 
 def _error_in(output: _GoStruct) -> str:
@@ -491,9 +537,7 @@ def _error(value: Data) -> str:
     return "" if error.lower() == "ok" else error
 
 
-def _parse_description(
-    text: str, line: int, renames: Mapping[str, str]
-) -> tuple[str, Data, Data, Data, str]:
+def _parse_description(text: str, line: int, renames: Mapping[str, str]) -> _Call:
     """Parse a text such as ``get('x') -> '2'`` into function, key, argument, answer and error."""
     parts = _DESCRIPTION.fullmatch(text.strip())
     if parts is None:
@@ -502,35 +546,58 @@ def _parse_description(
     args = _parse_list(parts["given"])
     output = parts["told"] or ""
     answers = _parse_list(output[1:-1] if output.startswith("(") else output)
-    is_bare = not output.startswith(("'", '"'))
     is_versioned = f in READS and len(answers) == 3  # A value, its version and an error.
     if len(answers) > 1 and not is_versioned:
         raise MalformedRecord(f"{text[:60]!r} has more than one answer", line)
-    if f in READS:
-        if len(args) > 1:
-            raise MalformedRecord(f"{text[:60]!r} reads more than one key", line)
-        key = args[0] if args else None
-        if is_versioned:
-            value, version, error = answers
-            return f, key, None, [value, _integer(version)], _error(error)
-        is_error = is_bare and (
-            output in _INDETERMINATE_ERRORS or _NOT_FOUND_ERROR.search(output.lower())
-        )
-        return f, key, None, answers[0] if answers else None, output if is_error else ""
-    answer = answers[0] if answers else None
-    error = ""
-    if answer in ("true", "false") or (f == "cas" and output == "fail"):
-        answer = answer == "true"
-    elif isinstance(answer, str) and (is_bare or answer.startswith("Err")):
-        answer, error = None, _error(answer)
-    elif f == "append" and isinstance(answer, str):
-        answer = {PREVIOUS: answer}  # That is how MIT's course describes its op 3.
+
+    if f not in READS:
+        key, argument = _split_arguments(f, args)
+        answer, error = _described_answer(f, answers[0] if answers else None, output)
+        return _Call(f, key, argument, answer, error)
+
+    if len(args) > 1:
+        raise MalformedRecord(f"{text[:60]!r} reads more than one key", line)
+    key = args[0] if args else None
+    if is_versioned:
+        value, version, status = answers
+        return _Call(f, key, input=None, output=[value, _integer(version)], error=_error(status))
+    sounds_like_error = output in _INDETERMINATE_ERRORS or _NOT_FOUND_ERROR.search(output.lower())
+    error = output if sounds_like_error and not _is_quoted(output) else ""
+    return _Call(f, key, input=None, output=answers[0] if answers else None, error=error)
+
+
+def _split_arguments(f: str, args: list[Data]) -> tuple[Data, Data]:
+    """Return the key and the argument of a described call; an extra first argument is its key."""
+    if f == "cas":
+        needed = 2
+    elif f in _DEQUEUES:
+        needed = 0
+    else:
+        needed = 1
+
     key = None
-    if len(args) > (2 if f == "cas" else 0 if f in _DEQUEUES else 1):
+    if len(args) > needed:
         key, *args = args
     if f != "cas" and len(args) == 2:
-        args[1] = _integer(args[1])
-    return f, key, args[0] if len(args) == 1 else args or None, answer, error
+        args[1] = _integer(args[1])  # A value and its version.
+    if len(args) == 1:
+        return key, args[0]
+    return key, args or None
+
+
+def _described_answer(f: str, answer: Data, output: str) -> tuple[Data, str]:
+    """Return the answer and the error of a call that is no read; ``output`` follows its "->"."""
+    if answer in ("true", "false") or (f == "cas" and output == "fail"):
+        return answer == "true", ""
+    if isinstance(answer, str) and (not _is_quoted(output) or answer.startswith("Err")):
+        return None, _error(answer)
+    if f == "append" and isinstance(answer, str):
+        return {PREVIOUS: answer}, ""  # That is how MIT's course describes its op 3.
+    return answer, ""
+
+
+def _is_quoted(text: str) -> bool:
+    return text.startswith(("'", '"'))
 
 
 def _parse_list(text: str) -> list[Data]:
