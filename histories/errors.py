@@ -34,11 +34,13 @@ class MalformedHistory(HistoryError, ValueError):
         op: int | None = None,
     ) -> None:
         at = [f"{what} {number}" for what, number in (("line", line), ("column", column)) if number]
-        location = [
-            *([file] if file else []),
-            *([", ".join(at)] if at else []),
-            *([f"field {field!r}"] if field else []),
-        ]
+        location = []
+        if file:
+            location.append(file)
+        if at:
+            location.append(", ".join(at))
+        if field:
+            location.append(f"field {field!r}")
         super().__init__(": ".join([*location, " ".join(problem.split())]))
         self.problem = problem
         self.file = file

@@ -38,7 +38,8 @@ def final_reads(reads: Iterable[Op], history: History, *, are_marked: bool) -> l
     if not history.last_reads_from:
         return [op for op in reads if op.final]
     late = (op for op in reads if op.invoked >= history.last_reads_from)
-    return list({op.node or op.process: op for op in late}.values())
+    last_by_node = {op.node or op.process: op for op in late}
+    return list(last_by_node.values())
 
 
 def final_indices(history: History) -> frozenset[int]:
@@ -85,9 +86,13 @@ def reading_positions(step: Call, answer: Value, ops: range) -> tuple[int | None
     queue the numbers of operations: ``ops`` are those that began meanwhile, its own the first.
     """
     match step, answer:
+        case Dequeue(), None:  # The queue was empty.
+            return ops.stop, None
         case Dequeue(), _:
-            return (ops.stop, None) if answer is None else (None, ops.start)
-        case Poll(), (*_, int() as last, _):
-            return None, last
+            return None, ops.start
+        case Poll(), (*_, int() as last_offset, _):
+            return None, last_offset
+        case Poll(start=start), _:  # It got no message.
+            return start, None
         case _:
-            return step.start if isinstance(step, Poll) else None, None
+            return None, None

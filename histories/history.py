@@ -263,7 +263,8 @@ def _with_integer_times(ops: tuple[Op, ...]) -> tuple[Op, ...]:
     for op in ops:
         if not -math.inf < op.invoked < FOREVER or not op.completed >= op.invoked:
             raise _op_error(op, "completed", f"is {op.completed}, but the op began at {op.invoked}")
-    times = [time for op in ops for time in (op.invoked, op.completed) if time < FOREVER]
+
+    times = [op.invoked for op in ops] + [op.completed for op in ops if op.completed < FOREVER]
     nanos_by_time = dict(zip(times, to_nanos(times, guess_unit(times) or "s"), strict=True))
     return tuple(
         replace_fields(
@@ -276,6 +277,7 @@ def _with_integer_times(ops: tuple[Op, ...]) -> tuple[Op, ...]:
 
 
 def _check_invariants(ops: Sequence[Op]) -> None:
+    """Raise ``MalformedHistory`` at the first operation that breaks an invariant of ``Op``."""
     latest = Nanos(0)
     last_completed: dict[ProcessId, Nanos] = {}
     for position, op in enumerate(ops):
@@ -289,6 +291,7 @@ def _check_invariants(ops: Sequence[Op]) -> None:
                 op, "invoked", f"is {op.invoked}, earlier than the previous op's {latest}"
             )
         latest = op.invoked
+
         if not op.invoked <= op.completed <= FOREVER:
             raise _op_error(
                 op, "completed", f"is {op.completed} ns, but the call began at {op.invoked} ns"
@@ -299,6 +302,7 @@ def _check_invariants(ops: Sequence[Op]) -> None:
             raise _op_error(
                 op, "completed", "must be FOREVER if and only if the outcome is indeterminate"
             )
+
         busy_until = last_completed.get(op.process, latest)
         if busy_until == FOREVER:
             raise _op_error(op, "process", f"{op.process} calls again after an indeterminate op")
@@ -307,14 +311,17 @@ def _check_invariants(ops: Sequence[Op]) -> None:
                 op, "process", f"{op.process} is busy with another call until {busy_until} ns"
             )
         last_completed[op.process] = op.completed
-        if isinstance(op.outcome, Ok) and not is_valid_answer_count(
-            op.call, len(op.outcome.values)
-        ):
-            problem = f"has the wrong number of values for this call: {len(op.outcome.values)}"
-            unwrapped = unpack_answers(op.call, op.outcome)
-            raise _op_error(
-                op, "values", f"{problem}; {unpacking_hint(unwrapped)}" if unwrapped else problem
-            )
+
+        outcome = op.outcome
+        if isinstance(outcome, Ok) and not is_valid_answer_count(op.call, len(outcome.values)):
+            raise _answer_count_error(op, outcome)
+
+
+def _answer_count_error(op: Op, outcome: Ok) -> MalformedHistory:
+    problem = f"has the wrong number of values for this call: {len(outcome.values)}"
+    if unpacked := unpack_answers(op.call, outcome):
+        problem += f"; {unpacking_hint(unpacked)}"
+    return _op_error(op, "values", problem)
 
 
 def _op_error(op: Op, field: str, problem: str) -> MalformedHistory:

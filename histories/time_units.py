@@ -30,9 +30,8 @@ def guess_unit(times: Sequence[float]) -> str | None:
     earliest = min(times)
     latest = max(times)
     for unit, nanos in TIME_UNITS.items():
-        if _PLAUSIBLE_EPOCH_S[0] <= earliest * nanos // SECOND < _PLAUSIBLE_EPOCH_S[1] and (
-            (latest - earliest) * 1000 < earliest
-        ):
+        is_date = _PLAUSIBLE_EPOCH_S[0] <= earliest * nanos // SECOND < _PLAUSIBLE_EPOCH_S[1]
+        if is_date and (latest - earliest) * 1000 < earliest:
             return unit
     return "s" if any(time % 1 for time in times) else None
 

@@ -54,7 +54,7 @@ class Call:
             read_only = False
 
     A call that a run makes must declare ``read_only``: true if it never changes anything.  Hearsay
-    needs that to see that a system serves reads but no changes, and to know which calls it may add.
+    needs that to see that a system serves reads but no writes, and to know which calls it may add.
     Set ``only_adds = True`` if a call never overwrites or removes anything.  It cannot hide a loss
     then, so Hearsay need not hold it back until the key has been read after a fault.
 
@@ -455,9 +455,8 @@ def observes(call: Call, outcome: Outcome) -> bool:
         case Read() | Txn() | Dequeue() | Increment() | GenerateId():
             return any(map(_is_nonempty, outcome.values))
         case Contains() | Remove():
-            return any(
-                v is not False and v not in (*EMPTY_VALUES, UNREPORTED) for v in outcome.values
-            )
+            blank = (*EMPTY_VALUES, UNREPORTED)
+            return any(value is not False and value not in blank for value in outcome.values)
         case Put():
             return True
         case Write() | Append() | Add() | Enqueue() | Release() | Transfer():

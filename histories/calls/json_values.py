@@ -42,7 +42,9 @@ def to_json(value: Any) -> Any:
     Raises:
         UnsupportedValue: Some part of it cannot be recorded.
     """
-    if (kind := type(value)) in _PLAIN or kind is Code or value is UNSET:
+    # This runs for every event of a journal. The usual calls and answers need no translation.
+    kind = type(value)
+    if kind in _PLAIN or kind is Code or value is UNSET:
         return value
     if kind is Ok and _PLAIN.issuperset(map(type, value.values)):
         return value
@@ -50,6 +52,7 @@ def to_json(value: Any) -> Any:
         return value
     if kind is tuple:
         return value if _PLAIN.issuperset(map(type, value)) else _each_to_json(value)
+
     match value:
         case Struct() if not isinstance(value, StoredCall):
             parts = structs.astuple(value)
@@ -85,6 +88,7 @@ def convert(data: Any, kind: Any) -> Any:
 
 
 def _each_to_json(parts: Any) -> Any:
+    """Translate each part; return ``parts`` itself if none has changed."""
     written = list(map(to_json, parts))
     return parts if all(map(is_, written, parts)) else written
 
@@ -126,6 +130,7 @@ def _decode_tagged(data: Any) -> Any:
 
 
 def _with_placeholders(data: Any) -> Any:
+    """Replace users' calls, answers and values by stand-ins that msgspec accepts."""
     match data:
         case {"f": str(), "fields": dict()} if "key" not in data:
             return {"f": "read", "key": ""}
@@ -142,8 +147,9 @@ def _with_placeholders(data: Any) -> Any:
 
 
 def _restore_values(checked: Any, data: Any) -> Any:
+    """Replace the stand-ins in ``checked`` by what the original ``data`` has in their place."""
     match checked:
-        case Call() if "key" not in data:
+        case Call() if "key" not in data:  # A user's call; every stock call has a key.
             fields = freeze({k: _decode_tagged(v) for k, v in data["fields"].items()})
             return StoredCall(data["f"], fields, data.get("read_only") is True)
         case Ok():

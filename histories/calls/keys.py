@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from copy import copy
+from itertools import chain
 from typing import Any
 
 from msgspec import Struct
@@ -59,11 +60,12 @@ def without_prefix(call: Call, outcome: Outcome, prefix: str) -> Outcome:
     """Return ``outcome`` without ``prefix`` before the keys that its scans found."""
     if not prefix or type(outcome) is not Ok or "scan" not in functions_of(call):
         return outcome
-    values = [
-        tuple(part for key, value in rows_of(answer) for part in (key.removeprefix(prefix), value))
-        if type(step) is Scan
-        else answer
-        for step, answer in answered_steps(call, outcome)
-        if isinstance(step, Read | Scan)
-    ]
+
+    values: list[Any] = []
+    for step, answer in answered_steps(call, outcome):
+        if type(step) is Scan:
+            rows = ((key.removeprefix(prefix), value) for key, value in rows_of(answer))
+            values.append(tuple(chain.from_iterable(rows)))
+        elif isinstance(step, Read):
+            values.append(answer)
     return replace(outcome, values=tuple(values))

@@ -1,4 +1,4 @@
-"""Sort calls by what they need from a system: it may go on serving reads, say, but no changes."""
+"""Sort calls by what they need from a system: it may go on serving reads, say, but no writes."""
 
 from __future__ import annotations
 
@@ -31,12 +31,13 @@ from hearsay.histories.history import History
 from hearsay.histories.op import Op
 
 OpClass: TypeAlias = Literal["reads", "changes"]
+"""Reads or writes.  Journals store the class of writes under the name "changes"."""
 
 
 def class_of(call: Call, outcome: Outcome) -> OpClass | None:
-    """Return whether ``call`` counts as a read or as a change, even if it failed.
+    """Return whether ``call`` counts as a read or as a write, even if it failed.
 
-    A change that was answered but changed nothing, such as a compare-and-set that found another
+    A write that was answered but changed nothing, such as a compare-and-set that found another
     value, is ``None``: a system that cannot write may answer it all the same.
     """
     if call.read_only:
@@ -45,7 +46,7 @@ def class_of(call: Call, outcome: Outcome) -> OpClass | None:
 
 
 def ops_by_class(history: History) -> dict[OpClass, list[Op]]:
-    """Return the reads and the changes of ``history``, each in the order of their invocations."""
+    """Return the reads and the writes of ``history``, each in the order of their invocations."""
     found: dict[OpClass, list[Op]] = {"reads": [], "changes": []}
     for op in history.ops:
         if (op_class := class_of(op.call, op.outcome)) is not None:
@@ -66,19 +67,21 @@ def kind_of(call: Call) -> str:
 def keys_served(call: Call) -> Iterator[tuple[str, bool]]:
     """Yield each key at which a healthy system serves ``call``, and whether the call reads it."""
     for step in steps_of(call):
-        # A lock may stay held because its release was lost.
-        if type(step) not in (Acquire, Release):
-            for key in (step.source, step.target) if type(step) is Transfer else (key_of(step),):
-                # The final reads of a queue are dequeues, and one that finds nothing has read it.
-                yield key, type(step) in (Read, Scan, Dequeue)
+        if type(step) in (Acquire, Release):
+            continue  # A lock may stay held because its release was lost.
+        if type(step) is Transfer:
+            yield step.source, False
+            yield step.target, False
+        else:
+            # The final reads of a queue are dequeues, and one that finds nothing has read it.
+            yield key_of(step), type(step) in (Read, Scan, Dequeue)
 
 
 def did_not_swap(op: Op) -> bool:
     """Return whether ``op`` is a compare-and-set that found another value than it expected."""
-    held = op.outcome.values if type(op.outcome) is Ok else ()
-    return type(op.call) is CompareAndSet and any(
-        not strict_equal(it, op.call.expected) for it in held
-    )
+    if type(op.call) is not CompareAndSet or type(op.outcome) is not Ok:
+        return False
+    return any(not strict_equal(found, op.call.expected) for found in op.outcome.values)
 
 
 def _changed_nothing(call: Call, outcome: Ok) -> bool:

@@ -40,6 +40,7 @@ def restore_calls(history: History, *sources: object) -> History:
     """
     if not any(type(op.call) is StoredCall for op in history.ops):
         return history
+
     known = [kind for kind in call_classes_visible_to(sources) if not issubclass(kind, Struct)]
     known += user_call_classes()
     classes: dict[tuple[str, ...], type[Call] | None] = {}
@@ -75,10 +76,12 @@ def call_classes_visible_to(sources: Iterable[object]) -> tuple[type[Call], ...]
             base for base in type(source).__mro__ if not base.__module__.startswith("hearsay.")
         )
         members = [source, *(each for base in bases for each in vars(base).values())]
-        for function in (each for each in members if isinstance(each, FunctionType)):
+        functions = [member for member in members if isinstance(member, FunctionType)]
+        for function in functions:
             with suppress(ValueError):  # A variable of the closure has no value yet.
                 seen += (cell.cell_contents for cell in function.__closure__ or ())
             seen += (*members, *function.__globals__.values())
+
     usable = {*user_call_classes(), *get_args(StockCall)}
     return tuple(dict.fromkeys(kind for kind in seen if isinstance(kind, type) and kind in usable))
 

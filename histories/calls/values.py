@@ -85,14 +85,19 @@ def freeze_call(call: object) -> Call:
     """
     if not isinstance(call, Call):
         raise UnsupportedValue(f"{call!r:.60} is not a call: {_CALL_HINT}")
-    is_stock = isinstance(call, Struct)
     if isinstance(call, Txn):
         steps: Any = tuple(map(freeze_call, call.micro))
         return Txn(call.key, steps)
     if isinstance(call, Struct) and _ATOMS.issuperset(map(type, structs.astuple(call))):
-        return call
+        return call  # This is the usual case: a stock call with nothing to freeze.
+    return _freeze_fields(call)
+
+
+def _freeze_fields(call: Call) -> Call:
+    is_stock = isinstance(call, Struct)
     if not is_stock and (problem := call_class_error(type(call))):
         raise UnsupportedValue(f"{type(call).__name__} {problem}: {_CALL_HINT}")
+
     changed: dict[str, Value] = {}
     for name, value in fields_of(call).items():
         if is_stock and name not in VALUE_FIELDS:
@@ -103,6 +108,7 @@ def freeze_call(call: object) -> Call:
             raise UnsupportedValue(f"{type(call).__name__}.{name}: {error}") from error
         if frozen is not value:
             changed[name] = frozen
+
     if not changed or isinstance(call, StoredCall):
         return call
     if isinstance(call, Struct):
@@ -163,12 +169,8 @@ def _freeze(value: Any, depth: int) -> Any:
             return tuple(_freeze(part, depth) for part in value)
         case float() if not math.isnan(value):
             return float(value)
-        case int():
-            return int(value)
-        case str():
-            return str.__str__(value)  # For a member of an enum, ``str`` may give its name.
-        case bytes() | bytearray() | memoryview():
-            return bytes(value)
+        case int() | str() | bytes() | bytearray() | memoryview():
+            return _plain_scalar(value)
         case Mapping():
             return FrozenDict((_freeze(k, depth), _freeze(v, depth)) for k, v in value.items())
         case Set():
@@ -180,6 +182,15 @@ def _freeze(value: Any, depth: int) -> Any:
                 f"{value!r:.60} cannot be recorded: use None, a bool, a number, a string, bytes,"
                 " or a list, set or dict of these"
             )
+
+
+def _plain_scalar(value: int | str | bytes | bytearray | memoryview) -> int | str | bytes:
+    """Return ``value`` as the built-in type, and not as a subclass of it."""
+    if isinstance(value, int):
+        return int(value)
+    if isinstance(value, str):
+        return str.__str__(value)  # For a member of an enum, ``str`` may give its name.
+    return bytes(value)
 
 
 def value_key(value: object) -> Hashable:
@@ -211,7 +222,7 @@ def are_ints(values: Iterable[object]) -> bool:
 
 def value_from_key(key: Any) -> Any:
     """Return the value of which ``key`` is the ``value_key``."""
-    if len(key) != 2 or not isinstance(key[0], type):
+    if len(key) != 2 or not isinstance(key[0], type):  # Only a tuple's key is not (type, content).
         return tuple(map(value_from_key, key))
     kind, inner = key
     if kind is frozenset:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable
+from itertools import chain
 from typing import Final
 
 from hearsay.histories.cluster.event import FaultBegan
@@ -22,9 +23,12 @@ def connected_nodes(
     tie, the node ``prefer`` is kept.
     """
     rest, cuts = _running_and_cut(faults, nodes)
-    while cut_off := Counter(node for cut in cuts if cut <= rest for node in cut):
-        rest.remove(max(cut_off, key=lambda node: (cut_off[node], node != prefer, node)))
-    return frozenset(rest)
+    while True:
+        remaining_cuts = [cut for cut in cuts if cut <= rest]
+        if not remaining_cuts:
+            return frozenset(rest)
+        cut_counts = Counter(chain.from_iterable(remaining_cuts))
+        rest.remove(max(cut_counts, key=lambda node: (cut_counts[node], node != prefer, node)))
 
 
 def quorum_nodes(
@@ -36,8 +40,12 @@ def quorum_nodes(
     nodes of that majority need not reach each other.
     """
     running, cuts = _running_and_cut(faults, nodes)
-    reached = ({it for it in running if frozenset((node, it)) not in cuts} for node in running)
-    return frozenset().union(*filter(roles.has_majority, reached))
+    found: set[str] = set()
+    for node in running:
+        reached = {peer for peer in running if frozenset((node, peer)) not in cuts}
+        if roles.has_majority(reached):
+            found |= reached
+    return frozenset(found)
 
 
 def _running_and_cut(
@@ -48,8 +56,10 @@ def _running_and_cut(
     cuts = set[frozenset[str]]()
     for fault in faults:
         effects = effects_of(fault.kind)
-        running.difference_update(fault.nodes if effects & _STOPS_NODE else ())
-        cuts.update(map(frozenset, fault.cuts if effects & Effect.CUTS_LINKS else ()))
+        if effects & _STOPS_NODE:
+            running.difference_update(fault.nodes)
+        if effects & Effect.CUTS_LINKS:
+            cuts.update(map(frozenset, fault.cuts))
     return running, cuts
 
 
@@ -76,13 +86,18 @@ def deposed_side(fault: FaultBegan, roles: Roles) -> frozenset[str]:
     side = frozenset(node for node in roles.nodes if _would_depose(node, fault, roles))
     if side in roles.groups:  # In a pair, either node could take over from the other.
         return side & {fault.leader}
-    return side if fault.leader in (None, *side) else frozenset()
+    if fault.leader is None or fault.leader in side:
+        return side
+    return frozenset()
 
 
 def _would_depose(leader: str, fault: FaultBegan, roles: Roles) -> bool:
     group = roles.group_of(leader)
-    is_pair = len(group) == 2
-    rest = connected_nodes(
-        [fault], roles.nodes, prefer=min(group - {leader}) if is_pair else leader
-    )
-    return leader not in rest and roles.has_majority(rest | {leader} if is_pair else rest)
+    if len(group) == 2:
+        # A standby takes over by itself, so only the other roles need their majorities.
+        (standby,) = group - {leader}
+        rest = connected_nodes([fault], roles.nodes, prefer=standby)
+        return leader not in rest and roles.has_majority(rest | {leader})
+
+    rest = connected_nodes([fault], roles.nodes, prefer=leader)
+    return leader not in rest and roles.has_majority(rest)

@@ -96,9 +96,12 @@ def fatal_line(lines: Sequence[str], *, fall_back_to_last: bool = True) -> str:
     for line in plain:
         if _field(_parse_json(line), _LEVEL_FIELDS).lower() in _FATAL_LEVELS:
             return line
+
     messages = [line for line in plain if not _STACK_TRACE.match(line)]
-    fatal = [line for line in messages[-_TAIL_LINES:] if _has_fatal_keyword(line)]
-    return next(reversed(fatal or (messages if fall_back_to_last else ())), "")
+    for line in reversed(messages[-_TAIL_LINES:]):
+        if _has_fatal_keyword(line):
+            return line
+    return messages[-1] if messages and fall_back_to_last else ""
 
 
 def message_of(line: str) -> str:
@@ -119,10 +122,12 @@ def crash_frame(lines: Sequence[str]) -> Frame | None:
         return None
     if stack := stack_of(fatal):
         return crash_frame(stack.splitlines())
+
     index = max(number for number, line in enumerate(lines) if fatal in line)
     # Python prints the stack before the error, innermost last; all others after it.
     before = takewhile(lambda line: line.startswith(" "), reversed(lines[:index]))
-    for line in (*(it for it in before if it.lstrip().startswith("File ")), *lines[index + 1 :]):
+    python_frames = [line for line in before if line.lstrip().startswith("File ")]
+    for line in (*python_frames, *lines[index + 1 :]):
         if (found := _FRAME.match(line)) and not is_library_frame(line):
             function = next(filter(None, found.groups()))
             return None if function == "<module>" else Frame(line, function)

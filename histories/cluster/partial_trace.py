@@ -109,7 +109,9 @@ def to_node_event(step: PartialEvent) -> NodeEvent | None:
     kind = EVENT_TYPES[step.type]
     fields = {name: getattr(step, name) for name in kind.__struct_fields__}
     given = {name: value for name, value in fields.items() if value is not None}
-    defaults = {"vote": None, "leader_term": None} | ({"term": 0} if "index" in fields else {})
+    defaults: dict[str, int | None] = {"vote": None, "leader_term": None}
+    if "index" in fields:
+        defaults["term"] = 0
     hidden = {name: 0 for name in fields if name.endswith("digest")}
     try:
         return msgspec.convert(defaults | given | hidden | {"at": int(step.at)}, kind)

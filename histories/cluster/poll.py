@@ -138,7 +138,8 @@ def diff_logs(
         if old != new:
             break
         common += 1
-    return (log[0].index, log[common - 1].index + 1) if common else (0, 0), tuple(log[common:])
+    kept = (log[0].index, log[common - 1].index + 1) if common else (0, 0)
+    return kept, tuple(log[common:])
 
 
 def slice_log(log: Sequence[LogEntry], start: int, stop: int) -> Sequence[LogEntry]:

@@ -59,19 +59,23 @@ def stack_traces(lines: Sequence[str]) -> Iterator[StackTrace]:
     """Yield the stack traces among the ``lines`` of a log, also those inside lines of JSON."""
     for index, line in enumerate(lines):
         if line.startswith("{") and "\\n" in line and (stack := stack_of(line).splitlines()):
-            plain = StackTrace(0, message_of(line), _location(stack))
+            # A line of JSON has the whole trace in one field.
+            plain = StackTrace(line=0, error=message_of(line), location=_location(stack))
             yield next(stack_traces(stack), plain)._replace(line=index + 1)
         elif _PYTHON_HEAD.search(line):
             rest = lines[index + 1 : index + _TRACE_LINES_MAX]
             # Other threads may have written lines in between.
-            frames = list(takewhile(lambda it: not _PYTHON_ERROR.match(it), rest))
+            frames = list(takewhile(lambda later: not _PYTHON_ERROR.match(later), rest))
             error = rest[len(frames)] if len(frames) < len(rest) else line
             yield StackTrace(index + 1, error.strip(), _location(frames[::-1]))
         elif _HEAD.search(line):
             trace = lines[index : index + _INNERMOST_LINES]
             message = trace[: 2 if _CONTINUED.search(line) else 1]
             yield StackTrace(index + 1, " ".join(" ".join(message).split()), _location(trace))
-        elif index and _AT_FRAME.match(line) and (head := _exception_before(lines, index)) >= 0:
+        elif _AT_FRAME.match(line):
+            head = _exception_before(lines, index)
+            if head < 0:
+                continue
             frames = list(takewhile(_AT_FRAME.match, lines[index : index + _TRACE_LINES_MAX]))
             yield StackTrace(head + 1, lines[head].strip(), _location(frames))
 

@@ -52,7 +52,9 @@ def table_of(ops: Sequence[Op]) -> dict[str, list[Any]]:
 
 def column_type(name: str, cells: Sequence[object]) -> type:
     """Return the type that all cells of a column share (an int has 64 bits), else ``object``."""
-    types = set(map(type, cells)) - {type(None)} or {_BASE_COLUMNS.get(name, str)}
+    types = set(map(type, cells)) - {type(None)}
+    if not types:
+        return _BASE_COLUMNS.get(name, str)
     if len(types) > 1 or any(type(cell) is int and cell.bit_length() > 63 for cell in cells):
         return object
     return types.pop()
@@ -83,7 +85,7 @@ def _row(op: Op) -> dict[str, Any]:
         "process": op.process,
         "node": op.node or None,
         "f": function_of(op.call),
-        "value": result,
+        "value": result,  # The call's own value, if it has one, overwrites this below.
         "outcome": _OUTCOMES[type(outcome)],
         "result": result,
         "reason": None if isinstance(outcome, Ok) else outcome.reason,

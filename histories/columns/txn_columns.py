@@ -184,6 +184,7 @@ class _Builder:
         """
         self._seen: list[list[tuple[Value, ...]]] = []
         self._seen_at: list[array[int]] = []
+        """The reads of lists, by key: the elements that each saw, and its index among all steps."""
 
     def add_ops(self, ops: Iterable[Op]) -> None:
         for op in ops:
@@ -215,16 +216,14 @@ class _Builder:
         keys, key_column, argument = self.keys, self.key, self.argument
         for position, step in enumerate(steps):
             if type(step) is Scan and self._reads_of_scan is not None:
-                if answers is not None:
-                    next(answers)
-                    reads = self._reads_of_scan(op, position)
-                    values = (value for _, value in reads)
-                    self._add_steps(tuple(Read(key) for key, _ in reads), prefix, values, op)
+                self._add_scan(position, prefix, answers, op)
                 continue
+
             name = prefix + step.key if prefix else step.key
             key = keys.get(name)
             if key is None:
                 key = self._new_key(name, self._contents.get(step.key))
+
             if type(step) is Read:
                 argument.append(NO_VERSION)
                 if answers is not None and self._is_list_append:
@@ -250,6 +249,17 @@ class _Builder:
                 )
             key_column.append(key)
 
+    def _add_scan(
+        self, position: int, prefix: str, answers: Iterator[Value] | None, op: Op
+    ) -> None:
+        """Add the reads that the scan at ``position`` of ``op`` amounts to, if it was answered."""
+        if answers is None or self._reads_of_scan is None:
+            return
+        next(answers)
+        reads = self._reads_of_scan(op, position)
+        values = (value for _, value in reads)
+        self._add_steps(tuple(Read(key) for key, _ in reads), prefix, values, op)
+
     def seen(self) -> tuple[Int64s, Int32s]:
         """Return the arrays ``seen_offset`` and ``seen`` of ``TxnColumns``: what each read saw."""
         return self._seen_lists() if self._is_list_append else self._seen_values()
@@ -264,12 +274,16 @@ class _Builder:
     def _seen_values(self) -> tuple[Int64s, Int32s]:
         read = _as_int32(self._read)
         at = _as_int64(self._read_at)
-        read = np.where(read == NO_VERSION, self.reset_versions()[_as_int32(self.key)[at]], read)
+        # A read of the initial value counts as one of the version that writes it again, if any.
+        reset = self.reset_versions()[_as_int32(self.key)[at]]
+        read = np.where(read == NO_VERSION, reset, read)
+
         seen_offset = np.zeros(len(self.key) + 1, dtype=np.int64)
         seen_offset[at + 1] = read != NO_VERSION
         return np.cumsum(seen_offset), read[read != NO_VERSION]
 
     def _seen_lists(self) -> tuple[Int64s, Int32s]:
+        # For each read: its index among all steps, its length, and where its versions begin.
         micro, count, begin = array("q"), array("q"), array("q")
         # Most answers are a prefix of the longest one, and share its position in ``pool``.
         pool = array("i")
@@ -278,6 +292,7 @@ class _Builder:
             answers = _strip_initial(initial, reads) if isinstance(initial, tuple) else reads
             micro.extend(self._seen_at[key])
             count.extend(map(len, answers))
+
             longest = max(answers, key=len, default=())
             longest_start = len(pool)
             pool.extend([self._version(key, value) for value in longest])
@@ -288,6 +303,7 @@ class _Builder:
                 else:
                     begin.append(len(pool))
                     pool.extend([self._version(key, value) for value in answer])
+
         begins, counts = (np.zeros(len(self.key), dtype=np.int64) for _ in range(2))
         begins[_as_int64(micro)], counts[_as_int64(micro)] = _as_int64(begin), _as_int64(count)
         seen_offset = np.concatenate([[0], np.cumsum(counts)])
@@ -354,7 +370,11 @@ def _prefix_encode(elements: tuple[Value, ...]) -> bytes:
 
 
 def _concat_ranges(begins: Int64s, counts: Int64s) -> Int32s:
-    """Return ``range(begins[i], begins[i] + counts[i])`` for all i, concatenated."""
+    """Return ``range(begins[i], begins[i] + counts[i])`` for all i, concatenated.
+
+    To avoid a loop, this sums up the differences between neighbours, which are 1 except where a
+    range begins: [5, 6, 7] and [2, 3] are the running sums of [5, 1, 1, -5, 1].
+    """
     begins, counts = begins[counts > 0], counts[counts > 0]
     ends = begins + counts
     steps: Int32s = np.ones(int(counts.sum()), dtype=np.int32)

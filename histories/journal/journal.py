@@ -141,6 +141,7 @@ def read_journal(path: Path, progress: Callable[[int], None] = lambda _: None) -
         if events and (plain := _decode_block_fast(block)):
             events += plain
             continue
+
         for number, line in _lines(block, file, len(events) + 1):
             if not line.endswith(b"\n"):
                 torn = describe_torn_line(number, line)

@@ -104,9 +104,11 @@ class MessageWriter:
     ) -> None:
         """Record a message once it arrived or is lost; see ``RecordedMessage``.  Never raises."""
         self._total += 1
-        self._between_servers += not (is_client(source) or is_client(target))
+        if not is_client(source) and not is_client(target):
+            self._between_servers += 1
         if self._bytes_left <= 0:
             return
+
         text = body[:BODY_BYTES_MAX].decode(errors="replace")
         if len(body) > BODY_BYTES_MAX:
             text += _ELLIPSIS
@@ -146,7 +148,7 @@ def read_messages(path: Path) -> Iterator[RecordedMessage]:
     """
     decoder: msgspec.json.Decoder[RecordedMessage] = msgspec.json.Decoder(RecordedMessage)
     for number, line in numbered_lines(path):
-        if line.endswith(b"\n") and not line.startswith(b"{"):
+        if line.endswith(b"\n") and not line.startswith(b"{"):  # Only the counts are an object.
             yield decode_line(decoder.decode, line, str(path), number)
 
 

@@ -161,12 +161,14 @@ class _HistoryBuilder(Struct):
             raise self._error("time", f"op {number} was invoked before the previous op")
         if not _START <= time < FOREVER:
             raise self._error("time", f"op {number} has a negative or too large time, {time}")
+
         last = self.last_ops.get(process)
         if last is None:
             if not 0 <= process <= _PROCESS_MAX:
                 raise self._error("process", f"{process} is not a valid process number")
         elif time < last.completed:
             raise self._overlap_error(event, last)
+
         self.last_ops[process] = op = Op(
             index=number,
             process=process,
@@ -206,6 +208,7 @@ class _HistoryBuilder(Struct):
             raise self._error("time", f"op {number} has a time that is too large: {time}")
         if time > self.latest:  # noqa: PLR1730  This is faster.
             self.latest = time
+
         if type(outcome) is Ok:
             if not is_valid_answer_count(op.call, len(outcome.values)):
                 raise self._error(
@@ -214,9 +217,10 @@ class _HistoryBuilder(Struct):
                     f" {len(outcome.values)}",
                 )
         elif type(outcome) is Indeterminate:
-            # A copy, since the very object ``UNFINISHED`` marks the ops in progress.
             time = FOREVER
+            # Copy it, since the very object ``UNFINISHED`` marks the ops in progress.
             outcome = replace(outcome)
+
         # Nobody else holds the op yet, and a copy would take longer.
         force_setattr(op, "outcome", outcome)
         force_setattr(op, "completed", time)

@@ -36,23 +36,24 @@ def parse_validation_error(
     problem, _, path = str(error).partition(" - at `$")
     found = re.findall(r"\.([\w-]+)|\[(\d+)\]", path)
     field: FieldPath = tuple(name or int(index) for name, index in found)
+
     if missing := _MISSING.match(problem):
         field = (*field, missing[1])
         values = ", ".join(_enum_values(_types_at(kind, field)))
         return field, f"is missing; choose one of {values}" if values else "is missing"
     if wrong := _WRONG_TYPE.fullmatch(problem):
         # Null stands for a field that is left out, and TOML cannot even write it.
-        expected = (_TYPE_NAMES.get(it, it) for it in wrong[1].split(" | ") if it != "null")
+        expected = (_TYPE_NAMES.get(name, name) for name in wrong[1].split(" | ") if name != "null")
         ending = wrong[3] or f", but is {_TYPE_NAMES.get(wrong[2], wrong[2])}"
         return field, f"must be {' or '.join(expected) or 'null'}{ending}"
     if unknown := _UNKNOWN.match(problem):
         names = [each.encode_name for each in _fields(_types_at(kind, field))]
         advice = f"; {suggest_choices(unknown[1], names)}" if names else ""
         return (*field, unknown[1]), f"unknown field{advice}"
-    if (invalid := _INVALID_ENUM.match(problem)) and (
-        choices := list(_enum_values(_types_at(kind, field)))
-    ):
-        return field, not_one_of(invalid[1], choices)
+    if invalid := _INVALID_ENUM.match(problem):
+        choices = list(_enum_values(_types_at(kind, field)))
+        if choices:
+            return field, not_one_of(invalid[1], choices)
     return field, problem
 
 

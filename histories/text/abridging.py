@@ -38,8 +38,12 @@ def excerpt(
     count = len(elements)
     if count <= limit:
         return ", ".join(elements)
+
     indices = [index for index, element in enumerate(elements) if element in focus][:NAMED_MAX]
-    kept = {0, count - 2, count - 1, *(index + by for index in indices for by in (-1, 0, 1))}
+    kept = {0, count - 2, count - 1}
+    for index in indices:
+        kept |= {index - 1, index, index + 1}
+
     parts: list[str] = []
     for index in sorted(index for index in kept if 0 <= index < count):
         if index and index - 1 not in kept:
@@ -62,6 +66,8 @@ def describe_difference(seen: Iterable[object], expected: Iterable[object]) -> s
         parts.append(f"has {_first_few(extra)} in excess")
     if parts:
         return " and ".join(parts)
+
+    # Both have the same elements, so they differ in how often, or in which order.
     for element, times in seen_counts.items():
         if times != expected_counts[element]:
             return f"has {times:,} of {element}, not {expected_counts[element]:,}"

@@ -90,6 +90,9 @@ def describe_duration(nanos: int) -> str:
     for unit_ns, unit in _UNITS:
         if nanos >= unit_ns:
             value = nanos / unit_ns
-            digits = 2 if value < 10 else 1 if value < 100 else 0
-            return f"{value:,.{digits}f} {unit}"
+            if value < 10:
+                return f"{value:.2f} {unit}"
+            if value < 100:
+                return f"{value:.1f} {unit}"
+            return f"{value:,.0f} {unit}"
     return f"{nanos} ns"

@@ -156,56 +156,20 @@ class _Parser:
             problem = f"no call is named {f!r}; {suggest_choices(f, _CALLS)}"
             raise MalformedHistory(problem, line=self._line, field="call")
         key = self._key(f)
+        call = _make_call(f, key, self._arguments(f))
+        if call is None:
+            raise MalformedHistory(f"wrong arguments for {f!r}", line=self._line, field="call")
+        return call
+
+    def _arguments(self, f: str) -> list[Scalar]:
         arguments: list[Scalar] = []
         if f == "scan" and self._peek() != "nil":
             arguments.append(self._key(f))
-        while self._peek() not in {"", ":", ";", "}", "["} and not self._begins_answer(
-            f, arguments
-        ):
+        while self._peek() not in _ENDS_CALL and not self._begins_answer(f, arguments):
             lexeme = self._take()
             if lexeme != "->":
                 arguments.append(self._scalar(lexeme))
-        match f, arguments:
-            case "read", []:
-                return Read(key)
-            case "write", [value]:
-                return Write(key, value)
-            case "cas", [expected, replacement]:
-                return CompareAndSet(key, expected, replacement)
-            case "dequeue", []:
-                return Dequeue(key)
-            case "generate-id", []:
-                return GenerateId(key)
-            case "put", [value, int(version)]:
-                return Put(key, value, version)
-            case "scan", [str() | None as end, *where]:
-                return Scan(key, end, tuple(where))
-            case "poll", []:
-                return Poll(key)
-            case "poll", [int(start)]:
-                return Poll(key, start)
-            case "commit", [int(offset)]:
-                return Commit(key, offset)
-            case "list-committed", []:
-                return ListCommitted(key)
-            case (("append" | "add" | "remove" | "contains" | "enqueue" | "send"), [element]):
-                return _ELEMENT_CALLS[f](key, element)
-            case "increment", [int(by)]:
-                return Increment(key, by)
-            case (("acquire" | "release"), [owner, *permits]) if len(permits) < 2:
-                lock = Acquire if f == "acquire" else Release
-                match permits:
-                    case [int(count)]:
-                        return lock(key, owner, count)
-                    case []:
-                        return lock(key, owner)
-                    case _:
-                        pass
-            case "transfer", [source, target, int(amount)]:
-                return Transfer(key, str(source), str(target), amount)
-            case _:
-                pass
-        raise MalformedHistory(f"wrong arguments for {f!r}", line=self._line, field="call")
+        return arguments
 
     def _begins_answer(self, f: str, arguments: list[Scalar]) -> bool:
         """Return whether the next lexeme is the arrow before the answer.
@@ -326,6 +290,49 @@ _CALLS: Final = (
     "commit",
     "list-committed",
 )
+
+
+def _make_call(f: str, key: str, arguments: list[Scalar]) -> Call | MicroOp | None:
+    """Return the call of the function ``f``; ``None`` if it does not take these ``arguments``."""
+    match f, arguments:
+        case "read", []:
+            return Read(key)
+        case "write", [value]:
+            return Write(key, value)
+        case "cas", [expected, replacement]:
+            return CompareAndSet(key, expected, replacement)
+        case "dequeue", []:
+            return Dequeue(key)
+        case "generate-id", []:
+            return GenerateId(key)
+        case "put", [value, int(version)]:
+            return Put(key, value, version)
+        case "scan", [str() | None as end, *where]:
+            return Scan(key, end, tuple(where))
+        case "poll", []:
+            return Poll(key)
+        case "poll", [int(start)]:
+            return Poll(key, start)
+        case "commit", [int(offset)]:
+            return Commit(key, offset)
+        case "list-committed", []:
+            return ListCommitted(key)
+        case _, [element] if f in _ELEMENT_CALLS:
+            return _ELEMENT_CALLS[f](key, element)
+        case "increment", [int(by)]:
+            return Increment(key, by)
+        case "acquire", [owner]:
+            return Acquire(key, owner)
+        case "acquire", [owner, int(permits)]:
+            return Acquire(key, owner, permits)
+        case "release", [owner]:
+            return Release(key, owner)
+        case "release", [owner, int(permits)]:
+            return Release(key, owner, permits)
+        case "transfer", [source, target, int(amount)]:
+            return Transfer(key, str(source), str(target), amount)
+        case _:
+            return None
 
 
 def _parse_time(text: str, line: int) -> Nanos:

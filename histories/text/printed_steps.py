@@ -28,7 +28,11 @@ _ELEMENTS_SHOWN_MAX: Final = 5
 
 
 class PrintedStep(NamedTuple):
-    """A step of a transaction, with what it wrote or read in printed form."""
+    """A step of a transaction, with what it wrote or read in printed form.
+
+    ``seen`` has the value or the elements that an answered read or poll returned, and ``offset`` is
+    the answer to a send.
+    """
 
     number: int
     key: str
@@ -71,13 +75,15 @@ def printed_steps(op: Op, keys: Collection[str]) -> Iterator[PrintedStep]:
 
 
 def describe_step(step: PrintedStep, values: Sequence[str]) -> str:
-    """Word a step; a read says whether it has the values ``values``."""
+    """Return a step as text; a read also names those of ``values`` that it did not see."""
     if step.seen is None:
         return step.text
     value = excerpt(step.seen, values, _ELEMENTS_SHOWN_MAX)
     text = f"{step.text} -> [{value}]" if step.is_list else f"{step.text} -> {value}"
     absent = " or ".join(each for each in values if each not in step.seen)
-    return f"{text}{' without' if step.is_list else ', not'} {absent}" if absent else text
+    if not absent:
+        return text
+    return f"{text} without {absent}" if step.is_list else f"{text}, not {absent}"
 
 
 def changed_elements(call: Call) -> Iterator[str]:
