@@ -36,9 +36,14 @@ def merge_evidence(parts: Iterable[Evidence]) -> Evidence:
     """Merge the evidence from the parts of one fault; the fault took effect if any part did."""
     found = tuple(parts)
     effects = [part.effect for part in found]
-    known = True in effects or (effects and None not in effects)
+    effect: bool | None = None
+    if True in effects:
+        effect = True
+    elif effects and None not in effects:
+        effect = False
+
     # Parts that say the same are mentioned once.
     description = "; ".join(dict.fromkeys(part.description for part in found if part.description))
     lost_files = tuple(file for part in found for file in part.lost_files)
     outside_files = tuple(file for part in found for file in part.outside_files)
-    return Evidence(description, True in effects if known else None, lost_files, outside_files)
+    return Evidence(description, effect, lost_files, outside_files)

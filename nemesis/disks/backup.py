@@ -108,11 +108,14 @@ class Backup:
     def repair(self) -> bool:
         """Undo as much damage as is possible while the node is down; return whether any was."""
         reverted = self._revert()
-        if needs_copy := self._copy.exists() and (self._has_lost_data or not all(reverted)):
-            self._is_irreversible |= self._was_ready
+        needs_copy = self._copy.exists() and (self._has_lost_data or not all(reverted))
+        if needs_copy:
+            if self._was_ready:  # The copy lacks whatever the node has written since.
+                self._is_irreversible = True
             self._empty_directory()
             mounts.move_into(self._directory, self._copy)
             self._revert()  # Some patches may be older than the copy.
+
         self._drop_copy()
         self._patches.clear()
         self.is_damaged = self._is_irreversible

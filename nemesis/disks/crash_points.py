@@ -110,13 +110,19 @@ class CrashPoints:
         globs = (recursive_glob(glob),) if glob else self._files
         reached = asyncio.get_running_loop().create_future()
         self._point = _CrashPoint(
-            moment, count, globs, reached, tear_rng, monotonic_seconds(), is_after=moment in _AFTER
+            moment=moment,
+            count=count,
+            globs=globs,
+            reached=reached,
+            tear_rng=tear_rng,
+            waits_since_s=monotonic_seconds(),
+            is_after=moment in _AFTER,
         )
         self._crash_task = spawn(self._crash_at(self._point))
 
     async def tear(self, rng: random.Random) -> Evidence:
         """Crash in the next write that a crash can cut short, if that comes soon."""
-        await self.arm(CrashMoment.BEFORE_WRITE, 1, "", rng)
+        await self.arm(CrashMoment.BEFORE_WRITE, count=1, glob="", tear_rng=rng)
         assert self._crash_task is not None
         await asyncio.wait([self._crash_task], timeout=TEAR_TIMEOUT_S)
         return await self.report()
@@ -146,6 +152,7 @@ class CrashPoints:
         step = self._record_step(call) if self._records_steps else None
         if (point := self._point) is None:
             return None
+
         # No shared file is torn: the other nodes would write on behind the partial record.
         name_of = reachable_name if point.tear_rng is None else relative_name
         names = [name for path in call.paths if (name := name_of(self._directory, path))]
@@ -156,16 +163,24 @@ class CrashPoints:
             if is_match and self._has_waited_for(point, step):
                 point.seen += 1
                 if point.seen == point.count:
-                    hits = self._steps.record_hit(step) if step else 0
-                    if point.moment is CrashMoment.RARE:  # Before and after a step take turns.
-                        point.is_after = hits % 2 == 0
-                    call.stop_on_return = point.is_after
-                    remark = " (a rare step)" if step and step.is_rare else ""
-                    found = call, f"{call.name} of {' to '.join(names)}{remark}"
-                    point.reached.get_loop().call_soon_threadsafe(point.reached.set_result, found)
+                    self._reach(point, call, step, names)
+
             # Other threads wait, too: what they wrote meanwhile could make up for the lost call.
             is_due = point.seen == point.count and not point.is_after
             return Hold(math.inf) if is_due else None
+
+    def _reach(
+        self, point: _CrashPoint, call: SystemCall, step: Step | None, names: Sequence[str]
+    ) -> None:
+        """Tell the task that waits for ``point`` that ``call`` is the one to crash at."""
+        hits = self._steps.record_hit(step) if step else 0
+        if point.moment is CrashMoment.RARE:  # Before and after a step take turns.
+            point.is_after = hits % 2 == 0
+        call.stop_on_return = point.is_after
+
+        remark = " (a rare step)" if step and step.is_rare else ""
+        found = call, f"{call.name} of {' to '.join(names)}{remark}"
+        point.reached.get_loop().call_soon_threadsafe(point.reached.set_result, found)
 
     def _record_step(self, call: SystemCall) -> Step | None:
         """Note and return the step that ``call`` is; ``None`` if it is not on the node's files."""
@@ -175,7 +190,7 @@ class CrashPoints:
         return self._steps.record_call(self._directory.name, call.name, names, monotonic_seconds())
 
     def _has_waited_for(self, point: _CrashPoint, step: Step | None) -> bool:
-        """Return whether ``point`` accepts ``step`` by now; only ``RARE`` is choosy."""
+        """Return whether ``point`` accepts ``step`` by now; only ``RARE`` waits for better ones."""
         if point.moment is not CrashMoment.RARE or step is None:
             return True
         # A stall must not use up the wait, or the first call after it would be hit every time.
@@ -198,6 +213,7 @@ class CrashPoints:
             calls = f"{what} of {self._directory.name} on {', '.join(point.globs)}"
             self._evidence = Evidence(f"{calls}: {point.seen:,}", effect=False)
             return
+
         call, what = reached
         problem = ""
         if point.is_after:
@@ -212,6 +228,7 @@ class CrashPoints:
             except OSError as error:
                 written, problem = 0, f", which Hearsay could not tear: {error.strerror}"
             when = f"after {format_count(written, 'byte')} of a" if written else "before"
+
         await self._kill()
         self._point = None
         description = f"{self._directory.name} crashed {when} {what}{problem}"

@@ -28,7 +28,7 @@ CHUNK_BYTES: Final = 1 << 16
 PROTECTED_TAIL_BYTES: Final = 1 << 14
 """Nothing is overwritten in this many bytes at the end of a file: it could pass for a torn write.
 
-A file that has grown little is spared less: if the run added 1,000 bytes, about the last 500.
+Less is protected in a file that has grown little: if the run added 1,000 bytes, about the last 500.
 """
 CONTEXT_BYTES: Final = 16
 """A flipped bit is known again by this many bytes around it."""
@@ -66,10 +66,12 @@ class DataFiles:
         path, offset, _ = target
         bit = rng.randrange(8)
         start = max(0, offset - CONTEXT_BYTES)
-        damaged = bytearray(original := _read(path, start, offset + 1))
+        original = _read(path, start, offset + 1)
+        damaged = bytearray(original)
         damaged[-1] ^= 1 << bit
         self.backup.patch(Overwrite(path, start, original, bytes(damaged)))
-        return Evidence(f"flipped bit {bit} of byte {offset:,} of {self._describe(path)}", True)
+        where = f"byte {offset:,} of {self._describe(path)}"
+        return Evidence(f"flipped bit {bit} of {where}", effect=True)
 
     def zero_block(self, rng: random.Random, glob: str = "") -> Evidence:
         """Overwrite a block that holds data with zeros."""
@@ -80,7 +82,7 @@ class DataFiles:
         original = _read(path, start, min(start + BLOCK_BYTES, stop))
         self.backup.patch(Overwrite(path, start, original, bytes(len(original))))
         where = f"from byte {start:,} of {self._describe(path)}"
-        return Evidence(f"zeroed {len(original):,} bytes {where}", True)
+        return Evidence(f"zeroed {len(original):,} bytes {where}", effect=True)
 
     def truncate(self, rng: random.Random, glob: str = "") -> Evidence:
         """Cut a file off within the data that the node has written last."""
@@ -93,7 +95,7 @@ class DataFiles:
         self.backup.prepare_for_loss()
         os.truncate(path, offset)
         lost = f"{span.stop - offset:,} bytes of data"
-        return Evidence(f"cut off {lost} from byte {offset:,} of {file}", True)
+        return Evidence(f"cut off {lost} from byte {offset:,} of {file}", effect=True)
 
     def copy(self, folder: Path, glob: str = "") -> dict[Path, Path]:
         """Copy the files into ``folder``, while the node may run; return the copy of each."""
@@ -115,20 +117,18 @@ class DataFiles:
                 shutil.copyfile(copies[path], path)
         if not descriptions:
             return self._no_effect(glob)
-        more = (
-            f"; and of {len(descriptions) - LISTED_FILES_MAX:,} more files"
-            if len(descriptions) > LISTED_FILES_MAX
-            else ""
-        )
-        return Evidence(
-            f"put back an older copy of {'; of '.join(descriptions[:LISTED_FILES_MAX])}{more}", True
-        )
+
+        listed = "; of ".join(descriptions[:LISTED_FILES_MAX])
+        if len(descriptions) > LISTED_FILES_MAX:
+            listed += f"; and of {len(descriptions) - LISTED_FILES_MAX:,} more files"
+        return Evidence(f"put back an older copy of {listed}", effect=True)
 
     def wipe(self) -> Evidence:
         """Delete everything in the node's directory but its output."""
         sizes = [_size(path) for path in DataFiles(self._directory, ("**/*",)).find()]
         self.backup.wipe()
-        return Evidence(f"deleted all files: {len(sizes):,}, with {sum(sizes):,} bytes", True)
+        description = f"deleted all files: {len(sizes):,}, with {sum(sizes):,} bytes"
+        return Evidence(description, effect=True)
 
     def find(self, glob: str = "") -> list[Path]:
         """Return the non-empty files that match ``glob``, or else the system's globs, now.
@@ -138,13 +138,12 @@ class DataFiles:
         """
         patterns = (recursive_glob(glob),) if glob else self.patterns
         # ``Path.glob`` fails if the node removes a directory meanwhile.
-        return sorted(
-            path
-            for path in unshared_files(self._directory)
-            if (name := relative_name(self._directory, str(path)))
-            and any(matches(name, each) for each in patterns)
-            and _size(path)
-        )
+        found = []
+        for path in unshared_files(self._directory):
+            name = relative_name(self._directory, str(path))
+            if name and any(matches(name, pattern) for pattern in patterns) and _size(path):
+                found.append(path)
+        return sorted(found)
 
     def _written_ranges(self, glob: str) -> dict[Path, range]:
         """Return the offsets of the data in the files that the node has written during the run.
@@ -155,16 +154,21 @@ class DataFiles:
         written: dict[Path, range] = {}
         idle: dict[Path, range] = {}
         for path in self.find(glob):
-            start = self._initial_sizes.get(path, 0)
-            end = content_size(path)
-            if end:
-                with suppress(FileNotFoundError):
-                    is_idle = (
-                        start == end
-                        and path.stat().st_mtime_ns == self._initial_mtimes_ns.get(path)
-                    )
-                    (idle if is_idle else written)[path] = range(start if start < end else 0, end)
-        return written or (idle if glob else {})
+            initial_size = self._initial_sizes.get(path, 0)
+            size = content_size(path)
+            if not size:
+                continue
+            with suppress(FileNotFoundError):
+                if size > initial_size:
+                    written[path] = range(initial_size, size)
+                elif size == initial_size and self._is_untouched(path):
+                    idle[path] = range(size)
+                else:  # It was rewritten in place, or has shrunk.
+                    written[path] = range(size)
+        return idle if glob and not written else written
+
+    def _is_untouched(self, path: Path) -> bool:
+        return path.stat().st_mtime_ns == self._initial_mtimes_ns.get(path)
 
     def _choose_byte(self, rng: random.Random, glob: str) -> tuple[Path, int, int] | None:
         """Choose a byte other than zero; return its file, its offset, and where damage must end.
@@ -180,6 +184,7 @@ class DataFiles:
             else:
                 span = range(min(span.stop, self._last_write(path)))
             if span:
+                # If only zeros follow the random offset, look again from the beginning.
                 for start in (rng.choice(span), span.start):
                     if (offset := _first_nonzero_offset(path, start, span.stop)) is not None:
                         return path, offset, span.stop

@@ -1,4 +1,14 @@
-"""Break the disks of a live run from outside, and excuse the nodes for what follows from that."""
+"""Break the disks of a live run from outside, and tell which failures of nodes that explains.
+
+A node may rightly exit after a write has failed, or refuse to start with a damaged file.  ``Disks``
+sees every start and exit, so that it can keep those from being reported as crashes.  The faults
+themselves are made by four parts, of which each node has its own:
+
+- ``FaultyDisk`` fails or delays system calls.
+- ``CrashPoints`` kills the node at a chosen system call.
+- ``PowerSupply`` discards what the node has not synced.
+- ``DataFiles`` damages files while the node is down.
+"""
 
 from __future__ import annotations
 
@@ -32,7 +42,7 @@ from hearsay.nemesis.disks.damage import DataFiles
 from hearsay.nemesis.disks.faulty_disk import FaultyDisk
 from hearsay.nemesis.disks.outside_files import OutsideFiles
 from hearsay.nemesis.disks.power.page_cache import OUTSIDE_ADVICE
-from hearsay.nemesis.disks.power.power_loss import PowerSupply, stall_all_syncs
+from hearsay.nemesis.disks.power.power_supply import PowerSupply, stall_all_syncs
 from hearsay.nemesis.disks.power.shared import SharedSupply
 from hearsay.nemesis.disks.rare_steps import RareSteps
 from hearsay.nemesis.disks.refusal import is_cpu_fault, is_refusal, reports_bug, reports_cpu_fault
@@ -114,13 +124,17 @@ class Disks(NodeHooks):
         self._logs = logs
         self._alarms = alarms
         self._removed = removed
+
         self._moments = [fault.moment for fault in planned if isinstance(fault, CrashAt)]
         self._moments += [
             CrashMoment.BEFORE_WRITE for fault in planned if isinstance(fault, CrashTorn)
         ]
-        self._conditions = [it.condition() for it in planned if isinstance(it, DiskConditionFault)]
+        self._conditions = [
+            fault.condition() for fault in planned if isinstance(fault, DiskConditionFault)
+        ]
         self._loses_power = any(isinstance(fault, PowerLoss) for fault in planned)
-        self._damages_files = any(isinstance(it, DamageFault | CrashTorn) for it in planned)
+        self._damages_files = any(isinstance(fault, DamageFault | CrashTorn) for fault in planned)
+
         self._files: dict[str, DataFiles] = {}
         self._crash_points: dict[str, CrashPoints] = {}
         self._steps = RareSteps(copy(rng))  # The supervisors draw at times that no seed fixes.
@@ -217,13 +231,14 @@ class Disks(NodeHooks):
 
     def _has_new_data(self) -> bool:
         nodes = self._nodes.all
-        directories = {it for node in nodes for it in (node.directory, node.shared_directory)}
-        return any(
-            stat.S_ISREG(status.st_mode) and status.st_size and status.st_mtime > self._baseline_s
-            for directory in sorted(directories)
-            for path, status in walk(directory.resolve()).items()
-            if path.name not in HARNESS_FILES
-        )
+        directories = {node.directory for node in nodes} | {node.shared_directory for node in nodes}
+        for directory in sorted(directories):
+            for path, status in walk(directory.resolve()).items():
+                has_content = stat.S_ISREG(status.st_mode) and status.st_size > 0
+                is_new = status.st_mtime > self._baseline_s
+                if has_content and is_new and path.name not in HARNESS_FILES:
+                    return True
+        return False
 
     async def disarm(self) -> None:
         for points in self._crash_points.values():
@@ -251,6 +266,7 @@ class Disks(NodeHooks):
                 self.absent.discard(node)
             elif await self._start_or_repair(node):
                 return
+
         try:
             await start()
         except ProcessFailed as failure:
@@ -272,6 +288,7 @@ class Disks(NodeHooks):
             supply.on_serving()
 
     def handle_exit(self, death: UnexpectedExit) -> bool:
+        """Return whether a fault of its disk explains why a node has exited."""
         node = NodeId(death.name)
         self._stop_supplies(node)  # Its damaged files may be repaired at once.
         if node in self._start_attempts:
@@ -282,7 +299,9 @@ class Disks(NodeHooks):
         if is_cpu_fault(death):
             self._reset_errors(node)
             return False
-        # It may have served on for a while before it gave up; but no signal is such a decision.
+
+        # A node may serve on for a while after a disk error, and then give up and name that error
+        # as the reason. But a node that a signal has ended did not decide to give up.
         if node in self._disks and death.status >= 0:
             self._disks[node].on_log_line(
                 LoggedLine(node=node, text=fatal_line(death.last_log_lines))
@@ -291,19 +310,25 @@ class Disks(NodeHooks):
             if not self._disks[node].conditions and self._nodes.restart(node):
                 self._report(node, f"{node} {death.cause} after an injected disk error")
             return True
+
         if not self._is_damaged(node) or self._nodes.is_expected_exit(death):
             return False
         if not is_refusal(self._log_patterns, death):
             return False
+        self._handle_late_refusal(node, death)
+        return True
+
+    def _handle_late_refusal(self, node: NodeId, death: UnexpectedExit) -> None:
+        """Repair and restart a node that noticed its damaged files only after it had started."""
         self.skip_explained_alarms(node)  # After the repair, nothing would explain them.
-        if is_repaired := self._files[node].backup.repair():
+        is_repaired = self._files[node].backup.repair()
+        if is_repaired:
             self._nodes.restart(node)
         else:
             self.absent.add(node)
         outcome = "the damage was undone" if is_repaired else "it stays down"
         reason = _summarize_failure(death.cause, death.last_log_lines)
         self._report_refusal(node, f"{node} exited with damaged files, so {outcome}: {reason}")
-        return True
 
     def _report(self, node: NodeId, message: str) -> None:
         """Put ``message`` into the journal: at the end of the fault if that waits, or as a note."""
@@ -324,10 +349,9 @@ class Disks(NodeHooks):
 
     async def lift_from_disk(self, node: NodeId, condition: DiskCondition) -> Evidence:
         evidence = self._disks[node].lift(condition)
-        has_exited = self._had_error(node) and not self._nodes.is_running(node)
-        return (
-            merge_evidence((evidence, Evidence(f"{node} had exited"))) if has_exited else evidence
-        )
+        if self._had_error(node) and not self._nodes.is_running(node):
+            return merge_evidence((evidence, Evidence(f"{node} had exited")))
+        return evidence
 
     async def repair_disk(self, node: NodeId) -> None:
         if node in self._disks:
@@ -335,7 +359,7 @@ class Disks(NodeHooks):
                 self._disks[node].lift(condition)
 
     def record_ack(self, node: NodeId, sent_ns: int) -> None:
-        """Note that ``node`` has acknowledged a change that was sent at this ``monotonic_ns``."""
+        """Note that ``node`` has acknowledged a write that was sent at this ``monotonic_ns``."""
         if node in self._disks and self._disks[node].has_recovered_by(sent_ns):
             self._logs.catch_up(node)  # It may have logged the error only just now.
             if self._disks[node].has_recovered_by(sent_ns):
@@ -370,7 +394,7 @@ class Disks(NodeHooks):
             self._disks[node].failed_at_ns = None
 
     def _reset_errors(self, node: NodeId) -> None:
-        """Let no error so far explain or excuse what ``node`` does; its process has ended."""
+        """Let no error so far explain what ``node`` does; its process has ended."""
         if node in self._disks:
             self._forget_errors(node)
             self._disks[node].forget_errors()
@@ -381,30 +405,36 @@ class Disks(NodeHooks):
         shared = self._shared
         assert shared is not None, "no power loss was planned"
         supplies = [self._supplies[node] for node in nodes]
+        # The shared directory loses power only together with the last nodes that run.
         hits_shared = shared.running <= {*nodes} and any(shared.directory.iterdir())
         await stall_all_syncs([*supplies, shared] if hits_shared else supplies)
         await self._nodes.kill(*nodes)
+        if shared.running:  # Another node may have started meanwhile.
+            hits_shared = False
+
         parts = []
-        if hits_shared := hits_shared and not shared.running:
+        if hits_shared:
             lost = await asyncio.to_thread(self._cut_shared, shared, torn)
             names = [f"{shared.directory.name}/{file}" for _, file in lost.lost_files]
             files = tuple((node, name) for node in nodes for name in names)
             parts.append(replace(lost, lost_files=files))
         others = [shared.directory] if hits_shared else []
-        parts += [await asyncio.to_thread(self._cut_node, it, torn, others) for it in nodes]
-        self._power_losses.append(evidence := merge_evidence(parts))
+        parts += [await asyncio.to_thread(self._cut_node, node, torn, others) for node in nodes]
+
+        evidence = merge_evidence(parts)
+        self._power_losses.append(evidence)
         return evidence
 
     def _cut_shared(self, shared: SharedSupply, torn: Tearing) -> Evidence:
         if has_writer_in(os.getpid(), shared.directory):
             shared.close()
             return Evidence(_CLIENT_WRITES, effect=False)
-        return shared.cut(torn, self._rng, [it.directory for it in self._supplies.values()])
+        return shared.cut(torn, self._rng, [supply.directory for supply in self._supplies.values()])
 
     def _cut_node(self, node: NodeId, torn: Tearing, others: Collection[Path]) -> Evidence:
         supply = self._supplies[node]
         # Its supply has not seen what other nodes have synced there.
-        opened = (it.opened_beside for it in self._supplies.values() if it is not supply)
+        opened = (other.opened_beside for other in self._supplies.values() if other is not supply)
         if any(supply.directory in directories for directories in opened):
             supply.close()
             return Evidence(f"{node} {_OTHERS_WRITE}", effect=False)
@@ -434,13 +464,17 @@ class Disks(NodeHooks):
         return await self._damage(node, how, files)
 
     async def wipe_disk(self, node: NodeId) -> Evidence:
-        return await self._damage(node, None, "")
+        return await self._damage(node, how=None, glob="")
 
     async def _damage(self, node: NodeId, how: Corruption | None, glob: str) -> Evidence:
-        """Kill ``node`` and damage its files, or else wipe them; unless it cannot be spared now."""
+        """Kill ``node`` and damage its files; wipe them if ``how`` is ``None``.
+
+        Do nothing if the system says that it cannot do without this node's data now.
+        """
         nodes, files = self._nodes, self._files[node]
         if (reason := await nodes.guarded.indispensable(nodes[node], nodes.all)) is not None:
             return Evidence(reason, effect=False)
+
         with TemporaryDirectory(prefix=f"{node}.", dir=nodes[node].directory.parent) as folder:
             match how:
                 case None:
@@ -459,6 +493,7 @@ class Disks(NodeHooks):
                     assert_never(how)
             await nodes.kill(node)
             evidence = await asyncio.to_thread(damage)
+
         if evidence.effect:
             self._ever_damaged.add(node)
             nodes.record_damage(node, is_wiped=how is None)
@@ -473,10 +508,11 @@ class Disks(NodeHooks):
             await self._nodes.start(*down)
         finally:
             messages = {node: self._start_messages.pop(node) for node in down}
-        descriptions = (
-            message or (f"restarted {node}" if self._nodes.is_up(node) else f"{node} stays down")
-            for node, message in messages.items()
-        )
+
+        descriptions = []
+        for node, message in messages.items():
+            usual = f"restarted {node}" if self._nodes.is_up(node) else f"{node} stays down"
+            descriptions.append(message or usual)
         return Evidence("; ".join(descriptions))
 
     def is_down_with_damage(self, node: str) -> bool:
@@ -498,6 +534,7 @@ class Disks(NodeHooks):
         if refusal is not None and self._fails_calls(node):
             self._report(node, f"{node} does not start before its disk is repaired: {refusal}")
             return True
+
         if refusal is None:
             self._report(node, f"{node} started despite its damaged files")
         elif await asyncio.to_thread(backup.repair):
@@ -507,6 +544,7 @@ class Disks(NodeHooks):
                 self.absent.discard(node)
                 return False
             refusal = await self._try_start(node)
+
         if refusal is None:
             backup.accept_damage()
             self.absent.discard(node)
@@ -543,19 +581,27 @@ class Disks(NodeHooks):
             attempt.exit = attempt.exit or failure
         finally:
             del self._start_attempts[node]
+
         if problem is not None or attempt.exit:
             await self._nodes.kill_process(node)
             self.skip_explained_alarms(node)  # It may log why it refuses.
         else:
             self._nodes.admit_clients(node)  # Only now: repairing would take back their writes.
-        if attempt.exit is None:
-            return problem and _summarize_failure(problem, self._nodes.last_log_lines(node))
-        if is_cpu_fault(attempt.exit):
+
+        if attempt.exit is not None:
+            return self._describe_refusal(node, attempt.exit)
+        if problem:
+            return _summarize_failure(problem, self._nodes.last_log_lines(node))
+        return problem
+
+    def _describe_refusal(self, node: NodeId, failure: ProcessFailed) -> str:
+        """Say why ``node`` has refused to start; raise ``failure`` if it is no refusal."""
+        if is_cpu_fault(failure):
             self._reset_errors(node)
-            raise attempt.exit
-        if not (is_refusal(self._log_patterns, attempt.exit) or self._had_error(node)):
-            raise attempt.exit
-        return _summarize_failure(attempt.exit.problem, attempt.exit.last_log_lines)
+            raise failure
+        if not (is_refusal(self._log_patterns, failure) or self._had_error(node)):
+            raise failure
+        return _summarize_failure(failure.problem, failure.last_log_lines)
 
 
 def _summarize_failure(cause: str, lines: Sequence[str]) -> str:

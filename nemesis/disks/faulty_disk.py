@@ -102,7 +102,7 @@ class FaultyDisk:
                 self.failed_at_ns = monotonic_ns()
         what = "syncs that were held" if isinstance(condition, SlowToSync) else "calls that failed"
         first = f", first {lifted.first_call}" if lifted.calls else ""
-        return Evidence(f"{what}: {lifted.calls:,}{first}", lifted.calls > 0)
+        return Evidence(f"{what}: {lifted.calls:,}{first}", effect=lifted.calls > 0)
 
     def on_log_line(self, line: LoggedLine) -> None:
         """Note a line of a log: the node may log an error long after it has happened."""
@@ -119,7 +119,7 @@ class FaultyDisk:
         self._errors.clear()
 
     def has_recovered_by(self, time_ns: int) -> bool:
-        """Return whether accepting a change that began at ``time_ns`` shows a recovery."""
+        """Return whether accepting a write that began at ``time_ns`` shows a recovery."""
         return self.failed_at_ns is not None and self.failed_at_ns < time_ns and not self._active
 
     def handle(self, call: SystemCall) -> Decision:
@@ -131,21 +131,30 @@ class FaultyDisk:
             ]
             if not matching or (name := self._file_name(call)) is None:
                 return None
-            for each in matching:
-                if error := _injected_errno(each, call):
-                    self.failed_at_ns = monotonic_ns()
-                    self._errors.add(error)
-                    if isinstance(each.condition, FailingSync) and self._on_failed_sync:
-                        self._on_failed_sync(call)
-                    _record_hit(each, f"{call.name} of {name} ({errno.errorcode[error]})")
-                    written = self._write_part(each, call, name) if error == errno.ENOSPC else 0
-                    return SyscallResult(value=written) if written else SyscallResult(error)
+
+            # The first condition that fails the call decides. Otherwise, all delays add up.
+            for active in matching:
+                if error := _injected_errno(active, call):
+                    return self._fail(active, call, name, error)
             latency_ns = 0
-            for each in matching:
-                if isinstance(each.condition, SlowToSync):
-                    latency_ns += each.condition.latency_ns
-                    _record_hit(each, f"{call.name} of {name}")
+            for active in matching:
+                if isinstance(active.condition, SlowToSync):
+                    latency_ns += active.condition.latency_ns
+                    _record_hit(active, f"{call.name} of {name}")
             return Hold(latency_ns / 1e9) if latency_ns else None
+
+    def _fail(
+        self, active: _ActiveCondition, call: SystemCall, name: str, error: int
+    ) -> SyscallResult:
+        """Let ``call`` on the file ``name`` fail with ``error``, or write only part of its data."""
+        self.failed_at_ns = monotonic_ns()
+        self._errors.add(error)
+        if isinstance(active.condition, FailingSync) and self._on_failed_sync:
+            self._on_failed_sync(call)
+        _record_hit(active, f"{call.name} of {name} ({errno.errorcode[error]})")
+
+        written = self._write_part(active, call, name) if error == errno.ENOSPC else 0
+        return SyscallResult(value=written) if written else SyscallResult(error)
 
     def _file_name(self, call: SystemCall) -> str | None:
         """Return the name of the file or directory on this disk that ``call`` is about, if any."""
@@ -174,7 +183,8 @@ def _injected_errno(active: _ActiveCondition, call: SystemCall) -> int:
     """Return the errno with which a condition makes ``call`` fail, or 0; count the free bytes."""
     match active.condition:
         case Full(reclaims=reclaims) if call.name in _DELETIONS:
-            active.free_bytes += _freed_bytes(call) if reclaims else 0
+            if reclaims:
+                active.free_bytes += _freed_bytes(call)
             return 0
         case Full():
             if (needed := _needed_bytes(call)) > active.free_bytes:
@@ -186,7 +196,7 @@ def _injected_errno(active: _ActiveCondition, call: SystemCall) -> int:
         case ReadOnly():
             return errno.EROFS
         case FailingSync():
-            return 0 if active.calls else errno.EIO
+            return 0 if active.calls else errno.EIO  # Only the first sync fails.
         case SlowToSync():
             return 0
         case _:

@@ -32,13 +32,15 @@ def reports_cpu_fault(line: str) -> bool:
 
 
 def is_cpu_fault(end: UnexpectedExit | ProcessFailed) -> bool:
-    """Return whether a process ended by a segmentation fault or the like, which nothing excuses."""
-    is_signalled = any(end.exit_status in (it.name, SIGNAL_EXIT_BASE + it) for it in CPU_FAULTS)
+    """Return whether a process ended by a segmentation fault or the like, which is always a bug."""
+    is_signalled = any(
+        end.exit_status in (signal.name, SIGNAL_EXIT_BASE + signal) for signal in CPU_FAULTS
+    )
     return is_signalled or any(map(reports_cpu_fault, end.last_log_lines))
 
 
 def reports_bug(logs: Logs, line: str) -> bool:
-    """Return whether a line of a node's log reports trouble that damaged files do not excuse."""
+    """Return whether a line of a node's log reports a bug, even if the node's files are damaged."""
     if reports_cpu_fault(line):
         return True
     if _matches(logs.damage_errors, line):
@@ -49,7 +51,7 @@ def reports_bug(logs: Logs, line: str) -> bool:
 
 
 def is_refusal(logs: Logs, end: UnexpectedExit | ProcessFailed) -> bool:
-    """Return whether a node with damaged files has ended in a way that these excuse."""
+    """Return whether a node has ended in a way that is correct, given its damaged files."""
     line = fatal_line(end.last_log_lines)
     is_silent = end.exit_status == 0 and not line
     return not (is_silent or is_cpu_fault(end) or reports_bug(logs, line))

@@ -36,9 +36,14 @@ def write_half(call: SystemCall, *, may_lose_power: bool) -> int:
         # A power loss would drop our part, although the caller was told that it is durable.
         if span.whence == "unknown" or (span.is_durable and may_lose_power):
             return 0
+
         end = span.start + span.length // 2
-        end -= end % SECTOR_BYTES if span.start + span.length <= status.st_size else 0
-        return _write(call, span, call.data()[: end - span.start]) if end > span.start else 0
+        is_preallocated = span.start + span.length <= status.st_size
+        if is_preallocated:
+            end -= end % SECTOR_BYTES
+        if end <= span.start:
+            return 0
+        return _write(call, span, call.data()[: end - span.start])
     except OSError as error:
         if error.errno not in _UNWRITABLE:
             raise
@@ -71,6 +76,7 @@ def _reopen(call: SystemCall, span: WriteSpan, stack: ExitStack) -> int:
     os.lseek(file, int(position), os.SEEK_SET)
     if span.whence == "given":
         return file
+
     # The exchange would release the caller's locks, and leave copies of its descriptor behind.
     writers = find_writers(os.getpid(), Path(f"/proc/self/fd/{file}"))
     problem = "it is locked, or open more than once"
@@ -81,6 +87,7 @@ def _reopen(call: SystemCall, span: WriteSpan, stack: ExitStack) -> int:
             problem = f"its descriptor cannot be replaced ({error.strerror}; that needs Linux 5.9)"
         else:
             return file
+
     if flags & os.O_APPEND:  # The next write ignores the position, and corrects it.
         return file
     raise PermissionError(

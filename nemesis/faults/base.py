@@ -60,27 +60,30 @@ class ClusterView:
 
     def resolve(self, target: Target, candidates: Sequence[NodeId] = ()) -> ResolvedTarget:
         """Return the nodes that ``target`` stands for now, among ``candidates`` (default: all)."""
-        nodes = candidates or self.nodes
-        if not (self.reports_leader or self.sources) and isinstance(
-            target, Leader | Follower | ChainRole
-        ):
+        knows_nothing_of_leader = not self.reports_leader and not self.sources
+        if knows_nothing_of_leader and isinstance(target, Leader | Follower | ChainRole):
             target = AnyNode()
+        nodes = self._narrow(candidates or self.nodes, target)
+        return resolve(
+            target, nodes, self.leader, self.rng, self.sources, trigger_node=self.trigger_node
+        )
+
+    def _narrow(self, nodes: Sequence[NodeId], target: Target) -> Sequence[NodeId]:
+        """Return those of ``nodes`` among which ``target`` must be chosen."""
         if isinstance(target, Role):
             nodes = [node for node in nodes if node in self.roles.get(target.name, ())]
             if not nodes:
                 raise NoTarget(f"no {target.name} is left to hit")
-        if isinstance(target, Minority) and self.roles:
+        elif isinstance(target, Minority) and self.roles:  # Take a minority of one random role.
             group = self.by_role.group_of(self.rng.choice(nodes))
             nodes = [node for node in nodes if node in group]
-        if isinstance(target, Victim):
+        elif isinstance(target, Victim):
             nodes = [node for node in nodes if node in self.victims.get(target, ())]
             if not nodes:
                 raise NoTarget(
                     f"{describe_target(target)} does not exist, or is already unavailable"
                 )
-        return resolve(
-            target, nodes, self.leader, self.rng, self.sources, trigger_node=self.trigger_node
-        )
+        return nodes
 
 
 class NodeFault(Struct, frozen=True, tag_field="kind"):

@@ -72,11 +72,12 @@ class DiskConditionFault(NodeFault, frozen=True):
             if self.silences:  # The node may still be stopping, or may not have hit the error.
                 await controls.nodes.kill(node)
         await controls.nodes.start(*nodes)
+
         merged = merge_evidence(evidence)
         names = ", ".join(nodes)
-        description = (
-            f"repaired the disk of {names}" + f", then killed and restarted {names}" * self.silences
-        )
+        description = f"repaired the disk of {names}"
+        if self.silences:
+            description += f", then killed and restarted {names}"
         return merge_evidence((Evidence(description, merged.effect), merged))
 
 

@@ -78,7 +78,9 @@ class TransferLeadership(NodeFault, frozen=True, tag="membership:transfer"):
     ) -> Collection[NodeId]:
         """Return the nodes that do not lead already, unless the leader itself is the target."""
         del active
-        return [it for it in controls.names if it != leader or self.target == Leader()]
+        if self.target == Leader():
+            return list(controls.names)
+        return [node for node in controls.names if node != leader]
 
     async def inject_node(self, node: NodeId, controls: Controls) -> Evidence:
         return await controls.members.transfer(node)

@@ -344,8 +344,9 @@ class NodeLinksFault(LinkConditionFault, frozen=True):
 
     @property
     def condition(self) -> Condition:
-        fields = {name: it for name, it in asdict(self).items() if name not in _LINK_SELECTORS}
-        return type(self).make_condition(**fields)
+        fields = asdict(self)
+        arguments = {name: value for name, value in fields.items() if name not in _LINK_SELECTORS}
+        return type(self).make_condition(**arguments)
 
     def describe(self) -> str:
         return f"on {self.describe_links()}: {describe_condition(self.condition)}"
@@ -443,7 +444,7 @@ class SlowCloseConnections(NodeLinksFault, frozen=True, tag="connections:slow-cl
 class MessageFault(NodeLinksFault, frozen=True):
     """The base class of faults within the messages that nodes get.
 
-    Those to clients are spared: a careless client of the test would be taken for the system.
+    Messages to clients are left alone, or the system would be blamed for a careless test client.
     """
 
     def choose_links(self, view: ClusterView) -> tuple[ResolvedTarget, frozenset[Link]]:

@@ -73,14 +73,14 @@ def majorities_ring(order: Sequence[NodeId]) -> frozenset[Link]:
     count = len(order)
     if 1 < count < RING_NODES_MIN:
         raise ImpossibleShape(f"partition:ring needs at least {RING_NODES_MIN} nodes, not {count}")
-    reach = (count // 2 + 1) // 2
-    return frozenset().union(
-        *(
-            between((order[i],), (order[j],))
-            for i, j in combinations(range(count), 2)
-            if min(j - i, count - (j - i)) > reach
-        )
-    )
+
+    reach = (count // 2 + 1) // 2  # The number of neighbors that a node keeps on each side.
+    cuts = []
+    for i, j in combinations(range(count), 2):
+        distance = min(j - i, count - (j - i))
+        if distance > reach:
+            cuts.append(between((order[i],), (order[j],)))
+    return frozenset().union(*cuts)
 
 
 def describe_cuts(links: Iterable[Link]) -> str:
@@ -99,23 +99,27 @@ def describe_cuts(links: Iterable[Link]) -> str:
 
 def describe_partition(links: Collection[Link]) -> str:
     """Return who does not hear whom: "n2 is cut off from n0, n1; n0 does not hear n1"."""
-    parts = list[str]()
-    for is_mutual in (True, False):
-        chosen = [link for link in links if (Link(link.target, link.source) in links) is is_mutual]
-        targets_by_sources: dict[tuple[str, ...], tuple[str, ...]] = {}
-        for node in sorted({link.target for link in chosen}):
-            sources = tuple(sorted(link.source for link in chosen if link.target == node))
-            targets_by_sources[sources] = (*targets_by_sources.get(sources, ()), node)
-        for sources, nodes in sorted(
-            targets_by_sources.items(), key=lambda item: (len(item[1]), item[1])
-        ):
-            if (
-                is_mutual
-                and targets_by_sources.get(nodes) == sources
-                and (len(sources), sources) < (len(nodes), nodes)
-            ):
-                continue  # The same cut was reported from its other side.
-            does, is_ = ("does", "is") if len(nodes) == 1 else ("do", "are")
-            how = f"{is_} cut off from" if is_mutual else f"{does} not hear"
-            parts.append(f"{list_names(nodes)} {how} {list_names(sources)}")
+    both_ways = [link for link in links if Link(link.target, link.source) in links]
+    single_way = [link for link in links if Link(link.target, link.source) not in links]
+
+    parts = []
+    cut_off = _targets_by_sources(both_ways)
+    for sources, nodes in cut_off.items():
+        is_symmetric = cut_off.get(nodes) == sources
+        if is_symmetric and (len(sources), sources) < (len(nodes), nodes):
+            continue  # The same cut was reported from its other side.
+        verb = "is" if len(nodes) == 1 else "are"
+        parts.append(f"{list_names(nodes)} {verb} cut off from {list_names(sources)}")
+    for sources, nodes in _targets_by_sources(single_way).items():
+        verb = "does" if len(nodes) == 1 else "do"
+        parts.append(f"{list_names(nodes)} {verb} not hear {list_names(sources)}")
     return "; ".join(parts)
+
+
+def _targets_by_sources(links: Collection[Link]) -> dict[tuple[str, ...], tuple[str, ...]]:
+    """Group the targets of ``links`` that have the same sources; small groups come first."""
+    groups: dict[tuple[str, ...], tuple[str, ...]] = {}
+    for node in sorted({link.target for link in links}):
+        sources = tuple(sorted(link.source for link in links if link.target == node))
+        groups[sources] = (*groups.get(sources, ()), node)
+    return dict(sorted(groups.items(), key=lambda item: (len(item[1]), item[1])))

@@ -162,27 +162,13 @@ def resolve(
     assert nodes, "a cluster has at least one node"
     match target:
         case Named(nodes=named):
-            for node in named:
-                if node not in nodes:
-                    raise UnknownNode(f"target: {not_one_of(node, nodes)}")
-            return _in_order(named, nodes)
+            return _require_known(named, nodes)
         case Leader():
-            if leader is None:
-                return ResolvedTarget((rng.choice(nodes),), _NO_LEADER)
-            if leader not in nodes:
-                note = "random node, because the leader is already unavailable"
-                return ResolvedTarget((rng.choice(nodes),), note)
-            return ResolvedTarget((leader,), "leader")
+            return _choose_leader(nodes, leader, rng)
         case Follower():
             return _choose_follower(nodes, leader, rng)
         case Puller() | Relay() | ChainEnd():
-            found, note = _nodes_with_chain_role(target, nodes, leader, sources)
-            if not found:
-                follower = _choose_follower(nodes, leader, rng)
-                is_follower = leader is not None and leader not in follower.nodes
-                fallback = "a follower" if is_follower else follower.note
-                return ResolvedTarget(follower.nodes, f"no {note}: {fallback}")
-            return ResolvedTarget((rng.choice(found),), note)
+            return _choose_in_chain(target, nodes, leader, rng, sources)
         case AnyNode():
             return ResolvedTarget((rng.choice(nodes),))
         case Role(name=name):
@@ -194,9 +180,7 @@ def resolve(
         case All():
             return ResolvedTarget(tuple(nodes))
         case TriggerNode():
-            if trigger_node is None or trigger_node not in nodes:
-                raise NoTarget(f"{trigger_node} is already unavailable")
-            return ResolvedTarget((trigger_node,))
+            return _require_available(trigger_node, nodes)
         case _:
             assert_never(target)
 
@@ -241,6 +225,30 @@ def describe_target(target: Target) -> str:
             assert_never(target)
 
 
+def _require_known(named: Sequence[NodeId], nodes: Sequence[NodeId]) -> ResolvedTarget:
+    for node in named:
+        if node not in nodes:
+            raise UnknownNode(f"target: {not_one_of(node, nodes)}")
+    return _in_order(named, nodes)
+
+
+def _require_available(node: NodeId | None, nodes: Sequence[NodeId]) -> ResolvedTarget:
+    if node is None or node not in nodes:
+        raise NoTarget(f"{node} is already unavailable")
+    return ResolvedTarget((node,))
+
+
+def _choose_leader(
+    nodes: Sequence[NodeId], leader: NodeId | None, rng: random.Random
+) -> ResolvedTarget:
+    if leader is None:
+        return ResolvedTarget((rng.choice(nodes),), _NO_LEADER)
+    if leader not in nodes:
+        note = "random node, because the leader is already unavailable"
+        return ResolvedTarget((rng.choice(nodes),), note)
+    return ResolvedTarget((leader,), "leader")
+
+
 def _choose_follower(
     nodes: Sequence[NodeId], leader: NodeId | None, rng: random.Random
 ) -> ResolvedTarget:
@@ -249,6 +257,24 @@ def _choose_follower(
         return ResolvedTarget(tuple(nodes), "chose the leader, because there is no follower")
     note = _NO_LEADER if leader is None else "follower"
     return ResolvedTarget((rng.choice(followers),), note)
+
+
+def _choose_in_chain(
+    role: ChainRole,
+    nodes: Sequence[NodeId],
+    leader: NodeId | None,
+    rng: random.Random,
+    sources: Mapping[NodeId, NodeId],
+) -> ResolvedTarget:
+    """Choose a node that has ``role``; if there is none, any follower."""
+    found, note = _nodes_with_chain_role(role, nodes, leader, sources)
+    if found:
+        return ResolvedTarget((rng.choice(found),), note)
+
+    follower = _choose_follower(nodes, leader, rng)
+    is_follower = leader is not None and leader not in follower.nodes
+    fallback = "a follower" if is_follower else follower.note
+    return ResolvedTarget(follower.nodes, f"no {note}: {fallback}")
 
 
 def _nodes_with_chain_role(
@@ -261,24 +287,27 @@ def _nodes_with_chain_role(
     followers = [node for node in nodes if node != leader]
     match role:
         case Puller():
-            pullers = [n for n in followers if leader is not None and sources.get(n) == leader]
+            pullers = [node for node in followers if node in sources and sources[node] == leader]
             return pullers, "node that pulls from the leader"
         case Relay():
-            return [n for n in followers if n in sources.values()], "relay"
+            return [node for node in followers if node in sources.values()], "relay"
         case ChainEnd():
             length = {node: _chain_length(node, leader, sources) for node in followers}
             longest = max(length.values(), default=0)
-            return [n for n in followers if longest and length[n] == longest], "chain end"
+            if longest == 0:  # No chain leads to the leader.
+                return [], "chain end"
+            return [node for node in followers if length[node] == longest], "chain end"
         case _:
             assert_never(role)
 
 
 def _chain_length(node: NodeId, leader: NodeId | None, sources: Mapping[NodeId, NodeId]) -> int:
     """Return the number of hops from ``node`` to the leader; 0 if ``sources`` has no such path."""
-    current: NodeId | None = node
-    for length in range(1, len(sources) + 1):
-        current = sources.get(current) if current is not None else None
-        if current is not None and current == leader:
+    for length in range(1, len(sources) + 1):  # The limit ends the walk if there is a cycle.
+        if node not in sources:
+            break
+        node = sources[node]
+        if node == leader:
             return length
     return 0
 

@@ -18,6 +18,7 @@ class Upgrade(StopFault, frozen=True, tag="upgrade"):
 
     needs: ClassVar[tuple[Capability, ...]] = (Capability.UPGRADE, Capability.KILL)
     direction: ClassVar[int] = 1
+    """The step through the system's list of versions: 1 for the next, and -1 for the previous."""
 
     def describe(self) -> str:
         return f"upgrade {describe_target(self.target)}"
@@ -30,21 +31,24 @@ class Upgrade(StopFault, frozen=True, tag="upgrade"):
         assert controls.versions is not None
         if any(isinstance(fault, Upgrade) for fault in active):
             raise NoTarget("another node is changing its version")
-        order, current = (
-            controls.versions.known_versions()[:: self.direction],
-            controls.versions.node_versions(),
-        )
-        if (behind := min(current.values(), key=order.index)) == order[-1]:
+
+        order = controls.versions.known_versions()[:: self.direction]
+        current = controls.versions.node_versions()
+        behind = min(current.values(), key=order.index)
+        if behind == order[-1]:
             raise NoTarget(f"all nodes run {behind}")
         return [node for node, version in current.items() if version == behind]
 
     async def inject_node(self, node: NodeId, controls: Controls) -> Evidence:
         assert controls.versions is not None
         order = controls.versions.known_versions()[:: self.direction]
-        if (old := controls.versions.node_versions()[node]) == order[-1]:
+        old = controls.versions.node_versions()[node]
+        if old == order[-1]:
             raise FaultFailed(f"it already runs {old}")
+
         ending = await controls.nodes.terminate(node)
-        controls.versions.set_version(node, new := order[order.index(old) + 1])
+        new = order[order.index(old) + 1]
+        controls.versions.set_version(node, new)
         return Evidence("; ".join(filter(None, (f"from {old} to {new}", ending))), effect=True)
 
 

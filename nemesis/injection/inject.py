@@ -97,21 +97,24 @@ async def inject(
         fault = for_client_quorum(fault, controls.names)
 
     # Asking for the leader takes time, which a fault at an event does not have.
-    leader = await controls.nodes.leader() if trigger_node is None or _needs_leader(fault) else None
+    leader = None
+    if trigger_node is None or _needs_leader(fault):
+        leader = await controls.nodes.leader()
     sources = await _sources(fault, controls)
     damaged = controls.disks.damaged_nodes()
     view = ClusterView(
-        controls.names,
-        leader if controls.reports_leader else sole_writer,
-        rng,
-        sources,
-        controls.roles,
-        trigger_node,
-        damaged,
-        controls.reports_leader or sole_writer is not None,
-        _victims(controls, leader, active, released),
+        nodes=controls.names,
+        leader=leader if controls.reports_leader else sole_writer,
+        rng=rng,
+        sources=sources,
+        roles=controls.roles,
+        trigger_node=trigger_node,
+        damaged=damaged,
+        reports_leader=controls.reports_leader or sole_writer is not None,
+        victims=_victims(controls, leader, active, released),
     )
     outage = Outage.of(((other.fault, other.nodes) for other in active), controls.nodes.starting())
+
     links: frozenset[Link] = frozenset()
     on_start()
     match fault:
@@ -131,6 +134,7 @@ async def inject(
             effects = [Evidence(await heal_all(controls))]
         case _:
             assert_never(fault)
+
     merged = merge_evidence(effects)
     return InjectedFault(
         fault=fault,
@@ -150,6 +154,7 @@ def _victims(
     active: Collection[InjectedFault],
     released: Collection[NodeId],
 ) -> dict[Victim, Collection[NodeId]]:
+    """Return the nodes that each of the targets which depend on other faults may stand for."""
     cut_off = Outage.of((other.fault, other.nodes) for other in active).unavailable
     indexes = {
         node: index
@@ -215,6 +220,7 @@ async def undo(injected: InjectedFault, controls: Controls) -> Evidence:
             evidence = Evidence()
         case _:
             assert_never(fault)
+
     if evidence.effect is not None:
         return evidence
     # If the fault never took effect, the reason for that is more useful than "restarted n0".
@@ -244,11 +250,13 @@ async def heal_all(controls: Controls) -> str:
         await _collect_error(controls.disks.cancel_crash(node), errors)
     for node in controls.names:
         await _collect_error(controls.nodes.resume(node), errors)
+
     controls.nodes.start_blockers.clear()
     await _collect_error(controls.nodes.start(*controls.names), errors)
     if controls.custom is not None:
         messages.append(await _collect_error(controls.custom.end_faults(), errors))
     messages.append(await _collect_error(controls.members.readmit(controls.names), errors))
+
     if errors:
         raise ExceptionGroup("some faults could not be undone", errors)
     return "; ".join(filter(None, messages))

@@ -21,7 +21,9 @@ from hearsay.system_under_test.programs.processes.child import UnexpectedExit
 from hearsay.system_under_test.programs.processes.errors import ProcessFailed
 
 READMIT_TIMEOUT_S: Final = 15.0
+"""How long failed attempts to add removed nodes back are repeated."""
 TRANSFER_TIMEOUT_S: Final = 5.0
+"""How long a transfer of leadership waits for another leader, by default."""
 TRANSFER_QUEUE_S: Final = 1.0
 """A transfer waits for the previous one until that has taken this long; then it fails."""
 _RETRY_INTERVAL_S: Final = 0.25
@@ -125,10 +127,11 @@ class Operator(NodeHooks):
 
     async def remove(self, node: NodeId) -> Evidence:
         removed = [other for other, is_certain in self.removed.items() if is_certain]
-        if node in removed or len(removed) == len(self._nodes.all) - 1:
-            raise FaultFailed(
-                f"{node} is {'removed already' if node in removed else 'the last member'}"
-            )
+        if node in removed:
+            raise FaultFailed(f"{node} is removed already")
+        if len(removed) == len(self._nodes.all) - 1:
+            raise FaultFailed(f"{node} is the last member")
+
         self.removed[node] = False  # A request whose answer is lost may still be carried out.
         evidence = await self._change_membership("remove_node", node, f"{node} was removed")
         self.removed[node] = bool(evidence.effect)
@@ -137,25 +140,31 @@ class Operator(NodeHooks):
     async def readmit(self, nodes: Collection[NodeId]) -> str:
         messages = []
         expired = loop_deadline(READMIT_TIMEOUT_S)
-        for node in (node for node in nodes if node in self.removed):
-            while True:
-                evidence = await self._change_membership("add_node", node, f"{node} was added")
-                if (
-                    evidence.effect
-                    or not self.removed[node]
-                    or expired()
-                    or self._guarded.user_error
-                ):
-                    break
-                await pause(_RETRY_INTERVAL_S)
+        for node in nodes:
+            if node not in self.removed:
+                continue
+            evidence = await self._add_with_retries(node, expired)
             messages.append(evidence.description)
-            if evidence.effect:
-                del self.removed[node]
-                if node in self._exited:
-                    self._exited.remove(node)
-                    self._nodes.start_blockers.lift(self, node)
-                    await self._nodes.start(node)
+            if not evidence.effect:
+                continue
+
+            del self.removed[node]
+            if node in self._exited:
+                self._exited.remove(node)
+                self._nodes.start_blockers.lift(self, node)
+                await self._nodes.start(node)
         return "; ".join(messages)
+
+    async def _add_with_retries(self, node: NodeId, expired: Callable[[], bool]) -> Evidence:
+        while True:
+            evidence = await self._change_membership("add_node", node, f"{node} was added")
+            if evidence.effect:
+                return evidence
+            if not self.removed[node]:
+                return evidence  # Its removal may never have happened, so it may be a member.
+            if expired() or self._guarded.user_error:
+                return evidence
+            await pause(_RETRY_INTERVAL_S)
 
     async def start(self, node: NodeId, start: Callable[[], Awaitable[None]]) -> None:
         try:
@@ -205,6 +214,7 @@ class Operator(NodeHooks):
             return evidence
         if before == target:
             return Evidence(f"{target} was the leader already", effect=False)
+
         expired = loop_deadline(self._transfer_timeout_s)
         while (leader := await self._nodes.leader()) in (None, before) and not expired():
             await pause(_LEADER_INTERVAL_S)

@@ -39,10 +39,12 @@ class Outage:
         for fault, nodes in active:
             match fault:
                 case NodeFault():
-                    stopped.update(nodes if fault.silences else ())
-                    removed.update(nodes if fault.removes else ())
-                case LinkFault():
-                    unavailable.update(nodes if fault.silences else ())
+                    if fault.silences:
+                        stopped.update(nodes)
+                    if fault.removes:
+                        removed.update(nodes)
+                case LinkFault() if fault.silences:
+                    unavailable.update(nodes)
                 case _:
                     pass
         return cls(frozenset(stopped), frozenset(unavailable | stopped), frozenset(removed))
@@ -70,28 +72,27 @@ class Outage:
             candidates = [node for node in candidates if node not in self.removed]
         if not candidates:
             raise NoTarget("every node is already unavailable")
-        hit = view.resolve(fault.target, () if is_explicit else candidates)
-        if eligible and not is_explicit and not set(hit.nodes).issubset(eligible):
-            if not (others := [node for node in candidates if node in eligible]):
-                raise NoTarget(
-                    _describe_nodes([*eligible], "next in turn, but already unavailable")
-                )
-            hit = view.resolve(
-                fault.target if isinstance(fault.target, Role) else AnyNode(), others
-            )
+
+        if is_explicit:
+            hit = view.resolve(fault.target)
+        else:
+            hit = _resolve_among_eligible(fault, view, candidates, eligible)
         if fault.damages and view.damaged is not None:
-            hit = _limit_damage(fault, hit, () if is_explicit else candidates, view.damaged, view)
+            substitutes = () if is_explicit else candidates
+            hit = _limit_damage(fault, hit, substitutes, view.damaged, view)
+
         nodes = tuple(node for node in hit.nodes if node in candidates)
         left_out = [node for node in hit.nodes if node not in candidates]
-        note = "; ".join(filter(None, (hit.note, _describe_nodes(left_out, "already unavailable"))))
         if not nodes:
             raise NoTarget(_describe_nodes(left_out, "already unavailable"))
-        if fault.silences and is_explicit:
-            note = "; ".join(filter(None, (note, self.describe_lost_majority(nodes, view))))
-        chosen = ResolvedTarget(nodes, note)
-        return (
-            self._limit_to_minority(chosen, view) if fault.silences and not is_explicit else chosen
-        )
+        note = _join_notes(hit.note, _describe_nodes(left_out, "already unavailable"))
+
+        if not fault.silences:
+            return ResolvedTarget(nodes, note)
+        if is_explicit:
+            note = _join_notes(note, self.describe_lost_majority(nodes, view))
+            return ResolvedTarget(nodes, note)
+        return self._limit_to_minority(ResolvedTarget(nodes, note), view)
 
     def describe_lost_majority(self, nodes: Iterable[NodeId], view: ClusterView) -> str:
         """Return a note for the journal if a new fault on ``nodes`` leaves no working majority.
@@ -100,7 +101,10 @@ class Outage:
         a majority remains, or if the new fault is the only one that puts members out of action.
         """
         hit = frozenset(nodes)
-        for members in (group - self.removed for group in view.by_role.groups if group & hit):
+        for group in view.by_role.groups:
+            if group.isdisjoint(hit):
+                continue
+            members = group - self.removed
             before = self.unavailable & members
             if before and len(before | (hit & members)) > _tolerated_failures(members):
                 out = _describe_nodes(sorted(before), "already unavailable")
@@ -118,13 +122,31 @@ class Outage:
         if budget <= 0:
             out = _describe_nodes(others, "already unavailable")
             raise NoTarget(f"{out}; hitting another node would leave no majority")
+
         chosen = view.rng.sample(members, budget)
         nodes = tuple(node for node in hit.nodes if node in chosen or node not in members)
         note = (
             "some nodes were spared to keep a majority:"
             f" {_describe_nodes(others, 'already unavailable')}"
         )
-        return ResolvedTarget(nodes, "; ".join(filter(None, (hit.note, note))))
+        return ResolvedTarget(nodes, _join_notes(hit.note, note))
+
+
+def _resolve_among_eligible(
+    fault: NodeFault, view: ClusterView, candidates: Sequence[NodeId], eligible: Collection[NodeId]
+) -> ResolvedTarget:
+    """Resolve the target; if that gives a node whose turn it is not, choose one whose turn it is.
+
+    For example, "upgrade the leader" hits another node if only that still runs the old version.
+    """
+    hit = view.resolve(fault.target, candidates)
+    if not eligible or set(hit.nodes).issubset(eligible):
+        return hit
+
+    others = [node for node in candidates if node in eligible]
+    if not others:
+        raise NoTarget(_describe_nodes([*eligible], "next in turn, but already unavailable"))
+    return view.resolve(fault.target if isinstance(fault.target, Role) else AnyNode(), others)
 
 
 def _tolerated_failures(group: Collection[str]) -> int:
@@ -146,17 +168,17 @@ def _limit_damage(
     """
     groups = view.by_role.groups
     budget_min = 1 if len(groups) == 1 or isinstance(fault.target, Named | Role) else 0
-    spared: list[NodeId] = []
+    must_keep_data: list[NodeId] = []
     for group in groups:
         budget = max(budget_min, minority_size(len(group))) - len(group.intersection(damaged))
         undamaged = [node for node in hit.nodes if node in group and node not in damaged]
-        spared += undamaged[max(0, budget) :]
-    if not spared:
+        must_keep_data += undamaged[max(0, budget) :]
+    if not must_keep_data:
         return hit
-    substitutes = [node for node in others if node in damaged and node not in hit.nodes]
-    chosen = {*hit.nodes, *view.rng.sample(substitutes, min(len(spared), len(substitutes)))} - {
-        *spared
-    }
+
+    available = [node for node in others if node in damaged and node not in hit.nodes]
+    substitutes = view.rng.sample(available, min(len(must_keep_data), len(available)))
+    chosen = {*hit.nodes, *substitutes}.difference(must_keep_data)
     note = f"damage stays on {' and '.join(sorted({*damaged, *chosen})) or 'other roles'}"
     if not chosen:
         raise NoTarget(f"{note}, because a majority of nodes must keep their data")
@@ -164,5 +186,12 @@ def _limit_damage(
 
 
 def _describe_nodes(nodes: Sequence[NodeId], state: str) -> str:
-    """Return "n0 is <what>" or "n0 and n2 are <what>"; return "" if there are no nodes."""
-    return f"{' and '.join(nodes)} {'is' if len(nodes) == 1 else 'are'} {state}" if nodes else ""
+    """Return "n0 is <state>" or "n0 and n2 are <state>"; return "" if there are no nodes."""
+    if not nodes:
+        return ""
+    verb = "is" if len(nodes) == 1 else "are"
+    return f"{' and '.join(nodes)} {verb} {state}"
+
+
+def _join_notes(*notes: str) -> str:
+    return "; ".join(filter(None, notes))

@@ -157,10 +157,10 @@ class Catalogue:
             if kind not in supported:
                 by_reason[self.explain_unsupported(kind, nodes)].append(kind)
             elif not self._are_default(supported[kind]):
-                damages = isinstance(supported[kind][0], DamageFault)
-                by_reason[_ON_REQUEST + ", or needs Files(tolerates_damage=...)" * damages].append(
-                    kind
-                )
+                reason = _ON_REQUEST
+                if isinstance(supported[kind][0], DamageFault):
+                    reason += ", or needs Files(tolerates_damage=...)"
+                by_reason[reason].append(kind)
         return dict(by_reason)
 
     def check(self, schedule: Schedule) -> None:
@@ -190,10 +190,12 @@ class Catalogue:
             fault.name in FAULT_KINDS or fault.name not in self.kinds
         ):
             return "name", f"the system has no fault {fault.name!r} of its own"
+
         for name in fault.__struct_fields__:
             if isinstance(target := getattr(fault, name), Role) and target.name not in self.roles:
                 problem = not_one_of(target.name, (*TARGETS_BY_NAME, *self.roles))
                 return name, f'{problem}. To name nodes, write a list, such as ["n0"]'
+
         reason = self.unsupported_reason(fault)
         if self.is_forbidden(fault):
             raise EnvironmentFailure(f"{kind_of(fault)}: {reason}")

@@ -166,15 +166,22 @@ def templates_of(
     name: str, nodes: Sequence[NodeId], kinds: Mapping[str, FaultKind]
 ) -> list[FaultTemplate]:
     """Return the templates of a kind or variant for which ``nodes`` are enough; perhaps none."""
-    if (templates := kinds[name].templates) is not None:
-        return [it for it in templates(nodes) if all(_fits(one, nodes) for one in faults_of([it]))]
+    factory = kinds[name].templates
+    if factory is not None:
+        return [template for template in factory(nodes) if _fits(template, nodes)]
+
     kind = without_variant(name)
     # A fault that is the only usual variant of its kind bears the kind's name: "kill".
-    return [it for it in templates_of(kind, nodes, kinds) if names_in([it]) in ((name,), (kind,))]
+    return [
+        template
+        for template in templates_of(kind, nodes, kinds)
+        if names_in([template]) in ((name,), (kind,))
+    ]
 
 
-def _fits(fault: Fault, nodes: Sequence[NodeId]) -> bool:
-    return isinstance(fault, HealAll) or fault.nodes_min <= len(nodes)
+def _fits(template: FaultTemplate, nodes: Sequence[NodeId]) -> bool:
+    faults = faults_of([template])
+    return all(isinstance(fault, HealAll) or fault.nodes_min <= len(nodes) for fault in faults)
 
 
 def without_variant(name: str) -> str:
@@ -204,7 +211,8 @@ def is_default_variant(name: str) -> bool:
 def unknown_kind_message(name: str, known: Collection[str]) -> str:
     """Return the message for a ``name`` that is not among the ``known`` kinds and variants."""
     kinds = dict.fromkeys(map(without_variant, known))
-    if siblings := [it for it in known if it.startswith(f"{without_variant(name)}:")]:
+    siblings = [other for other in known if other.startswith(f"{without_variant(name)}:")]
+    if siblings:
         return not_one_of(name, siblings)
     if not did_you_mean(name, kinds) and (suggestion := did_you_mean(name, known)):
         return f"{name!r} is unknown; {suggestion}"
@@ -223,9 +231,9 @@ def steps_of(template: FaultTemplate, at_ns: int, duration_ns: int) -> Sequence[
 
 def stays_active(template: FaultTemplate, fault: Fault) -> bool:
     """Return whether the plan decides how long ``fault`` lasts; a series ends its own faults."""
-    return not isinstance(template, FaultSeries) or (
-        not template.repeats and fault == template.faults[-1]
-    )
+    if not isinstance(template, FaultSeries):
+        return True
+    return not template.repeats and fault == template.faults[-1]
 
 
 def faults_of(templates: Iterable[FaultTemplate]) -> tuple[Fault, ...]:
@@ -266,12 +274,12 @@ def _on_nodes(fault: Callable[[Target], Fault]) -> TemplateFactory:
 
 
 def _rolling_upgrades(nodes: Sequence[NodeId]) -> Sequence[FaultTemplate]:
-    return [_series(2_000, 0, *[Upgrade(AnyNode())] * len(nodes))]
+    return [_series([Upgrade(AnyNode())] * len(nodes), period_ms=2_000)]
 
 
 def _rollbacks(nodes: Sequence[NodeId]) -> Sequence[FaultTemplate]:
     return [
-        _series(2_000, 0, *[Upgrade(AnyNode())] * count, *[Downgrade(AnyNode())] * count)
+        _series([Upgrade(AnyNode())] * count + [Downgrade(AnyNode())] * count, period_ms=2_000)
         for count in sorted({1, len(nodes)})
     ]
 
@@ -280,8 +288,8 @@ def _on_links(fault: Callable[[Target], Fault]) -> TemplateFactory:
     return fixed_templates(fault(Leader()), fault(AnyNode()), fault(All()))
 
 
-def _series(period_ms: int, active_ms: int, *faults: Fault) -> FaultSeries:
-    return FaultSeries(faults=faults, period_ns=period_ms * MS, active_ns=active_ms * MS)
+def _series(faults: Sequence[Fault], *, period_ms: int, active_ms: int = 0) -> FaultSeries:
+    return FaultSeries(faults=tuple(faults), period_ns=period_ms * MS, active_ns=active_ms * MS)
 
 
 def _single_node_targets(nodes: Sequence[NodeId]) -> list[Target]:
@@ -290,13 +298,15 @@ def _single_node_targets(nodes: Sequence[NodeId]) -> list[Target]:
 
 def _crash_loops(nodes: Sequence[NodeId]) -> Sequence[FaultTemplate]:
     victims: list[Target] = [Leader(), *_single_node_targets(nodes)]
-    return [_series(1_200, 0, *[Kill(target)] * 3) for target in victims]
+    return [_series([Kill(target)] * 3, period_ms=1_200) for target in victims]
 
 
 def _rolling(nodes: Sequence[NodeId]) -> Sequence[FaultTemplate]:
+    targets = _single_node_targets(nodes)
     return [
-        _series(1_500, active_ms, *(fault(target) for target in _single_node_targets(nodes)))
-        for fault, active_ms in ((Terminate, 0), (Kill, 0), (Pause, 1_000))
+        _series([Terminate(target) for target in targets], period_ms=1_500),
+        _series([Kill(target) for target in targets], period_ms=1_500),
+        _series([Pause(target) for target in targets], period_ms=1_500, active_ms=1_000),
     ]
 
 
@@ -318,7 +328,9 @@ def _ms(time_ms: int) -> Nanos:
 
 _VERY_SLOW: Final = Slow(_ms(300), _ms(200), Distribution.PARETO)
 _SLOW_CLOSES: Final = tuple(
-    _series(600, 1_500, SlowCloseConnections(All(), _ms(late_ms)), Kill(target))
+    _series(
+        [SlowCloseConnections(All(), _ms(late_ms)), Kill(target)], period_ms=600, active_ms=1_500
+    )
     for target, late_ms in ((Leader(), 2_000), (Follower(), 2_000), (AnyNode(), 300))
 )
 _CALL_FAULTS: Final = tuple(
@@ -328,7 +340,7 @@ _CALL_FAULTS: Final = tuple(
 )
 _CONSTRAINED_ELECTION: Final = FaultSeries(
     # The first two faults make a follower miss entries, whether it pulls them or the leader pushes
-    # them. It still hears the others, so it has no news left to get when it becomes the hub.
+    # them. It still hears the others, so it has nothing left to learn when it becomes the hub.
     faults=(OneWay(Follower(), All()), Shun(Held()), Hub(Held(), isolates_leader=True)),
     period_ns=400 * MS,
     active_ns=3_000 * MS,  # With usual time-outs, it is a candidate by the time that it is heard.
@@ -338,11 +350,13 @@ _RESTARTS: Final = (Terminate(Leader()), Kill(Leader()), Kill(Follower()))
 _CRASHES: Final = tuple(
     # The first crash comes before an ordinary write, because that loses data without a power loss.
     _series(
-        2_400,
-        600,
-        CrashAt(Leader(), CrashMoment.BEFORE_WRITE, count),
-        CrashAt(Leader(), CrashMoment.RARE),
-        CrashAt(AnyNode(), CrashMoment.RARE),
+        [
+            CrashAt(Leader(), CrashMoment.BEFORE_WRITE, count),
+            CrashAt(Leader(), CrashMoment.RARE),
+            CrashAt(AnyNode(), CrashMoment.RARE),
+        ],
+        period_ms=2_400,
+        active_ms=600,
     )
     for count in (1, 2, 3)
 )
@@ -452,7 +466,7 @@ FAULT_KINDS: Final[Mapping[str, FaultKind]] = {
     ),
     "kill:restart": FaultKind(
         "processes are ended and immediately restarted",
-        fixed_templates(*(_series(1_500, 0, fault) for fault in _RESTARTS)),
+        fixed_templates(*(_series([fault], period_ms=1_500) for fault in _RESTARTS)),
     ),
     "kill:loop": FaultKind("one node is killed again after each restart", _crash_loops),
     "kill:rolling": FaultKind("all nodes are restarted or paused in turn", _rolling),
@@ -556,7 +570,7 @@ FAULT_KINDS: Final[Mapping[str, FaultKind]] = {
     ),
     "membership:storm": FaultKind(
         "leadership is transferred again and again",
-        fixed_templates(*(_series(500, 0, fault) for fault in _TRANSFERS)),
+        fixed_templates(*(_series([fault], period_ms=500) for fault in _TRANSFERS)),
     ),
     "upgrade": FaultKind(
         "nodes are restarted with the system's next version, one at a time",

@@ -29,8 +29,9 @@ def _why_not_simulated(fault: Fault) -> str | None:
         return "the simulator damages files only by flipping a bit of its choice"
     if isinstance(fault, LinkConditionFault) and isinstance(fault.condition, ByteCondition):
         return "simulated messages have no bytes"
-    reason = fault.unsupported_reason(at_syscalls=False) if isinstance(fault, CrashAt) else None
-    return reason and f"the simulator {reason}"
+    if isinstance(fault, CrashAt) and (reason := fault.unsupported_reason(at_syscalls=False)):
+        return f"the simulator {reason}"
+    return None
 
 
 CRASHES_AT_STEPS: Final = FaultKind(

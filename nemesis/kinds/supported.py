@@ -5,7 +5,7 @@ from __future__ import annotations
 import inspect
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from functools import cache
+from functools import cache, partial
 from typing import Final
 
 from hearsay.base.errors import BadInput
@@ -93,50 +93,64 @@ def catalogue_of(system: System) -> Catalogue:
         return next((table[need] for need in table if need in _requirements(fault)), _METHODS)
 
     @cache
-    def probe(chosen: Mechanism) -> str | None:
+    def machine_reason(chosen: Mechanism) -> str | None:
         return chosen.unsupported_reason()
 
     def system_reason(fault: Fault) -> str | None:
         reason = next((missing[need] for need in _requirements(fault) if need in missing), None)
         if reason is None and isinstance(fault, CrashAt):
             reason = fault.unsupported_reason(at_syscalls=True)
-        return reason and f"{type(system).__name__} {reason}"
-
-    def is_default(fault: Fault) -> bool:
-        if isinstance(fault, Partition | FlappingPartition) and not overrides(system, "command"):
-            # Nodes that run elsewhere seldom talk to each other through the proxies.
-            return overrides(system, "cut") and getattr(fault, "how", CUT) == CUT
-        return _OPT_IN.isdisjoint(_requirements(fault))
-
-    def tolerates_damage(fault: Fault) -> bool:
-        # ``WipeDisk`` is the only damage without ``how``.
-        return getattr(fault, "how", "wipe") in system.files.tolerated
+        return f"{type(system).__name__} {reason}" if reason else None
 
     methods = fault_methods(system)
-    custom = {name: _custom_kind(name, each) for name, each in methods.items()}
-    # A class attribute can declare a kind that is made of stock faults.
-    for name, member in inspect.getmembers(type(system), lambda it: isinstance(it, FaultKind)):
-        custom[name.replace("_", "-")] = member
     catalogue = Catalogue(
-        kinds={**FAULT_KINDS, **custom},
+        kinds={**FAULT_KINDS, **_own_kinds(system, methods)},
         roles=tuple(system.roles),
-        unsupported_reason=lambda fault: system_reason(fault) or probe(mechanism(fault)),
-        is_forbidden=lambda fault: not system_reason(fault) and bool(probe(mechanism(fault))),
-        is_default=is_default,
+        unsupported_reason=lambda fault: system_reason(fault) or machine_reason(mechanism(fault)),
+        is_forbidden=lambda fault: (
+            not system_reason(fault) and bool(machine_reason(mechanism(fault)))
+        ),
+        is_default=partial(_is_default, system),
         reports_leader=knows_leader(system),
         unsupported_triggers=_unsupported_triggers(system),
         log_events=tuple(system.logs.events),
         mechanism=lambda fault: mechanism(fault).name,
-        tolerates=tolerates_damage,
+        tolerates=partial(_tolerates_damage, system),
         allows_noop_partitions=isinstance(system.messages, MaelstromNetwork),
     )
-    for name, each in methods.items():
-        where = f"--system: @fault {name} ({defined_at(each.method)})"
-        if name in _RESERVED_NAMES or name.replace("-", "_") in MEMBERS:
-            raise BadInput(f"{where}: a stock fault or a member of System has this name; rename it")
-        if (error := catalogue.fault_error(Custom(parse_target(each.target), name))) is not None:
-            raise BadInput(f"{where}: {': '.join(error)}")
+    for name, method in methods.items():
+        _check_fault_method(name, method, catalogue)
     return catalogue
+
+
+def _own_kinds(system: System, methods: Mapping[str, FaultMethod]) -> dict[str, FaultKind]:
+    kinds = {name: _custom_kind(name, method) for name, method in methods.items()}
+    # A class attribute can declare a kind that is made of stock faults.
+    for name, member in inspect.getmembers(type(system)):
+        if isinstance(member, FaultKind):
+            kinds[name.replace("_", "-")] = member
+    return kinds
+
+
+def _is_default(system: System, fault: Fault) -> bool:
+    if isinstance(fault, Partition | FlappingPartition) and not overrides(system, "command"):
+        # Nodes that run elsewhere seldom talk to each other through the proxies.
+        return overrides(system, "cut") and getattr(fault, "how", CUT) == CUT
+    return _OPT_IN.isdisjoint(_requirements(fault))
+
+
+def _tolerates_damage(system: System, fault: Fault) -> bool:
+    # ``WipeDisk`` is the only damage without ``how``.
+    return getattr(fault, "how", "wipe") in system.files.tolerated
+
+
+def _check_fault_method(name: str, method: FaultMethod, catalogue: Catalogue) -> None:
+    where = f"--system: @fault {name} ({defined_at(method.method)})"
+    if name in _RESERVED_NAMES or name.replace("-", "_") in MEMBERS:
+        raise BadInput(f"{where}: a stock fault or a member of System has this name; rename it")
+    error = catalogue.fault_error(Custom(parse_target(method.target), name))
+    if error is not None:
+        raise BadInput(f"{where}: {': '.join(error)}")
 
 
 def _mechanisms(system: System) -> Mapping[object, Mechanism]:
@@ -162,6 +176,10 @@ def _mechanisms(system: System) -> Mapping[object, Mechanism]:
 
 def _missing_requirements(system: System) -> Mapping[object, str]:
     """Return why ``system`` lacks each capability, class of faults or condition that it lacks."""
+    return {**_missing_capabilities(system), **_missing_link_support(system)}
+
+
+def _missing_capabilities(system: System) -> dict[object, str]:
     missing: dict[object, str] = {}
     methods: dict[Capability, tuple[str, ...]] = {
         Capability.MEMBERSHIP: ("add_node", "remove_node"),
@@ -171,13 +189,20 @@ def _missing_requirements(system: System) -> Mapping[object, str]:
         missing[Capability.UPGRADE] = 'needs versions = ("OLD", "NEW") for that'
     if not system.allows_downgrade:
         missing[Capability.DOWNGRADE] = "needs allows_downgrade = True for that"
+
     if not overrides(system, "command"):
+        # Hearsay has no processes to work on, so it can only call the system's methods.
         local = (Capability.TERMINATE, Capability.UPGRADE, *_OPT_IN)
         missing |= dict.fromkeys(local, "runs outside Hearsay")
         methods |= {Capability.KILL: ("kill", "start"), Capability.PAUSE: ("pause", "resume")}
     for capability, names in methods.items():
         if not all(overrides(system, name) for name in names):
             missing[capability] = f"needs {' and '.join(f'{name}()' for name in names)} for that"
+    return missing
+
+
+def _missing_link_support(system: System) -> dict[object, str]:
+    missing: dict[object, str] = {}
     if isinstance(system.messages, MaelstromNetwork):
         missing |= dict.fromkeys((ResetConnections, *NEED_CONNECTIONS), NO_CONNECTIONS)
     elif uses_hosts(system):

@@ -67,7 +67,7 @@ class Schedule(Struct, frozen=True, kw_only=True):
     3. There are at most ``STEPS_MAX`` faults, and all have ended by ``TIME_MAX_NS``.
 
     Raises:
-        MalformedSchedule: A law is broken.  The message names the step (from 0) and the field.
+        MalformedSchedule: A rule is broken.  The message names the step (from 0) and the field.
     """
 
     schema_version: int = SCHEMA_VERSION
@@ -82,6 +82,7 @@ class Schedule(Struct, frozen=True, kw_only=True):
             raise MalformedSchedule(
                 f"steps: there are {found:,}, but at most {limit:,} are allowed"
             )
+
         began_ns = ended_ns = 0
         for number, step in enumerate(self.steps):
             if step.at_ns < began_ns:
@@ -224,11 +225,8 @@ def fault_mismatch(fault: Fault, nodes: Sequence[NodeId]) -> tuple[str, str] | N
         return "kind", f"{needed}; this run has {len(nodes)}"
     for name in fault.__struct_fields__:
         target = getattr(fault, name)
-        unknown = (
-            [node for node in target.nodes if node not in nodes]
-            if isinstance(target, Named)
-            else []
-        )
-        if unknown:
-            return name, not_one_of(unknown[0], nodes)
+        if isinstance(target, Named):
+            for node in target.nodes:
+                if node not in nodes:
+                    return name, not_one_of(node, nodes)
     return None

@@ -1,4 +1,4 @@
-"""Triggers: what a fault waits for, if it strikes at an event instead of at a time."""
+"""Triggers: what a fault waits for, if it begins at an event instead of at a time."""
 
 from __future__ import annotations
 
@@ -35,9 +35,9 @@ class TriggerEvent:
             return f"{self.node} logged {self.subject.strip()[:LINE_MAX_CHARS]!r}"
         if self.kind is ChangesFile:
             return f"{self.node} changed {self.subject}"
-        return (
-            f"{self.node} {'became the leader' if self.kind is BecomesLeader else 'was restarted'}"
-        )
+        if self.kind is BecomesLeader:
+            return f"{self.node} became the leader"
+        return f"{self.node} was restarted"
 
 
 class _Trigger(Struct, frozen=True, kw_only=True, tag_field="event", forbid_unknown_fields=True):
@@ -160,7 +160,8 @@ class LeaderTracker:
 
     def record_restart(self, node: NodeId) -> None:
         """Note a restart; if ``node`` was the leader and leads again, it was elected again."""
-        self._has_restarted |= node == self._leader
+        if node == self._leader:
+            self._has_restarted = True
 
     def is_new(self, leader: NodeId) -> bool:
         """Record who leads, and return whether that is a change; the first leader seen is not."""

@@ -78,22 +78,25 @@ class DurableCopy:
         return self._next_update_s <= now_s
 
     def update(self, now_s: float) -> None:
+        """Copy the file's present content, except for the pages that syncs skip."""
         with self._open() as fd:
+            # A page that was written again is no longer skipped.
             self._skipped_pages = {
-                at: it for at, it in self._skipped_pages.items() if _read_page(fd, at) == it
+                at: page for at, page in self._skipped_pages.items() if _read_page(fd, at) == page
             }
             on_disk = {at: _read_page(self._copy_fd, at) for at in self._skipped_pages}
             cost_bytes = max(_COST_MIN_BYTES, inodes.mirror(fd, self._copy_fd))
         size = os.fstat(self._copy_fd).st_size
         for at, page in on_disk.items():
             inodes.write_at(self._copy_fd, page[: max(0, size - at)], at)
+
         self._next_update_s = max(self._next_update_s, now_s - BURST_S) + cost_bytes / BYTES_PER_S
         self.is_stale, self._intact_until = False, None
 
     def fail_sync(self) -> None:
         """Let later syncs skip the pages that are unsynced now."""
         self.copy_completed_writes()
-        if self._may_skip and not self.is_stale:  # If it is, nobody knows which ones these are.
+        if self._may_skip and not self.is_stale:  # A stale copy cannot tell which are unsynced.
             with self._open() as fd:
                 pages = {at - at % PAGE_BYTES for at in self._dirty_sectors(fd)}
                 self._skipped_pages |= {at: _read_page(fd, at) for at in pages}
@@ -114,21 +117,23 @@ class DurableCopy:
         """Note a write that is about to be made."""
         self.copy_completed_writes(call.tid)
         if span.is_durable and self._intact_until is not None:
+            # This write also makes the earlier change of the file's size durable.
             os.ftruncate(self._copy_fd, os.fstat(self.pin_fd).st_size)
             self._copy_range(range(self._intact_until, _END))
             self._intact_until = None
+
         covered = range(span.start, span.start + span.length)
         if span.whence == "unknown":
             covered = range(_END)
         elif span.whence == "end" or (span.whence == "position" and self._in_flight):
             covered = range(span.start, _END)  # Another write may get in first, and shift it.
             self._in_flight = {
-                it: range(extent.start, _END) for it, extent in self._in_flight.items()
+                other: range(extent.start, _END) for other, extent in self._in_flight.items()
             }
-        for at in [
-            at for at in self._skipped_pages if covered.start - PAGE_BYTES < at < covered.stop
-        ]:
-            del self._skipped_pages[at]
+
+        for at in list(self._skipped_pages):
+            if covered.start - PAGE_BYTES < at < covered.stop:  # The page is written again.
+                del self._skipped_pages[at]
         if span.is_durable and call.is_aio:
             self._queued.append(covered)
         elif span.is_durable:
@@ -139,7 +144,8 @@ class DurableCopy:
 
         ``idle_thread`` is making another call, so its earlier ones have returned.
         """
-        for call in [it for it in self._in_flight if it.tid == idle_thread or it.has_returned()]:
+        done = [call for call in self._in_flight if call.tid == idle_thread or call.has_returned()]
+        for call in done:
             self._copy_range(self._in_flight.pop(call))
 
     def roll_back(self, path: Path, torn: Tearing, rng: random.Random) -> Loss | None:
@@ -149,21 +155,25 @@ class DurableCopy:
                 self._copy_range(covered)
             if _is_always_synced(fd):
                 return None
+
             cut, synced_size = self._intact_until, os.fstat(self._copy_fd).st_size
             if torn and cut is not None and cut < synced_size and rng.choice((True, False)):
                 # The truncation may reach the disk before any new data.
                 os.ftruncate(self._copy_fd, cut)
                 synced_size = cut
+
             size = os.fstat(fd).st_size
             changed = list(self._dirty_sectors(fd))
             if not changed and size == synced_size:
                 return None
+
+            # Add the surviving sectors to the copy, and then replace the file's content by it.
             survivors = choose_survivors(changed, synced_size, torn, rng)
             for offset in survivors:
                 inodes.write_at(self._copy_fd, os.pread(fd, SECTOR_BYTES, offset), offset)
             os.ftruncate(self._copy_fd, surviving_size(synced_size, size, survivors))
             inodes.mirror(self._copy_fd, fd)
-        return Loss(len(changed) - len(survivors), len(changed))
+        return Loss(lost_sectors=len(changed) - len(survivors), unsynced_sectors=len(changed))
 
     def close(self) -> None:
         os.close(self.pin_fd)

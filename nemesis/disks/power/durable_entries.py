@@ -26,9 +26,11 @@ class DurableEntries:
     def __init__(self, root: Path) -> None:
         self._root = root
         self._pins: dict[Inode, int] = {}
+        """A descriptor for each inode that was seen, which keeps it alive if it is deleted."""
         self._durable: _Listings = {}
         self._listings_at_stop: _Listings = {}
         self._sync_groups: dict[Inode, frozenset[Inode]] = {}
+        """For each directory, those that renames have linked with it; they are synced together."""
 
     def __contains__(self, inode: Inode) -> bool:
         """Return whether a power loss may bring the file back, even if it has no name now."""
@@ -85,6 +87,8 @@ class DurableEntries:
         undone = set()
         present = {}
         originals = {}
+
+        # First remove the entries that were not synced, children before their parents.
         for path, status in reversed(walk(self._root).items()):
             is_file = not stat.S_ISDIR(status.st_mode)
             if self._survives(status, wanted.get(path)) or (is_file and not is_data_file(path)):
@@ -95,12 +99,16 @@ class DurableEntries:
             elif not any(path.iterdir()):
                 path.rmdir()
                 undone.add(path)
+
+        # Then bring back those whose deletion or renaming was not synced.
         mounted = mount_points_under(self._root)
         for path, inode in wanted.items():
+            # A path behind a link or a mount may be somebody else's.
             is_foreign = path.parent.resolve() != path.parent or mounted & set(path.parents)
             if not os.path.lexists(path) and path.parent.is_dir() and not is_foreign:
                 self._recreate(self._pins[inode], path, present.get(inode))
-                present[inode], originals[inode_of(path.lstat())] = path, inode
+                present[inode] = path
+                originals[inode_of(path.lstat())] = inode
                 undone.add(path)
         return sorted(undone), originals
 

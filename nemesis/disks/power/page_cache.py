@@ -194,30 +194,40 @@ class PageCache:
         originals: Mapping[Inode, Inode] = {}
         if self._entries is not None:
             undone, originals = self._entries.roll_back(self._is_data_file)
+
         losses: dict[Path, Loss | None] = {}
-        skipped = defaultdict(list)
-        for path, found, is_shared in self._files():
+        skipped = defaultdict(list)  # The files that keep their unsynced data, by the reason.
+        for path, found, has_name_outside in self._files():
             inode = originals.get(found, found)
             if inode not in self._copies:
                 if path in self._data_files:
                     skipped[self._copy_errors.get(inode, _UNSEEN)].append(path)
-            elif is_shared or self.is_stale(inode):
-                skipped[_SHARED if is_shared else _STALE].append(path)
+            elif has_name_outside:
+                skipped[_SHARED].append(path)
+            elif self.is_stale(inode):
+                skipped[_STALE].append(path)
             else:
                 losses[path] = self._copies[inode].roll_back(path, torn, rng)
+        for reason, path in self._out_of_reach(others):
+            skipped[reason].append(path)
+
+        evidence = self._evidence(losses, undone, skipped)
+        self.close()
+        return evidence
+
+    def _out_of_reach(self, others: Collection[Path]) -> Iterator[tuple[str, Path]]:
+        """Yield (reason, file) for what the node has written where no rollback was even tried."""
         shared = self._directory.with_name(SHARED_DIRECTORY)
         for path in sorted(self._data_files & self._outside):
             is_covered = self._is_in_directory(path) or any(map(path.is_relative_to, others))
             if path.exists() and not is_covered:
                 is_shared = path.is_relative_to(shared) and shared != self._directory
-                skipped[_STILL_POWERED if is_shared else _OUTSIDE].append(path)
-        if not self._data_files:
+                yield _STILL_POWERED if is_shared else _OUTSIDE, path
+
+        if not self._data_files:  # Perhaps the globs miss the files that hold the data.
             for path in sorted(filter(self._is_written, walk(self._directory))):
                 if path.name != LOG_FILE and not self._is_data_file(path):
-                    skipped[_NOT_NAMED].append(path)
-        evidence = self._evidence(losses, undone, skipped)
-        self.close()
-        return evidence
+                    yield _NOT_NAMED, path
 
     def close(self) -> None:
         """Count everything as durable, and free the copies.  The node must be dead."""
@@ -273,7 +283,7 @@ class PageCache:
         return status.st_size, status.st_mtime_ns
 
     def _files(self) -> Iterator[tuple[Path, Inode, bool]]:
-        """Yield each chosen file once, and whether it has a name elsewhere, too."""
+        """Yield each data file once, with its inode, and whether it has a name elsewhere, too."""
         found = walk(self._directory)
         names = defaultdict(list)
         for path in sorted(found):
@@ -289,12 +299,12 @@ class PageCache:
         undone: Sequence[Path],
         skipped: Mapping[str, Sequence[Path]],
     ) -> Evidence:
+        """Describe the loss.  ``losses`` has ``None`` for a file that was wholly synced."""
         lost = {path: loss for path, loss in losses.items() if loss is not None}
-        hit = [
-            path
-            for path in sorted(lost, key=lambda path: -lost[path].lost_sectors)
-            if lost[path].lost_sectors
-        ]
+        hit = [path for path in lost if lost[path].lost_sectors]
+        hit.sort(key=lambda path: lost[path].lost_sectors, reverse=True)
+        resized = [path for path in lost if not lost[path].lost_sectors]
+
         parts = []
         if hit:
             count = sum(loss.lost_sectors for loss in lost.values())
@@ -302,10 +312,12 @@ class PageCache:
             parts.append(
                 f"lost {count:,} of {unsynced:,} unsynced sectors of {self._format_paths(hit)}"
             )
-        if resized := [path for path in lost if not lost[path].lost_sectors]:
+        if resized:
             parts.append(f"lost the new size of {self._format_paths(resized)}")
         if undone:
             parts.append(f"lost the changes to the names {self._format_paths(undone)}")
+
+        # The fault has taken effect if it reached some data, and missed none (rule 4).
         reached = self._data_files & {*losses, *undone}
         missed = self._data_files.intersection(chain.from_iterable(skipped.values()))
         if not parts:
@@ -320,13 +332,14 @@ class PageCache:
         parts += [
             f"kept {self._format_paths(paths)} ({reason})" for reason, paths in skipped.items()
         ]
+
         advice = OUTSIDE_ADVICE if _OUTSIDE in skipped else ""
         node = self._directory.name
         lost_paths = dict.fromkeys([*hit, *resized, *undone])
         return Evidence(
             f"{node} {', and '.join(parts)}{advice}",
-            bool(reached and not missed),
-            tuple((node, self._relative_name(path)) for path in lost_paths),
+            effect=bool(reached) and not missed,
+            lost_files=tuple((node, self._relative_name(path)) for path in lost_paths),
             outside_files=tuple(map(self._relative_name, skipped.get(_OUTSIDE, ()))),
         )
 
@@ -336,8 +349,6 @@ class PageCache:
 
     def _format_paths(self, paths: Sequence[Path]) -> str:
         named = ", ".join(map(self._relative_name, paths[:_LISTED_FILES_MAX]))
-        return named + (
-            f" and {len(paths) - _LISTED_FILES_MAX:,} more"
-            if len(paths) > _LISTED_FILES_MAX
-            else ""
-        )
+        if len(paths) > _LISTED_FILES_MAX:
+            return f"{named} and {len(paths) - _LISTED_FILES_MAX:,} more"
+        return named

@@ -10,7 +10,7 @@ import threading
 from pathlib import Path
 from typing import Final
 
-from hearsay.nemesis.disks.power.power_loss import PowerSupply
+from hearsay.nemesis.disks.power.power_supply import PowerSupply
 from hearsay.system_under_test.interface.settings import Files
 
 

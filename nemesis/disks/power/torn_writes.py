@@ -23,12 +23,15 @@ def choose_survivors(
     """
     if not torn or len(changed) <= 1:
         return ()
+
     count = rng.randrange(1, len(changed))
     if torn == "prefix" or (torn is True and rng.choice((True, False))):
         return changed[:count]
     chosen = sorted(rng.sample(changed, count))
     if torn == "sectors":
         return chosen
+
+    # Keep any of the overwritten sectors, but of the appended ones only the first (rule 2).
     overwritten = [offset for offset in chosen if offset + SECTOR_BYTES <= synced_size]
     appended = [offset for offset in changed if offset + SECTOR_BYTES > synced_size]
     return overwritten + appended[: count - len(overwritten)]

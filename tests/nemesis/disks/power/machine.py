@@ -14,7 +14,7 @@ from typing import Any
 from hearsay import Files
 from hearsay.nemesis.conditions import FailingSync, Tearing
 from hearsay.nemesis.disks.faulty_disk import FaultyDisk
-from hearsay.nemesis.disks.power.power_loss import PowerSupply
+from hearsay.nemesis.disks.power.power_supply import PowerSupply
 from hearsay.nemesis.evidence import Evidence
 from hearsay.nemesis.supervisor.bpf import Trap
 from hearsay.nemesis.supervisor.handler import Decision, Handler, SyscallResult

@@ -198,6 +198,7 @@ class PowerSupply:
             return SyscallResult(errno.ENOSYS)
         if call.name in WRITES and not (self._tracks_writes or call.has_sync_flag):
             return None
+
         with self._lock:
             self._cache.find_created()
             try:
@@ -208,7 +209,8 @@ class PowerSupply:
                     self._record(request)
             except PermissionError:
                 # A caller that was killed meanwhile has no memory, and forbids looking, too.
-                self._was_denied_access |= "VmSize" in call.read_proc("status")
+                if "VmSize" in call.read_proc("status"):
+                    self._was_denied_access = True
         return None
 
     def _must_wait(self, call: SystemCall) -> bool:
@@ -217,37 +219,46 @@ class PowerSupply:
         One more is let through to a file whose copy is behind: it makes the copy exact.
         """
         if call.name in WRITES:
-            return (status := call.fstat()) is not None and call.write_span(
-                status.st_size
-            ).is_durable
+            status = call.fstat()
+            return status is not None and call.write_span(status.st_size).is_durable
         return call.name in SYNCS and not any(map(self._cache.is_stale, self._synced_by(call)))
 
     def _record(self, call: SystemCall) -> None:
-        cache = self._cache
         if call.name in SYNCS:
             self._record_sync(call)
         elif call.descriptor is not None:
             if (status := call.fstat()) is not None:
                 self._record_change(call, status)
         elif call.name in (*RENAMES, *_LINKS):
-            if call.paths[1:]:
-                old, new = map(Path, call.paths[:2])
-                cache.rename_or_link(old, new, is_rename=call.name in RENAMES)
-                if (shared := self._shared) and new.is_relative_to(shared.directory):
-                    with shared._lock:  # noqa: SLF001  It is of this class.
-                        cache.hand_over(old, shared._cache)  # noqa: SLF001
+            self._record_new_name(call)
         else:
-            flags = os.O_TRUNC if call.name == "truncate" else call.open_flags()
-            self._tracks_writes |= bool(flags & os.O_DSYNC)  # O_SYNC includes this bit.
-            for path in map(Path, call.paths):
-                if flags & _WRITE_FLAGS:
-                    cache.open(path, creates=bool(flags & os.O_CREAT))
-                if flags & _WRITE_FLAGS and path.is_relative_to(parent := self.directory.parent):
+            self._record_open(call)
+
+    def _record_new_name(self, call: SystemCall) -> None:
+        if len(call.paths) < 2:
+            return
+        old, new = map(Path, call.paths[:2])
+        self._cache.rename_or_link(old, new, is_rename=call.name in RENAMES)
+        if (shared := self._shared) and new.is_relative_to(shared.directory):
+            with shared._lock:  # noqa: SLF001  It is of this class.
+                self._cache.hand_over(old, shared._cache)  # noqa: SLF001
+
+    def _record_open(self, call: SystemCall) -> None:
+        """Note an ``open``, or a ``truncate``, which counts as an ``open`` with O_TRUNC."""
+        flags = os.O_TRUNC if call.name == "truncate" else call.open_flags()
+        if flags & os.O_DSYNC:  # O_SYNC includes this bit.
+            self._tracks_writes = True
+
+        for path in map(Path, call.paths):
+            if flags & _WRITE_FLAGS:
+                self._cache.open(path, creates=bool(flags & os.O_CREAT))
+                parent = self.directory.parent
+                if path.is_relative_to(parent):
                     self.opened_beside.add(parent.joinpath(*path.relative_to(parent).parts[:1]))
-                if flags & os.O_TRUNC and (status := try_lstat(path)) is not None:
-                    self._record_change(call, status)
-                if flags & os.O_DIRECT and (status := try_lstat(path)) is not None:
-                    cache.change(inode_of(status), DurableCopy.stop_skipping_pages)
+            if flags & os.O_TRUNC and (status := try_lstat(path)) is not None:
+                self._record_change(call, status)
+            if flags & os.O_DIRECT and (status := try_lstat(path)) is not None:
+                self._cache.change(inode_of(status), DurableCopy.stop_skipping_pages)
 
     def _record_sync(self, call: SystemCall) -> None:
         cache = self._cache
@@ -256,6 +267,7 @@ class PowerSupply:
         if self._unnotified_fds and (call.pid(), call.descriptor) in self._unnotified_fds:
             for inode in synced:
                 cache.change(inode, DurableCopy.stop_skipping_pages)
+
         self._note_synced(synced)
         cache.sync(synced, force=self._is_failing or self._syncs_fail)
         if self._syncs_file_system(call):
@@ -266,6 +278,7 @@ class PowerSupply:
     def _record_change(self, call: SystemCall, status: os.stat_result) -> None:
         if not stat.S_ISREG(status.st_mode):
             return
+
         _, second, third, *_ = call.arguments
         update: Callable[[DurableCopy], None]
         match call.name:
@@ -277,18 +290,16 @@ class PowerSupply:
                 update = partial(DurableCopy.write, call=call, span=span)
             case "mmap" | "fcntl" | "fadvise64":
                 update = DurableCopy.stop_skipping_pages
-            case "fallocate" if second & ~_FALLOC_FL_KEEP_SIZE:
+            case "fallocate" if second & ~_FALLOC_FL_KEEP_SIZE:  # fallocate(fd, mode, offset, ...)
                 update = partial(DurableCopy.resize, intact_until=third)
             case "fallocate":
                 update = DurableCopy.resize
             case name:
                 size = second if name in ("truncate", "ftruncate") else 0
-                shrinks = size < status.st_size
-                update = (
-                    partial(DurableCopy.resize, intact_until=size)
-                    if shrinks
-                    else DurableCopy.resize
-                )
+                update = DurableCopy.resize
+                if size < status.st_size:
+                    update = partial(DurableCopy.resize, intact_until=size)
+
         if call.name != "fcntl" or second == fcntl.F_SETFL:
             self._cache.change(inode_of(status), update)
 
@@ -322,7 +333,10 @@ class PowerSupply:
                 path.match("n*.jsonl") or path.suffix == ASSERTIONS_SUFFIX
             )
             return not is_ours and not _SCRATCH.search(str(path))
-        links = (link for link, it in walk(self.directory).items() if stat.S_ISLNK(it.st_mode))
+
+        # A file outside counts if the node's directory has a link to it that the globs match.
+        entries = walk(self.directory).items()
+        links = (link for link, status in entries if stat.S_ISLNK(status.st_mode))
         targets = ((link, Path(os.path.realpath(link))) for link in links)
         return any(
             self._is_data_file(link / path.relative_to(target))
