@@ -51,9 +51,8 @@ class DeadlineHandler:
     """The supervisor's handler for the calls that wait until a clock shows a certain time."""
 
     traps: Final = (
-        Trap("futex")
-        .if_argument_has(1, 8)
-        .if_argument_has(3),  # The commands from 8 on, if they have a time-out.
+        # Of futex, only the commands from 8 on, and only if they have a time-out.
+        Trap("futex").if_argument_has(1, bits=8).if_argument_has(3),
         Trap("clock_nanosleep"),
         *(
             Trap(name).if_argument_has(1, _TIMER_ABSTIME)
@@ -96,6 +95,7 @@ class DeadlineHandler:
                 return self._set_timer(call)
             case _:
                 pass
+
         if not all(map(self._is_accurate, _clocks_of_deadline(call))):
             call.side_effect = SideEffect(
                 f"it gave {call.name} a deadline while its clock was wrong, and Hearsay cannot"
@@ -117,19 +117,23 @@ class DeadlineHandler:
         now = self._clocks.read(time.CLOCK_MONOTONIC)
         if now is None or self._is_never_early(now, duration_ns):
             return None
-        return _TimedWait(call, self._clocks, time.CLOCK_MONOTONIC, now.node_ns + duration_ns).poll(
-            is_held=False
-        )
+        wait = _TimedWait(call, self._clocks, time.CLOCK_MONOTONIC, now.node_ns + duration_ns)
+        return wait.poll(is_held=False)
 
     def _wait(self, call: SystemCall, clock: int, deadline_ns: int) -> Decision:
         if (now := self._clocks.read(clock)) is None:
             return None
+
+        # The kernel can do the waiting if the clock is right, and no fault can begin in time to
+        # make the wait end at the wrong moment. A wall clock may jump when its lease ends.
         left_ns = deadline_ns - now.node_ns
-        kernel_can_wait = (
-            left_ns <= now.steady_ns if clock in WALL_CLOCKS else self._is_never_early(now, left_ns)
-        )
+        if clock in WALL_CLOCKS:
+            kernel_can_wait = left_ns <= now.steady_ns
+        else:
+            kernel_can_wait = self._is_never_early(now, left_ns)
         if kernel_can_wait and self._is_accurate(clock):
             return None
+
         word = self._futex_word(call) if call.name == "futex" else None
         if word and self._thread_counts[word.pid] >= MANY_THREADS and self._is_accurate(clock):
             return None
@@ -154,7 +158,9 @@ class DeadlineHandler:
             return None
         if deadline_ns <= min(now.node_ns, now.true_ns) and not _read_timespec_ns(call, new):
             return None  # It fires once and at once, by either clock.
-        true_ns = max(1, now.true_ns + (deadline_ns - now.node_ns) * PPM // (PPM + now.drift_ppm))
+
+        true_left_ns = (deadline_ns - now.node_ns) * PPM // (PPM + now.drift_ppm)
+        true_ns = max(1, now.true_ns + true_left_ns)  # A deadline of 0 would disarm the timer.
         new_value = call.read(new, TIMESPEC.size) + TIMESPEC.pack(*divmod(true_ns, SECOND))
         old_value = ctypes.create_string_buffer(len(new_value))
         if (timerfd := call.duplicate()) is None:
@@ -188,6 +194,7 @@ class _TimedWait:
         self._word = word
 
     def poll(self, *, is_held: bool = True) -> Decision:
+        """Answer the call if its wait is over, and else hold it a little longer."""
         call, word = self._call, self._word
         if word and self._has_changed(word):
             return SyscallResult(errno.EAGAIN)
@@ -195,7 +202,9 @@ class _TimedWait:
         assert now is not None
         if (left_ns := self._deadline_ns - now.node_ns) <= 0:
             return SyscallResult(errno.ETIMEDOUT if word else 0)
+
         if is_held and _has_pending_signal(call):
+            # An interrupted relative sleep reports the time that is left, if the caller wants it.
             if not word and not call.arguments[1] & _TIMER_ABSTIME and call.arguments[3]:
                 call.write(call.arguments[3], TIMESPEC.pack(*divmod(left_ns, SECOND)))
             return SyscallResult(errno.EINTR)

@@ -89,7 +89,7 @@ class Deviation:
                 case Strobing():
                     period = (now_ns - active.since_ns) // condition.period_ns
                     jumps_ns.append(active.since_ns + (period + 1) * condition.period_ns)
-                    if period % 2:
+                    if period % 2:  # The clock is right in every second period.
                         continue
                     wall_ns += condition.offset_ns
                 case _:

@@ -77,7 +77,7 @@ class LeasedTime:
 
     traps: Final = (
         Trap("arch_prctl"),
-        # A program need not use the vDSO for every reading.  The stub's own calls are spared.
+        # A program need not use the vDSO for every reading.  The stub's own calls are not trapped.
         Trap("clock_gettime").unless_argument_is(2, REQUEST_LEASE),
         Trap("gettimeofday").if_argument_has(0),
         Trap("time"),
@@ -109,6 +109,7 @@ class LeasedTime:
             _apply_patch(self._patch, call)
         if request != REQUEST_LEASE:
             return None
+
         granted, _ = self._grant_lease()
         if granted.ppm < 0:
             call.side_effect = _EARLY_TIMEOUTS
@@ -124,16 +125,24 @@ class LeasedTime:
         """Read the node's clock no. ``clock``; return ``None`` for one that faults leave alone."""
         if clock not in WALL_CLOCKS and clock not in MONOTONIC_CLOCKS:
             return None
-        (lease, now_ns), origin = self._grant_lease(), self._origins_ns[clock]
+        lease, now_ns = self._grant_lease()
+        origin = self._origins_ns[clock]
         node_ns = lease.node_time_ns(now_ns, is_wall=clock in WALL_CLOCKS)
-        return ClockReading(origin + node_ns, origin + now_ns, lease.ppm, lease.until_ns - now_ns)
+        return ClockReading(
+            node_ns=origin + node_ns,
+            true_ns=origin + now_ns,
+            drift_ppm=lease.ppm,
+            steady_ns=lease.until_ns - now_ns,
+        )
 
     def _emulate_clock_read(self, call: SystemCall) -> SyscallResult | None:
         first, second, *_ = call.arguments
         clock = first & 0xFFFF_FFFF if call.name == "clock_gettime" else time.CLOCK_REALTIME
         if (reading := self.read(clock)) is None:
             return None
+
         seconds, nanoseconds = divmod(reading.node_ns, SECOND)
+        # For each call, what it writes to each address; gettimeofday also gives a time zone.
         results = {
             "clock_gettime": {second: TIMESPEC.pack(seconds, nanoseconds)},
             "gettimeofday": {first: TIMESPEC.pack(seconds, nanoseconds // 1000), second: bytes(8)},

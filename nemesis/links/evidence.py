@@ -86,11 +86,12 @@ def evidence_of(condition: Condition, deltas: Sequence[Mapping[str, int]]) -> Ev
 
 def describe_counts(deltas: Sequence[Mapping[str, int]]) -> str:
     """Describe the counts of several links in one text: "dropped 812 bytes on 4 links"."""
-    parts = [
-        f"{verb} {format_count(sum(amounts), noun)} on {format_count(len(amounts), 'link')}"
-        for name, verb, noun in _COUNTER_PHRASES
-        if (amounts := [counts[name] for counts in deltas if counts.get(name)])
-    ]
+    parts = []
+    for name, verb, noun in _COUNTER_PHRASES:
+        amounts = [counts[name] for counts in deltas if counts.get(name)]
+        if amounts:
+            links = format_count(len(amounts), "link")
+            parts.append(f"{verb} {format_count(sum(amounts), noun)} on {links}")
     return ", ".join(parts) or "nothing was dropped, delayed or broken"
 
 

@@ -112,7 +112,7 @@ class LinkLayer(ABC):
         )
         self._active.append(active)
         if isinstance(condition, Flapping):
-            self._flap(active, condition, 0)
+            self._flap(active, condition, period=0)
         else:
             self._begin(self._states_of(links), condition)
 
@@ -137,7 +137,7 @@ class LinkLayer(ABC):
         Return an ``Evidence`` that says how many connections were broken.
         """
         broken = self._reset(self._states_of(links))
-        return Evidence(f"broke {format_count(broken, 'connection')}", broken > 0)
+        return Evidence(f"broke {format_count(broken, 'connection')}", effect=broken > 0)
 
     async def heal(self) -> str:
         """Lift all conditions; return a summary of what happened since the last ``heal``."""
@@ -170,15 +170,20 @@ class LinkLayer(ABC):
         if active.timer is None:
             self._end(self._states_of(active.links), active.condition)
             return
+
+        # Only a flapping condition has a timer, and all that it imposes is a cut.
         active.timer.cancel()
         if active.is_cut:
             self._end(self._states_of(active.links), CUT)
 
     def _flap(self, active: _ActiveCondition, flapping: Flapping, period: int) -> None:
         """Cut or restore flapping links as the given period requires; schedule the next period."""
-        if (is_cut := flapping.cuts_in(period)) != active.is_cut:
-            active.is_cut = is_cut
-            (self._begin if is_cut else self._end)(self._states_of(active.links), CUT)
+        was_cut, active.is_cut = active.is_cut, flapping.cuts_in(period)
+        if active.is_cut and not was_cut:
+            self._begin(self._states_of(active.links), CUT)
+        elif was_cut and not active.is_cut:
+            self._end(self._states_of(active.links), CUT)
+
         active.timer = asyncio.get_running_loop().call_later(
             flapping.period_ns / 1e9, self._flap, active, flapping, period + 1
         )

@@ -34,6 +34,7 @@ _CHUNKS_PER_S: Final = 50
 """A throttled link passes data in pieces, sized so that this many pass per second."""
 _CHUNK_MIN_BYTES: Final = 512
 _SPLITS_MAX: Final = 6
+"""A message is split at no more than this many places, and mostly at few."""
 
 
 class LinkCounts(Struct):
@@ -155,52 +156,60 @@ class LinkState:
         return True
 
     def _recompute(self) -> None:
+        """Derive the attributes that the traffic depends on from the list of conditions."""
+        self._clear_effects()
+        for condition in self._conditions:
+            self._add_effect(condition)
+
+        if self.bytes_per_s:
+            self.chunk_max_bytes = max(
+                _CHUNK_MIN_BYTES, min(READ_MAX_BYTES, self.bytes_per_s // _CHUNKS_PER_S)
+            )
+            self.buffer_max_bytes = max(_CHUNK_MIN_BYTES, min(BUFFER_MAX_BYTES, self.bytes_per_s))
+        else:
+            self.chunk_max_bytes, self.buffer_max_bytes = READ_MAX_BYTES, BUFFER_MAX_BYTES
+            self._free_at_s = 0.0
+
+        self.is_passthrough = not (
+            self.cut or self._slow or self.bytes_per_s or self.split_s or self._truncate_probability
+        )
+
+    def _clear_effects(self) -> None:
         self.cut = self.half_open = False
         self._slow: tuple[Slow, ...] = ()
         self.slow_close_s = self.split_s = self._truncate_probability = 0.0
         self.bytes_per_s = 0
         self.connections_max: int | None = None
         self.call_conditions: tuple[Lossy | RpcFault, ...] = ()
-        refused = False
-        for condition in self._conditions:
-            match condition:
-                case Cut():
-                    self.cut = True
-                case Refusing():
-                    refused = True
-                case ConnectionLimit(connections_max=limit):
-                    self.connections_max = min(limit, self.connections_max or limit)
-                case Slow():
-                    self._slow += (condition,)
-                case Throttled(bytes_per_s=rate):
-                    self.bytes_per_s = min(self.bytes_per_s or rate, rate)
-                case HalfOpen():
-                    self.half_open = True
-                case SlowClose(latency_ns=latency_ns):
-                    self.slow_close_s += latency_ns / 1e9
-                case Splitting(latency_ns=latency_ns):
-                    self.split_s = max(self.split_s, latency_ns / 1e9)
-                case ConnectionCut(probability=probability):
-                    self._truncate_probability = max(self._truncate_probability, probability)
-                case Lossy() | RpcFault():
-                    self.call_conditions += (condition,)
-                case Flapping():
-                    pass  # ``LinkLayer`` imposes and lifts a ``Cut`` in turns.
-                case _:
-                    assert_never(condition)
-        if refused:
-            self.connections_max = 0
-        if not self.bytes_per_s:
-            self._free_at_s = 0.0
-        self.chunk_max_bytes, self.buffer_max_bytes = READ_MAX_BYTES, BUFFER_MAX_BYTES
-        if self.bytes_per_s:
-            self.chunk_max_bytes = max(
-                _CHUNK_MIN_BYTES, min(READ_MAX_BYTES, self.bytes_per_s // _CHUNKS_PER_S)
-            )
-            self.buffer_max_bytes = max(_CHUNK_MIN_BYTES, min(BUFFER_MAX_BYTES, self.bytes_per_s))
-        self.is_passthrough = not (
-            self.cut or self._slow or self.bytes_per_s or self.split_s or self._truncate_probability
-        )
+
+    def _add_effect(self, condition: Condition) -> None:
+        """Combine ``condition`` with the others: latencies add up, and the tightest limit wins."""
+        match condition:
+            case Cut():
+                self.cut = True
+            case Refusing():
+                self.connections_max = 0
+            case ConnectionLimit(connections_max=limit):
+                so_far = self.connections_max
+                self.connections_max = limit if so_far is None else min(so_far, limit)
+            case Slow():
+                self._slow += (condition,)
+            case Throttled(bytes_per_s=rate):
+                self.bytes_per_s = min(self.bytes_per_s or rate, rate)
+            case HalfOpen():
+                self.half_open = True
+            case SlowClose(latency_ns=latency_ns):
+                self.slow_close_s += latency_ns / 1e9
+            case Splitting(latency_ns=latency_ns):
+                self.split_s = max(self.split_s, latency_ns / 1e9)
+            case ConnectionCut(probability=probability):
+                self._truncate_probability = max(self._truncate_probability, probability)
+            case Lossy() | RpcFault():
+                self.call_conditions += (condition,)
+            case Flapping():
+                pass  # ``LinkLayer`` imposes and lifts a ``Cut`` in turns.
+            case _:
+                assert_never(condition)
 
     @property
     def may_delay(self) -> bool:
@@ -237,7 +246,8 @@ class LinkState:
 
     def close_delay_s(self, now_s: float) -> float:
         """Return for how many seconds to hide from the receiver that the sender has just closed."""
-        self.counts.closes_delayed += bool(self.slow_close_s)
+        if self.slow_close_s:
+            self.counts.closes_delayed += 1
         return self.delay_s(0, now_s) + self.slow_close_s
 
     @property

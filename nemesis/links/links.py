@@ -50,14 +50,7 @@ class Links:
             await self._firewall.impose(links, condition)
             return
         if _between_nodes(links) and not self._layer.has_peer_traffic:
-            has_proxies = isinstance(self._layer, ProxyLayer)
-            raise IneffectiveFault(
-                "the nodes never contacted each other through Hearsay's"
-                f" {'proxies' if has_proxies else 'network'}, so it cannot cut their links;"
-                " configure them with the addresses from Node.address_of() or Node.peers"
-                + (f"; or else {USE_HOSTS}; {DECLARE_PORTS}" if has_proxies else "")
-                + "; if your clients coordinate the nodes, declare Clients(smart=True)"
-            )
+            raise _no_peer_traffic_error(has_proxies=isinstance(self._layer, ProxyLayer))
         await self._layer.impose(links, condition)
         self._bypasses.begin(links, condition)
 
@@ -116,6 +109,16 @@ class Links:
     def is_cut_off_from_quorum(self, node: str) -> bool:
         """Return whether the clients run the quorum, and cannot reach ``node`` at present."""
         return self._layer.is_cut(Link(CLIENTS, node)) and self.is_client_quorum()
+
+
+def _no_peer_traffic_error(*, has_proxies: bool) -> IneffectiveFault:
+    carrier = "proxies" if has_proxies else "network"
+    other_remedies = f"; or else {USE_HOSTS}; {DECLARE_PORTS}" if has_proxies else ""
+    return IneffectiveFault(
+        f"the nodes never contacted each other through Hearsay's {carrier}, so it cannot cut their"
+        " links; configure them with the addresses from Node.address_of() or Node.peers"
+        f"{other_remedies}; if your clients coordinate the nodes, declare Clients(smart=True)"
+    )
 
 
 def _between_nodes(links: Collection[Link]) -> bool:

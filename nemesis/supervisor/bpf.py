@@ -25,7 +25,10 @@ _LOW_BITS: Final = 0xFFFF_FFFF
 
 
 class _ArgumentTest(NamedTuple):
-    """Argument no. ``argument`` has one of the bits of ``value``; or else: is not ``value``."""
+    """A test of the argument with the index ``argument``.
+
+    With ``is_mask``, it must have one of the bits of ``value``; otherwise it must not be ``value``.
+    """
 
     argument: int
     value: int
@@ -47,7 +50,7 @@ class Trap:
         return Trap(self.name, (*self.tests, _ArgumentTest(argument, bits, is_mask=True)))
 
     def unless_argument_is(self, argument: int, value: int) -> Trap:
-        """Spare the calls whose argument no. ``argument`` is ``value``."""
+        """Do not trap the calls whose argument no. ``argument`` is ``value``."""
         return Trap(self.name, (*self.tests, _ArgumentTest(argument, value, is_mask=False)))
 
     def matches(self, arguments: Sequence[int]) -> bool:
@@ -70,11 +73,11 @@ def compile_filter(traps: Iterable[Trap], architecture: Architecture) -> bytes:
     It also reports every call of a 32-bit program: those have other numbers, and would otherwise
     escape in silence.
     """
-    notify, allow = (
-        _instruction(_BPF_RET, _SECCOMP_RET_USER_NOTIF),
-        _instruction(_BPF_RET, _SECCOMP_RET_ALLOW),
-    )
+    notify = _instruction(_BPF_RET, _SECCOMP_RET_USER_NOTIF)
+    allow = _instruction(_BPF_RET, _SECCOMP_RET_ALLOW)
     load_number = _instruction(_BPF_LD, _NR_OFFSET)
+
+    # First come the tests for 32-bit programs: another architecture, or the numbers of x32.
     program = [
         _instruction(_BPF_LD, _ARCH_OFFSET),
         _instruction(_BPF_JEQ, architecture.audit_arch, jt=1),
@@ -84,6 +87,9 @@ def compile_filter(traps: Iterable[Trap], architecture: Architecture) -> bytes:
         _instruction(_BPF_JEQ, _X32_SYSCALL_BIT, jf=1),
         notify,
     ]
+
+    # Each trap is a block of tests that ends in ``notify``; a test that fails jumps past its block.
+    # A block is built from its end, so that the length of each jump is known.
     for trap in dict.fromkeys(traps):
         if trap.name not in architecture.numbers:
             continue

@@ -85,7 +85,7 @@ def unsupported_reason() -> str | None:
         except ProbeCrashed:
             if (reason := _refusal()) is None:
                 raise
-    return reason and f"this machine allows no supervisor of system calls: {reason}"
+    return f"this machine allows no supervisor of system calls: {reason}" if reason else None
 
 
 def _run_probe() -> str | None:
@@ -107,6 +107,7 @@ def _run_probe() -> str | None:
         raise ProbeCrashed("a trapped call of the supervisor's trial did not return") from error
     finally:
         supervisor.close()
+
     if failures:
         raise ProbeCrashed(f"the supervisor failed in its trial: {failures[0]!r}") from failures[0]
     if result.returncode:

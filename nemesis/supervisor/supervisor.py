@@ -36,6 +36,7 @@ from hearsay.system_under_test.programs.processes.syscalls import native_archite
 _CLOSE: Final = b"close"
 _MESSAGE_MAX_BYTES: Final = 32
 _BATCH_MAX: Final = 64
+"""The most calls of one listener that are decided before the held calls get their turn."""
 LOAD_MAX: Final = 1 / 3
 """A supervisor that works for a greater share of the time slows its node down severely."""
 SCAN_MIN_NS: Final = 1 * MS
@@ -87,7 +88,9 @@ class Supervisors(NodeHooks):
     def possible_cause(self, node: NodeId) -> str:
         """Say what its supervisor has lately done to ``node`` that it need not survive; or ""."""
         side_effect = self._supervisors[node].side_effect if node in self._supervisors else ""
-        return side_effect and f"Hearsay may have caused the trouble of {node}: {side_effect}"
+        if not side_effect:
+            return ""
+        return f"Hearsay may have caused the trouble of {node}: {side_effect}"
 
     def describe_overload(self) -> str:
         """Say which node has lately been slowed down by its supervisor; mostly ""."""
@@ -123,7 +126,9 @@ class Supervisor:
         self._on_failure = on_failure
         self._has_failed = False
         self._clock = RunClock()
+
         self._chains: dict[str, list[tuple[Handler, list[Trap]]]] = {}
+        """For each system call, the handlers that trap it, each with its traps for that call."""
         self._signals = SignalHandlers()
         handlers = (*handlers, self._signals)
         traps = [(handler, tuple(handler.traps)) for handler in handlers]
@@ -135,9 +140,11 @@ class Supervisor:
         self.filter: Final = compile_filter(
             (*wanted, Trap("seccomp").if_argument_has(0, FINAL_CALL)), native_architecture()
         )
+
         self._side_effect = (0, "")
         """Until when the side effect that lasts longest may matter, and its description."""
         self._load = (0, 0.0)
+        """When ``load`` was last updated, and its value then."""
         self._last_call_ns = 0
         self._scan_due_ns = math.inf
         self._inbox, self._channel = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
@@ -191,6 +198,7 @@ class Supervisor:
         due_ns = min([self._scan_due_ns, *(held.due_ns for held in self._held)])
         wait_ms = None if due_ns == math.inf else max(0.0, due_ns - self._clock.now()) / 1e6
         ready = self._poll.poll(wait_ms)
+
         began_ns = self._clock.now()
         for descriptor, events in ready:
             if (listener := self._listeners.get(descriptor)) is None:
@@ -202,10 +210,12 @@ class Supervisor:
                 self._held = [held for held in self._held if held.listener is not listener]
             else:
                 self._drain(listener)
+
         if self._held:
             self._release_due(math.inf if self._has_failed else self._clock.now())
         if self._scan_due_ns <= self._clock.now():
             self._scan_futexes()
+
         now_ns = self._clock.now()
         self._load = (now_ns, min(1.0, self.load + (now_ns - began_ns) / SIDE_EFFECT_WINDOW_NS))
         return True
@@ -237,9 +247,9 @@ class Supervisor:
         """Pass on the held calls that are due at ``now_ns``."""
         due = [held for held in self._held if held.due_ns <= now_ns]
         self._held = [held for held in self._held if held.due_ns > now_ns]
-        for _, then, listener, cookie, call, handler_index, _ in due:
-            if listener.is_pending(cookie):
-                self._decide(listener, cookie, call, handler_index, then)
+        for held in due:
+            if held.listener.is_pending(held.cookie):
+                self._decide(held.listener, held.cookie, held.call, held.handler_index, held.then)
 
     def _scan_futexes(self) -> None:
         """Pass on the calls whose words have changed, with one system call for each process."""
@@ -247,6 +257,7 @@ class Supervisor:
         for index, held in enumerate(self._held):
             if held.futex is not None:
                 watched.setdefault(held.futex.pid, {})[index] = held.futex
+
         for words in watched.values():
             parts = [(word.address, len(word.value)) for word in words.values()]
             values = BytesIO()
@@ -255,6 +266,7 @@ class Supervisor:
             for index, word in words.items():
                 if values.read(len(word.value)) != word.value:
                     self._held[index] = self._held[index]._replace(due_ns=0)
+
         now_ns = self._clock.now()
         interval_ns = min(max(SCAN_MIN_NS, (now_ns - self._last_call_ns) // 4), SCAN_MAX_NS)
         self._release_due(now_ns)
@@ -273,16 +285,18 @@ class Supervisor:
         if call.name == COMPAT_SYSCALL:
             reason = "it runs a 32-bit program; use a 64-bit build"
             self._fail(ProcessControlError(f"cannot supervise {self._node}: {reason}"))
+
         try:
             if not self._has_failed:
                 decision = first()
                 chain = self._chains.get(call.name, [])
                 while decision is None and handler_index < len(chain):
-                    (handler, traps), handler_index = chain[handler_index], handler_index + 1
+                    handler, traps = chain[handler_index]
+                    handler_index += 1
                     if any(trap.matches(call.arguments) for trap in traps):
                         decision = handler.handle(call)
         except OSError as error:
-            if listener.is_pending(cookie):
+            if listener.is_pending(cookie):  # Otherwise the caller was killed, which explains it.
                 remedy = f"; {ACCESS_REMEDY}" if isinstance(error, PermissionError) else ""
                 reason = f"cannot supervise {call.name} of {self._node}: {error}{remedy}"
                 self._fail(ProcessControlError(reason))
@@ -290,6 +304,7 @@ class Supervisor:
             self._fail(error)
         self._record_side_effect(call.side_effect)
         call.side_effect = None
+
         if isinstance(decision, Hold):
             due_ns = self._clock.now() + decision.seconds * 1e9
             self._held.append(

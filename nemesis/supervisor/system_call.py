@@ -233,11 +233,13 @@ class SystemCall:
         length = signed[_LENGTH_ARGUMENT.get(self.name, 2)]
         if "writev" in self.name:
             length = sum(count for _, count in self._iovecs())
+
+        # The text begins like "pos: 512 flags: 0100002", and the flags are octal.
         _, position, _, flags, *_ = self.read_proc(f"fdinfo/{self.descriptor}").split()
         is_durable = self.has_sync_flag or bool(int(flags, 8) & os.O_DSYNC)  # O_SYNC includes it.
         if int(flags, 8) & os.O_APPEND or self._rwf_flags & _RWF_APPEND:
             return WriteSpan(size, length, "end", is_durable)
-        if self.name.startswith("pwrite") and signed[3] != -1:
+        if self.name.startswith("pwrite") and signed[3] != -1:  # -1 means the present position.
             return WriteSpan(signed[3], length, "given", is_durable)
         whence: Final = "unknown" if self.name in _LENGTH_ARGUMENT else "position"
         return WriteSpan(int(position), length, whence, is_durable)
@@ -348,7 +350,9 @@ class SystemCall:
             found = [name for _, name in self.mappings() if name]
         else:
             found = [self._resolve(*where) for where in _PATH_ARGUMENTS.get(self.name, ())]
-        found = [path for path in found if path[0] == "/"]
+        found = [path for path in found if path[0] == "/"]  # Leave out sockets and pipes.
+
+        # A caller in a container sees the same files under other paths.
         if found and _read_link(f"/proc/{self.tid}/ns/mnt") != _read_link("/proc/self/ns/mnt"):
             theirs = self.with_proc_access(lambda: _read_file(f"/proc/{self.tid}/mountinfo"))
             ours = _read_file("/proc/self/mountinfo")
@@ -370,17 +374,20 @@ class SystemCall:
         proc_dir = f"/proc/{self.tid}"
         path = root = _read_link(f"{proc_dir}/root").rstrip("/")
         if not name.startswith("/"):
-            dirfd = _AT_FDCWD if dirfd_index is None else self.arguments[dirfd_index]
-            base = "cwd" if (dirfd := ctypes.c_int(dirfd).value) == _AT_FDCWD else f"fd/{dirfd}"
-            path = _read_link(f"{proc_dir}/{base}").rstrip("/")
+            path = _read_link(f"{proc_dir}/{self._base_entry(dirfd_index)}").rstrip("/")
+
         parts = name.rstrip("/").split("/")
         links = 0
         while parts:
             parent = path
             part = parts.pop(0)
             if part in ("", ".", ".."):
-                path = path.rpartition("/")[0] if part == ".." and path != root else path
-            elif (path := f"{parent}/{part}").removeprefix(root) in _PROC_SELF_PATHS:
+                if part == ".." and path != root:
+                    path = path.rpartition("/")[0]
+                continue
+
+            path = f"{parent}/{part}"
+            if path.removeprefix(root) in _PROC_SELF_PATHS:
                 path = proc_dir
             elif (parts or self.name in _FOLLOW_LINKS) and links < _SYMLINKS_MAX:
                 # The links in /proc are not relative to the caller's root.
@@ -388,10 +395,18 @@ class SystemCall:
                 with suppress(OSError):  # It is no link.
                     link_path = path if is_magic else f"{proc_dir}/root{path.removeprefix(root)}"
                     target = _read_link(link_path)
-                    links = links + 1
+                    links += 1
                     parts[:0] = target.split("/")
-                    path = parent if target[0] != "/" else "" if is_magic else root
+                    top = "" if is_magic else root
+                    path = top if target[0] == "/" else parent
         return path or "/"
+
+    def _base_entry(self, dirfd_index: int | None) -> str:
+        """Return the entry in /proc for the directory in which a relative name begins."""
+        if dirfd_index is None:
+            return "cwd"
+        dirfd = ctypes.c_int(self.arguments[dirfd_index]).value
+        return "cwd" if dirfd == _AT_FDCWD else f"fd/{dirfd}"
 
 
 @cache

@@ -105,6 +105,7 @@ class StdioAdapter:
             if not is_sdk_banner((line or previous).decode(errors="replace")):
                 self._reject(str(problem))
             return
+
         if message.src != self._name and not self._has_forwarded:
             assert self._process is not None
             self._has_forwarded = True
@@ -112,6 +113,8 @@ class StdioAdapter:
                 f"{self._name} sends in the name of {message.src}; such messages are delivered,"
                 f" but get the faults of {self._name}'s links"
             )
+
+        # The node has spoken, so it has read its ``init``, and may get other messages.
         backlog, self._backlog = self._backlog, None
         for waiting in backlog or ():
             self._write(waiting)
@@ -143,6 +146,7 @@ class StdioAdapter:
                 f' and "in_reply_to": {msg_id}, but'
                 f" answered {quote(bytes(message.body))}"
             )
+
         self._handshake_step = msg_id
         if msg_id < len(self._handshake):
             self._send_handshake()

@@ -64,8 +64,11 @@ _QUOTE_MAX_BYTES: Final = 200
 
 
 class _InFlight(NamedTuple):
-    """A message under way.  It arrives at the event loop's time ``due_s``, or ``base_due_s`` if
-    the faults of its link end; ``sent_ns`` is on the run's clock."""
+    """A message under way.
+
+    It arrives at the event loop's time ``due_s``, or at ``base_due_s`` if the faults of its link
+    end.  ``sent_ns`` is on the run's clock.
+    """
 
     due_s: float
     message_id: int
@@ -158,15 +161,25 @@ class Router(LinkLayer):
         target = CLIENTS if message.dest in self._clients else message.dest
         if CLIENTS not in {source, target}:  # A slow client would hide anomalies.
             due_s += self._network.sample_latency_s(self._rng)
+
         state = self._states_by_pair.get((source, target))
         message.id = next(self._message_ids)
         flight = _InFlight(
-            due_s, message.id, False, due_s, self._clock.now(), sender, message, state
+            due_s=due_s,
+            message_id=message.id,
+            is_duplicate=False,
+            base_due_s=due_s,
+            sent_ns=self._clock.now(),
+            sender=sender,
+            message=message,
+            link_state=state,
         )
-        if state is not None:
+        if state is None:  # There is no link that a fault could hit.
+            heapq.heappush(self._in_flight, flight)
+        else:
             state.last_sent_s = now_s
-        for copy in (flight,) if state is None else self._apply_faults(flight, state, now_s):
-            heapq.heappush(self._in_flight, copy)
+            for copy in self._apply_faults(flight, state, now_s):
+                heapq.heappush(self._in_flight, copy)
         self._set_timer()
 
     def record_direct(self, sender: str, message: Message) -> None:
@@ -192,22 +205,29 @@ class Router(LinkLayer):
             state.counts.dropped += 1
             self._record_outcome(flight, has_arrived=False)
             return ()
+
         delay_s = state.delay_s(len(flight.message.body), now_s)
-        state.counts.slowed += delay_s > 0
-        state.counts.straggled += action.delay_ns > 0
-        state.counts.repeated += action.copies > 1
+        if delay_s > 0:
+            state.counts.slowed += 1
+        if action.delay_ns > 0:
+            state.counts.straggled += 1
+        if action.copies > 1:
+            state.counts.repeated += 1
+
         due_s = flight.due_s + delay_s + action.delay_ns / 1e9
         return [
             flight._replace(due_s=due_s, is_duplicate=copy > 0) for copy in range(action.copies)
         ]
 
     def _set_timer(self) -> None:
-        if self._in_flight and (
-            self._timer is None or self._in_flight[0].due_s < self._timer.when()
-        ):
-            if self._timer is not None:
-                self._timer.cancel()
-            self._timer = self._loop.call_at(self._in_flight[0].due_s, self._deliver_due)
+        if not self._in_flight:
+            return
+        due_s = self._in_flight[0].due_s
+        if self._timer is not None:
+            if self._timer.when() <= due_s:
+                return  # It fires soon enough.
+            self._timer.cancel()
+        self._timer = self._loop.call_at(due_s, self._deliver_due)
 
     def _deliver_due(self) -> None:
         now_s = self._loop.time()

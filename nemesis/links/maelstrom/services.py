@@ -92,23 +92,35 @@ class SequentialStore:
         """For each key, the times of its last changes, each with a store of only that key."""
         self._now = 0
         self._seen: Counter[str] = Counter()
+        """For each client, the time of the state that it last saw."""
         self._stale_reads: dict[tuple[str, str], tuple[int, int]] = {}
         """For a client and a key: the time of the first stale answer, and how many there were."""
 
     def answer(self, client: str, body: Body) -> dict[str, Any]:
         key = key_of(body)
         versions = self._versions[key]
-        since, stale = self._stale_reads.pop((client, key), (0, 0))
-        seen = max(self._seen[client], versions[0][0], since if stale == STALE_ANSWERS_MAX else 0)
+        stale_since, stale_count = self._stale_reads.pop((client, key), (0, 0))
+        seen = max(self._seen[client], versions[0][0])  # Older versions are forgotten.
+        if stale_count == STALE_ANSWERS_MAX:
+            seen = max(seen, stale_since)
+
+        # Try the request on the state that the client last saw.
         past = next(values for at, values in reversed(versions) if at <= seen)
-        answer = execute(values := dict(past), body)
-        if values != past:
-            answer = execute(values := dict(versions[-1][1]), body)
+        values = dict(past)
+        answer = execute(values, body)
+
+        latest_at, latest = versions[-1]
+        if values != past:  # It is a write, so it must be done again on the latest state.
+            values = dict(latest)
+            answer = execute(values, body)
             seen = self._now = self._now + 1
-            if values != versions[-1][1]:
+            if values != latest:
                 versions.append((seen, values))
-        elif seen < versions[-1][0]:
-            self._stale_reads[client, key] = (since, stale + 1) if seen < since else (self._now, 1)
+        elif seen < latest_at:  # The answer is stale.
+            if seen < stale_since:
+                self._stale_reads[client, key] = (stale_since, stale_count + 1)
+            else:
+                self._stale_reads[client, key] = (self._now, 1)
         self._seen[client] = seen
         return answer
 

@@ -1,6 +1,6 @@
 """A proxied connection: two sockets, and a pipe for each direction, controlled by a ``LinkState``.
 
-A partition cuts links, and the pipes of a cut link drop their bytes.  These laws hold for
+A partition cuts links, and the pipes of a cut link drop their bytes.  These rules hold for
 each direction:
 
 1. Order is kept, and what is delivered is a prefix of what was sent.
@@ -147,12 +147,14 @@ class _Pipe:
         if state.is_passthrough:
             self._forward(data, 0.0)
             return
+
         delay_s = state.delay_s(len(data), self._loop.time())
         ends = state.chunk_ends(len(data))
-        state.counts.bytes_delayed += len(data) if delay_s else 0
+        if delay_s:
+            state.counts.bytes_delayed += len(data)
         for number, (start, end) in enumerate(pairwise((0, *ends))):
             self._forward(data[start:end], delay_s + number * state.split_s)
-        if ends[-1] < len(data):
+        if ends[-1] < len(data):  # A ``ConnectionCut`` has cut the message short.
             self._connection.damaged = True
             self._connection.abort_endpoint(self._source, _CloseKind.CLOSED)
 
@@ -228,8 +230,11 @@ class _Pipe:
     def update_watchers(self) -> None:
         """Register with the event loop for the next possible read, write or timer."""
         if self._source.ready and not self._ended:
+            # A full buffer makes the sender wait (rule 5), but data that is dropped needs no room.
             wanted = self.drops_data or self.held_bytes < self.link_state.buffer_max_bytes
             self._source.watch_read(self.on_readable if wanted else None)
+
+        # The first held item waits for room in the sink if it is due, and for a timer otherwise.
         release_at_s = self._held[0][0] if self._held else None
         is_due = release_at_s is not None and release_at_s <= self._loop.time()
         if self._sink.ready:
@@ -436,11 +441,10 @@ class Connection:
     def abort_endpoint(self, endpoint: Endpoint, close_kind: _CloseKind = _CloseKind.RESET) -> None:
         """Reset one of the two sockets, and tell the other of this ``close_kind`` if possible."""
         endpoint.abort()
-        outgoing, incoming = (
-            (self.forward, self.backward)
-            if endpoint is self._client
-            else (self.backward, self.forward)
-        )
+        if endpoint is self._client:
+            outgoing, incoming = self.forward, self.backward
+        else:
+            outgoing, incoming = self.backward, self.forward
         incoming.clear_buffer()
         incoming.update_watchers()
         outgoing.end(close_kind)

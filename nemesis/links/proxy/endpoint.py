@@ -25,7 +25,7 @@ _LINGER_ZERO: Final = struct.pack("ii", 1, 0)
 class Endpoint:
     """A non-blocking socket with its event-loop callbacks; after ``close`` none can be set.
 
-    ``is_connected`` means that the socket is connected, so that it may be read and written.
+    ``ready`` means that the socket is connected, so that it may be read and written.
     """
 
     __slots__ = ("_descriptor", "_loop", "_reading", "_socket", "_writing", "closed", "ready")

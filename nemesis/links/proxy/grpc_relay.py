@@ -100,6 +100,7 @@ class GrpcRelay:
         self.to_client = self._client.out
         self._is_http2: bool | None = None
         self._first_bytes = {True: bytearray(), False: bytearray()}
+        """What the client (``True``) and the server have sent before the protocol was known."""
         self._calls: dict[int, _Call] = {}
         self._server_streams: dict[int, tuple[int, _Call]] = {}
         """The streams that we opened to the server: stream ID -> (client's stream ID, call).
@@ -128,16 +129,15 @@ class GrpcRelay:
             self._first_bytes[from_client] += data
             self._detect_protocol()
         elif self._is_http2:
-            self._receive(from_client, data)
+            self._receive(data, from_client=from_client)
         else:
             (self.to_server if from_client else self.to_client).extend(data)
 
     def _detect_protocol(self) -> None:
         """Decide from the first bytes whether this is HTTP/2; if not, pass them on unchanged."""
         client_bytes, server_bytes = self._first_bytes[True], self._first_bytes[False]
-        if not PREFACE.startswith(client_bytes[: len(PREFACE)]) or not _may_be_settings(
-            server_bytes
-        ):
+        may_be_preface = PREFACE.startswith(client_bytes[: len(PREFACE)])
+        if not may_be_preface or not _may_be_settings(server_bytes):
             self._is_http2 = False
             self.to_server += client_bytes
             self.to_client += server_bytes
@@ -145,25 +145,13 @@ class GrpcRelay:
             self._is_http2 = True
             self._client.send_preface()
             self._server.send_preface(PREFACE)
-            self._receive(True, bytes(client_bytes[len(PREFACE) :]))
-            self._receive(False, bytes(server_bytes))
+            self._receive(bytes(client_bytes[len(PREFACE) :]), from_client=True)
+            self._receive(bytes(server_bytes), from_client=False)
 
-    def _receive(self, from_client: bool, data: bytes | memoryview) -> None:
+    def _receive(self, data: bytes | memoryview, *, from_client: bool) -> None:
         hop, other = (self._client, self._server) if from_client else (self._server, self._client)
         for frame in hop.receive(data):
             match frame:
-                case SettingsFrame() if "ACK" not in frame.flags:
-                    if forwarded := hop.apply_settings(frame):
-                        other.send_frame(SettingsFrame(settings=dict(forwarded)))
-                case PingFrame():
-                    other.send_frame(frame)
-                case WindowUpdateFrame():
-                    hop.on_window_update(frame)
-                case GoAwayFrame():
-                    if not from_client and frame.last_stream_id != _STREAM_ID_MAX:
-                        self._got_goaway = True
-                        frame.last_stream_id = self._last_client_stream(frame.last_stream_id)
-                    other.send_frame(frame)
                 case HeadersFrame() if from_client:
                     self._on_request_headers(frame)
                 case HeadersFrame():
@@ -177,7 +165,26 @@ class GrpcRelay:
                 case RstStreamFrame():
                     self._on_server_reset(frame)
                 case _:
-                    pass
+                    self._on_control_frame(frame, hop, other)
+
+    def _on_control_frame(self, frame: Frame, sender: Hop, other: Hop) -> None:
+        """Handle a frame that carries no part of a call, and pass it on if ``other`` needs it."""
+        match frame:
+            case SettingsFrame() if "ACK" not in frame.flags:
+                if forwarded := sender.apply_settings(frame):
+                    other.send_frame(SettingsFrame(settings=dict(forwarded)))
+            case PingFrame():
+                other.send_frame(frame)
+            case WindowUpdateFrame():
+                sender.on_window_update(frame)
+            case GoAwayFrame():
+                # With the highest stream number, a server only announces that it will shut down.
+                if sender is self._server and frame.last_stream_id != _STREAM_ID_MAX:
+                    self._got_goaway = True
+                    frame.last_stream_id = self._last_client_stream(frame.last_stream_id)
+                other.send_frame(frame)
+            case _:
+                pass
 
     def _last_client_stream(self, last: int) -> int:
         """Translate the last stream number in the server's GOAWAY to the client's numbering.
@@ -246,8 +253,10 @@ class GrpcRelay:
             counts.requests_failed += 1
         elif action.is_lost:
             counts.requests_dropped += 1
-        counts.requests_repeated += action.copies > 1
-        counts.requests_delayed += action.delay_ns > 0
+        if action.copies > 1:
+            counts.requests_repeated += 1
+        if action.delay_ns > 0:
+            counts.requests_delayed += 1
         return action
 
     def _on_request_headers(self, frame: HeadersFrame) -> None:
@@ -270,7 +279,8 @@ class GrpcRelay:
         if action.status:
             self._fail(call, action.status)
         elif not action.is_lost:
-            for client_stream in (stream, *(0 for _ in range(action.copies - 1))):
+            duplicates = [0] * (action.copies - 1)  # They have no stream of the client's.
+            for client_stream in (stream, *duplicates):
                 if action.delay_ns or RpcFaultKind.REORDER in action.kinds:
                     self._send_later(action, client_stream, call)
                 else:
@@ -386,8 +396,10 @@ class GrpcRelay:
     def _reply_action(self) -> FaultAction:
         counts = self._backward.counts
         action = sample_reply_action(self._backward.call_conditions, self._backward.rand)
-        counts.replies_dropped += action.is_lost
-        counts.replies_delayed += bool(action.delay_ns)
+        if action.is_lost:
+            counts.replies_dropped += 1
+        if action.delay_ns:
+            counts.replies_delayed += 1
         return action
 
     def _on_reply_data(self, frame: DataFrame) -> None:

@@ -173,6 +173,7 @@ class SendQueue:
         self.flush()
 
     def flush(self) -> None:
+        """Send queued items, until none is left or flow control stops us."""
         hop = self._hop
         while self._items and self.stream and not self.held:
             item = self._items[0]
@@ -182,7 +183,8 @@ class SendQueue:
                 case Data(data=data, ends_stream=end, credit=credit):
                     available_bytes = min(self._window, hop.window, FRAME_MAX_BYTES)
                     if data and available_bytes <= 0:
-                        return
+                        return  # The peer's next WINDOW_UPDATE flushes the queue again.
+
                     sent = data[:available_bytes] if data else b""
                     rest = data[len(sent) :]
                     self._window -= len(sent)
@@ -199,6 +201,7 @@ class SendQueue:
                     hop.send_frame(RstStreamFrame(self.stream, code))
                 case _:
                     assert_never(item)
+
             self._items.popleft()
             if isinstance(item, Reset) or item.ends_stream:
                 self.close()
@@ -253,6 +256,7 @@ class Hop:
                 yield whole
 
     def _assemble(self, frame: Frame) -> Frame | None:
+        """Join a HEADERS frame with its continuations; return ``None`` until it is complete."""
         partial_headers = self._partial_headers
         if partial_headers is not None:
             if (
@@ -267,6 +271,7 @@ class Hop:
                 return None
             self._partial_headers = None
             return partial_headers
+
         if isinstance(frame, HeadersFrame) and "END_HEADERS" not in frame.flags:
             self._partial_headers = frame
             return None
@@ -318,8 +323,8 @@ class Hop:
 
     def drop_queued(self) -> bool:
         """Drop the unsent headers, data and resets of all streams; return whether any existed."""
-        # ``any`` would stop early, but every queue must be emptied.
-        return sum(queue.drop_queued() for queue in self.send_queues.values()) > 0
+        had_items = [queue.drop_queued() for queue in self.send_queues.values()]
+        return any(had_items)
 
     def send_window_update(self, stream: int, size_bytes: int) -> None:
         """Let the peer send ``size_bytes`` more on a stream; stream 0 means the connection."""

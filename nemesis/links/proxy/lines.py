@@ -30,6 +30,7 @@ class LineRelay:
     def __init__(self, forward: LinkState, backward: LinkState) -> None:
         self.to_server = bytearray()
         self.to_client = bytearray()
+        # Both tables are indexed by the direction: ``True`` is from the client to the server.
         self._states = {True: forward, False: backward}
         self._partial_lines = {True: b"", False: b""}
         self._delayed: list[_DelayedLine] = []
@@ -45,14 +46,17 @@ class LineRelay:
         """Drop, delay, repeat or just send ``message``, at random as the link's conditions say."""
         state = self._states[message.to_server]
         action = sample_request_action(state.call_conditions, "", state.rand)
-        state.counts.requests_dropped += action.is_lost
-        state.counts.requests_repeated += action.copies > 1
-        state.counts.requests_delayed += action.delay_ns > 0
+        if action.is_lost:
+            state.counts.requests_dropped += 1
+            return
+
+        if action.copies > 1:
+            state.counts.requests_repeated += 1
         if action.delay_ns:
-            self._delayed += [
-                message._replace(due_s=message.due_s + action.delay_ns / 1e9)
-            ] * action.copies
-        elif not action.is_lost:
+            state.counts.requests_delayed += 1
+            delayed = message._replace(due_s=message.due_s + action.delay_ns / 1e9)
+            self._delayed += [delayed] * action.copies
+        else:
             self._send(message, action.copies)
 
     def _send(self, message: _DelayedLine, copies: int = 1) -> None:

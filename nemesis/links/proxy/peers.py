@@ -85,10 +85,12 @@ def _inet_socket_pairs(protocol: str) -> Iterator[tuple[int, int]]:
             connections[local, remote] = inode
         elif state == _LISTENING[protocol]:
             listeners[local] = inode
+
     for (near, far), own in connections.items():
         # The other end has no inode of its own until it is accepted, and in UDP it never has one.
         other = connections.get((far, near)) or listeners.get(far)
-        if not other and (far.host == near.host or far.host[:1] == b"\x7f"):
+        is_on_this_machine = far.host == near.host or far.host[:1] == b"\x7f"  # 127.x.x.x
+        if not other and is_on_this_machine:  # The listener may be bound to all addresses.
             other = listeners.get(_Address(b"", far.port))
         if other:
             yield own, other
@@ -167,6 +169,8 @@ class CallerLookup:
             return found
         if inode in sockets_of(os.getpid()):
             return CLIENTS
+
+        # The caller may be a process that has started since we last listed them.
         self._process_nodes = _nodes_by_process(self._root_pids())
         if found := self._find_owner(inode):
             return found

@@ -182,30 +182,34 @@ class ProxyLayer(LinkLayer):
         """
         for state in states:
             state.impose(condition)
-        proxies = self._proxies_using(states)
+
         match condition:
             case Cut():
-                for proxy in proxies:
-                    proxy.drop_held()
+                self._for_each_proxy(states, Proxy.drop_held)
             case Refusing() | ConnectionLimit():
-                for proxy in proxies:
-                    proxy.enforce_connection_limit()
+                self._for_each_proxy(states, Proxy.enforce_connection_limit)
             case HalfOpen():
                 for state in states:
-                    for proxy in self._proxies_using([state]):
-                        proxy.make_half_open(state)
+                    self._for_each_proxy([state], partial(Proxy.make_half_open, state=state))
             case Lossy():
-                for proxy in proxies:
-                    proxy.reset_unparsed_connections()
+                self._for_each_proxy(states, Proxy.reset_unparsed_connections)
             case RpcFault():
-                links = {state.link for state in states}
-                for (link, _), proxy in self._proxies.items():
-                    if link in links:
-                        proxy.reset_unparsed_connections()
+                self._reset_unparsed_callers(states)
             case Slow() | Throttled() | SlowClose() | Flapping() | Splitting() | ConnectionCut():
                 pass
             case _:
                 assert_never(condition)
+
+    def _for_each_proxy(self, states: Sequence[LinkState], action: Callable[[Proxy], None]) -> None:
+        for proxy in self._proxies_using(states):
+            action(proxy)
+
+    def _reset_unparsed_callers(self, states: Sequence[LinkState]) -> None:
+        """Reset the unparsed connections whose requests, and not just replies, use ``states``."""
+        links = {state.link for state in states}
+        for (link, _), proxy in self._proxies.items():
+            if link in links:
+                proxy.reset_unparsed_connections()
 
     def _end(self, states: Sequence[LinkState], condition: Condition) -> None:
         """Lift ``condition``, and deliver the data that no other one may delay.

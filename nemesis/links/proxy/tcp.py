@@ -148,12 +148,16 @@ class Proxy:
         limit = forward.connections_max
         is_cut = forward.cut or backward.cut
         is_refused = limit is not None and len(self._connections) >= limit
-        forward.counts.connections_refused += is_refused
+        if is_refused:
+            forward.counts.connections_refused += 1
+        # During a cut the caller must hear nothing, so even a refusal waits until it is over.
         if is_refused and not is_cut:
             refuse(accepted)
             return
         if is_cut:
-            (forward if forward.cut else backward).counts.connections_ignored += 1
+            cut_link = forward if forward.cut else backward
+            cut_link.counts.connections_ignored += 1
+
         relay: GrpcRelay | LineRelay | None = None
         if self._is_line_based:
             relay = LineRelay(forward, backward)

@@ -99,6 +99,7 @@ class HostNetwork:
         self._fixed = fixed = fixed or FixedAddresses()
         self._addresses = {node: str(SUBNET[number]) for number, node in enumerate(nodes, 10)}
         self._addresses |= {HARNESS: str(SUBNET[1]), CLIENTS: str(SUBNET[2])}
+
         clients = Host(CLIENTS)
         self._hosts = {
             name: clients.create_sibling(fixed.names_of(name)[0]) for name in (HARNESS, *nodes)
@@ -109,7 +110,9 @@ class HostNetwork:
             with on_host(host):
                 _set_sysctls(_SYSCTLS)
                 netlink.bring_up("lo")
-        _mount_etc_hosts({address: fixed.names_of(it) for it, address in self._addresses.items()})
+        names = {address: fixed.names_of(endpoint) for endpoint, address in self._addresses.items()}
+        _mount_etc_hosts(names)
+
         switch_ports = {endpoint: self._connect(endpoint) for endpoint in (*nodes, CLIENTS)}
         loopback = None
         if fixed.loopback_ports:

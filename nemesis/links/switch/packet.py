@@ -112,7 +112,9 @@ def reset_for(segment: Packet) -> bytes:
     if segment.flags & ACK:
         sequence, ack, flags = segment.ack, 0, RST
     else:
-        used = segment.payload_bytes + bool(segment.flags & SYN)
+        used = segment.payload_bytes
+        if segment.flags & SYN:  # It takes up a sequence number.
+            used += 1
         sequence = 0
         ack = (segment.sequence + used) % _SEQUENCE_MODULUS
         flags = RST | ACK
@@ -134,7 +136,7 @@ def split(segment: Packet, ends: Sequence[int] = ()) -> Iterator[Packet]:
     data_at = len(segment.frame) - segment.payload_bytes
     length = ends[-1] if ends else segment.payload_bytes
     header = bytearray(segment.frame[_transport_offset(segment) : data_at])
-    header[16:18] = bytes(2)
+    header[16:18] = bytes(2)  # ``_forge`` computes the checksum.
     boundaries = sorted({*range(0, length, SEGMENT_MAX_BYTES), *ends, length})
     if segment.flags & FIN:
         boundaries.append(length)  # An empty last segment carries the FIN.
@@ -153,18 +155,21 @@ def _transport_offset(packet: Packet) -> int:
 
 def _forge(template: Packet, protocol: int, body: bytes, *, is_answer: bool) -> bytes:
     """Return a frame that goes the way of ``template``, or back.  The checksum in ``body`` is 0."""
-    macs, addresses = (
-        template.frame[_ETHERNET_OFFSET : IP_OFFSET - 2],
-        template.frame[IP_OFFSET + 12 : IP_OFFSET + 20],
-    )
+    macs = template.frame[_ETHERNET_OFFSET : IP_OFFSET - 2]
+    addresses = template.frame[IP_OFFSET + 12 : IP_OFFSET + 20]
     if is_answer:
         macs, addresses = macs[6:] + macs[:6], addresses[4:] + addresses[:4]
+
     if protocol == TCP:
-        body = _with_checksum(body, 16, addresses + struct.pack("!HH", TCP, len(body)))
+        pseudo_header = addresses + struct.pack("!HH", TCP, len(body))
+        body = _with_checksum(body, offset=16, pseudo_header=pseudo_header)
     else:
-        body = _with_checksum(body, 2)
+        body = _with_checksum(body, offset=2)
+
+    # The fields are: version 4 with a header of 20 bytes, the total length, and the time to live.
     header = struct.pack("!BxH4xBB2x", 0x45, 20 + len(body), 64, protocol) + addresses
-    return bytes(_ETHERNET_OFFSET) + macs + b"\x08\0" + _with_checksum(header, 10) + body
+    ethernet = macs + b"\x08\0"  # The type of IPv4.
+    return bytes(_ETHERNET_OFFSET) + ethernet + _with_checksum(header, offset=10) + body
 
 
 def _with_checksum(data: bytes, offset: int, pseudo_header: bytes = b"") -> bytes:

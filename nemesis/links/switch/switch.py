@@ -62,7 +62,7 @@ def open_packet_socket(interface: str) -> socket.socket:
 
 
 class Switch(LinkLayer):
-    """Carries IPv4 packets between hosts.  ``wire.py`` has the laws that it keeps.
+    """Carries IPv4 packets between hosts.  ``wire.py`` has the rules that it keeps.
 
     It starts no task: all packets move in callbacks of the event loop, which gets their errors.
     TCP needs no time to recover from a cut, however long that was.

@@ -1,6 +1,6 @@
 """One link of the switch: what its conditions do to each packet.
 
-These laws hold:
+These rules hold:
 
 1. Nothing is delivered during a cut, not even what was delayed before it, and nothing is answered.
 2. Only ``Lossy`` and ``SlowClose`` change the order of a connection's segments, or of datagrams.
@@ -38,7 +38,7 @@ HELD_MAX_BYTES: Final = 4 * 1024 * 1024
 STREAMS_MAX: Final = 16_384
 """A link remembers this many open connections, and as many broken ones; it forgets the oldest."""
 LOST_SEGMENTS_MAX: Final = 256
-"""A link keeps this many of the segments that a cut has dropped (law 4)."""
+"""A link keeps this many of the segments that a cut has dropped (rule 4)."""
 
 Outbox: TypeAlias = list[tuple[str, bytes]]
 """The frames to send at once, each with the name of its receiver."""
@@ -135,7 +135,7 @@ class Wire:
         for ports in tuple(self.streams):
             self.link_state.counts.connections_half_open += 1
             self.reverse.abort(ports[::-1])
-            _lru_put(self.broken, ports, True, STREAMS_MAX)
+            self.mark_broken(ports, is_half_open=True)
             if (last := self.streams.pop(ports).last) is not None:
                 # To be answered with a reset when the condition ends.
                 self._save_for_retransmit(last)
@@ -176,7 +176,8 @@ class Wire:
 
     def _track_connection(self, segment: Packet, ports: Ports) -> bool:
         """Note what ``segment`` does to its connection; return whether it may go on."""
-        if segment.flags & (SYN | ACK) == SYN and not self._open(segment, ports):
+        is_connection_request = segment.flags & (SYN | ACK) == SYN
+        if is_connection_request and not self._open(segment, ports):
             return False
         if (stream := self.streams.get(ports)) is not None:
             stream.last = segment
@@ -185,6 +186,8 @@ class Wire:
             return True
         if ports not in self.broken:
             return True
+
+        # The connection was broken (rule 5), but the source may have to learn of that later.
         if self._must_be_silent or (self.broken[ports] and self.link_state.half_open):
             self._drop(segment)
         elif not segment.flags & RST:
@@ -228,9 +231,12 @@ class Wire:
         self.abort(ports)
         self.reverse.abort(ports[::-1])
 
+    def mark_broken(self, ports: Ports, *, is_half_open: bool = False) -> None:
+        _lru_put(self.broken, ports, is_half_open, STREAMS_MAX)
+
     def abort(self, ports: Ports) -> None:
         """Reset a connection at the link's source."""
-        _lru_put(self.broken, ports, False, STREAMS_MAX)
+        self.mark_broken(ports)
         stream = self.streams.pop(ports, None)
         if stream is None or stream.last is None:
             return
@@ -246,42 +252,48 @@ class Wire:
         if not state.may_delay:
             self._outbox.append((state.link.target, packet.frame))
             return
-        # One frame of 64 KiB would block a narrow link for long, and a late FIN its own data.
+
+        # A frame of 64 KiB would block a throttled link for long, so it is split. So is a segment
+        # with both data and a FIN, since ``SlowClose`` must delay only the FIN.
         is_long = state.bytes_per_s and packet.payload_bytes > state.chunk_max_bytes
-        is_last = state.slow_close_s and packet.payload_bytes and packet.flags & FIN
+        has_late_fin = state.slow_close_s and packet.payload_bytes and packet.flags & FIN
         ends = state.chunk_ends(packet.payload_bytes)
         if packet.ports is not None and ends[-1] < packet.payload_bytes:
+            # ``ConnectionCut``: the target gets the first part and a FIN, and the source a reset.
             for piece in split(packet._replace(flags=packet.flags | FIN), ends):
                 self._hold(piece, now_s)
             self.abort(packet.ports)
             self.reverse.streams.pop(packet.ports[::-1], None)
-            _lru_put(self.reverse.broken, packet.ports[::-1], False, STREAMS_MAX)
-        elif len(ends) > 1:
+            self.reverse.mark_broken(packet.ports[::-1])
+        elif len(ends) > 1:  # ``Splitting``.
             for number, piece in enumerate(split(packet, ends)):
-                self._hold(piece, now_s, min(number, len(ends)) * state.split_s)
-        else:
-            for piece in split(packet) if is_long or is_last else (packet,):
+                self._hold(piece, now_s, extra_delay_s=min(number, len(ends)) * state.split_s)
+        elif is_long or has_late_fin:
+            for piece in split(packet):
                 self._hold(piece, now_s)
+        else:
+            self._hold(packet, now_s)
         self.release(now_s)
 
     def _hold(self, packet: Packet, now_s: float, extra_delay_s: float = 0.0) -> None:
         state = self.link_state
-        action = (
-            sample_request_action(state.call_conditions, "", state.rand)
-            if state.call_conditions
-            else DELIVER
-        )
-        if action.is_lost or self.held_bytes >= (
-            state.buffer_max_bytes if state.bytes_per_s else HELD_MAX_BYTES
-        ):
+        action = DELIVER
+        if state.call_conditions:
+            action = sample_request_action(state.call_conditions, "", state.rand)
+        held_max_bytes = state.buffer_max_bytes if state.bytes_per_s else HELD_MAX_BYTES
+        if action.is_lost or self.held_bytes >= held_max_bytes:
             state.counts.packets_dropped += 1
             return
+
+        # Latency keeps the order within a connection; only a straggler's delay breaks it (rule 2).
         due_s = now_s + extra_delay_s + state.delay_s(packet.size_bytes, now_s)
         due_s = max(due_s, self._last_due_s.get(packet.ports, now_s))
         self._last_due_s[packet.ports] = due_s
         due_s += action.delay_ns / 1e9
-        state.counts.packets_delayed += due_s > now_s
+        if due_s > now_s:
+            state.counts.packets_delayed += 1
         state.counts.packets_repeated += action.copies - 1
+
         if packet.flags & (FIN | RST):
             due_s += state.slow_close_s
         for _ in range(action.copies):
