@@ -96,5 +96,7 @@ def resolve_alias(name: str, *, is_foreign: bool) -> WorkloadAlias:
             then means that tool's test instead of our workload.
     """
     alias = WORKLOAD_ALIASES.get(name)
-    is_only_foreign = alias is not None and alias.workload != name
-    return alias if alias is not None and (is_foreign or is_only_foreign) else WorkloadAlias(name)
+    if alias is None:
+        return WorkloadAlias(name)
+    is_also_ours = alias.workload == name
+    return WorkloadAlias(name) if is_also_ours and not is_foreign else alias

@@ -186,6 +186,7 @@ class Workload:
         """Return a generator in the place of ``final_calls``, given the run's calls so far."""
         last = list(islice(self.final_calls(), FINAL_CALLS_MAX))
         if not last and self.model is not None:
+            # Read every key, but only with kinds of calls that the client is known to support.
             made = set(map(functions_of, calls))
             return read_all(read for read in reads_of(calls) if functions_of(read) in made)
         tries = (UntilOk(Limit(TRIES_MAX, Repeat(once(call)))) for call in last)

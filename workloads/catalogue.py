@@ -92,7 +92,7 @@ WORKLOADS: Final[Mapping[str, Workload]] = _Workloads()
 def workload_names() -> dict[str, str]:
     """Map the name of each stock workload to itself, and then other tools' names to ours."""
     return {name: name for name in WORKLOADS} | {
-        name: it.workload for name, it in WORKLOAD_ALIASES.items()
+        name: alias.workload for name, alias in WORKLOAD_ALIASES.items()
     }
 
 
@@ -190,7 +190,8 @@ def all_checkers(chosen: Workload) -> tuple[Checker, ...]:
     model = MODELS[chosen.model](None) if isinstance(chosen.model, str) else chosen.model
     checkers: list[Checker] = [] if model is None else [LinearizabilityChecker(model)]
     checkers += as_checkers(chosen.checkers, existing=checkers)
-    checkers += [FinalAnswersChecker()] if chosen.quiet_s else []
+    if chosen.quiet_s:
+        checkers.append(FinalAnswersChecker())
     vacuity = VacuityChecker(
         acknowledged_min=chosen.acknowledged_min,
         observed_min=chosen.observed_min,
@@ -205,6 +206,8 @@ def affects_checking(chosen: Workload, setting: str) -> bool:
         return False
     if not is_stock(chosen) or setting in (one.name for one in limit_options(chosen)):
         return True
+
+    # Try each choice, or both ends of the range, and see whether the checkers differ.
     option = next(option for option in options(chosen) if option.name == setting)
     values = option.choices or option.bounds or ()
     first, *others = [all_checkers(workload(chosen, {setting: value})) for value in values]

@@ -25,7 +25,8 @@ class _FractionOption(Option):
 
     def parse(self, setting: Setting) -> float:
         with suppress(ValueError):
-            if 0 <= (fraction := 1.0 if setting == "total" else float(setting)) <= 1:
+            fraction = 1.0 if setting == "total" else float(setting)
+            if 0 <= fraction <= 1:
                 return fraction
         raise BadSetting(self.name, f"{str(setting)!r} is neither total nor a number from 0 to 1")
 
@@ -61,10 +62,8 @@ def limits_of(
 
 
 def _options(workload: Workload | None) -> Iterator[tuple[str, Option]]:
-    for metric, description in {
-        **({} if workload is None else workload.measures),
-        **_COMMON_METRICS,
-    }.items():
+    own_metrics = {} if workload is None else workload.measures
+    for metric, description in {**own_metrics, **_COMMON_METRICS}.items():
         option = Option(
             attribute=f"{metric.removesuffix('-max')}-max",
             kind=float,

@@ -32,6 +32,7 @@ NUMBER_MAX: Final = 1_000_000
 """The largest number that ``option`` allows by default: some options determine memory use."""
 
 _UNITS: Final = ((r"[_ ]ms\b|milliseconds", 10**6), (r"_s\b|seconds", 10**9))
+"""Patterns that show the unit of an option in its name or description, with its nanoseconds."""
 _BOOLEANS: Final = {
     "yes": True,
     "on": True,
@@ -120,7 +121,7 @@ class Option:
         )
         try:
             value = msgspec.convert(
-                normalized, self.kind, strict=False, dec_hook=lambda to, it: to(it)
+                normalized, self.kind, strict=False, dec_hook=lambda kind, raw: kind(raw)
             )
         except (msgspec.ValidationError, ValueError, TypeError) as error:
             if self.choices:
@@ -129,6 +130,7 @@ class Option:
             if self.bounds is not None:
                 wanted = "a whole number" if self.kind is int else "a number"
             raise BadSetting(self.name, f"{text!r} is not {wanted}") from error
+
         if self.bounds is not None and not self.bounds[0] <= value <= self.bounds[1]:
             raise BadSetting(self.name, f"{value} is not in the range {self.range}")
         return value
@@ -221,6 +223,8 @@ def _class_options(kind: type, base: type) -> tuple[Option, ...]:
             declared = _resolve(ancestor, name, annotation)
             if get_origin(declared) is ClassVar:
                 continue
+
+            # A subclass that declares the option again without ``option`` keeps its description.
             found[name] = replace(found.get(name, Option(attribute=name, kind=None)), kind=declared)
             if isinstance(declaration := vars(ancestor).get(name), _Declaration):
                 bounds = declaration.bounds if declared in (int, float) else None
@@ -244,7 +248,9 @@ def _resolve(ancestor: type, name: str, annotation: object) -> Any:
 def _as_setting(value: object) -> Setting:
     if isinstance(value, bool):
         return "yes" if value else "no"
-    return value if type(value) is int else str(value.value if isinstance(value, Enum) else value)
+    if isinstance(value, Enum):
+        return str(value.value)
+    return value if type(value) is int else str(value)
 
 
 def suggest_options(typed: str, owner: str, known: Collection[str]) -> str:

@@ -39,7 +39,7 @@ class Shape:
 
     For example::
 
-        Shape("[job, deadline]", "the job, and its deadline in ms", lambda it: len(it) == 2)
+        Shape("[job, deadline]", "the job, and its deadline in ms", lambda pair: len(pair) == 2)
 
     Attributes:
         form: How the answer is written, as it stands in ``Ok(form)``.
@@ -70,7 +70,7 @@ VALUE: Final = Shape("value", "the value, or None if the key is absent", is_scal
 ELEMENTS: Final = Shape(
     "[element, ...]",
     "all elements; [] or None if there are none",
-    lambda it: is_list(it) and it != (None,),  # That is ``Ok((None,))`` for ``Ok(None)``.
+    lambda answer: is_list(answer) and answer != (None,),  # ``Ok((None,))`` means ``Ok(None)``.
 )
 
 
@@ -113,6 +113,7 @@ def has_shape(shapes: Answers, call: Call, values: tuple[object, ...]) -> bool:
         return not values
     else:
         wanted = [shape]
+
     try:
         if len(wanted) == len(values) == 1:  # The usual case, and three times as fast.
             return bool(wanted[0].fits(values[0]))
@@ -157,6 +158,7 @@ def intended_answer(
     if type(call) in shapes:
         fits = is_valid_answer_count(call, 1) and has_shape(shapes, call, outcome.values)
         return unwrapped if not fits and has_shape(shapes, call, unwrapped.values) else None
+
     # No shape is declared. If the call cannot have exactly one answer, the tuple is a wrapper.
     if not is_valid_answer_count(call, 1):
         return unwrapped
@@ -165,19 +167,18 @@ def intended_answer(
         return None
     # A read of a collection returns a list, but not one that holds nil or another list.
     if isinstance(call, Read | Txn) and (SentValue.ELEMENT in sent or SentValue.SCALAR not in sent):
-        return (
-            unwrapped
-            if unwrapped.values[0] is None or isinstance(unwrapped.values[0], tuple)
-            else None
-        )
+        first = unwrapped.values[0]
+        return unwrapped if first is None or isinstance(first, tuple) else None
     return unwrapped
 
 
 def describe_shape(shapes: Answers, call: Call) -> str:
     """Return the shape of the answer to ``call`` in one line; "" if none is declared."""
-    rows = describe_shapes({kind: it for kind, it in shapes.items() if kind is type(call)})
-    whole, *steps = [*rows] or [("", "")]
-    return " ".join([whole[1], *(f"({name.strip()}: {text.strip()})" for name, text in steps)])
+    kind = type(call)
+    if kind not in shapes:
+        return ""
+    (_, whole), *steps = describe_shapes({kind: shapes[kind]})
+    return " ".join([whole, *(f"({name.strip()}: {text.strip()})" for name, text in steps)])
 
 
 def describe_shapes(shapes: Answers) -> Iterator[tuple[str, str]]:

@@ -113,10 +113,12 @@ class TxnCalls:
     def next(self, context: Context) -> tuple[Step, Generator]:
         if not context.free:
             return PENDING, self
+
+        # Each random number makes several choices, from different digits.
         pool = self.pool.adapted_to(context)
-        length, rng_state = next_random(self.rng_state)
+        txn_number, rng_state = next_random(self.rng_state)
         steps: list[MicroOp] = []
-        for _ in range(1 + length % self.workload.micro_max):
+        for _ in range(1 + txn_number % self.workload.micro_max):
             number, rng_state = next_random(rng_state)
             at = choose_index(self.workload.key_distribution, len(pool.keys), number & _LOW_32_BITS)
             key = pool.keys[at].name
@@ -124,16 +126,14 @@ class TxnCalls:
                 steps.append(Read(key))
                 continue
             if (number >> 32) // 100 % 100 < self.workload.delete_percent:
-                # What the transaction finds there shows whether the delete has anything to do.
-                first = next((i for i, step in enumerate(steps) if step.key == key), len(steps))
-                if Read(key) not in steps[first : first + 1]:
-                    steps.insert(first, Read(key))
+                _read_first(steps, key)  # That shows whether the delete has anything to do.
                 steps.append(Write(key, None))
             else:
                 steps.append(self.workload.write(key, pool.keys[at].unique_value))
             pool = pool.after_use(at, keeps_key=context.keeps_keys)
-        if (length >> 32) % 100 < self.workload.abort_percent:
-            steps.append(Append(ABORT_KEY, length >> 1))  # Stores hold signed 64-bit integers.
+
+        if (txn_number >> 32) % 100 < self.workload.abort_percent:
+            steps.append(Append(ABORT_KEY, txn_number >> 1))  # Stores hold signed 64-bit integers.
         after = TxnCalls(self.workload, pool, rng_state)
         return Invoke(context.free[0], Txn(STORE, tuple(steps))), after
 
@@ -147,3 +147,10 @@ def after_writes(pool: KeyPool, completion: Completion) -> KeyPool:
         if type(step) is not Read:
             pool = pool.after_completion(step.key, has_failed=type(completion.outcome) is Failed)
     return pool
+
+
+def _read_first(steps: list[MicroOp], key: str) -> None:
+    """Insert a read of ``key``, unless the first of ``steps`` on that key already is one."""
+    first = next((at for at, step in enumerate(steps) if step.key == key), len(steps))
+    if Read(key) not in steps[first : first + 1]:
+        steps.insert(first, Read(key))

@@ -1,6 +1,6 @@
 """Generators decide what to call next: immutable values that can be combined (after Jepsen's).
 
-Laws that every generator keeps:
+Every generator keeps these rules:
 
 1. ``next`` and ``update`` are pure: the same arguments give the same result. Both return the
    successor generator, which the caller uses from then on.
@@ -26,6 +26,7 @@ from hearsay.histories.op import FOREVER, ProcessId
 from hearsay.workloads.generators.rng import RngState, next_random
 
 BACKLOG_INTERVALS_MAX: Final = 10
+"""After a stall, ``Stagger`` makes up for at most this many of the calls that it has missed."""
 
 
 class Context(Struct, frozen=True):
@@ -104,7 +105,7 @@ class Calls:
     """Makes these calls in order; each goes to the process that has been idle longest.
 
     The calls may be endless.  Each is taken from the iterator once and then remembered, so that
-    asking again gives the same answer (law 1).
+    asking again gives the same answer (rule 1).
     """
 
     __slots__ = ("_first", "_rest", "_source")
@@ -149,7 +150,7 @@ class Repeat:
         step, after = (self.current or self.original).next(context)
         if not isinstance(step, Exhausted):
             return step, Repeat(self.original, self.times, after)
-        if self.current is None:
+        if self.current is None:  # A round has ended without a single call.
             return EXHAUSTED, self
         left = None if self.times is None else self.times - 1
         return Repeat(self.original, left).next(context)
@@ -223,6 +224,8 @@ class Stagger(Struct, frozen=True):
         step, inner = self.inner.next(context)
         if not isinstance(step, Invoke):
             return step, Stagger(self.interval, self.rng_state, inner, due, self.burst)
+
+        # One call in ``burst`` ends its group, and is followed by a gap.
         number, rng_state = next_random(self.rng_state)
         number, is_within_burst = divmod(number, self.burst)
         gap = 0 if is_within_burst else number % (2 * self.interval * self.burst)
@@ -273,7 +276,7 @@ class EachWorker:
     """Runs a separate copy of ``original`` on every worker.
 
     When a worker's process is replaced, the new process continues with the same copy. Each copy
-    gets a context that contains only its own worker.
+    gets a context that contains only its own worker.  ``copies`` has ``None`` for an exhausted one.
     """
 
     original: Generator
@@ -287,7 +290,7 @@ class EachWorker:
             copy = copies[worker]
             if copy is None:
                 continue
-            step, after = copy.next(Context(context.now, (process,), 1))
+            step, after = copy.next(Context(context.now, (process,), concurrency=1))
             copies[worker] = after
             match step:
                 case Invoke():
@@ -298,6 +301,7 @@ class EachWorker:
                     copies[worker] = None
                 case _:
                     assert_never(step)
+
         after_all = EachWorker(self.original, tuple(copies))
         return (Pending(until) if any(copies) else EXHAUSTED), after_all
 

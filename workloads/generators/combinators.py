@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 from itertools import pairwise
-from typing import assert_never
+from typing import Final, assert_never
 
 from hearsay.base.units import Nanos
 from hearsay.histories.calls.call import Call, Indeterminate, Ok
@@ -22,6 +22,9 @@ from hearsay.workloads.generators.base import (
     Pending,
     Step,
 )
+
+_LATEST_READS_MAX: Final = 32
+"""``Cautious`` remembers this many reads, to notice one that recurs."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,7 +68,10 @@ class Delay:
 
 @dataclass(frozen=True, slots=True)
 class UntilOk:
-    """Makes the calls of ``inner`` until one succeeds; calls still in flight are not cancelled."""
+    """Makes the calls of ``inner`` until one succeeds; calls still in flight are not cancelled.
+
+    ``open`` has the processes whose calls in flight came from this generator.
+    """
 
     inner: Generator
     answered: bool = False
@@ -88,13 +94,17 @@ class UntilOk:
 class Cautious:
     """Lets a worker only read after an unknown outcome, until it is answered again.
 
-    A change of unknown outcome can explain away a loss, unless its value is unique.  A client that
-    keeps calling a dead node would make hundreds of those.  So in place of a change of ``inner``,
-    which waits for another worker, such a worker makes a ``read`` again.  That is one which
-    ``inner`` itself has repeated among its ``latest`` reads, since a checker may rely on it that
-    others are unique.
+    A write of unknown outcome can hide a loss, unless its value is unique: if an acknowledged
+    "add 1" is lost, an "add 1" that timed out may have taken its place.  A client that keeps
+    calling a dead node would make hundreds of those.  So when ``inner`` gives such a worker a
+    write, the worker reads instead, and the write waits for another worker.
 
-    ``unanswered`` has those workers, and ``repeating`` the processes that are making such a read.
+    Attributes:
+        read: The read to make instead.  It is one that ``inner`` itself has repeated, because a
+            checker may rely on the others being unique.
+        latest: The latest answered reads.
+        unanswered: The workers whose last call had an unknown outcome.
+        repeating: The processes that are making ``read``; ``inner`` does not know of these calls.
     """
 
     inner: Generator
@@ -106,11 +116,10 @@ class Cautious:
 
     def next(self, context: Context) -> tuple[Step, Generator]:
         step, inner = self.inner.next(context)
-        # The calls that test recovery must include changes, even if all reads hang.
-        wary = () if context.keeps_keys else self.unanswered
         if (
             isinstance(step, Invoke)
-            and step.process % self.workers in wary
+            and not context.keeps_keys  # The test of recovery needs writes, even if all reads hang.
+            and step.process % self.workers in self.unanswered
             and not step.call.read_only
             and self.read is not None
         ):
@@ -120,15 +129,17 @@ class Cautious:
 
     def update(self, completion: Completion) -> Generator:
         process, call, kind = completion.process, completion.call, type(completion.outcome)
-        worker, is_read = {process % self.workers}, call.read_only and kind is Ok
-        return Cautious(
-            self.inner if process in self.repeating else self.inner.update(completion),
-            call if is_read and call in self.latest else self.read,
-            (*self.latest[-31:], call) if is_read else self.latest,
-            self.unanswered | worker if kind is Indeterminate else self.unanswered - worker,
-            self.repeating - {process},
-            self.workers,
-        )
+        inner = self.inner if process in self.repeating else self.inner.update(completion)
+
+        read, latest = self.read, self.latest
+        if call.read_only and kind is Ok:
+            if call in latest:
+                read = call
+            latest = (*latest[1 - _LATEST_READS_MAX :], call)
+
+        worker = {process % self.workers}
+        unanswered = self.unanswered | worker if kind is Indeterminate else self.unanswered - worker
+        return Cautious(inner, read, latest, unanswered, self.repeating - {process}, self.workers)
 
 
 @dataclass(frozen=True, slots=True)
@@ -167,9 +178,9 @@ class Reserve:
                     pass
                 case _:
                     assert_never(step)
-        return (Pending(until) if is_pending else EXHAUSTED), self._with(
-            inners, context.concurrency
-        )
+
+        after = self._with(inners, context.concurrency)
+        return (Pending(until) if is_pending else EXHAUSTED), after
 
     def update(self, completion: Completion) -> Generator:
         if self.workers is None:  # It is mixed with another generator, which made this call.

@@ -66,6 +66,7 @@ class _Consumer:
     uncommitted: tuple[Commit, ...] = ()
 
     def after(self, call: Txn, answers: tuple[object, ...]) -> _Consumer:
+        """Return this consumer after an answered call; to list offsets assigns it those logs."""
         positions = dict(self.positions)
         commits = []
         for step, answer in zip(call.micro, answers, strict=False):
@@ -78,7 +79,7 @@ class _Consumer:
                     commits.append(Commit(log, last))
                 case _:
                     pass
-        if isinstance(call.micro[0], ListCommitted):
+        if isinstance(call.micro[0], ListCommitted):  # Forget the logs that are no longer assigned.
             positions = {step.key: positions[step.key] for step in call.micro}
         return _Consumer(self.process, positions, tuple(commits))
 
@@ -101,6 +102,7 @@ class CommittingConsumers:
     def next(self, context: Context) -> tuple[Step, Generator]:
         if not context.free:
             return PENDING, self
+
         process = context.free[0]
         worker = process % context.concurrency
         consumer = self.consumers.get(worker)
@@ -110,6 +112,7 @@ class CommittingConsumers:
         if consumer.uncommitted:
             commit = Invoke(process, Txn("", consumer.uncommitted))
             return commit, replace(self, consumers=consumers)
+
         step, inner = self.inner.next(context)
         rng_state = self.rng_state
         match step:
@@ -139,8 +142,10 @@ class CommittingConsumers:
         """Return a poll, or the assignment of ``log`` and some others; ``number`` is random."""
         in_use = [key.name for key in self.inner.pool.keys]
         number, turn = divmod(number, POLLS_PER_ASSIGNMENT)
-        if turn and not consumer.positions.keys().isdisjoint(in_use):
+        has_log_in_use = not consumer.positions.keys().isdisjoint(in_use)
+        if turn != 0 and has_log_in_use:
             return Txn("", tuple(Poll(*position) for position in consumer.positions.items()))
+
         assigned = {log: None}
         for _ in range(LOGS_ASSIGNED_MAX - 1):
             number, at = divmod(number, len(in_use))

@@ -57,12 +57,13 @@ Item = TypeVar("Item")
 def reads_of(calls: Sequence[Call]) -> tuple[Call, ...]:
     """Return reads that show each key that the stock ones among ``calls`` used, latest first.
 
-    Keys are read together if one transaction was the last to write them, or if transactions file
-    them under one group, as k0.0 and k0.1 under k0.  A transaction that scans is read by its scans.
+    A transaction that scans is read by its scans.  Transactions that name a group of keys, such as
+    k0 for k0.0 and k0.1, get one read of the whole group.  Otherwise, keys are read together if one
+    transaction was the last to write them.
     """
     reads: dict[Hashable, Call] = {}
     groups: dict[str, set[str]] = {}
-    covered = {ABORT_KEY}
+    covered = {ABORT_KEY}  # The keys that need no further read.
     for call in reversed(calls):
         if type(call) is not Txn:
             if isinstance(call, StockCall):
@@ -72,9 +73,11 @@ def reads_of(calls: Sequence[Call]) -> tuple[Call, ...]:
         elif call.key:
             groups.setdefault(call.key, set()).update(step.key for step in call.micro)
             reads[call.key] = Txn(call.key, tuple(map(Read, sorted(groups[call.key]))))
-        elif written := {it.key for it in call.micro if type(it) is not Read} - covered:
-            covered |= written
-            reads[call] = Txn(call.key, tuple(map(Read, sorted(written))))
+        else:
+            written = {step.key for step in call.micro if type(step) is not Read} - covered
+            if written:
+                covered |= written
+                reads[call] = Txn(call.key, tuple(map(Read, sorted(written))))
     return tuple(reads.values())
 
 
@@ -153,30 +156,42 @@ class _Reader:
     empty_polls: tuple[Nanos, ...] = ()
 
     def after(self, completion: Completion, *, is_repeated: bool) -> _Reader:
-        read, others, outcome = self.todo[0], self.todo[1:], completion.outcome
+        outcome = completion.outcome
         if not isinstance(outcome, Ok):
-            failures = self.failures + 1
-            # A log is polled on from where it stopped, or its end might never be reached.
-            todo = self.todo if self.next_poll else (*others, read)
-            todo = todo if failures < FAILURES_MAX else ()
-            pause = RETRY_DELAY if self.answers or failures >= QUICK_TRIES else 0
-            due = Nanos(completion.time + pause)
-            return _Reader(todo, due, self.next_poll, failures=failures, answers=self.answers)
+            return self._after_failure(completion.time)
+
         # The order within a collection is not compared: a set has none.
         observed: Hashable = tuple(
-            frozenset(v) if isinstance(v, tuple) else v for v in outcome.values
+            frozenset(value) if isinstance(value, tuple) else value for value in outcome.values
         )
         match completion.call, outcome.values:
             case Txn(key, (Poll(log, int() as start),)), ((*_, int() as last, _),) if last >= start:
+                # The poll has delivered messages, so go on after the last one.
                 next_poll = Txn(key, (Poll(log, last + 1),))
                 return _Reader(self.todo, self.due, next_poll, answers=self.answers)
             case Txn(micro=(Poll(start=end),)), _:
-                observed, empty = end, (*self.empty_polls, completion.time)
+                # An empty poll shows where the log ends, which is what the nodes must agree on.
+                observed = end
+                empty = (*self.empty_polls, completion.time)
                 if is_repeated and may_be_chance(empty):
                     return replace(self, is_waiting=False, empty_polls=empty)
             case _:
                 pass
-        return _Reader(others, self.due, answers=(*self.answers, (read, observed)))
+        return _Reader(self.todo[1:], self.due, answers=(*self.answers, (self.todo[0], observed)))
+
+    def _after_failure(self, now: Nanos) -> _Reader:
+        failures = self.failures + 1
+        todo: tuple[Call, ...]
+        if failures >= FAILURES_MAX:
+            todo = ()
+        elif self.next_poll:
+            todo = self.todo  # Poll on from where it stopped, or the log might never be finished.
+        else:
+            todo = (*self.todo[1:], self.todo[0])  # Try the other reads first.
+
+        is_quick_try = not self.answers and failures < QUICK_TRIES
+        due = now if is_quick_try else Nanos(now + RETRY_DELAY)
+        return _Reader(todo, due, self.next_poll, failures=failures, answers=self.answers)
 
 
 @dataclass(frozen=True, slots=True)
@@ -201,6 +216,7 @@ class _Round:
         if self._is_over(context.nodes):
             due = Nanos(context.now + RETRY_DELAY)
             return _Round(self._reads_to_repeat(), number=self.number + 1, due=due).next(context)
+
         until = FOREVER
         for process in context.free:
             worker = process % context.concurrency
@@ -222,13 +238,24 @@ class _Round:
         return self._with(worker, reader.after(completion, is_repeated=self.is_repeated))
 
     def _is_over(self, nodes: int) -> bool:
-        left = {worker: it for worker, it in enumerate(self.readers) if it.todo}
-        if any(it.is_waiting or it.failures < QUICK_TRIES for it in left.values()):
-            return False
-        if any(it.answers for worker in left for it in self.readers[worker % nodes :: nodes]):
-            return False
+        """Return whether all readers are done, except those at nodes that serve no reads.
+
+        Suppose that only the leader n0 answers reads.  The readers at n1 and n2 then fail again and
+        again, and we stop waiting for them once n0 has answered every read.
+        """
+        unfinished = [worker for worker, reader in enumerate(self.readers) if reader.todo]
+        if not unfinished:
+            return True
+
+        for worker in unfinished:
+            reader = self.readers[worker]
+            if reader.is_waiting or reader.failures < QUICK_TRIES:
+                return False
+            at_same_node = self.readers[worker % nodes :: nodes]
+            if any(other.answers for other in at_same_node):
+                return False  # Its node does serve reads.
         answered = {read for reader in self.readers for read, _ in reader.answers}
-        return not left or answered.issuperset(self.reads)
+        return answered.issuperset(self.reads)
 
     def _assign_reads(self, context: Context) -> tuple[_Reader, ...]:
         """Split the reads among the workers at each node."""
@@ -242,7 +269,7 @@ class _Round:
         return tuple(readers)
 
     def _reads_to_repeat(self) -> tuple[Call, ...]:
-        """Return the reads of the next round."""
+        """Return the reads of the next round: those that got different answers in this one."""
         if self.number == ROUNDS_MAX:
             return ()
         observed: dict[Call, set[Hashable]] = {}

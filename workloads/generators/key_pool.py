@@ -33,30 +33,45 @@ class KeyState(Struct, frozen=True):
 
 
 class KeyPool(Struct, frozen=True):
-    """The ``keys`` in use, out of k0, k1 ...; ``resting`` has those that were spared lately."""
+    """The keys in use, out of k0, k1 ...
+
+    After a fault, the driver reads back the keys that were written shortly before, and a new write
+    to one of them could hide a loss.  So the pool sets such a key aside, and uses a new one.
+
+    Attributes:
+        next_number: The number of the next new key.
+        uses_max: A key is replaced after this many uses.
+        can_set_aside: False if the keys must stay in use even then.
+        set_aside: The keys that were set aside lately.
+    """
 
     keys: tuple[KeyState, ...]
     next_number: int
     uses_max: int
-    can_spare: bool
-    resting: tuple[KeyState, ...] = ()
+    can_set_aside: bool
+    set_aside: tuple[KeyState, ...] = ()
 
     @classmethod
     def of(cls, count: int, uses_max: int, usual_uses_max: int) -> KeyPool:
         # Whoever asks for one key, or for keys that last longer, may have a system without others.
-        can_spare = count > 1 and uses_max <= usual_uses_max
-        return cls(tuple(KeyState(f"k{it}") for it in range(count)), count, uses_max, can_spare)
+        can_set_aside = count > 1 and uses_max <= usual_uses_max
+        keys = tuple(KeyState(f"k{number}") for number in range(count))
+        return cls(keys, next_number=count, uses_max=uses_max, can_set_aside=can_set_aside)
 
     def adapted_to(self, context: Context) -> KeyPool:
-        """Replace the keys that are to be spared, or take them back for the test of recovery."""
+        """Set aside the keys that must be left alone, or take them back to test the recovery."""
         if context.keeps_keys:
-            return structs.replace(self, keys=self.keys + self.resting, resting=())
+            return structs.replace(self, keys=self.keys + self.set_aside, set_aside=())
+        if not self.can_set_aside:
+            return self
+
         pool = self
-        for at, key in enumerate(self.keys if self.can_spare else ()):
-            if key.name in context.spared:
-                others = (it for it in pool.resting if it.name in context.spared)
-                resting = (*others, structs.replace(key, in_flight=0))
-                pool = structs.replace(pool.with_new_key(at), resting=resting)
+        protected = context.spared
+        for at, key in enumerate(self.keys):
+            if key.name in protected:
+                others = (other for other in pool.set_aside if other.name in protected)
+                set_aside = (*others, structs.replace(key, in_flight=0))
+                pool = structs.replace(pool.with_new_key(at), set_aside=set_aside)
         return pool
 
     def after_use(self, at: int, *, keeps_key: bool) -> KeyPool:
@@ -71,7 +86,8 @@ class KeyPool(Struct, frozen=True):
         for at, key in enumerate(self.keys):
             if key.name == name:
                 seen = observed[0] if observed else key.observed
-                after = KeyState(name, key.calls, key.in_flight - 1, seen, key.failed + has_failed)
+                failed = key.failed + 1 if has_failed else key.failed
+                after = KeyState(name, key.calls, key.in_flight - 1, seen, failed)
                 return structs.replace(self, keys=self._keys_with(at, after))
         return self  # The key was replaced while the call was in flight.
 

@@ -102,7 +102,7 @@ class Bank(Workload):
 
 @dataclass(frozen=True, slots=True)
 class Transfers:
-    """Generates an endless mix of transfers and of transactions that read all accounts."""
+    """Generates transfers, and transactions that read all accounts, without end."""
 
     workload: Bank
     rng_state: RngState
@@ -113,6 +113,7 @@ class Transfers:
         number, rng_state = next_random(self.rng_state)
         call: Call = _snapshot(self.workload)
         if (number >> 32) % 100 >= self.workload.snapshots_percent:
+            # Each choice uses other bits of the random number. The target is never the source.
             accounts = _accounts(self.workload)
             source = number % len(accounts)
             target = (source + 1 + (number >> 16) % (len(accounts) - 1)) % len(accounts)

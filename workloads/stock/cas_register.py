@@ -25,7 +25,7 @@ class CasRegisterWorkload(Register):
     """Mostly compare-and-sets, on a few values."""
 
     name = "cas-register"
-    changes_recur = True
+    writes_recur = True
 
     reads_percent, writes_percent, ops_per_key = 25, 30, 60
     values: int = option(5, "number of different values that are written", least=1, most=1000)
@@ -46,10 +46,10 @@ class CasRegisterWorkload(Register):
             case CompareAndSet(key=name, expected=seen):
                 # Half of these expect the value seen last; otherwise hardly any would succeed.
                 guess = self.value_min + rest // self.values % self.values
-                use_guess = rest // self.values**2 % 2 or (
-                    seen is None and self.expected == "present"
-                )
-                return CompareAndSet(name, guess if use_guess else seen, value)
+                guesses = rest // self.values**2 % 2 == 1
+                if guesses or (seen is None and self.expected == "present"):
+                    return CompareAndSet(name, guess, value)
+                return CompareAndSet(name, seen, value)
             case call:
                 return call
 

@@ -37,7 +37,7 @@ class CounterWorkload(ConvergentWorkload):
     name = "counter"
     answers = {Read: VALUE, Increment: SUM}
     codec = CounterCodec()
-    changes_recur = True
+    writes_recur = True
 
     ops_per_key = 100
     decrements_percent: int = option(0, "percentage of increments that are negative", most=100)

@@ -30,7 +30,7 @@ from hearsay.workloads.shapes import Shape
 ID: Final = Shape(
     "id",
     "a number, a text or a list of several",
-    lambda it: not isinstance(it, tuple) or len(it) != 1,
+    lambda answer: not isinstance(answer, tuple) or len(answer) != 1,
 )
 
 

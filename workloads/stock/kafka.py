@@ -20,7 +20,7 @@ from __future__ import annotations
 import random
 from collections.abc import Sequence
 from enum import Enum
-from typing import Final
+from typing import Any, Final
 
 from hearsay.checker.by_workload.kafka import KafkaChecker
 from hearsay.histories.calls.call import (
@@ -42,6 +42,13 @@ from hearsay.workloads.keyed import KeyedCalls, MixedWorkload, keys_of
 from hearsay.workloads.options import option
 from hearsay.workloads.shapes import Answers, Shape, is_list
 
+
+def _alternates_offsets_and_elements(answer: Any) -> bool:
+    if answer is None:
+        return True
+    return is_list(answer) and len(answer) % 2 == 0 and set(map(type, answer[::2])) <= {int}
+
+
 OFFSET: Final = Shape(
     "offset",
     "the offset of the element, or None if it is not known",
@@ -50,7 +57,7 @@ OFFSET: Final = Shape(
 MESSAGES: Final = Shape(
     "[offset, element, offset, element, ...]",
     "the messages from the offset start on, in one flat list",
-    lambda it: is_list(it) and len(it or ()) % 2 == 0 and {*map(type, (it or ())[::2])} <= {int},
+    _alternates_offsets_and_elements,
 )
 COMMITTED: Final = Shape("offset", "the committed offset, or None if there is none", OFFSET.fits)
 

@@ -50,12 +50,13 @@ from hearsay.workloads.shapes import Shape, is_scalar
 TOKEN: Final = Shape(
     "token",
     "the fencing token, if there is one; if the lock is held, answer Failed(...)",
-    lambda it: it is not None and is_scalar(it),
+    lambda token: token is not None and is_scalar(token),
     may_lack=True,
 )
 
 
 FRESH_KEY: Final = 1_000_000
+"""Locks that are used only once are numbered from here on, far from those of the key pool."""
 CHALLENGES: Final = 3
 """A keeper's lock is released once others have tried to take it this often outside of faults."""
 CHALLENGE_INTERVAL: Final = 5
@@ -77,9 +78,11 @@ class PendingRelease(NamedTuple):
 class LockCalls:
     """Takes acquisitions from the generator ``acquire``, and adds the releases.
 
-    A process holds each lock for ``hold`` nanoseconds, and makes no other call meanwhile.  The
-    first ``keepers_percent`` of the ``workers`` keep theirs longer.  They take new locks, which are
-    numbered from ``FRESH_KEY`` on, and so do the calls that test recovery.
+    A process holds each lock for ``hold`` nanoseconds, and makes no other call meanwhile.  Such a
+    lock is seldom held during a fault.  So the first ``keepers_percent`` of the ``workers`` are
+    *keepers*: each takes a new lock, and keeps it until other workers have tried to take it
+    ``CHALLENGES`` times.  Tries during a fault do not count, so the lock outlasts the fault, and a
+    system that has forgotten it is caught giving it to a second holder.
     """
 
     acquire: Generator
@@ -93,26 +96,32 @@ class LockCalls:
     has_fault: bool = False
 
     def next(self, context: Context) -> tuple[Step, Generator]:
+        # Releases come first. A worker that holds a lock makes no other call.
         free = {process % context.concurrency: process for process in context.free}
-        for each in self.releases:
-            process = free.pop(_owner(each.release) % context.concurrency, None)
-            is_kept = each.challenges > 0 and not context.keeps_keys
-            if process is not None and each.at <= context.now and not is_kept:
-                rest = tuple(other for other in self.releases if other is not each)
-                return Invoke(process, each.release), replace(self, releases=rest)
+        for pending in self.releases:
+            process = free.pop(_owner(pending.release) % context.concurrency, None)
+            is_kept = pending.challenges > 0 and not context.keeps_keys
+            if process is not None and pending.at <= context.now and not is_kept:
+                rest = tuple(other for other in self.releases if other is not pending)
+                return Invoke(process, pending.release), replace(self, releases=rest)
+
         idle = tuple(free.values())
         after = replace(
             self, calls=self.calls + 1, workers=context.concurrency, has_fault=context.has_fault
         )
-        # After healing, an old lock whose release was lost is refused for good reason.
+        # A keeper takes a new lock. So does the test of recovery, since an old lock whose release
+        # was lost is refused for good reason.
         if idle and (context.keeps_keys or after.is_keeper(idle[0])):
             return Invoke(idle[0], Acquire(f"k{FRESH_KEY + self.calls}", idle[0])), after
-        kept = [each.release.key for each in self.releases if each.challenges > 0]
+
+        # Now and then, try to take a lock that is kept.
+        kept = [pending.release.key for pending in self.releases if pending.challenges > 0]
         turn, rest_of_turn = divmod(self.calls, CHALLENGE_INTERVAL)
         if idle and kept and self.is_served and rest_of_turn == 0:
             # A lease that runs out during a pause may be renewed as soon as the pause ends.
             key = kept[turn % len(kept) if context.has_fault else 0]
             return Invoke(idle[0], Acquire(key, idle[0])), after
+
         step, acquire = self.acquire.next(structs.replace(context, free=idle))
         if isinstance(step, Pending):
             later = (each.at for each in self.releases if each.at > context.now)
@@ -124,11 +133,13 @@ class LockCalls:
         if isinstance(call, Release):
             again = (PendingRelease(now, call),) if isinstance(outcome, Indeterminate) else ()
             return replace(self, releases=self.releases + again)
-        counted = None if self.has_fault else call.key
-        releases = [
-            each._replace(challenges=each.challenges - 1) if each.release.key == counted else each
-            for each in self.releases
-        ]
+
+        releases = list(self.releases)
+        if not self.has_fault:  # The acquisition counts as a challenge of that lock's holder.
+            for at, pending in enumerate(releases):
+                if pending.release.key == call.key:
+                    releases[at] = pending._replace(challenges=pending.challenges - 1)
+
         release = Release(call.key, completion.process)
         if isinstance(outcome, Ok):
             challenges = CHALLENGES if self.is_keeper(completion.process) else 0

@@ -40,7 +40,7 @@ EMPTY_BATCH: Final = Txn(LOG, (Append(LOG, None),))
 ENTRIES: Final = Shape(
     "[dropped, entry, entry, ...]",
     "first the number of entries that compaction has dropped, usually 0; then all later entries",
-    lambda it: bool(it) and is_list(it) and type(it[0]) is int and it[0] >= 0,
+    lambda answer: bool(answer) and is_list(answer) and type(answer[0]) is int and answer[0] >= 0,
 )
 
 
@@ -83,15 +83,16 @@ class LogCalls:
         if not context.free:
             return PENDING, self
         number, rng_state = next_random(self.rng_state)
+        sent = self.sent
+        call: Call
         if number % 100 < self.workload.reads_percent:
-            return Invoke(context.free[0], Read(LOG)), LogCalls(self.workload, rng_state, self.sent)
-        if (number >> 16) % 100 < self.workload.empty_percent:
-            return Invoke(context.free[0], EMPTY_BATCH), LogCalls(
-                self.workload, rng_state, self.sent
-            )
-        last = self.sent + 1 + (number >> 32) % self.workload.batch_max
-        batch = tuple(Append(LOG, entry) for entry in range(self.sent + 1, last + 1))
-        return Invoke(context.free[0], Txn(LOG, batch)), LogCalls(self.workload, rng_state, last)
+            call = Read(LOG)
+        elif (number >> 16) % 100 < self.workload.empty_percent:
+            call = EMPTY_BATCH
+        else:
+            sent += 1 + (number >> 32) % self.workload.batch_max
+            call = Txn(LOG, tuple(Append(LOG, entry) for entry in range(self.sent + 1, sent + 1)))
+        return Invoke(context.free[0], call), LogCalls(self.workload, rng_state, sent)
 
     def update(self, completion: Completion) -> Generator:  # noqa: ARG002  # Part of the protocol.
         return self

@@ -62,9 +62,11 @@ class MiniCalls:
         number, rng_state = next_random(self.rng_state)
         first = number % len(keys)
         other = (first + 1 + (number >> 16) % (len(keys) - 1)) % len(keys)
+        chosen = (first, other) if (number >> 32) % 2 else (first,)
+
         reads: list[MicroOp] = []
         writes: list[MicroOp] = []
-        for at in (first, other) if (number >> 32) % 2 else (first,):
+        for at in chosen:
             reads.append(Read(keys[at].name))
             chance, rng_state = next_random(rng_state)
             if chance % 100 < self.workload.writes_percent:

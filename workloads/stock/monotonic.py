@@ -30,7 +30,7 @@ class Monotonic(MixedWorkload):
     checkers = (MonotonicChecker(),)
     answers = {Read: VALUE, Increment: SUM}
     codec = CounterCodec()
-    changes_recur = True
+    writes_recur = True
 
     reads_percent = 60
 

@@ -54,13 +54,15 @@ class MultiRegisterWorkload(KeyedWorkload):
         kind, rest = number % 100, number // 100
         if kind < self.reads_percent:
             return Txn(key.name, tuple(map(Read, names)))
+
+        # Two random bits decide about each register: 0 leaves it out, 1 reads, 2 and 3 write.
         steps: list[MicroOp] = []
+        always_used = key.unique_value % len(names)  # So no transaction is empty.
         for at, name in enumerate(names):
-            what = rest >> 2 * at & 3
-            # One register is always used, so that no transaction is empty.
-            if what == 1 or (what == 0 and at == key.unique_value % len(names)):
+            choice = (rest >> (2 * at)) & 3
+            if choice == 1 or (choice == 0 and at == always_used):
                 steps.append(Read(name))
-            elif what != 0:
+            elif choice != 0:
                 steps.append(Write(name, key.unique_value))
         return Txn(key.name, tuple(steps))
 

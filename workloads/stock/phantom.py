@@ -30,11 +30,11 @@ from hearsay.workloads.transactional import DELETES_HELP, STORE, IsolationWorklo
 ROWS: Final = Shape(
     "[key, value, ...]",
     "the key and the value of each row from key up to, but without, end",
-    lambda it: (
-        isinstance(it, tuple)
-        and len(it) % 2 == 0
-        and all(isinstance(key, str) for key in it[::2])
-        and all(map(is_scalar, it[1::2]))
+    lambda answer: (
+        isinstance(answer, tuple)
+        and len(answer) % 2 == 0
+        and all(isinstance(key, str) for key in answer[::2])
+        and all(map(is_scalar, answer[1::2]))
     ),
 )
 
@@ -76,16 +76,23 @@ class PhantomCalls:
         if not context.free:
             return PENDING, self
         seed, rng_state = next_random(self.rng_state)
-        rng, ranges, size = random.Random(seed), list(self.ranges), self.workload.writes_per_range
+        rng = random.Random(seed)
+        ranges = list(self.ranges)
+        size = self.workload.writes_per_range
         at = rng.randrange(len(ranges))
         number, writes = ranges[at]
-        scan = Scan(_key(number, 0), _key(number, size))
+
+        scan = Scan(_key(number, row=0), _key(number, row=size))
         steps: list[MicroOp] = [scan]
         if rng.randrange(100) >= self.workload.reads_percent:
             steps.append(self._write(rng, number, writes))
-            ranges[at] = (number + len(ranges), 0) if writes + 1 == size else (number, writes + 1)
+            if writes + 1 == size:  # The range is used up, so a new one takes its place.
+                ranges[at] = (number + len(ranges), 0)
+            else:
+                ranges[at] = (number, writes + 1)
         if rng.random() < 0.5:
             steps.append(scan)
+
         after = PhantomCalls(self.workload, tuple(ranges), rng_state)
         return Invoke(context.free[0], Txn(STORE, tuple(steps))), after
 

@@ -51,8 +51,12 @@ DEQUEUED: Final = Shape(
 )
 
 PAUSE_NS: Final = 10 * MS
-"""Short enough to drain through the one node of five that serves, and yet no flood of calls."""
+"""The pause of a drain after a dequeue without an answer.
+
+It is short enough to drain through the one node of five that serves, without a flood of calls.
+"""
 REST_NS: Final = 500 * MS
+"""After n dequeues of unknown outcome, a worker waits n times this long before its next one."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,11 +64,15 @@ class Drain:
     """Dequeues from the first of ``keys`` until that queue is empty, then from the next.
 
     After a dequeue without an answer, it pauses until ``due``, and goes on with another queue.
-    If the outcome is ``unknown``, its worker rests, and longer each time: the system may be
-    overloaded, and each such dequeue excuses a loss.
+    If the outcome is unknown, its worker also waits, and longer each time: the system may be
+    overloaded, and each such dequeue can hide the loss of an element.
 
-    ``empty`` has the times of the empty answers since the last element.  The first one ends a
-    queue, unless the drain is repeated by that many ``workers``, because elements are missing.
+    Attributes:
+        unknown: The dequeues of unknown outcome so far.
+        empty: The times of the empty answers since the last element.
+        workers: 0 in the first drain, where one empty answer ends a queue.  If the drain is
+            repeated because elements are missing, it is the number of workers; see
+            ``may_be_chance``.
     """
 
     keys: tuple[str, ...]
@@ -78,10 +86,7 @@ class Drain:
             return EXHAUSTED, self
         until = FOREVER
         for process in context.free:
-            times = [
-                it.time for it in self.unknown if (process - it.process) % context.concurrency == 0
-            ]
-            due = max(self.due, Nanos(max(times, default=0) + len(times) * REST_NS))
+            due = max(self.due, self._rested_at(process, context.concurrency))
             if due <= context.now:
                 workers = context.concurrency if context.repeats_reads else 0
                 return Invoke(process, Dequeue(self.keys[0])), replace(self, workers=workers)
@@ -92,19 +97,29 @@ class Drain:
         key, outcome = completion.call.key, completion.outcome
         others = tuple(other for other in self.keys if other != key)
         if isinstance(outcome, Ok):
-            empty = () if outcome.values else (*self.empty, completion.time)
-            goes_on = not empty or may_be_chance(empty, self.workers)
-            return replace(self, empty=empty) if goes_on else replace(self, keys=others, empty=())
+            if outcome.values:
+                return replace(self, empty=())
+            empty = (*self.empty, completion.time)
+            if may_be_chance(empty, self.workers):
+                return replace(self, empty=empty)
+            return replace(self, keys=others, empty=())  # This queue is done.
+
         unknown = (*self.unknown, completion) if type(outcome) is Indeterminate else self.unknown
         keys = (*others, key) if key in self.keys else others
         return replace(self, keys=keys, due=Nanos(completion.time + PAUSE_NS), unknown=unknown)
+
+    def _rested_at(self, process: ProcessId, concurrency: int) -> Nanos:
+        """Return when the worker of ``process`` has waited enough after its unknown outcomes."""
+        worker = process % concurrency
+        times = [end.time for end in self.unknown if end.process % concurrency == worker]
+        return Nanos(max(times, default=0) + len(times) * REST_NS)
 
 
 @dataclass(frozen=True, slots=True)
 class QueueCalls:
     """Turns some dequeues of ``inner`` into enqueues, so that a loss can show.
 
-    A dequeue of unknown outcome excuses the loss of one element.  So a worker dequeues only if it
+    A dequeue of unknown outcome can hide the loss of one element.  So a worker dequeues only if it
     is ``connected``: it has had an answer since the latest fault began, and to its last call.
     While fewer than ``backlog`` elements are ``waiting``, every second call is an enqueue anyway.
     """
@@ -121,9 +136,11 @@ class QueueCalls:
         step, inner = self.inner.next(context)
         if not isinstance(step, Invoke):
             return step, self
+
         calls, workers, fault_steps = self.calls + 1, context.concurrency, context.fault_steps
+        # A new fault may have cut off any worker.
         connected = self.connected if fault_steps == self.fault_steps else frozenset()
-        is_filling = self.waiting < self.backlog and calls % 2
+        is_filling = self.waiting < self.backlog and calls % 2 == 1
         if type(step.call) is Enqueue or is_filling or step.process % workers not in connected:
             step = Invoke(step.process, Enqueue(step.call.key, calls))
         return step, QueueCalls(

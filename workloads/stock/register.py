@@ -49,11 +49,14 @@ class Register(MixedWorkload):
     )
 
     def update(self, key: KeyState, number: int) -> Call:
-        changes_percent = 100 - self.reads_percent
-        if (number % 100 - self.reads_percent) * 100 < changes_percent * self.writes_percent:
+        # The last two digits of ``number`` have ruled out a read, and now choose the kind of write.
+        updates_percent = 100 - self.reads_percent
+        position = number % 100 - self.reads_percent  # From 0 to ``updates_percent`` - 1.
+        if position * 100 < updates_percent * self.writes_percent:
             deletes = number // 10**7 % 100 < self.deletes_percent
             return Write(key.name, None if deletes else key.unique_value)
-        expected = key.observed if number // 100 % 3 else None
+
+        expected = key.observed if number // 100 % 3 else None  # One in three expects no value.
         return CompareAndSet(key.name, expected, key.unique_value)
 
 

@@ -55,8 +55,10 @@ class SequentialCalls:
         number, rng_state = next_random(self.rng_state)
         after = replace(self, rng_state=rng_state)
         if self.groups and number % 100 < self.workload.reads_percent:
-            latest = self.groups - 1 - (number >> 32) % min(self.groups, 2 * context.concurrency)
-            return Invoke(process, _reverse_read(latest, self.workload.registers)), after
+            recent_count = min(self.groups, 2 * context.concurrency)
+            group = self.groups - 1 - (number >> 32) % recent_count
+            return Invoke(process, _reverse_read(group, self.workload.registers)), after
+
         by_worker = dict(self.by_worker)
         progress = by_worker.get(process % context.concurrency)
         if progress is None:

@@ -45,7 +45,9 @@ class SetWorkload(ConvergentWorkload):
 
     @property
     def model(self) -> Model[Any] | None:
-        return None if self.is_eventual else RepeatingSet() if self.allow_duplicates else SetModel()
+        if self.is_eventual:
+            return None
+        return RepeatingSet() if self.allow_duplicates else SetModel()
 
     @property
     def checkers(self) -> Sequence[Checker]:

@@ -23,12 +23,12 @@ from hearsay.workloads.shapes import Shape, is_list
 VERSIONED: Final = Shape(
     "[value, version]",
     "the value and its version, or None if the key is absent",
-    lambda it: it is None or (is_list(it) and len(it) == 2 and type(it[1]) is int),
+    lambda pair: pair is None or (is_list(pair) and len(pair) == 2 and type(pair[1]) is int),
 )
 MATCHED: Final = Shape(
     "matched",
     "True if the version was the current one, else False; no value if the client cannot tell",
-    lambda it: isinstance(it, bool),
+    lambda matched: isinstance(matched, bool),
     may_lack=True,
 )
 
