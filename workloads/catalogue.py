@@ -109,7 +109,7 @@ def workload(which: str | Workload, settings: Mapping[str, Setting] | None = Non
     """
     chosen = _find(which)
     given = settings or {}
-    known = [one.name for one in all_options(chosen)] if given else []
+    known = [option.name for option in all_options(chosen)] if given else []
     if unknown_names := given.keys() - known:
         unknown = min(unknown_names)
         raise BadSetting(unknown, f"unknown option; {suggest_options(unknown, chosen.name, known)}")
@@ -160,7 +160,7 @@ def options(which: str | Workload) -> tuple[Option, ...]:
         BadSetting: One of its options has the name of one that every workload has.
     """
     own, shared = options_of(_find(which), Workload), options_of(CLIENTS)
-    if clashes := {one.name for one in own} & {one.name for one in shared}:
+    if clashes := {option.name for option in own} & {option.name for option in shared}:
         name = min(clashes)
         raise BadSetting(name, "every workload has this option already; give yours another name")
     return (*own, *shared)
@@ -202,16 +202,16 @@ def all_checkers(chosen: Workload) -> tuple[Checker, ...]:
 
 def affects_checking(chosen: Workload, setting: str) -> bool:
     """Return whether the option ``setting`` may affect how a workload checks histories."""
-    if setting in (one.name for one in options_of(CLIENTS)):
+    if setting in (option.name for option in options_of(CLIENTS)):
         return False
-    if not is_stock(chosen) or setting in (one.name for one in limit_options(chosen)):
+    if not is_stock(chosen) or setting in (option.name for option in limit_options(chosen)):
         return True
 
     # Try each choice, or both ends of the range, and see whether the checkers differ.
     option = next(option for option in options(chosen) if option.name == setting)
     values = option.choices or option.bounds or ()
     first, *others = [all_checkers(workload(chosen, {setting: value})) for value in values]
-    return any(one != first for one in others)
+    return any(checkers != first for checkers in others)
 
 
 def _find(which: str | Workload) -> Workload:

@@ -153,8 +153,8 @@ def options_of(owner: object, base: type = object) -> tuple[Option, ...]:
         BadSetting: A type annotation cannot be resolved.
     """
     return tuple(
-        replace(one, default=_as_setting(getattr(owner, one.attribute)))
-        for one in declared_options(owner, base)
+        replace(declared, default=_as_setting(getattr(owner, declared.attribute)))
+        for declared in declared_options(owner, base)
     )
 
 
@@ -165,7 +165,9 @@ def declared_options(owner: object, base: type = object) -> list[Option]:
         BadSetting: A type annotation cannot be resolved.
     """
     kind: Any = type(owner)
-    return [one for one in _class_options(kind, base) if hasattr(owner, one.attribute)]
+    return [
+        declared for declared in _class_options(kind, base) if hasattr(owner, declared.attribute)
+    ]
 
 
 def with_settings(
@@ -182,10 +184,10 @@ def with_settings(
     if not settings:
         return owner
     changed = copied(owner)
-    for one in declared_options(owner, base):
-        for name in sorted(settings.keys() & {one.name, one.attribute}):
+    for declared in declared_options(owner, base):
+        for name in sorted(settings.keys() & {declared.name, declared.attribute}):
             # The owner may be a frozen dataclass.
-            object.__setattr__(changed, one.attribute, one.parse(settings[name]))
+            object.__setattr__(changed, declared.attribute, declared.parse(settings[name]))
     return changed
 
 
@@ -196,7 +198,7 @@ def parse_settings(texts: Iterable[str], known: Iterable[Option], what: str) -> 
         BadSetting: A text is not NAME=VALUE, names an unknown or repeated option, or its value is
             out of range.
     """
-    by_name = {one.name: one for one in known}
+    by_name = {declared.name: declared for declared in known}
     settings: dict[str, Setting] = {}
     for text in texts:
         typed, equals, value = text.partition("=")

@@ -117,7 +117,7 @@ def has_shape(shapes: Answers, call: Call, values: tuple[object, ...]) -> bool:
     try:
         if len(wanted) == len(values) == 1:  # The usual case, and three times as fast.
             return bool(wanted[0].fits(values[0]))
-        return all(each.fits(value) for each, value in zip(wanted, values, strict=True))
+        return all(part.fits(value) for part, value in zip(wanted, values, strict=True))
     except Exception:  # noqa: BLE001  ``len`` of a number, say; or there are too many values.
         return False
 

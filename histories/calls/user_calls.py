@@ -75,7 +75,7 @@ def call_classes_visible_to(sources: Iterable[object]) -> tuple[type[Call], ...]
         bases = (
             base for base in type(source).__mro__ if not base.__module__.startswith("hearsay.")
         )
-        members = [source, *(each for base in bases for each in vars(base).values())]
+        members = [source, *(member for base in bases for member in vars(base).values())]
         functions = [member for member in members if isinstance(member, FunctionType)]
         for function in functions:
             with suppress(ValueError):  # A variable of the closure has no value yet.

@@ -340,8 +340,8 @@ def _strip_initial(
     size = len(initial)
     encoded = _prefix_encode(initial)
     return [
-        each[size:] if _prefix_encode(each[:size]) == encoded else (cast("Value", each),)
-        for each in lists
+        read[size:] if _prefix_encode(read[:size]) == encoded else (cast("Value", read),)
+        for read in lists
     ]
 
 

@@ -119,9 +119,9 @@ def _parse(
         case "etcd-report":
             from hearsay.histories.formats.tools import etcd  # noqa: PLC0415  Few files need its types.
 
-            records = chain.from_iterable(RecordFile(each).records(progress) for each in sources)
+            records = chain.from_iterable(RecordFile(file).records(progress) for file in sources)
             parsed.entries = etcd.entries_of((record for _, record in records), parsed.left_out)
-            parsed.notes += etcd.notes_on([each.path for each in sources])
+            parsed.notes += etcd.notes_on([file.path for file in sources])
         case "dbcop-json":
             parsed.entries = dbcop.entries_of(RecordFile(source).records(progress), parsed.left_out)
         case "isolation-text":

@@ -47,7 +47,7 @@ def parse_validation_error(
         ending = wrong[3] or f", but is {_TYPE_NAMES.get(wrong[2], wrong[2])}"
         return field, f"must be {' or '.join(expected) or 'null'}{ending}"
     if unknown := _UNKNOWN.match(problem):
-        names = [each.encode_name for each in _fields(_types_at(kind, field))]
+        names = [known.encode_name for known in _fields(_types_at(kind, field))]
         advice = f"; {suggest_choices(unknown[1], names)}" if names else ""
         return (*field, unknown[1]), f"unknown field{advice}"
     if invalid := _INVALID_ENUM.match(problem):
@@ -62,8 +62,8 @@ def _types_at(kind: object, field: FieldPath) -> list[inspect.Type]:
     types = list(_alternatives(inspect.type_info(kind)))
     for name in field:
         if isinstance(name, str):
-            inner = [each.type for each in _fields(types) if each.encode_name == name]
-            types = [one for each in inner for one in _alternatives(each)]
+            inner = [member.type for member in _fields(types) if member.encode_name == name]
+            types = [alternative for outer in inner for alternative in _alternatives(outer)]
     return types
 
 

@@ -80,7 +80,7 @@ def describe_step(step: PrintedStep, values: Sequence[str]) -> str:
         return step.text
     value = excerpt(step.seen, values, _ELEMENTS_SHOWN_MAX)
     text = f"{step.text} -> [{value}]" if step.is_list else f"{step.text} -> {value}"
-    absent = " or ".join(each for each in values if each not in step.seen)
+    absent = " or ".join(wanted for wanted in values if wanted not in step.seen)
     if not absent:
         return text
     return f"{text} without {absent}" if step.is_list else f"{text}, not {absent}"

@@ -63,7 +63,9 @@ class NodeClock:
         self._node = node
         self._deviation = Deviation()
         self.leased = LeasedTime(self._deviation)
-        may_slow_down = any(isinstance(each, Drifting) and each.ppm < 0 for each in planned)
+        may_slow_down = any(
+            isinstance(condition, Drifting) and condition.ppm < 0 for condition in planned
+        )
         deadlines = DeadlineHandler(self.leased, may_slow_down=may_slow_down)
         self.handlers: Final[tuple[Handler, ...]] = (self.leased, deadlines)
 
@@ -75,7 +77,9 @@ class NodeClock:
 
     async def lift(self, condition: ClockCondition) -> Evidence:
         """Undo one ``impose``; return what the node read from its clock meanwhile."""
-        active = next((one for one in self._deviation.active if one.condition == condition), None)
+        active = next(
+            (other for other in self._deviation.active if other.condition == condition), None
+        )
         if active is None:
             return Evidence()
         expired = loop_deadline(READ_TIMEOUT_S)

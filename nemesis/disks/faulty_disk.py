@@ -76,7 +76,7 @@ class FaultyDisk:
         on_failed_sync: Callable[[SystemCall], None] | None = None,
     ) -> None:
         """Trap the calls that conditions of the same kinds as the ``planned`` ones need."""
-        self.traps: Final = [trap for each in planned for trap in _TRAPS[type(each)]]
+        self.traps: Final = [trap for condition in planned for trap in _TRAPS[type(condition)]]
         self.failed_at_ns: int | None = None
         self._errors: set[int] = set()
         self._on_failed_sync = on_failed_sync
@@ -86,7 +86,7 @@ class FaultyDisk:
 
     @property
     def conditions(self) -> list[DiskCondition]:
-        return [each.condition for each in self._active]
+        return [active.condition for active in self._active]
 
     def impose(self, condition: DiskCondition) -> None:
         with self._lock:
@@ -127,7 +127,9 @@ class FaultyDisk:
             return None
         with self._lock:
             matching = [
-                each for each in self._active if call.name in _TRAPPED_NAMES[type(each.condition)]
+                active
+                for active in self._active
+                if call.name in _TRAPPED_NAMES[type(active.condition)]
             ]
             if not matching or (name := self._file_name(call)) is None:
                 return None
@@ -227,7 +229,9 @@ def _needed_bytes(call: SystemCall) -> int:
         if call.name in ("truncate", "ftruncate"):
             return max(0, ctypes.c_long(call.arguments[1]).value - size)
         if call.name == "fallocate":
-            _, mode, start, length, *_ = (ctypes.c_long(each).value for each in call.arguments)
+            _, mode, start, length, *_ = (
+                ctypes.c_long(argument).value for argument in call.arguments
+            )
             if mode & _FALLOC_FREE_MODES:
                 return 0
         else:

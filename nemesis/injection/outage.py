@@ -162,9 +162,12 @@ def _limit_damage(
 ) -> ResolvedTarget:
     """Return ``hit`` without the nodes that must keep their data, so that most of each role do.
 
-    Those of ``others`` that are ``damaged`` already take their places.  In a cluster of one or two
-    nodes, one may be damaged all the same: it must notice that, even if it cannot repair it.  In
-    a larger system, such a small role is damaged only if the fault names it or its node.
+    Suppose that n1 of three nodes was damaged earlier, and that the fault now aims at n0.  Then n0
+    must keep its data, and n1 is damaged again in its place, if it is among ``others``.
+
+    In a cluster of one or two nodes, one may be damaged all the same: it must notice that, even if
+    it cannot repair it.  In a larger system, such a small role is damaged only if the fault names
+    it or its node.
     """
     groups = view.by_role.groups
     budget_min = 1 if len(groups) == 1 or isinstance(fault.target, Named | Role) else 0

@@ -7,7 +7,7 @@ the simulated network and a router count messages.
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Final, assert_never
+from typing import Final, NamedTuple, assert_never
 
 from hearsay.histories.text.formatting import format_count
 from hearsay.nemesis.evidence import NO_TRAFFIC, Evidence
@@ -28,46 +28,54 @@ from hearsay.nemesis.links.conditions import (
     Throttled,
 )
 
+
+class _Phrase(NamedTuple):
+    """The words for one counter in the description of a fault's effect: "dropped 812 messages"."""
+
+    counter: str
+    verb: str
+    noun: str
+
+
 _COUNTER_PHRASES: Final = (
     # The counters of the switch and of proxies:
-    ("packets_dropped", "dropped", "packet"),
-    ("packets_delayed", "delayed", "packet"),
-    ("packets_repeated", "repeated", "packet"),
-    ("datagrams_refused", "refused", "datagram"),
-    ("bytes_dropped", "dropped", "byte"),
-    ("connections_ignored", "ignored", "connection"),
-    ("bytes_delayed", "delayed", "byte"),
-    ("messages_split", "split", "message"),
-    ("messages_truncated", "cut short", "message"),
-    ("closes_delayed", "delayed the closing of", "connection"),
-    ("connections_half_open", "closed one side of", "connection"),
-    ("connections_refused", "refused", "connection"),
-    ("requests_dropped", "dropped", "request"),
-    ("requests_repeated", "repeated", "request"),
-    ("requests_delayed", "delayed", "request"),
-    ("requests_reordered", "reordered", "request"),
-    ("requests_failed", "failed", "request"),
-    ("replies_dropped", "dropped", "reply"),
-    ("replies_delayed", "delayed", "reply"),
-    ("connections_broken", "broke", "connection"),
-    ("connections_unidentified", "could not identify the sender of", "connection"),
+    _Phrase("packets_dropped", "dropped", "packet"),
+    _Phrase("packets_delayed", "delayed", "packet"),
+    _Phrase("packets_repeated", "repeated", "packet"),
+    _Phrase("datagrams_refused", "refused", "datagram"),
+    _Phrase("bytes_dropped", "dropped", "byte"),
+    _Phrase("connections_ignored", "ignored", "connection"),
+    _Phrase("bytes_delayed", "delayed", "byte"),
+    _Phrase("messages_split", "split", "message"),
+    _Phrase("messages_truncated", "cut short", "message"),
+    _Phrase("closes_delayed", "delayed the closing of", "connection"),
+    _Phrase("connections_half_open", "closed one side of", "connection"),
+    _Phrase("connections_refused", "refused", "connection"),
+    _Phrase("requests_dropped", "dropped", "request"),
+    _Phrase("requests_repeated", "repeated", "request"),
+    _Phrase("requests_delayed", "delayed", "request"),
+    _Phrase("requests_reordered", "reordered", "request"),
+    _Phrase("requests_failed", "failed", "request"),
+    _Phrase("replies_dropped", "dropped", "reply"),
+    _Phrase("replies_delayed", "delayed", "reply"),
+    _Phrase("connections_broken", "broke", "connection"),
+    _Phrase("connections_unidentified", "could not identify the sender of", "connection"),
     # The counters of the simulated network, and of a router:
-    ("dropped", "dropped", "message"),
-    ("slowed", "slowed", "message"),
-    ("repeated", "repeated", "message"),
-    ("straggled", "delayed", "message"),
-    ("refused", "refused", "request"),
-    ("broken", "broke", "connection"),
-    ("late ends", "delayed the closing of", "connection"),
-    ("narrowed", "throttled", "message"),
-    (RpcFaultKind.DROP_REQUEST.value, "dropped", "request"),
-    ("unanswered", "dropped the reply to", "request"),
-    (RpcFaultKind.DUPLICATE.value, "repeated", "request"),
-    (RpcFaultKind.DELAY.value, "delayed", "request"),
-    (RpcFaultKind.REORDER.value, "reordered", "request"),
-    (RpcFaultKind.FAIL.value, "failed", "request"),
+    _Phrase("dropped", "dropped", "message"),
+    _Phrase("slowed", "slowed", "message"),
+    _Phrase("repeated", "repeated", "message"),
+    _Phrase("straggled", "delayed", "message"),
+    _Phrase("refused", "refused", "request"),
+    _Phrase("broken", "broke", "connection"),
+    _Phrase("late ends", "delayed the closing of", "connection"),
+    _Phrase("narrowed", "throttled", "message"),
+    _Phrase(RpcFaultKind.DROP_REQUEST.value, "dropped", "request"),
+    _Phrase("unanswered", "dropped the reply to", "request"),
+    _Phrase(RpcFaultKind.DUPLICATE.value, "repeated", "request"),
+    _Phrase(RpcFaultKind.DELAY.value, "delayed", "request"),
+    _Phrase(RpcFaultKind.REORDER.value, "reordered", "request"),
+    _Phrase(RpcFaultKind.FAIL.value, "failed", "request"),
 )
-"""The phrases for a fault's effect, as (counter name, verb, noun): "dropped 812 messages"."""
 
 _RPC_FAULT_COUNTERS: Final = {
     RpcFaultKind.DROP_REQUEST: "requests_dropped",

@@ -56,6 +56,13 @@ class _HeldCall(NamedTuple):
     futex: FutexWord | None
 
 
+class _RecentSideEffect(NamedTuple):
+    """A side effect, which may explain the trouble of a node until ``until_ns``."""
+
+    until_ns: int = 0
+    description: str = ""
+
+
 class Supervisors(NodeHooks):
     """Gives a supervisor to each node for which one of ``sources`` has handlers, in this order."""
 
@@ -141,8 +148,8 @@ class Supervisor:
             (*wanted, Trap("seccomp").if_argument_has(0, FINAL_CALL)), native_architecture()
         )
 
-        self._side_effect = (0, "")
-        """Until when the side effect that lasts longest may matter, and its description."""
+        self._side_effect = _RecentSideEffect()
+        """The side effect that may matter for longest."""
         self._load = (0, 0.0)
         """When ``load`` was last updated, and its value then."""
         self._last_call_ns = 0
@@ -173,7 +180,7 @@ class Supervisor:
         return share * math.exp((time_ns - self._clock.now()) / SIDE_EFFECT_WINDOW_NS)
 
     def forget_side_effect(self) -> None:
-        self._side_effect = (0, "")
+        self._side_effect = _RecentSideEffect()
 
     def close(self) -> None:
         """End the thread. End the node first: from now on its trapped calls fail with ENOSYS."""
@@ -320,7 +327,8 @@ class Supervisor:
     def _record_side_effect(self, effect: SideEffect | None) -> None:
         if effect is not None:
             until_ns = self._clock.now() + effect.duration_ns
-            self._side_effect = max(self._side_effect, (until_ns, effect.description))
+            recent = _RecentSideEffect(until_ns, effect.description)
+            self._side_effect = max(self._side_effect, recent)
 
     def _fail(self, error: Exception) -> None:
         if not self._has_failed:

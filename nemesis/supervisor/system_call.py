@@ -229,7 +229,7 @@ class SystemCall:
 
     def write_span(self, size: int) -> WriteSpan:
         """Return what a call among ``WRITES`` writes to its file, which has ``size`` bytes."""
-        signed = [ctypes.c_long(each).value for each in self.arguments]
+        signed = [ctypes.c_long(argument).value for argument in self.arguments]
         length = signed[_LENGTH_ARGUMENT.get(self.name, 2)]
         if "writev" in self.name:
             length = sum(count for _, count in self._iovecs())

@@ -124,7 +124,7 @@ class LockCalls:
 
         step, acquire = self.acquire.next(structs.replace(context, free=idle))
         if isinstance(step, Pending):
-            later = (each.at for each in self.releases if each.at > context.now)
+            later = (pending.at for pending in self.releases if pending.at > context.now)
             return Pending(min((step.until, *later))), self
         return step, replace(after, acquire=acquire)
 

@@ -68,7 +68,8 @@ class BankCodec(ObjectCodec):
         # An account that the answer has twice is read twice, for the checker to report.
         seen = [(to_text(account), to_scalar(balance)) for account, balance in balances]
         named = {account for account, _ in seen}
-        seen += [(each, None) for each in self.accounts.get(call.key, ()) if each not in named]
+        all_accounts = self.accounts.get(call.key, ())
+        seen += [(account, None) for account in all_accounts if account not in named]
         if seen:
             snapshot = Txn(call.key, tuple(Read(account) for account, _ in seen))
             yield from decoded_ok(snapshot, *(balance for _, balance in seen))
@@ -97,7 +98,7 @@ def _balances(output: Data) -> list[tuple[Data, Data]] | None:
         case dict():
             return list(output.items())
         case list():
-            pairs = [(each[0], each[1]) for each in output if type(each) is list and len(each) == 2]
+            pairs = [(pair[0], pair[1]) for pair in output if type(pair) is list and len(pair) == 2]
             if len(pairs) == len(output):
                 return pairs
             if isinstance(output, EdnSet) or any(isinstance(item, list | dict) for item in output):

@@ -239,7 +239,7 @@ def _decode_poll(step: list[Data], entry: HistoryEntry) -> Iterator[tuple[str, l
 
 def _messages(output: Data, entry: HistoryEntry) -> list[list[Data]]:
     if isinstance(output, list):
-        pairs = [each for each in output if isinstance(each, list) and len(each) == 2]
+        pairs = [pair for pair in output if isinstance(pair, list) and len(pair) == 2]
         if len(pairs) == len(output):
             return pairs
     raise CodecError("a poll must return pairs, [[offset message] ...]", entry)

@@ -61,7 +61,7 @@ class PresenceCodec(SnapshotCodec):
                 written.setdefault(key, {})[codec.register_name(key, value)] = None
             elif entry.f in ("read", "get") and isinstance(value, list):
                 # Keep values that nobody wrote, too, so that the checker can report them.
-                seen = (codec.register_name(key, each) for each in value)
+                seen = (codec.register_name(key, element) for element in value)
                 written.setdefault(key, {}).update(dict.fromkeys(seen))
         return replace(codec, written=written)
 
@@ -83,7 +83,7 @@ class PresenceCodec(SnapshotCodec):
             case _, list() | None:
                 present = {self.register_name(call.key, value) for value in output or ()}
                 known = self.written.get(call.key, {})
-                return decoded_ok(call, *(1 if each in present else None for each in known))
+                return decoded_ok(call, *(1 if register in present else None for register in known))
             case _:
                 return (LeftOut("reads whose answer is not a collection"),)
 

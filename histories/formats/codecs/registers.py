@@ -140,7 +140,7 @@ class RegisterCodec(ObjectCodec):
 
     def alternatives(self) -> Iterator[Self]:
         """Yield a codec for each other interpretation of the writes' completions."""
-        return (replace(self, interpretations=(each,)) for each in self.interpretations[1:])
+        return (replace(self, interpretations=(other,)) for other in self.interpretations[1:])
 
     def read(self, invocation: HistoryEntry, completion: HistoryEntry | None) -> Iterable[Decoded]:
         stored, has_versions = self.interpretations[0]
@@ -268,7 +268,7 @@ def _is_previous(output: Data) -> TypeGuard[dict[Data, Data]]:
 
 def _has_compound_values(argument: Data) -> bool:
     """Return whether both values of a compare-and-set are lists or maps."""
-    return isinstance(argument, list) and all(isinstance(each, list | dict) for each in argument)
+    return isinstance(argument, list) and all(isinstance(value, list | dict) for value in argument)
 
 
 def _decode_cas(

@@ -67,7 +67,7 @@ class _FileSteps:
             meanings = json.loads(key), json.loads(key, parse_int=float)
         except ValueError:
             return key
-        return next((each for each in meanings if to_edn(each) in self._keys), key)
+        return next((meaning for meaning in meanings if to_edn(meaning) in self._keys), key)
 
     def was_read(self, store: Data, key: Data, value: Data) -> bool:
         """Return whether some read saw ``value`` in ``key``, and only one step writes that."""
@@ -87,7 +87,7 @@ class _FileSteps:
     @cached_property
     def _seen(self) -> frozenset[tuple[str, str]]:
         entries = (entry for entry in self._entries if entry.type == "ok")
-        return frozenset(each for entry in entries for each in self._accesses(entry, _READS))
+        return frozenset(read for entry in entries for read in self._accesses(entry, _READS))
 
     @cached_property
     def _written(self) -> defaultdict[str, Counter[str]]:
@@ -158,6 +158,7 @@ class TxnCodec:
             if completion is not None and completion.type == "ok":
                 setup = self._txn(store, self._steps(argument, invocation), invocation)
                 return iter([InitialValues(setup)])
+            # An ``:init`` that did not end "ok" is an ordinary transaction of writes.
 
         if completion is None or completion.type != "ok":
             return self._read_unanswered(store, argument, invocation, completion)
@@ -202,18 +203,21 @@ class TxnCodec:
         done = [part for step in steps for part in _with_implied_read(step)]
         if len(done) > len(steps):
             txn = self._txn(completed_store, done, completion)
-        answers = []
-        for step in done:
-            if step[0] == "rp":
-                answers.append(self._rows(store, step, completion))
-            elif step[0] in _READS:
-                answers.append(self._read_value(step, completion))
-        yield DecodedOp(txn, Ok(*answers))
+        yield DecodedOp(txn, Ok(*self._answers(store, done, completion)))
 
         # The invocation of a read should have no value, an empty one, or that of its completion.
         for step, completed in zip(invoked_steps, steps, strict=False):
             if step[0] in _READS and step[2:] not in ([], [None], [[]], [{}], completed[2:]):
                 yield from unused_argument(step[2], invocation)
+
+    def _answers(self, store: Data, steps: list[list[Data]], entry: HistoryEntry) -> list[Value]:
+        answers = []
+        for step in steps:
+            if step[0] == "rp":
+                answers.append(self._rows(store, step, entry))
+            elif step[0] in _READS:
+                answers.append(self._read_value(step, entry))
+        return answers
 
     def _unknown_sql(
         self, store: Data, steps: list[list[Data]], outcome: Indeterminate, entry: HistoryEntry

@@ -173,16 +173,16 @@ class UserCallCodec:
         record = invocation.record or {}
         declared = declared_fields(kind)
         given = record.keys() - _ENTRY_FIELDS
-        fields |= {each.name: record[each.name] for each in declared if each.name in given}
+        fields |= {spec.name: record[spec.name] for spec in declared if spec.name in given}
 
         # The value gives the rest, by name or by position.
         value: Any = invocation.value
-        missing = [each for each in declared if each.name not in fields]
+        missing = [spec for spec in declared if spec.name not in fields]
         if not missing or (value is None and all(map(_has_default, missing))):
             return fields, False
-        if isinstance(value, dict) and value and value.keys() <= {each.name for each in missing}:
+        if isinstance(value, dict) and value and value.keys() <= {spec.name for spec in missing}:
             return fields | value, True
-        positional = [each for each in missing if not each.kw_only]
+        positional = [spec for spec in missing if not spec.kw_only]
         return fields | _bind_positional(value, positional or missing), True
 
     def _call(self, f: str, fields: Mapping[str, Any]) -> Call:
@@ -218,7 +218,7 @@ def _has_default(declared: Field[Any]) -> bool:
 
 def _bind_positional(value: Any, fields: Sequence[Field[Any]]) -> dict[str, Any]:
     """Return what the value of an invocation gives to ``fields``, in their order."""
-    names = [each.name for each in fields]
+    names = [spec.name for spec in fields]
     # A list is spread over the fields, unless there is only one, which may itself hold a list.
     spreads = len(names) > 1 or fields[0].type in (str, int, "str", "int")
     match value:

@@ -156,7 +156,7 @@ def _infer_indeterminate_writes(
     Each value that is read, though no call stored it, goes to the earliest such write that fits.
     """
     explained = {_lookup_key(write.key, stored.get(write.number, write.value)) for write in writes}
-    explained.update(_lookup_key(each.key, each.value) for each in swapped)
+    explained.update(_lookup_key(swap.key, swap.value) for swap in swapped)
     unanswered: dict[str, list[WriteAttempt]] = {}
     for write in writes:
         if write.ok is None:

@@ -105,7 +105,7 @@ def parse_events(
         MalformedRecord, CodecError: A record is malformed, or does not fit the codec.
     """
     records = dict(maps)
-    entries = list(jepsen.entries((at, _strip_hearsay_field(each)) for at, each in records.items()))
+    entries = list(jepsen.entries((at, _strip_hearsay_field(raw)) for at, raw in records.items()))
     adapted = codec.adapt_to(entries)
 
     # The nemesis's entries carry all events but the calls.

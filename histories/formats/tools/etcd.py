@@ -167,7 +167,7 @@ def entries_of(records: Iterable[Data], left_out: Counter[str]) -> list[HistoryE
     Raises:
         MalformedRecord: An operation is not what etcd writes.
     """
-    operations = sorted(map(_operation, enumerate(records)), key=lambda each: each[1].call)
+    operations = sorted(map(_operation, enumerate(records)), key=lambda numbered: numbered[1].call)
     store = _Store([operation for _, operation in operations], left_out)
     entries: list[HistoryEntry] = []
     for number, operation in operations:

@@ -289,7 +289,7 @@ def _poll(key: str, polled: Value) -> str:
     """Return ``[:poll {key [[offset element] ...]}]``, or ``[:poll]`` if there is no answer."""
     if not isinstance(polled, tuple):
         return "[:poll]"
-    messages: list[Data] = [list(each) for each in zip(polled[::2], polled[1::2], strict=True)]
+    messages: list[Data] = [list(pair) for pair in zip(polled[::2], polled[1::2], strict=True)]
     return f"[:poll {to_edn({key: messages})}]"
 
 

@@ -67,19 +67,21 @@ def completion_entries(transactions: Sequence[Transaction]) -> list[HistoryEntry
 
     A read of 0 becomes a read of nil if nobody wrote that 0: it is the initial value.
     """
-    steps = (step for each in transactions for step in each.steps)
+    steps = (step for txn in transactions for step in txn.steps)
     zeroed = {repr(key) for f, key, value in steps if f == "w" and value == 0}
+
+    def with_initial_as_nil(f: Data, key: Data, value: Data) -> Data:
+        is_initial = value == 0 and repr(key) not in zeroed
+        return [f, key, None if is_initial else value]
+
     return [
         HistoryEntry(
-            number=each.number,
-            process=each.session,
-            type="ok" if each.is_committed else "fail",
+            number=txn.number,
+            process=txn.session,
+            type="ok" if txn.is_committed else "fail",
             f="txn",
-            value=[
-                [f, key, None if value == 0 and repr(key) not in zeroed else value]
-                for f, key, value in each.steps
-            ],
-            extra={"transaction": each.id} if each.id else None,
+            value=[with_initial_as_nil(*step) for step in txn.steps],
+            extra={"transaction": txn.id} if txn.id else None,
         )
-        for each in transactions
+        for txn in transactions
     ]

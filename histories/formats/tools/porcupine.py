@@ -225,10 +225,11 @@ def operations_from_page(page: Data, line: int, renames: Mapping[str, str]) -> I
             )
             outer_unknown = ()
 
-        if any(each.key is not None for each in found):
-            found = [_with_key(each) for each in found]
+        if any(operation.key is not None for operation in found):
+            found = [_with_key(operation) for operation in found]
         elif len(partitions) > 1:
-            found = [each._replace(key=at) for each in found]  # Each is an object of its own.
+            # Each partition is an object of its own.
+            found = [operation._replace(key=at) for operation in found]
         yield from found
 
 
@@ -242,26 +243,30 @@ def entries_of(operations: Iterable[Operation]) -> list[HistoryEntry]:
     overlapping = _overlapping_clients(ordered)
     returning_old = _writes_returning_old(ordered)
     entries: list[HistoryEntry] = []
-    for at, each in enumerate(ordered):
-        process = each.client
-        if each.client in overlapping or each.client < 0:
+    for at, operation in enumerate(ordered):
+        process = operation.client
+        if operation.client in overlapping or operation.client < 0:
             process = -1 - at  # ``assign_process_ids`` replaces it by an unused number.
-        kind, output, error = _completion(each)
-        if each.f in returning_old and type(output) is type(each.input):
+        kind, output, error = _completion(operation)
+        if operation.f in returning_old and type(output) is type(operation.input):
             output = {PREVIOUS: None if output == "" else output}
 
         invocation = HistoryEntry(
-            number=each.number,
+            number=operation.number,
             process=process,
             type="invoke",
-            f=each.f,
-            key=each.key,
-            value=each.input,
-            time=each.called,
+            f=operation.f,
+            key=operation.key,
+            value=operation.input,
+            time=operation.called,
             is_return_value=True,
         )
-        completion = replace(invocation, type=kind, value=output, time=_end_time(each), error=error)
-        invocation = replace(invocation, unknown_fields=each.unknown_fields, extra=each.extra)
+        completion = replace(
+            invocation, type=kind, value=output, time=_end_time(operation), error=error
+        )
+        invocation = replace(
+            invocation, unknown_fields=operation.unknown_fields, extra=operation.extra
+        )
         entries += (invocation, completion)
     return assign_process_ids(entries)
 
@@ -380,29 +385,34 @@ def _completion(operation: Operation) -> tuple[str, Data, str]:
 def _writes_returning_old(operations: Sequence[Operation]) -> set[str]:
     """Return the kinds of writes that answer with the old value.
 
-    These answer with a value of the type that they write, and not always with the new value. Unless
-    they append, most of their answers have been written before; else they are receipts.
+    A put of "b" that answers "a" may have returned the old value, or a receipt.  We take it for the
+    old value if most such answers are values that were written before.  An append is taken to
+    return the old text unless all its answers end in the piece that it appended.
     """
-    first_sent = {(str(each.key), str(each.input)): each.called for each in reversed(operations)}
+    first_sent = {
+        (str(operation.key), str(operation.input)): operation.called
+        for operation in reversed(operations)
+    }
     old_value_votes = Counter[str]()
     differing: set[str] = set()
-    for each in operations:
-        argument, output = each.input, each.output
-        if each.f not in _WRITES or _completion(each)[0] != "ok":
+    for operation in operations:
+        argument, output = operation.input, operation.output
+        if operation.f not in _WRITES or _completion(operation)[0] != "ok":
             continue
         if type(output) is not type(argument) or type(output) is bool:
             continue
 
-        if each.f == "append":
+        if operation.f == "append":
             if not str(output).endswith(str(argument)):
-                differing.add(each.f)
+                differing.add(operation.f)
             if output:
-                old_value_votes[each.f] += 1
+                old_value_votes[operation.f] += 1
         elif not is_same(output, argument):
-            differing.add(each.f)
+            differing.add(operation.f)
             if output:
-                was_written = first_sent.get((str(each.key), str(output)), inf) <= _end_time(each)
-                old_value_votes[each.f] += 1 if was_written else -1
+                sent_at = first_sent.get((str(operation.key), str(output)), inf)
+                was_written = sent_at <= _end_time(operation)
+                old_value_votes[operation.f] += 1 if was_written else -1
     return {f for f, votes in old_value_votes.items() if votes >= 0} & differing
 
 
@@ -418,11 +428,11 @@ def _end_time(operation: Operation) -> float:
 def _overlapping_clients(operations: Sequence[Operation]) -> set[int]:
     last_completed: dict[int, float] = {}
     found: set[int] = set()
-    for each in operations:
-        if each.called < last_completed.get(each.client, each.called):
-            found.add(each.client)
-        ended = _end_time(each)
-        last_completed[each.client] = max(ended, last_completed.get(each.client, ended))
+    for operation in operations:
+        if operation.called < last_completed.get(operation.client, operation.called):
+            found.add(operation.client)
+        ended = _end_time(operation)
+        last_completed[operation.client] = max(ended, last_completed.get(operation.client, ended))
     return found
 
 

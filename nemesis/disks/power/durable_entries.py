@@ -136,9 +136,11 @@ class DurableEntries:
     def _list(self, directories: Iterable[Inode]) -> _Listings:
         """List them until nothing changes: a rename that is under way can hide both its names."""
         before: _Listings | None = None
-        while (listings := {each: dict(self._names(each)) for each in directories}) != before:
-            before = dict(listings)
-        return dict(listings)
+        while True:
+            listings: _Listings = {inode: dict(self._names(inode)) for inode in directories}
+            if listings == before:
+                return listings
+            before = listings
 
     def _names(self, directory: Inode) -> Iterator[tuple[str, Inode]]:
         with (

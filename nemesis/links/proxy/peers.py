@@ -52,7 +52,7 @@ def connected_pairs(root_pids: Mapping[str, int]) -> set[tuple[str, str]]:
     owners = _nodes_by_socket(root_pids)
     ends = (*_inet_socket_pairs("tcp"), *_inet_socket_pairs("udp"), *_unix_socket_pairs())
     pairs = {(owners[near], owners[far]) for near, far in ends if {near, far} <= owners.keys()}
-    return {each for a, b in pairs if a != b for each in ((a, b), (b, a))}
+    return {pair for a, b in pairs if a != b for pair in ((a, b), (b, a))}
 
 
 def udp_listeners(root_pids: Mapping[str, int]) -> set[str]:
