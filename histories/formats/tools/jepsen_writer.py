@@ -130,12 +130,12 @@ def _end_time(history: History) -> Nanos:
     return Nanos(max(times, default=0) + 1)
 
 
-def _op_lines(op: Op, call: Call, end: Nanos, *, is_bank: bool) -> Iterator[Line]:
-    """Yield the invocation and the completion of ``op``, written as ``call``."""
+def _op_lines(op: Op, call: Call, end: Nanos, *, is_bank: bool) -> tuple[Line, Line]:
+    """Return the invocation and the completion of ``op``, written as ``call``."""
     f = "read" if is_bank and isinstance(call, Txn) else function_of(call)
     process = str(op.process)
     argument = _value(call, answers=None, is_bank=is_bank)
-    yield Line(op.invoked, (Rank.INVOCATION, op.index, 0), process, "invoke", f, argument)
+    invocation = Line(op.invoked, (Rank.INVOCATION, op.index, 0), process, "invoke", f, argument)
 
     completed = end if op.completed == FOREVER else op.completed
     kind, error = _completion_type(call, op.outcome)
@@ -144,7 +144,7 @@ def _op_lines(op: Op, call: Call, end: Nanos, *, is_bank: bool) -> Iterator[Line
     order = (Rank.INVOCATION, op.index, 1) if completed == op.invoked else (Rank.COMPLETION,)
     value = _value(call, answers, is_bank=is_bank)
     node = f", :node {to_edn(op.node)}" if op.node else ""
-    yield Line(completed, order, process, kind, f, value, error, node, op)
+    return invocation, Line(completed, order, process, kind, f, value, error, node, op)
 
 
 def _assign_lines(ops: Iterable[Op]) -> Iterator[Line]:

@@ -473,6 +473,8 @@ class _GoStruct:
 
     def unused_fields(self, title: str) -> dict[str, Data]:
         """Return the fields that are left and say something, by names such as "Output.Rev"."""
+        if not self._remaining:
+            return {}
         original_names = _fields({name: name for name in self._names})
         return {
             f"{title}.{original_names[name]}" if name in original_names else title: item
