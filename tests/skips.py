@@ -1,6 +1,6 @@
 """Decide which tests this machine cannot run, and fail those that skip for another reason.
 
-The probes here use none of Hearsay's code. If they did, a bug in that code would look like a
+The trials here use none of Hearsay's code. If they did, a bug in that code would look like a
 machine that forbids it, and its own tests would skip.
 """
 
@@ -37,7 +37,7 @@ class Expected(StrEnum):
 needs_root = pytest.mark.skipif(os.geteuid() != 0, reason=Expected.NEEDS_ROOT)
 needs_x86_64 = pytest.mark.skipif(os.uname().machine != "x86_64", reason=Expected.NEEDS_X86_64)
 
-_SECCOMP_PROBE = """
+_SECCOMP_TRIAL = """
 import ctypes, os, struct
 libc, long = ctypes.CDLL(None, use_errno=True), ctypes.c_long
 allow_all = ctypes.create_string_buffer(struct.pack("HBBI", 0x06, 0, 0, 0x7FFF0000))
@@ -48,20 +48,20 @@ libc.prctl(*map(long, (set_no_new_privs, 1, 0, 0, 0)))
 if libc.syscall(*map(long, (seccomp, set_mode_filter, new_listener)), program) < 0:
     raise SystemExit(os.strerror(ctypes.get_errno()))
 """
-_VDSO_PROBE = """
+_VDSO_TRIAL = """
 import os
 start = next(int(it.split("-")[0], 16) for it in open("/proc/self/maps") if "[vdso]" in it)
 memory = os.open("/proc/self/mem", os.O_RDWR)
 os.pwrite(memory, os.pread(memory, 1, start), start)
 """
-_PIDFD_PROBE = """
+_PIDFD_TRIAL = """
 import ctypes, os
 libc, pidfd_open, pidfd_getfd = ctypes.CDLL(None, use_errno=True), 434, 438
 if libc.syscall(pidfd_getfd, libc.syscall(pidfd_open, os.getpid(), 0), 1, 0) < 0:
     raise SystemExit(os.strerror(ctypes.get_errno()))
 """
 _UNSHARE = ("unshare", "--net", "--uts", "--ipc", "--pid", "--fork", "--mount-proc")
-_C_PROBE = "echo 'int main() {}' | cc -static -include errno.h -x c - -o /dev/null"
+_C_TRIAL = "echo 'int main() {}' | cc -static -include errno.h -x c - -o /dev/null"
 _PACKAGES = {
     "as": "binutils",
     "dot": "graphviz",
@@ -77,7 +77,7 @@ _PACKAGES = {
 
 def require_supervisor() -> None:
     """Skip the test unless a process may install a seccomp filter with a listener."""
-    _require("seccomp", sys.executable, "-S", "-c", _SECCOMP_PROBE)
+    _require("seccomp", sys.executable, "-S", "-c", _SECCOMP_TRIAL)
 
 
 def require_clock_faults() -> None:
@@ -85,12 +85,12 @@ def require_clock_faults() -> None:
     if os.uname().machine != "x86_64":
         pytest.skip(Expected.NEEDS_X86_64)
     require_supervisor()
-    _require("writing to the vDSO", sys.executable, "-S", "-c", _VDSO_PROBE)
+    _require("writing to the vDSO", sys.executable, "-S", "-c", _VDSO_TRIAL)
 
 
 def require_pidfd_getfd() -> None:
     """Skip the test unless a process may copy the descriptors of another."""
-    _require("pidfd_getfd", sys.executable, "-S", "-c", _PIDFD_PROBE)
+    _require("pidfd_getfd", sys.executable, "-S", "-c", _PIDFD_TRIAL)
 
 
 def require_hosts(user: int | None = None) -> None:
@@ -115,19 +115,19 @@ def require_program(name: str) -> None:
 
 def require_c_compiler() -> None:
     """Skip the test unless ``cc`` can build a static program, which also needs the C library."""
-    if _refusal(("/bin/sh", "-c", _C_PROBE)) is not None:
+    if _refusal(("/bin/sh", "-c", _C_TRIAL)) is not None:
         pytest.skip("cc cannot build a static program: install the packages gcc and libc6-dev")
 
 
-def _require(feature: str, *probe: str) -> None:
-    require_program(probe[0])
-    if (refusal := _refusal(probe)) is not None:
+def _require(feature: str, *trial: str) -> None:
+    require_program(trial[0])
+    if (refusal := _refusal(trial)) is not None:
         pytest.skip(f"this machine does not allow {feature}: {refusal}")
 
 
 @cache
-def _refusal(probe: tuple[str, ...]) -> str | None:
-    done = subprocess.run(probe, capture_output=True, text=True, check=False)
+def _refusal(trial: tuple[str, ...]) -> str | None:
+    done = subprocess.run(trial, capture_output=True, text=True, check=False)
     return "".join(done.stderr.splitlines()[-1:]) if done.returncode else None
 
 

@@ -18,7 +18,14 @@ from hearsay.checker.interface.base import Checker
 from hearsay.histories.calls.call import ABORT_KEY, Append, Call, Failed, MicroOp, Read, Txn, Write
 from hearsay.histories.final_reads import steps_of
 from hearsay.workloads.base import Workload
-from hearsay.workloads.generators.base import PENDING, Completion, Context, Generator, Invoke, Step
+from hearsay.workloads.generators.base import (
+    PENDING,
+    Completion,
+    Context,
+    Decision,
+    Generator,
+    Invoke,
+)
 from hearsay.workloads.generators.final_reads import read_all, reads_of
 from hearsay.workloads.generators.key_pool import KeyPool
 from hearsay.workloads.generators.rng import RngState, next_random, rng_state_from
@@ -110,7 +117,7 @@ class TxnCalls:
     pool: KeyPool
     rng_state: RngState
 
-    def next(self, context: Context) -> tuple[Step, Generator]:
+    def next(self, context: Context) -> tuple[Decision, Generator]:
         if not context.free:
             return PENDING, self
 

@@ -112,7 +112,7 @@ def check_leader_elected(events: Sequence[Event], history: History) -> Inconclus
     if not evidence:
         return None
 
-    ops = tuple(ops_by_class(history)["changes"] or history.ops)
+    ops = tuple(ops_by_class(history)["writes"] or history.ops)
     if not ops or any(isinstance(op.outcome, Ok) for op in ops):
         return None
     ending = f"most frequent reason of failed calls: {reasons_of(History(ops))[0].text}"

@@ -169,7 +169,7 @@ def _onset_of_system(history: History, until_ns: int) -> _Onset | None:
     by_class = ops_by_class(history)
     onsets = (
         _onset_of("calls", history.ops, until_ns),
-        _onset_of("writes", by_class["changes"], until_ns),
+        _onset_of("writes", by_class["writes"], until_ns),
         _onset_of("reads", by_class["reads"], until_ns),
     )
 

@@ -52,7 +52,7 @@ STALL_MIN_NS: Final = SECOND // 2
 
 _CONDITIONAL: Final = (Acquire, Release, CompareAndSet, Transfer)
 """A healthy system may fail these calls, for example because the lock is held."""
-_CALLS: Final = {None: "call", "reads": "read", "changes": "write"}
+_CALLS: Final = {None: "call", "reads": "read", "writes": "write"}
 _NO_NODE: Final = ""
 """The node of a call whose smart client found no node to serve it, or does not say which."""
 

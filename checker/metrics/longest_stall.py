@@ -41,7 +41,7 @@ class LongestStall(Struct, frozen=True, order=True):
 
 def longest_stall(events: Sequence[Event], history: History) -> LongestStall:
     """Return the longest stall of writes in the run with this journal; it is 0 without writes."""
-    writes = ops_by_class(history)["changes"]
+    writes = ops_by_class(history)["writes"]
     if not writes:
         return LongestStall()
 

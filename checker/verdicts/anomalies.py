@@ -78,7 +78,7 @@ _OBJECTS: Final = {
     "impossible-sum": "a counter's value must be the sum of a subset of the attempted additions",
     "unexpected-element": "a read may find only elements that some client added",
     "lost-element": "an element must not be lost once its addition was acknowledged or seen",
-    "lasting-loss": "the final reads must show every change that was acknowledged",
+    "lasting-loss": "the final reads must show every write that was acknowledged",
     "missed-write": "a read must see every write that was acknowledged before it began",
     "lasting-divergence": "the final reads of a register must agree",
     "premature-read": "a value must not be read before its write has begun",

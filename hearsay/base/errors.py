@@ -41,8 +41,8 @@ class ReportError(HearsayError):
     """The report could not be written.  The verdict of the run stands nevertheless."""
 
 
-class ProbeCrashed(Exception):
-    """A probe of what this machine allows has failed, and not because the machine refused.
+class TrialCrashed(Exception):
+    """A trial of what this machine allows has failed, and not because the machine refused.
 
     This is no ``HearsayError``, so that it is reported as our bug, with its traceback.
     """

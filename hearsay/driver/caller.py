@@ -19,12 +19,12 @@ from hearsay.workloads.generators.base import (
     Calls,
     Completion,
     Context,
+    Decision,
     Exhausted,
     Generator,
     Invoke,
     Pending,
     Stagger,
-    Step,
 )
 from hearsay.workloads.generators.rng import reseed
 
@@ -81,24 +81,24 @@ class Caller:
             self._state.abort_for_error("the final generator", error)
             return Calls(())
 
-    def peek(self, generator: Generator, free: Sequence[ProcessId]) -> tuple[Step, Generator]:
+    def peek(self, generator: Generator, free: Sequence[ProcessId]) -> tuple[Decision, Generator]:
         """Return what ``generator`` would do with the ``free`` processes, and its successor.
 
-        Generators are pure, so a step that is not taken comes again.
+        Generators are pure, so a decision that is not taken comes again.
         """
         try:
-            step, successor = generator.next(self._make_context(free))
-            if isinstance(step, Invoke) and step.process not in self._processes.free:
-                raise ValueError(f"process {step.process} is busy or retired")  # noqa: TRY301
+            decision, successor = generator.next(self._make_context(free))
+            if isinstance(decision, Invoke) and decision.process not in self._processes.free:
+                raise ValueError(f"process {decision.process} is busy or retired")  # noqa: TRY301
         except Exception as error:  # noqa: BLE001  # See the docstring of the class.
             self._state.abort_for_error("the generator", error)
             return EXHAUSTED, generator
-        return step, successor
+        return decision, successor
 
-    def advance(self, step: Step, successor: Generator) -> None:
-        """Go past a ``step`` that ``peek`` has returned with this ``successor``."""
+    def advance(self, decision: Decision, successor: Generator) -> None:
+        """Go past a ``decision`` that ``peek`` has returned with this ``successor``."""
         self.generator = successor
-        if isinstance(step, Exhausted):
+        if isinstance(decision, Exhausted):
             self.is_exhausted = True
 
     def invoke_due(self, *, timeout_ns: int = 0) -> None:
@@ -110,13 +110,17 @@ class Caller:
             self._invoke_read_back()
 
         while processes.free:
-            step, successor = self.peek(self.generator, processes.free)
-            if reads_back and isinstance(step, Invoke) and self._waits_for_read_back(step.call):
+            decision, successor = self.peek(self.generator, processes.free)
+            if (
+                reads_back
+                and isinstance(decision, Invoke)
+                and self._waits_for_read_back(decision.call)
+            ):
                 return
             self.generator = successor
-            match step:
+            match decision:
                 case Invoke():
-                    self._dispatch(step, timeout_ns=timeout_ns)
+                    self._dispatch(decision, timeout_ns=timeout_ns)
                 case Pending(until=until):
                     state.retry_at = until
                     return
@@ -124,7 +128,7 @@ class Caller:
                     self.is_exhausted = True
                     return
                 case _:
-                    assert_never(step)
+                    assert_never(decision)
 
     def invoke_burst(self, nodes: Collection[str]) -> None:
         """Let every idle process at ``nodes`` make a call, whatever the rate."""
@@ -135,11 +139,11 @@ class Caller:
         idle = [each for each in processes.free if f"n{processes.node_index(each)}" in nodes]
         workload = paced.inner
         while idle:
-            step, workload = self.peek(workload, idle)
-            if not isinstance(step, Invoke):
+            decision, workload = self.peek(workload, idle)
+            if not isinstance(decision, Invoke):
                 break
-            self._dispatch(step)
-            idle = [process for process in idle if process != step.process]
+            self._dispatch(decision)
+            idle = [process for process in idle if process != decision.process]
         self.generator = structs.replace(paced, inner=workload)
 
     def record_call(self, process: ProcessId, call: Call, outcome: Outcome) -> None:
@@ -150,9 +154,9 @@ class Caller:
         except Exception as error:  # noqa: BLE001  # See the docstring of the class.
             self._state.abort_for_error("the generator", error)
 
-    def _dispatch(self, step: Invoke, *, timeout_ns: int = 0) -> None:
-        self._on_invocation(self._processes.next_op, step.call, self._state.now)
-        self._processes.dispatch(step, self._state.now, timeout_ns=timeout_ns)
+    def _dispatch(self, decision: Invoke, *, timeout_ns: int = 0) -> None:
+        self._on_invocation(self._processes.next_op, decision.call, self._state.now)
+        self._processes.dispatch(decision, self._state.now, timeout_ns=timeout_ns)
 
     def _waits_for_read_back(self, call: Call) -> bool:
         """Return whether ``call`` could overwrite a key that must be read back first; read it."""

@@ -40,8 +40,8 @@ class DriverOptions:
             planned.
         serving_nodes_min: If not 0, no more nodes than this must serve after healing.
         must_end_with_reads: True if no call may follow the final reads.
-        lacks_changes: Given only if reads may lag.  It returns whether the final reads of a history
-            lack a change, which may yet appear.
+        lacks_writes: Given only if reads may lag.  It returns whether the final reads of a history
+            lack a write, which may yet appear.
         has_final_check: True if the final calls are a check that fails unless the system has
             recovered.  They then do not test recovery, and may take ``recovery_max``.
         is_burst: True if ``concurrency`` is meant to overwhelm the nodes (``--overload``).
@@ -64,7 +64,7 @@ class DriverOptions:
     late_faults_keep_duration: bool = False
     serving_nodes_min: int = 0
     must_end_with_reads: bool = False
-    lacks_changes: Callable[[History], bool] | None = None
+    lacks_writes: Callable[[History], bool] | None = None
     has_final_check: bool = False
     is_burst: bool = False
 

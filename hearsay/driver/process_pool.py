@@ -25,7 +25,7 @@ class ProcessPool:
         free: The processes without a call in flight; the one that is idle longest comes first.
         in_flight: The other processes, with their calls.
         calls: All calls so far, in the order of their operations.
-        events: Their invocations and completions, if ``lacks_changes`` needs them.
+        events: Their invocations and completions, if ``lacks_writes`` needs them.
         first_node: The number of the node that worker 0 contacts.
     """
 
@@ -166,7 +166,7 @@ class ProcessPool:
 
     def _journal(self, event: Invoked | Completed) -> None:
         self._outbox.journal(event)
-        if self._options.lacks_changes is not None:
+        if self._options.lacks_writes is not None:
             self.events.append(event)
 
     def _count_toward_reconnect(self, process: ProcessId) -> bool:

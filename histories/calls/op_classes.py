@@ -30,8 +30,7 @@ from hearsay.histories.final_reads import steps_of
 from hearsay.histories.history import History
 from hearsay.histories.op import Op
 
-OpClass: TypeAlias = Literal["reads", "changes"]
-"""Reads or writes.  Journals store the class of writes under the name "changes"."""
+OpClass: TypeAlias = Literal["reads", "writes"]
 
 
 def class_of(call: Call, outcome: Outcome) -> OpClass | None:
@@ -42,12 +41,12 @@ def class_of(call: Call, outcome: Outcome) -> OpClass | None:
     """
     if call.read_only:
         return "reads"
-    return None if type(outcome) is Ok and _changed_nothing(call, outcome) else "changes"
+    return None if type(outcome) is Ok and _changed_nothing(call, outcome) else "writes"
 
 
 def ops_by_class(history: History) -> dict[OpClass, list[Op]]:
     """Return the reads and the writes of ``history``, each in the order of their invocations."""
-    found: dict[OpClass, list[Op]] = {"reads": [], "changes": []}
+    found: dict[OpClass, list[Op]] = {"reads": [], "writes": []}
     for op in history.ops:
         if (op_class := class_of(op.call, op.outcome)) is not None:
             found[op_class].append(op)

@@ -25,7 +25,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from hearsay.base.errors import ProbeCrashed
+from hearsay.base.errors import TrialCrashed
 from hearsay.base.units import MS, SECOND
 from hearsay.base.wall_clock import clock_offset_ns, monotonic_ns
 from hearsay.nemesis.clocks.deviation import Deviation
@@ -41,7 +41,7 @@ from hearsay.nemesis.clocks.vdso import (
     UnknownLayout,
     plan_patch,
 )
-from hearsay.nemesis.supervisor import probe
+from hearsay.nemesis.supervisor import trial
 from hearsay.nemesis.supervisor.bpf import Trap
 from hearsay.nemesis.supervisor.handler import SyscallResult
 from hearsay.nemesis.supervisor.system_call import SideEffect, SystemCall
@@ -196,8 +196,8 @@ def vdso_unsupported_reason() -> str | None:
     except PermissionError as error:
         return f"this machine does not let a process open its own memory ({error})"
     except OSError as error:
-        raise ProbeCrashed(f"the trial of the vDSO failed: {error}") from error
-    return probe.unsupported_reason()
+        raise TrialCrashed(f"the trial of the vDSO failed: {error}") from error
+    return trial.unsupported_reason()
 
 
 def _apply_patch(patch: Sequence[Edit], call: SystemCall) -> None:

@@ -19,7 +19,7 @@ from hearsay.histories.text.formatting import format_count
 from hearsay.nemesis.conditions import CrashMoment
 from hearsay.nemesis.disks.damage import reachable_name, relative_name
 from hearsay.nemesis.disks.power.torn_writes import SECTOR_BYTES
-from hearsay.nemesis.disks.rare_steps import RARE_WAIT_S, ROUTINE_WAIT_S, RareSteps, Step
+from hearsay.nemesis.disks.rare_steps import RARE_WAIT_S, ROUTINE_WAIT_S, FileStep, RareSteps
 from hearsay.nemesis.evidence import Evidence
 from hearsay.nemesis.supervisor.bpf import traps_of
 from hearsay.nemesis.supervisor.handler import Decision, Hold
@@ -170,7 +170,7 @@ class CrashPoints:
             return Hold(math.inf) if is_due else None
 
     def _reach(
-        self, point: _CrashPoint, call: SystemCall, step: Step | None, names: Sequence[str]
+        self, point: _CrashPoint, call: SystemCall, step: FileStep | None, names: Sequence[str]
     ) -> None:
         """Tell the task that waits for ``point`` that ``call`` is the one to crash at."""
         hits = self._steps.record_hit(step) if step else 0
@@ -182,14 +182,14 @@ class CrashPoints:
         found = call, f"{call.name} of {' to '.join(names)}{remark}"
         point.reached.get_loop().call_soon_threadsafe(point.reached.set_result, found)
 
-    def _record_step(self, call: SystemCall) -> Step | None:
+    def _record_step(self, call: SystemCall) -> FileStep | None:
         """Note and return the step that ``call`` is; ``None`` if it is not on the node's files."""
         names = [name for path in call.paths if (name := reachable_name(self._directory, path))]
         if not names:
             return None
         return self._steps.record_call(self._directory.name, call.name, names, monotonic_seconds())
 
-    def _has_waited_for(self, point: _CrashPoint, step: Step | None) -> bool:
+    def _has_waited_for(self, point: _CrashPoint, step: FileStep | None) -> bool:
         """Return whether ``point`` accepts ``step`` by now; only ``RARE`` waits for better ones."""
         if point.moment is not CrashMoment.RARE or step is None:
             return True

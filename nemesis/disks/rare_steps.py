@@ -30,7 +30,7 @@ _NUMBER: Final = re.compile(r"[0-9a-f]*[0-9][0-9a-f]*")
 """A decimal or hexadecimal number, such as that of a log segment."""
 
 
-class Step(NamedTuple):
+class FileStep(NamedTuple):
     """A system call and its files, whose numbers are replaced by "#".
 
     The same call may be both a routine step and a rare one. For example, many systems append their
@@ -50,30 +50,30 @@ class RareSteps:
 
     def __init__(self, rng: random.Random) -> None:
         self._rng = rng
-        self._hits: dict[Step, float] = {}
+        self._hits: dict[FileStep, float] = {}
         """The hits of each step, plus a random fraction that breaks ties."""
         self._last_call_s: dict[tuple[str, str, tuple[str, ...]], float] = {}
         self._lock = threading.Lock()
 
-    def record_call(self, node: str, call: str, names: Sequence[str], now_s: float) -> Step:
+    def record_call(self, node: str, call: str, names: Sequence[str], now_s: float) -> FileStep:
         """Note that ``node`` makes ``call`` on the files ``names``, and return that step."""
         files = tuple(_NUMBER.sub("#", name) for name in names)
         with self._lock:
             last_s = self._last_call_s.get((node, call, files))
             self._last_call_s[node, call, files] = now_s
-            step = Step(call, files, is_rare=last_s is None or now_s - last_s >= QUIET_S)
+            step = FileStep(call, files, is_rare=last_s is None or now_s - last_s >= QUIET_S)
             if step not in self._hits:
                 self._hits[step] = self._rng.random()
         return step
 
-    def wait_s(self, step: Step) -> float:
+    def wait_s(self, step: FileStep) -> float:
         """Return how long a crash waits for a better step before it accepts ``step``."""
         with self._lock:
             peers = [hits for other, hits in self._hits.items() if other.is_rare == step.is_rare]
             less_hit = sum(hits < self._hits[step] for hits in peers) / len(peers)
         return less_hit * RARE_WAIT_S if step.is_rare else RARE_WAIT_S + less_hit * ROUTINE_WAIT_S
 
-    def record_hit(self, step: Step) -> int:
+    def record_hit(self, step: FileStep) -> int:
         """Note that a crash hits ``step``; return how many have hit it, including this one."""
         with self._lock:
             self._hits[step] += 1

@@ -42,7 +42,7 @@ from hearsay.nemesis.schedules.trigger import (
     Restarts,
     Trigger,
 )
-from hearsay.nemesis.supervisor import probe
+from hearsay.nemesis.supervisor import trial
 from hearsay.system_under_test.interface.addresses import uses_hosts
 from hearsay.system_under_test.interface.custom_faults import FaultMethod, fault_methods
 from hearsay.system_under_test.interface.definition import MEMBERS
@@ -73,7 +73,7 @@ class Mechanism:
     unsupported_reason: Callable[[], str | None] = lambda: None
 
 
-SUPERVISOR: Final = Mechanism("a supervisor of system calls", probe.unsupported_reason)
+SUPERVISOR: Final = Mechanism("a supervisor of system calls", trial.unsupported_reason)
 _METHODS: Final = Mechanism("the system's methods")
 
 _REPEAT_NS: Final = 2 * SECOND

@@ -33,9 +33,9 @@ from hearsay.workloads.generators.base import (
     Calls,
     Completion,
     Context,
+    Decision,
     Generator,
     Invoke,
-    Step,
 )
 from hearsay.workloads.generators.rng import RngState, next_random, rng_state_from
 
@@ -134,7 +134,7 @@ class _Rounds:
     left: Mapping[int, tuple[str, ...]]
     rng_state: RngState
 
-    def next(self, context: Context) -> tuple[Step, Generator]:
+    def next(self, context: Context) -> tuple[Decision, Generator]:
         if not context.free:
             return PENDING, self
         node = context.free[0] % context.concurrency % context.nodes

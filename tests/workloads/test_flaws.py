@@ -62,7 +62,7 @@ IMPOSSIBLE: Final = {
     "Nothing is deleted, unless the workload has the option `deletes-percent` and you set it.": (
         cells(all_but("queue total-queue lock"), "deleted")
     ),
-    "Every call is a change, so none is answered by a replica or before a write is durable.": (
+    "Every call is a write, so none is answered by a replica or before a write is durable.": (
         cells("queue total-queue lock unique-ids echo", "seen, empty replica, stale replica")
         | cells("insert", "seen")
     ),
@@ -295,7 +295,7 @@ def test_failed_calls_use_up_no_keys(workload: str, option: str) -> None:
     assert len({step.key for op in refused for step in steps_of(op.call)}) <= 7
 
 
-def test_no_key_is_spared_if_the_options_ask_for_keys_that_last() -> None:
+def test_no_key_is_protected_if_the_options_ask_for_keys_that_last() -> None:
     store = Store("register", 1, workload_options={"ops-per-key": 1000})
     assert len(pair_events(store.fake.journal()).by_key()) == 5
 

@@ -32,16 +32,20 @@ BACKLOG_INTERVALS_MAX: Final = 10
 class Context(Struct, frozen=True):
     """The state of the run that is passed to a generator's ``next``.
 
-    ``free`` lists the processes without a call in flight, longest idle first. There are
-    ``concurrency`` clients, called *workers*. After an indeterminate outcome, a worker replaces its
-    process with a new one. A process belongs to the worker ``process % concurrency``. Two workers
-    talk to the same node if their numbers are equal modulo ``nodes``.  Worker 0 talks to the node
-    ``first_node``: if there are fewer workers than nodes, they move on during the final calls.
-    While ``keeps_keys``, the run tests whether the keys in use are served again after healing, so
-    they should not be replaced by new ones.  Until then, the keys in ``spared`` should be left
-    alone, since they may show a loss.  ``has_fault`` says whether a fault is in force, and
-    ``fault_steps`` grows both just before and just after one is injected.  ``repeats_reads`` is
-    true if the final reads are made once more, because they were incomplete.
+    There are ``concurrency`` clients, called *workers*.  After an indeterminate outcome, a worker
+    replaces its process with a new one.  A process belongs to the worker ``process % concurrency``.
+    Two workers talk to the same node if their numbers are equal modulo ``nodes``.
+
+    Attributes:
+        free: The processes without a call in flight, longest idle first.
+        first_node: The node to which worker 0 talks.  If there are fewer workers than nodes, they
+            move on during the final calls.
+        keeps_keys: True while the run tests whether the keys in use are served again after
+            healing.  They should not be replaced by new ones then.
+        protected_keys: The keys that should be left alone until then, since they may show a loss.
+        has_fault: True while a fault is in force.
+        fault_steps: A count that grows both just before and just after a fault is injected.
+        repeats_reads: True if the final reads are made once more, because they were incomplete.
     """
 
     now: Nanos
@@ -50,7 +54,7 @@ class Context(Struct, frozen=True):
     nodes: int = 1
     first_node: int = 0
     keeps_keys: bool = False
-    spared: tuple[str, ...] = ()
+    protected_keys: tuple[str, ...] = ()
     has_fault: bool = False
     fault_steps: int = 0
     repeats_reads: bool = False
@@ -74,7 +78,8 @@ class Exhausted:
     """A generator's answer that it will never have another call."""
 
 
-Step: TypeAlias = Invoke | Pending | Exhausted
+Decision: TypeAlias = Invoke | Pending | Exhausted
+"""What a generator answers when it is asked for its next call."""
 PENDING: Final = Pending()
 EXHAUSTED: Final = Exhausted()
 
@@ -94,7 +99,7 @@ class Generator(Protocol):
     Neither method changes the generator: each returns its successor, which is used from then on.
     """
 
-    def next(self, context: Context) -> tuple[Step, Generator]:
+    def next(self, context: Context) -> tuple[Decision, Generator]:
         """Return ``Invoke`` for one of ``context.free``, ``Pending()`` or ``Exhausted()``."""
 
     def update(self, completion: Completion) -> Generator:
@@ -115,7 +120,7 @@ class Calls:
         self._first: tuple[Call, ...] = ()
         self._rest: Calls | None = None
 
-    def next(self, context: Context) -> tuple[Step, Generator]:
+    def next(self, context: Context) -> tuple[Decision, Generator]:
         if self._rest is None:
             self._first, self._rest = tuple(islice(self._source, 1)), Calls(self._source)
         if not self._first:
@@ -144,12 +149,12 @@ class Repeat:
     times: int | None = None
     current: Generator | None = None
 
-    def next(self, context: Context) -> tuple[Step, Generator]:
+    def next(self, context: Context) -> tuple[Decision, Generator]:
         if self.times == 0:
             return EXHAUSTED, self
-        step, after = (self.current or self.original).next(context)
-        if not isinstance(step, Exhausted):
-            return step, Repeat(self.original, self.times, after)
+        decision, after = (self.current or self.original).next(context)
+        if not isinstance(decision, Exhausted):
+            return decision, Repeat(self.original, self.times, after)
         if self.current is None:  # A round has ended without a single call.
             return EXHAUSTED, self
         left = None if self.times is None else self.times - 1
@@ -168,12 +173,12 @@ class Limit:
     calls_max: int
     inner: Generator
 
-    def next(self, context: Context) -> tuple[Step, Generator]:
+    def next(self, context: Context) -> tuple[Decision, Generator]:
         if self.calls_max == 0:
             return EXHAUSTED, self
-        step, inner = self.inner.next(context)
-        calls_left = self.calls_max - 1 if isinstance(step, Invoke) else self.calls_max
-        return step, Limit(calls_left, inner)
+        decision, inner = self.inner.next(context)
+        calls_left = self.calls_max - 1 if isinstance(decision, Invoke) else self.calls_max
+        return decision, Limit(calls_left, inner)
 
     def update(self, completion: Completion) -> Generator:
         return Limit(self.calls_max, self.inner.update(completion))
@@ -187,14 +192,14 @@ class TimeLimit:
     inner: Generator
     until: Nanos | None = None
 
-    def next(self, context: Context) -> tuple[Step, Generator]:
+    def next(self, context: Context) -> tuple[Decision, Generator]:
         until = Nanos(context.now + self.duration) if self.until is None else self.until
         if context.now >= until:
             return EXHAUSTED, self
-        step, inner = self.inner.next(context)
-        if isinstance(step, Pending) and step.until > until:
-            step = Pending(until)
-        return step, TimeLimit(self.duration, inner, until)
+        decision, inner = self.inner.next(context)
+        if isinstance(decision, Pending) and decision.until > until:
+            decision = Pending(until)
+        return decision, TimeLimit(self.duration, inner, until)
 
     def update(self, completion: Completion) -> Generator:
         return TimeLimit(self.duration, self.inner.update(completion), self.until)
@@ -217,13 +222,13 @@ class Stagger(Struct, frozen=True):
     due: Nanos | None = None
     burst: int = 1
 
-    def next(self, context: Context) -> tuple[Step, Generator]:
+    def next(self, context: Context) -> tuple[Decision, Generator]:
         due = context.now if self.due is None else self.due
         if context.now < due:
             return Pending(due), self
-        step, inner = self.inner.next(context)
-        if not isinstance(step, Invoke):
-            return step, Stagger(self.interval, self.rng_state, inner, due, self.burst)
+        decision, inner = self.inner.next(context)
+        if not isinstance(decision, Invoke):
+            return decision, Stagger(self.interval, self.rng_state, inner, due, self.burst)
 
         # One call in ``burst`` ends its group, and is followed by a gap.
         number, rng_state = next_random(self.rng_state)
@@ -231,7 +236,7 @@ class Stagger(Struct, frozen=True):
         gap = 0 if is_within_burst else number % (2 * self.interval * self.burst)
         backlog_start = context.now - BACKLOG_INTERVALS_MAX * self.interval
         due = Nanos(max(due, backlog_start) + gap)
-        return step, Stagger(self.interval, rng_state, inner, due, self.burst)
+        return decision, Stagger(self.interval, rng_state, inner, due, self.burst)
 
     def update(self, completion: Completion) -> Generator:
         inner = self.inner.update(completion)
@@ -249,22 +254,22 @@ class Mix:
     inners: tuple[Generator, ...]
     rng_state: RngState
 
-    def next(self, context: Context) -> tuple[Step, Generator]:
+    def next(self, context: Context) -> tuple[Decision, Generator]:
         inners, rng_state = self.inners, self.rng_state
         while inners:
             number, next_state = next_random(rng_state)
             at = number % len(inners)
-            step, inner = inners[at].next(context)
-            match step:
+            decision, inner = inners[at].next(context)
+            match decision:
                 case Invoke():
-                    return step, Mix((*inners[:at], inner, *inners[at + 1 :]), next_state)
+                    return decision, Mix((*inners[:at], inner, *inners[at + 1 :]), next_state)
                 case Pending():
-                    return step, Mix((*inners[:at], inner, *inners[at + 1 :]), rng_state)
+                    return decision, Mix((*inners[:at], inner, *inners[at + 1 :]), rng_state)
                 case Exhausted():
                     inners = inners[:at] + inners[at + 1 :]
                     rng_state = next_state
                 case _:
-                    assert_never(step)
+                    assert_never(decision)
         return EXHAUSTED, Mix((), rng_state)
 
     def update(self, completion: Completion) -> Generator:
@@ -282,7 +287,7 @@ class EachWorker:
     original: Generator
     copies: tuple[Generator | None, ...] = ()
 
-    def next(self, context: Context) -> tuple[Step, Generator]:
+    def next(self, context: Context) -> tuple[Decision, Generator]:
         copies = list(self.copies) or [self.original] * context.concurrency
         until = FOREVER
         for process in context.free:
@@ -290,17 +295,17 @@ class EachWorker:
             copy = copies[worker]
             if copy is None:
                 continue
-            step, after = copy.next(Context(context.now, (process,), concurrency=1))
+            decision, after = copy.next(Context(context.now, (process,), concurrency=1))
             copies[worker] = after
-            match step:
+            match decision:
                 case Invoke():
-                    return step, EachWorker(self.original, tuple(copies))
+                    return decision, EachWorker(self.original, tuple(copies))
                 case Pending(until=time):
                     until = min(until, time)
                 case Exhausted():
                     copies[worker] = None
                 case _:
-                    assert_never(step)
+                    assert_never(decision)
 
         after_all = EachWorker(self.original, tuple(copies))
         return (Pending(until) if any(copies) else EXHAUSTED), after_all
@@ -321,12 +326,12 @@ class Phases:
 
     inners: tuple[Generator, ...]
 
-    def next(self, context: Context) -> tuple[Step, Generator]:
+    def next(self, context: Context) -> tuple[Decision, Generator]:
         inners = self.inners
         while inners:
-            step, inner = inners[0].next(context)
-            if not isinstance(step, Exhausted):
-                return step, Phases((inner, *inners[1:]))
+            decision, inner = inners[0].next(context)
+            if not isinstance(decision, Exhausted):
+                return decision, Phases((inner, *inners[1:]))
             if len(context.free) < context.concurrency:
                 return PENDING, Phases((inner, *inners[1:]))
             inners = inners[1:]

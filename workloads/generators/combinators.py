@@ -16,11 +16,11 @@ from hearsay.workloads.generators.base import (
     EXHAUSTED,
     Completion,
     Context,
+    Decision,
     Exhausted,
     Generator,
     Invoke,
     Pending,
-    Step,
 )
 
 _LATEST_READS_MAX: Final = 32
@@ -37,7 +37,7 @@ class Sleep:
     duration: Nanos
     until: Nanos | None = None
 
-    def next(self, context: Context) -> tuple[Step, Generator]:
+    def next(self, context: Context) -> tuple[Decision, Generator]:
         until = Nanos(context.now + self.duration) if self.until is None else self.until
         if context.now >= until:
             return EXHAUSTED, Sleep(self.duration, until)
@@ -55,12 +55,12 @@ class Delay:
     inner: Generator
     due: Nanos | None = None
 
-    def next(self, context: Context) -> tuple[Step, Generator]:
+    def next(self, context: Context) -> tuple[Decision, Generator]:
         if self.due is not None and context.now < self.due:
             return Pending(self.due), self
-        step, inner = self.inner.next(context)
-        due = Nanos(context.now + self.interval) if isinstance(step, Invoke) else self.due
-        return step, Delay(self.interval, inner, due)
+        decision, inner = self.inner.next(context)
+        due = Nanos(context.now + self.interval) if isinstance(decision, Invoke) else self.due
+        return decision, Delay(self.interval, inner, due)
 
     def update(self, completion: Completion) -> Generator:
         return Delay(self.interval, self.inner.update(completion), self.due)
@@ -77,12 +77,12 @@ class UntilOk:
     answered: bool = False
     open: frozenset[ProcessId] = frozenset()
 
-    def next(self, context: Context) -> tuple[Step, Generator]:
+    def next(self, context: Context) -> tuple[Decision, Generator]:
         if self.answered:
             return EXHAUSTED, self
-        step, inner = self.inner.next(context)
-        opened = self.open | {step.process} if isinstance(step, Invoke) else self.open
-        return step, UntilOk(inner, self.answered, opened)
+        decision, inner = self.inner.next(context)
+        opened = self.open | {decision.process} if isinstance(decision, Invoke) else self.open
+        return decision, UntilOk(inner, self.answered, opened)
 
     def update(self, completion: Completion) -> Generator:
         ours = completion.process in self.open
@@ -114,18 +114,18 @@ class Cautious:
     repeating: frozenset[ProcessId] = frozenset()
     workers: int = 1
 
-    def next(self, context: Context) -> tuple[Step, Generator]:
-        step, inner = self.inner.next(context)
+    def next(self, context: Context) -> tuple[Decision, Generator]:
+        decision, inner = self.inner.next(context)
         if (
-            isinstance(step, Invoke)
+            isinstance(decision, Invoke)
             and not context.keeps_keys  # The test of recovery needs writes, even if all reads hang.
-            and step.process % self.workers in self.unanswered
-            and not step.call.read_only
+            and decision.process % self.workers in self.unanswered
+            and not decision.call.read_only
             and self.read is not None
         ):
-            after = replace(self, repeating=self.repeating | {step.process})
-            return Invoke(step.process, self.read), after
-        return step, replace(self, inner=inner, workers=context.concurrency)
+            after = replace(self, repeating=self.repeating | {decision.process})
+            return Invoke(decision.process, self.read), after
+        return decision, replace(self, inner=inner, workers=context.concurrency)
 
     def update(self, completion: Completion) -> Generator:
         process, call, kind = completion.process, completion.call, type(completion.outcome)
@@ -154,7 +154,7 @@ class Reserve:
     rest: Generator
     workers: int | None = None
 
-    def next(self, context: Context) -> tuple[Step, Generator]:
+    def next(self, context: Context) -> tuple[Decision, Generator]:
         ranges = self._ranges(context.concurrency)
         inners = [inner for _, inner in self.parts] + [self.rest]
         until, is_pending = FOREVER, False
@@ -166,8 +166,8 @@ class Reserve:
             )
             if count == 0:
                 continue
-            step, inners[at] = inners[at].next(Context(context.now, free, count))
-            match step:
+            decision, inners[at] = inners[at].next(Context(context.now, free, count))
+            match decision:
                 case Invoke(process=process, call=call):
                     global_process = _to_global_process(process, context.concurrency, first, count)
                     return Invoke(global_process, call), self._with(inners, context.concurrency)
@@ -177,7 +177,7 @@ class Reserve:
                 case Exhausted():
                     pass
                 case _:
-                    assert_never(step)
+                    assert_never(decision)
 
         after = self._with(inners, context.concurrency)
         return (Pending(until) if is_pending else EXHAUSTED), after

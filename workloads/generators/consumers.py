@@ -8,7 +8,14 @@ from typing import Final
 
 from hearsay.histories.calls.call import Commit, Indeterminate, ListCommitted, Ok, Poll, Txn
 from hearsay.histories.op import ProcessId
-from hearsay.workloads.generators.base import PENDING, Completion, Context, Generator, Invoke, Step
+from hearsay.workloads.generators.base import (
+    PENDING,
+    Completion,
+    Context,
+    Decision,
+    Generator,
+    Invoke,
+)
 from hearsay.workloads.generators.rng import RngState, next_random
 from hearsay.workloads.keyed import KeyedCalls
 
@@ -29,16 +36,16 @@ class Consumers:
     inner: KeyedCalls
     offsets: Mapping[ProcessId, Mapping[str, int]] = field(default_factory=dict)
 
-    def next(self, context: Context) -> tuple[Step, Generator]:
-        step, inner = self.inner.next(context)
+    def next(self, context: Context) -> tuple[Decision, Generator]:
+        decision, inner = self.inner.next(context)
         assert isinstance(inner, KeyedCalls), "the successor of a KeyedCalls must be a KeyedCalls"
-        match step:
+        match decision:
             case Invoke(process=process, call=Txn(key=key, micro=(Poll(start=None),))):
                 start = self.offsets.get(process, {}).get(key, 0)
-                step = Invoke(process, Txn(key, (Poll(key, start),)))
+                decision = Invoke(process, Txn(key, (Poll(key, start),)))
             case _:
                 pass
-        return step, replace(self, inner=inner)
+        return decision, replace(self, inner=inner)
 
     def update(self, completion: Completion) -> Generator:
         inner = self.inner.update(completion)
@@ -99,7 +106,7 @@ class CommittingConsumers:
     rng_state: RngState
     consumers: Mapping[int, _Consumer] = field(default_factory=dict)
 
-    def next(self, context: Context) -> tuple[Step, Generator]:
+    def next(self, context: Context) -> tuple[Decision, Generator]:
         if not context.free:
             return PENDING, self
 
@@ -113,18 +120,18 @@ class CommittingConsumers:
             commit = Invoke(process, Txn("", consumer.uncommitted))
             return commit, replace(self, consumers=consumers)
 
-        step, inner = self.inner.next(context)
+        decision, inner = self.inner.next(context)
         rng_state = self.rng_state
-        match step:
+        match decision:
             case Invoke(call=Txn(key=log, micro=(Poll(),)) as poll):
                 # It is never made, so it must not count as in flight.
                 inner = inner.update(Completion(context.now, process, poll, Ok(())))
                 number, rng_state = next_random(rng_state)
-                step = Invoke(process, self._consume(consumer, log, number))
+                decision = Invoke(process, self._consume(consumer, log, number))
             case _:
                 pass
         assert isinstance(inner, KeyedCalls), "the successor of a KeyedCalls must be a KeyedCalls"
-        return step, CommittingConsumers(inner, rng_state, consumers)
+        return decision, CommittingConsumers(inner, rng_state, consumers)
 
     def update(self, completion: Completion) -> Generator:
         inner = self.inner.update(completion)

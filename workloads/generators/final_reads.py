@@ -14,6 +14,7 @@ from hearsay.workloads.generators.base import (
     Calls,
     Completion,
     Context,
+    Decision,
     EachWorker,
     Generator,
     Invoke,
@@ -21,7 +22,6 @@ from hearsay.workloads.generators.base import (
     Pending,
     Phases,
     Repeat,
-    Step,
     once,
 )
 from hearsay.workloads.generators.combinators import Delay, Reserve, UntilOk
@@ -125,7 +125,7 @@ class _AtEachNode:
 
     original: Generator
 
-    def next(self, context: Context) -> tuple[Step, Generator]:
+    def next(self, context: Context) -> tuple[Decision, Generator]:
         workers = min(context.concurrency, context.nodes - context.first_node)
         return Reserve(((workers, EachWorker(self.original)),), Calls(())).next(context)
 
@@ -207,7 +207,7 @@ class _Round:
     due: Nanos = Nanos(0)  # noqa: RUF009  The default is an immutable int.
     readers: tuple[_Reader, ...] = ()
 
-    def next(self, context: Context) -> tuple[Step, Generator]:
+    def next(self, context: Context) -> tuple[Decision, Generator]:
         if not self.reads:
             return EXHAUSTED, self
         if not self.readers:

@@ -66,7 +66,7 @@ class KeyPool(Struct, frozen=True):
             return self
 
         pool = self
-        protected = context.spared
+        protected = context.protected_keys
         for at, key in enumerate(self.keys):
             if key.name in protected:
                 others = (other for other in pool.set_aside if other.name in protected)

@@ -12,10 +12,10 @@ from hearsay.workloads.generators.base import (
     PENDING,
     Completion,
     Context,
+    Decision,
     Generator,
     Invoke,
     Pending,
-    Step,
 )
 
 
@@ -41,7 +41,7 @@ class Scripted:
     position: int = 0
     overdue: tuple[ScriptedCall, ...] = ()
 
-    def next(self, context: Context) -> tuple[Step, Generator]:
+    def next(self, context: Context) -> tuple[Decision, Generator]:
         free = {process % context.concurrency: process for process in context.free}
         for at, due in enumerate(self.overdue):
             if due.worker in free:

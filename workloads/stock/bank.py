@@ -35,11 +35,11 @@ from hearsay.workloads.generators.base import (
     PENDING,
     Completion,
     Context,
+    Decision,
     Generator,
     Invoke,
     Phases,
     Repeat,
-    Step,
     once,
 )
 from hearsay.workloads.generators.combinators import Cautious, UntilOk
@@ -107,7 +107,7 @@ class Transfers:
     workload: Bank
     rng_state: RngState
 
-    def next(self, context: Context) -> tuple[Step, Generator]:
+    def next(self, context: Context) -> tuple[Decision, Generator]:
         if not context.free:
             return PENDING, self
         number, rng_state = next_random(self.rng_state)

@@ -37,10 +37,10 @@ from hearsay.workloads.generators.base import (
     Calls,
     Completion,
     Context,
+    Decision,
     Generator,
     Invoke,
     Pending,
-    Step,
 )
 from hearsay.workloads.generators.key_pool import KeyState
 from hearsay.workloads.keyed import KeyedWorkload
@@ -95,7 +95,7 @@ class LockCalls:
     """Whether the latest acquisition succeeded; a system that is down refuses a kept lock, too."""
     has_fault: bool = False
 
-    def next(self, context: Context) -> tuple[Step, Generator]:
+    def next(self, context: Context) -> tuple[Decision, Generator]:
         # Releases come first. A worker that holds a lock makes no other call.
         free = {process % context.concurrency: process for process in context.free}
         for pending in self.releases:
@@ -122,11 +122,11 @@ class LockCalls:
             key = kept[turn % len(kept) if context.has_fault else 0]
             return Invoke(idle[0], Acquire(key, idle[0])), after
 
-        step, acquire = self.acquire.next(structs.replace(context, free=idle))
-        if isinstance(step, Pending):
+        decision, acquire = self.acquire.next(structs.replace(context, free=idle))
+        if isinstance(decision, Pending):
             later = (pending.at for pending in self.releases if pending.at > context.now)
-            return Pending(min((step.until, *later))), self
-        return step, replace(after, acquire=acquire)
+            return Pending(min((decision.until, *later))), self
+        return decision, replace(after, acquire=acquire)
 
     def update(self, completion: Completion) -> Generator:
         now, call, outcome = completion.time, completion.call, completion.outcome

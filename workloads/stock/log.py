@@ -26,9 +26,9 @@ from hearsay.workloads.generators.base import (
     PENDING,
     Completion,
     Context,
+    Decision,
     Generator,
     Invoke,
-    Step,
 )
 from hearsay.workloads.generators.final_reads import read_all
 from hearsay.workloads.generators.rng import RngState, next_random, rng_state_from
@@ -79,7 +79,7 @@ class LogCalls:
     rng_state: RngState
     sent: int = 0
 
-    def next(self, context: Context) -> tuple[Step, Generator]:
+    def next(self, context: Context) -> tuple[Decision, Generator]:
         if not context.free:
             return PENDING, self
         number, rng_state = next_random(self.rng_state)

@@ -18,7 +18,14 @@ from typing import Final
 from hearsay.checker.transactions.checker import TransactionChecker
 from hearsay.histories.calls.call import MicroOp, Read, Txn, Write
 from hearsay.histories.formats.codecs.transactions import REGISTER_TXNS
-from hearsay.workloads.generators.base import PENDING, Completion, Context, Generator, Invoke, Step
+from hearsay.workloads.generators.base import (
+    PENDING,
+    Completion,
+    Context,
+    Decision,
+    Generator,
+    Invoke,
+)
 from hearsay.workloads.generators.key_pool import KeyPool
 from hearsay.workloads.generators.rng import RngState, next_random, rng_state_from
 from hearsay.workloads.options import option
@@ -54,7 +61,7 @@ class MiniCalls:
     pool: KeyPool
     rng_state: RngState
 
-    def next(self, context: Context) -> tuple[Step, Generator]:
+    def next(self, context: Context) -> tuple[Decision, Generator]:
         if not context.free:
             return PENDING, self
         pool = self.pool.adapted_to(context)

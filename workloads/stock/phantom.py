@@ -21,7 +21,14 @@ from typing import Final
 from hearsay.checker.transactions.checker import TransactionChecker
 from hearsay.histories.calls.call import MicroOp, Scan, Txn, Write
 from hearsay.histories.formats.codecs.transactions import REGISTER_TXNS
-from hearsay.workloads.generators.base import PENDING, Completion, Context, Generator, Invoke, Step
+from hearsay.workloads.generators.base import (
+    PENDING,
+    Completion,
+    Context,
+    Decision,
+    Generator,
+    Invoke,
+)
 from hearsay.workloads.generators.rng import RngState, next_random, rng_state_from
 from hearsay.workloads.options import option
 from hearsay.workloads.shapes import Shape, is_scalar
@@ -72,7 +79,7 @@ class PhantomCalls:
     ranges: tuple[tuple[int, int], ...]
     rng_state: RngState
 
-    def next(self, context: Context) -> tuple[Step, Generator]:
+    def next(self, context: Context) -> tuple[Decision, Generator]:
         if not context.free:
             return PENDING, self
         seed, rng_state = next_random(self.rng_state)

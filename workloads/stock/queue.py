@@ -32,10 +32,10 @@ from hearsay.workloads.generators.base import (
     EXHAUSTED,
     Completion,
     Context,
+    Decision,
     Generator,
     Invoke,
     Pending,
-    Step,
 )
 from hearsay.workloads.generators.final_reads import may_be_chance, sample_order
 from hearsay.workloads.generators.key_pool import KeyState
@@ -81,7 +81,7 @@ class Drain:
     empty: tuple[Nanos, ...] = ()
     workers: int = 0
 
-    def next(self, context: Context) -> tuple[Step, Generator]:
+    def next(self, context: Context) -> tuple[Decision, Generator]:
         if not self.keys:
             return EXHAUSTED, self
         until = FOREVER
@@ -132,18 +132,22 @@ class QueueCalls:
     fault_steps: int = 0
     workers: int = 1
 
-    def next(self, context: Context) -> tuple[Step, Generator]:
-        step, inner = self.inner.next(context)
-        if not isinstance(step, Invoke):
-            return step, self
+    def next(self, context: Context) -> tuple[Decision, Generator]:
+        decision, inner = self.inner.next(context)
+        if not isinstance(decision, Invoke):
+            return decision, self
 
         calls, workers, fault_steps = self.calls + 1, context.concurrency, context.fault_steps
         # A new fault may have cut off any worker.
         connected = self.connected if fault_steps == self.fault_steps else frozenset()
         is_filling = self.waiting < self.backlog and calls % 2 == 1
-        if type(step.call) is Enqueue or is_filling or step.process % workers not in connected:
-            step = Invoke(step.process, Enqueue(step.call.key, calls))
-        return step, QueueCalls(
+        if (
+            type(decision.call) is Enqueue
+            or is_filling
+            or decision.process % workers not in connected
+        ):
+            decision = Invoke(decision.process, Enqueue(decision.call.key, calls))
+        return decision, QueueCalls(
             inner, self.backlog, self.waiting, calls, connected, fault_steps, workers
         )
 

@@ -27,7 +27,7 @@ from hearsay.histories.calls.call import (
 )
 from hearsay.histories.formats.codecs.registers import RegisterCodec
 from hearsay.histories.op import ProcessId
-from hearsay.workloads.generators.base import Completion, Context, Generator, Invoke, Step
+from hearsay.workloads.generators.base import Completion, Context, Decision, Generator, Invoke
 from hearsay.workloads.generators.key_pool import KeyState
 from hearsay.workloads.keyed import KeyedWorkload
 from hearsay.workloads.options import option
@@ -49,7 +49,7 @@ class CasLoops:
     pending: tuple[tuple[ProcessId, str, Scalar], ...] = ()
     swaps: int = 0
 
-    def next(self, context: Context) -> tuple[Step, Generator]:
+    def next(self, context: Context) -> tuple[Decision, Generator]:
         free = {process % context.concurrency: process for process in context.free}
         for at, (reader, key, value) in enumerate(self.pending):
             # If the process that read has been replaced, its successor continues the loop.
@@ -58,8 +58,8 @@ class CasLoops:
                 rest = (*self.pending[:at], *self.pending[at + 1 :])
                 swap = CompareAndSet(key, value, self.swaps + 1)
                 return Invoke(process, swap), CasLoops(self.reads, rest, self.swaps + 1)
-        step, reads = self.reads.next(context)
-        return step, replace(self, reads=reads)
+        decision, reads = self.reads.next(context)
+        return decision, replace(self, reads=reads)
 
     def update(self, completion: Completion) -> Generator:
         call, outcome = completion.call, completion.outcome

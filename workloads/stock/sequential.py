@@ -20,7 +20,14 @@ from hearsay.checker.by_workload.write_order import SequentialChecker
 from hearsay.histories.calls.call import Call, Ok, Read, Txn, Write
 from hearsay.histories.formats.codecs.orders import SubkeyCodec
 from hearsay.workloads.base import Workload
-from hearsay.workloads.generators.base import PENDING, Completion, Context, Generator, Invoke, Step
+from hearsay.workloads.generators.base import (
+    PENDING,
+    Completion,
+    Context,
+    Decision,
+    Generator,
+    Invoke,
+)
 from hearsay.workloads.generators.final_reads import read_all
 from hearsay.workloads.generators.rng import RngState, next_random, rng_state_from
 from hearsay.workloads.options import option
@@ -48,7 +55,7 @@ class SequentialCalls:
     by_worker: tuple[tuple[int, GroupProgress], ...] = ()
     groups: int = 0
 
-    def next(self, context: Context) -> tuple[Step, Generator]:
+    def next(self, context: Context) -> tuple[Decision, Generator]:
         if not context.free:
             return PENDING, self
         process = context.free[0]

@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 from functools import partial
 
+from hearsay.built_in_cluster.simulated.debugger import debug, find_step
 from hearsay.built_in_cluster.simulated.exploration.explorers import EXPLORERS, explorer_of
 from hearsay.built_in_cluster.simulated.exploration.swarm import sample_plan
 from hearsay.built_in_cluster.simulated.faults import SIMULATED_FAULTS
@@ -15,7 +16,6 @@ from hearsay.built_in_cluster.simulated.plan import SimulatedPlan, read_plan
 from hearsay.built_in_cluster.simulated.run import simulate
 from hearsay.built_in_cluster.simulated.shrinking.from_live_run import plan_from_live_run
 from hearsay.built_in_cluster.simulated.shrinking.simplify import simplify_simulated
-from hearsay.built_in_cluster.simulated.steps import debug, find_step
 from hearsay.checker.interface.base import Budget
 from hearsay.checker.verdicts.verdict import Anomaly, Verdict
 from hearsay.options.options import GivenOptions, RunOptions, as_arguments

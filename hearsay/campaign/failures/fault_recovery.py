@@ -157,4 +157,4 @@ def _unique_writes(history: History) -> dict[tuple[str, Hashable], Op]:
 
 
 def _is_acknowledged_write(op: Op) -> bool:
-    return isinstance(op.outcome, Ok) and class_of(op.call, op.outcome) == "changes"
+    return isinstance(op.outcome, Ok) and class_of(op.call, op.outcome) == "writes"

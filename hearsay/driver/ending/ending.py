@@ -26,7 +26,7 @@ from hearsay.workloads.generators.base import Calls, Invoke, Repeat, Stagger
 
 GRACE_NS: Final = 2 * SECOND
 """What has not failed is tried for no longer than this, so that healthy runs stay short.  Nodes
-that have lagged until the deadline also get this long to catch up after a few changes."""
+that have lagged until the deadline also get this long to catch up after a few writes."""
 
 CATCH_UP_MARGIN: Final = Nanos(12 * SECOND)
 """The driver waits this much longer than ``AwaitCatchUp.until`` for the result.
@@ -135,16 +135,16 @@ class Ending:
 
     def _run(self) -> Waiting:
         yield from self._await_connectivity()
-        self._recovery.record_healing(self._processes.next_op, self._read_back.spared)
+        self._recovery.record_healing(self._processes.next_op, self._read_back.protected_keys)
         self.limit.begin_reads()
         yield from self._await_reads()
 
-        # The final reads come first, because a change could overwrite the evidence of a loss.  But
-        # some systems serve reads only after a change, and a user's checker may need them last.
+        # The final reads come first, because a write could overwrite the evidence of a loss.  But
+        # some systems serve reads only after a write, and a user's checker may need them last.
         if not self._awaited_read_in_vain and not self._options.must_end_with_reads:
             yield from self._read_finally(is_last=False)
 
-        # A node may need a change to notice that it lags.  Many changes could also free a node that
+        # A node may need a write to notice that it lags.  Many writes could also free a node that
         # would never have caught up, and so hide that bug.  So it gets only a few.
         if not self._has_caught_up:
             yield from self._test_recovery(only_kinds=True)
@@ -224,7 +224,7 @@ class Ending:
     def _test_recovery(self, *, only_kinds: bool) -> Waiting:
         """Go on with the workload, gently, until ``RecoveryTracker`` awaits no more calls."""
         state, limit, recovery = self._state, self.limit, self._recovery
-        limit.begin_changes()
+        limit.begin_writes()
         calls = self._begin_recovery_calls(Phase.RECOVERING, limit.deadline)
 
         def is_awaited() -> bool:

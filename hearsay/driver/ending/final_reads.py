@@ -24,7 +24,7 @@ FUTILE_ROUND_NS: Final = SECOND
 """A round gets only this long if no answer is to be expected, so that a failed run ends soon."""
 
 LAG_PAUSE_MIN_NS: Final = SECOND // 2
-"""The first pause before reads that lack a change are repeated.  Later pauses about double."""
+"""The first pause before reads that lack a write are repeated.  Later pauses about double."""
 
 
 class FinalReads:
@@ -38,7 +38,7 @@ class FinalReads:
         began: When the reads began that the checkers are to take for the final ones.
         ended: When they were over, if the workload went on after them.
         lacks_reads: Whether some reads that must be served have failed in the latest round.
-        uncertainty: Why the changes that they lack may not be lost, if there is such a reason.
+        uncertainty: Why the writes that they lack may not be lost, if there is such a reason.
     """
 
     def __init__(
@@ -73,7 +73,7 @@ class FinalReads:
         )
 
     def read(self) -> Waiting:
-        """Make rounds of reads while some are not served, or while they lack a change."""
+        """Make rounds of reads while some are not served, or while they lack a write."""
         state = self._state
         # A first round is quick, unless the verdict may depend on it.
         is_thorough = self._is_last and not self._limit.is_missed
@@ -90,11 +90,11 @@ class FinalReads:
             if self._awaits_service():
                 state.waits_until = self._service_deadline()
                 yield from state.sleep(RETRY_INTERVAL)
-            elif not self._may_lack_changes(is_whole_round=is_whole_round):
+            elif not self._may_lack_writes(is_whole_round=is_whole_round):
                 break
-            elif self._awaits_changes():
+            elif self._awaits_writes():
                 has_lagged = True
-                state.waits_until = self._changes_deadline()
+                state.waits_until = self._writes_deadline()
                 yield from state.sleep(self._lag_pause_ns())
             else:
                 self.uncertainty = self._progress.uncertainty()
@@ -161,29 +161,29 @@ class FinalReads:
     def _service_deadline(self) -> Nanos:
         return self._limit.last_chance if self._is_last else self._limit.reads_deadline
 
-    def _may_lack_changes(self, *, is_whole_round: bool) -> bool:
+    def _may_lack_writes(self, *, is_whole_round: bool) -> bool:
         # A round that was cut short while it still delivered has not seen all that there is.
         if not is_whole_round and self._progress.is_overdue:
             return True
-        lacks_changes = self._options.lacks_changes
-        if lacks_changes is None:
+        lacks_writes = self._options.lacks_writes
+        if lacks_writes is None:
             return False  # Reads must not be stale, so what they lack now is lost.
         history = pair_events(self._processes.events)
-        return lacks_changes(replace(history, last_reads_from=self.began))
+        return lacks_writes(replace(history, last_reads_from=self.began))
 
-    def _awaits_changes(self) -> bool:
-        """Return whether a missing change may yet appear, as a job does that waits in a backlog.
+    def _awaits_writes(self) -> bool:
+        """Return whether a missing write may yet appear, as a job does that waits in a backlog.
 
         It is lost only if a round lacks it after nothing new has come for ``recovery_max``.
         """
         if self._progress.is_overdue:
             return False
-        return self._round_began < self._changes_deadline()
+        return self._round_began < self._writes_deadline()
 
-    def _changes_deadline(self) -> Nanos:
+    def _writes_deadline(self) -> Nanos:
         return Nanos(self._progress.advanced_at + self._options.recovery_max)
 
     def _lag_pause_ns(self) -> int:
-        # The longest pause still leaves about ten rounds before a change counts as lost.
+        # The longest pause still leaves about ten rounds before a write counts as lost.
         elapsed_ns = self._state.now - self._first_round_began
         return min(elapsed_ns + LAG_PAUSE_MIN_NS, self._options.recovery_max // 10)

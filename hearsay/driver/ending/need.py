@@ -1,4 +1,4 @@
-"""Record where and when one kind of call, or the reads or changes of one key, were served."""
+"""Record where and when one kind of call, or the reads or writes of one key, were served."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ FAILURES_KEPT: Final = 10
 """This many of the latest failures at each node are remembered."""
 
 NEW_KEY_FAILURES_MIN: Final = 5
-"""A key that was never changed is failing after this many tries.  Some workloads try each key only
+"""A key that was never written is failing after this many tries.  Some workloads try each key only
 once, or up to four times."""
 
 UNCHANGED_MAX: Final = 50
@@ -35,7 +35,7 @@ class Need:
     Nodes go by their numbers.
 
     Attributes:
-        is_new: True for the changes of a key that the workload began to use after the first fault.
+        is_new: True for the writes of a key that the workload began to use after the first fault.
         nodes_before: How many nodes served this kind of call at once, before the first fault.
         tried_op: The operation that tried it last.
         served: The latest operation that each node has served.

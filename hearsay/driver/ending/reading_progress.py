@@ -17,7 +17,7 @@ _Source: TypeAlias = tuple[str, Hashable]
 
 
 class Uncertainty(NamedTuple):
-    """A reason why the changes that the final reads lack may not be lost, and what to do."""
+    """A reason why the writes that the final reads lack may not be lost, and what to do."""
 
     topic: Topic
     text: str
@@ -25,7 +25,7 @@ class Uncertainty(NamedTuple):
 
 BACKLOG: Final = Uncertainty(
     "backlog",
-    "the final reads lack some changes, which may only be late: others were still arriving after"
+    "the final reads lack some writes, which may only be late: others were still arriving after"
     " twice recovery_timeout_s. Raise that, or lower --rate or --time",
 )
 INCOMPLETE_READS: Final = Uncertainty(

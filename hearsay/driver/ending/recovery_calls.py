@@ -14,7 +14,7 @@ from hearsay.driver.process_pool import ProcessPool
 from hearsay.driver.run_state import RETRY_INTERVAL, RunState, Waiting
 from hearsay.histories.calls.call import Code, Ok, Outcome
 from hearsay.histories.op import FOREVER, ProcessId
-from hearsay.workloads.generators.base import Exhausted, Generator, Invoke, Step
+from hearsay.workloads.generators.base import Decision, Exhausted, Generator, Invoke
 
 QUICK_CALLS_MAX: Final = 200
 """This many calls follow a success at once, and later ones after ``RETRY_INTERVAL``.  Healthy runs
@@ -118,14 +118,14 @@ class RecoveryCalls:
     def _invoke_due(self) -> None:
         state, processes, caller = self._state, self._processes, self._caller
         while (ready := self._ready_processes()) and not self._waits_for_turn():
-            step, successor = self._next_step(ready)
-            caller.advance(step, successor)
-            if isinstance(step, Exhausted):
+            decision, successor = self._next_decision(ready)
+            caller.advance(decision, successor)
+            if isinstance(decision, Exhausted):
                 return
-            if not isinstance(step, Invoke):
+            if not isinstance(decision, Invoke):
                 break
-            self._next_call_at[processes.node_index(step.process)] = FOREVER
-            processes.dispatch(step, state.now, timeout_ns=self._limit.warm_up_timeout_ns())
+            self._next_call_at[processes.node_index(decision.process)] = FOREVER
+            processes.dispatch(decision, state.now, timeout_ns=self._limit.warm_up_timeout_ns())
 
         times = (state.retry_at, self._first_call_at, *self._next_call_at.values())
         state.retry_at = min(time for time in times if time > state.now)
@@ -162,29 +162,29 @@ class RecoveryCalls:
             for call in self._processes.in_flight.values()
         )
 
-    def _next_step(self, ready: list[ProcessId]) -> tuple[Step, Generator]:
-        """Return the generator's next step, and its successor."""
+    def _next_decision(self, ready: list[ProcessId]) -> tuple[Decision, Generator]:
+        """Return the generator's next decision, and its successor."""
         caller, now = self._caller, self._state.now
-        step, successor = caller.peek(caller.generator, ready)
-        if now <= self._halfway or not isinstance(step, Invoke):
-            return step, successor
+        decision, successor = caller.peek(caller.generator, ready)
+        if now <= self._halfway or not isinstance(decision, Invoke):
+            return decision, successor
 
         # Suppose that only the leader n0 serves, and that 20 keys are in use.  By chance, every
         # write of k7 may go to n1 or n2.  So a call for what still fails goes to a node that has
         # not been asked for it.  Only failures after the deadline prove anything, so all nodes are
         # then asked once more.
         since = self._limit.deadline if now >= self._limit.deadline else self._halfway
-        unasked = self._recovery.unasked_nodes(step.call, since)
+        unasked = self._recovery.unasked_nodes(decision.call, since)
         # A slow node that is being asked already must not draw all workers away from the others.
         for call in self._processes.in_flight.values():
             if call.node in self._recovery.unasked_nodes(call.call, since):
                 unasked = [node for node in unasked if node != call.node]
         if not unasked:
-            return step, successor
-        return caller.peek(caller.generator, [self._process_at(unasked[0], step, since)])
+            return decision, successor
+        return caller.peek(caller.generator, [self._process_at(unasked[0], decision, since)])
 
-    def _process_at(self, node: int, step: Invoke, since: Nanos) -> ProcessId:
-        """Return a free process that takes the call of ``step`` to ``node``."""
+    def _process_at(self, node: int, decision: Invoke, since: Nanos) -> ProcessId:
+        """Return a free process that takes the call of ``decision`` to ``node``."""
         processes, caller, recovery = self._processes, self._caller, self._recovery
         own = [process for process in processes.free if processes.node_index(process) == node]
         for process in sorted(own, key=processes.worker_of):
@@ -197,4 +197,4 @@ class RecoveryCalls:
                 return process
 
         # The node has no worker, or none that is free and gets such calls.
-        return processes.reopen(step.process, node)
+        return processes.reopen(decision.process, node)

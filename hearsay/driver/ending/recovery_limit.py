@@ -17,7 +17,7 @@ class RecoveryLimit:
 
     Attributes:
         deadline: A call that begins after this time, and fails, counts against the system.
-        reads_deadline: Until then, changes wait for reads to be served, so that they hide no loss.
+        reads_deadline: Until then, writes wait for reads to be served, so that they hide no loss.
         is_missed: Whether the journal says that the system has not recovered.
     """
 
@@ -30,7 +30,7 @@ class RecoveryLimit:
         self._healed_at = state.now
         self._recovery_max = recovery_max
         self._step_min_ns = recovery_max // 4
-        """Reads and changes each get this long, even if an earlier step has used up the time."""
+        """Reads and writes each get this long, even if an earlier step has used up the time."""
         self._state = state
         self._outbox = outbox
         self._recovery = recovery
@@ -45,7 +45,7 @@ class RecoveryLimit:
         left_ns = max(self.deadline - self._state.now, self._step_min_ns)
         self.reads_deadline = Nanos(self._state.now + left_ns // 2)
 
-    def begin_changes(self) -> None:
+    def begin_writes(self) -> None:
         """Make sure that the workload gets some time, since a few calls can fail by chance."""
         earliest = Nanos(self._state.now + self._step_min_ns)
         self.deadline = max(self.deadline, earliest, self._state.aftermath_until)

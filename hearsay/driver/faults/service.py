@@ -33,7 +33,7 @@ class StallTracker:
         """The last operation that began before the latest change of the cluster's state."""
         self._served_ns: dict[OpClass, int] = {}
         """When a read, and when a write, last succeeded."""
-        self._unserved: dict[OpClass, dict[int, int]] = {"reads": {}, "changes": {}}
+        self._unserved: dict[OpClass, dict[int, int]] = {"reads": {}, "writes": {}}
         """When each call began that has been made since, by the number of its operation."""
 
     @property
@@ -60,14 +60,14 @@ class StallTracker:
 
     def record_invocation(self, op: int, call: Call, now_ns: int) -> None:
         self._last_op = op
-        self._unserved["reads" if call.read_only else "changes"][op] = now_ns
+        self._unserved["reads" if call.read_only else "writes"][op] = now_ns
 
     def record_success(self, op: int, call: Call, outcome: Ok, node: str, now_ns: int) -> None:
         service = class_of(call, outcome)
         if service is None or node in self._cut_off:
             # Neither a compare-and-set that found another value, nor an answer of a leader that is
             # cut off, shows whether the majority can serve.
-            self._unserved[service or "changes"].pop(op, None)
+            self._unserved[service or "writes"].pop(op, None)
             return
 
         self._unserved[service].clear()
@@ -166,7 +166,7 @@ class ProgressTracker:
     ) -> None:
         """Record the end of a call at ``node``; ``deposed`` is ``FailoverTracker.cut_off``."""
         is_ok = isinstance(outcome, Ok)
-        is_write = class_of(call, outcome) == "changes"
+        is_write = class_of(call, outcome) == "writes"
         if is_ok:
             self.acknowledged += 1
         if is_write:

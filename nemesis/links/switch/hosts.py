@@ -25,7 +25,7 @@ from ipaddress import IPv4Network
 from pathlib import Path
 from typing import Final
 
-from hearsay.base.errors import ProbeCrashed
+from hearsay.base.errors import TrialCrashed
 from hearsay.base.web_proxy import unset_proxy
 from hearsay.nemesis.conditions import CLIENTS
 from hearsay.nemesis.links.proxy.connection import Address
@@ -186,7 +186,7 @@ def hosts_unsupported_reason() -> str | None:
     """Try to make hosts; return why this machine does not allow it, with the remedies.
 
     Raises:
-        ProbeCrashed: A system call failed with an error that is no refusal.
+        TrialCrashed: A system call failed with an error that is no refusal.
     """
     if sys.platform != "linux":
         return "hosts need Linux"
@@ -200,7 +200,7 @@ def hosts_unsupported_reason() -> str | None:
         # A kernel that lacks a kind of namespace answers EINVAL, as any does to a wrong argument.
         has_namespaces = all(Path("/proc/self/ns", kind).exists() for kind in _NAMESPACE_KINDS)
         if has_namespaces and error.errno not in _REFUSALS:
-            raise ProbeCrashed(f"the trial of hosts failed: {error}") from error
+            raise TrialCrashed(f"the trial of hosts failed: {error}") from error
         return (
             f"this machine does not let Hearsay make network namespaces ({error}); use --network"
             " proxies, or run as root; on Ubuntu, allow them with 'sysctl"

@@ -19,11 +19,11 @@ from hearsay.workloads.generators.base import (
     Calls,
     Completion,
     Context,
+    Decision,
     Exhausted,
     Generator,
     Invoke,
     Pending,
-    Step,
 )
 from hearsay.workloads.generators.combinators import Cautious
 
@@ -83,7 +83,7 @@ class _GuardedGenerator:
     thread: WatchdogThread
     inner: Generator
 
-    def next(self, context: Context) -> tuple[Step, Generator]:
+    def next(self, context: Context) -> tuple[Decision, Generator]:
         answer: object = self.call_user_code(self.inner.next, context)
         match answer:
             case Invoke(process, call), next_generator if process in context.free:
@@ -91,8 +91,8 @@ class _GuardedGenerator:
                     return Invoke(process, _checked(call)), self.wrap(next_generator)
                 except UnsupportedValue as error:
                     raise user_error_in(self.method, f"{self.label}: {error}") from error
-            case Pending() | Exhausted() as step, next_generator:
-                return step, self.wrap(next_generator)
+            case Pending() | Exhausted() as decision, next_generator:
+                return decision, self.wrap(next_generator)
             case _:
                 raise user_error_in(
                     self.method,

@@ -13,7 +13,7 @@ from tests.checker.journals import failed_call
 
 WRITES_FAIL = NotRecovered(
     time=Nanos(90 * SECOND),
-    service="changes",
+    service="writes",
     kind="write",
     since=Nanos(10 * SECOND),
     ops=(0, 1),
@@ -25,7 +25,7 @@ CALLS = [*failed_call(0, "n0"), *failed_call(1, "n1"), *failed_call(2, "n2")]
 @pytest.mark.parametrize(
     ("failure", "symptom"),
     [
-        (WRITES_FAIL, "changes"),
+        (WRITES_FAIL, "writes"),
         (replace(WRITES_FAIL, serving=1, required=3), "some nodes"),
         (replace(WRITES_FAIL, kind="", key="k3"), "some keys"),
         (replace(WRITES_FAIL, service=None), "some keys"),

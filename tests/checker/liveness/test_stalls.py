@@ -220,7 +220,7 @@ def test_reads_hide_no_stall_of_writes() -> None:
         lambda second: (in_turn(second), 0, Ok() if is_read(second) else REFUSED),
         lambda second: Read("k") if is_read(second) else Write("k", 1),
     )
-    assert signatures({STALLS: verdict_of(run)}) == ("stalls: stall: changes",)
+    assert signatures({STALLS: verdict_of(run)}) == ("stalls: stall: writes",)
 
 
 @pytest.mark.parametrize(("has_effect", "verdict"), [(True, Invalid), (False, Valid)])
@@ -446,10 +446,10 @@ def test_a_violation_under_a_partial_partition_names_the_declaration_behind_it()
     ("reads_fail", "writes_fail", "symptoms"),
     [
         pytest.param((3, 5), (3, 9), {""}, id="writes stall for longer than all calls"),
-        pytest.param((3, 5), (4.5, 9), {"reads", "changes"}, id="only briefly both"),
+        pytest.param((3, 5), (4.5, 9), {"reads", "writes"}, id="only briefly both"),
         pytest.param((3, 9), (3, 5, 7, 9), {""}, id="all calls stall twice"),
-        pytest.param((3, 5), (3, 5, 7, 9), {"", "changes"}, id="later only writes"),
-        pytest.param((7, 9), (3, 5, 7, 9), {"", "changes"}, id="earlier only writes"),
+        pytest.param((3, 5), (3, 5, 7, 9), {"", "writes"}, id="later only writes"),
+        pytest.param((7, 9), (3, 5, 7, 9), {"", "writes"}, id="earlier only writes"),
     ],
 )
 def test_a_stall_of_one_class_is_left_out_only_if_it_overlaps_one_of_all_calls(

@@ -55,7 +55,7 @@ def result_of(summary: Summary) -> tuple[int | str, ...]:
         ("hangs", KILL_ONE, (1, "liveness: never recovers: some nodes")),
         ("writes-hang", KILL_ONE, (1, "liveness: never recovers: some nodes")),
         ("shard-down", KILL_ALL, (1, "liveness: never recovers: some keys")),
-        ("read-only", KILL_ALL, (1, "liveness: never recovers: changes")),
+        ("read-only", KILL_ALL, (1, "liveness: never recovers: writes")),
         ("lags", KILL_ONE, (1, "liveness: never settles: member lags")),
     ],
 )
@@ -75,7 +75,7 @@ def test_a_failover_that_outlasts_the_run_is_awaited(tmp_path: Path, flaw: str, 
 
 
 @pytest.mark.parametrize(
-    ("flaw", "result"), [("none", (0,)), ("needs-n2", (1, "stalls: stall: changes"))]
+    ("flaw", "result"), [("none", (0,)), ("needs-n2", (1, "stalls: stall: writes"))]
 )
 def test_a_stall_is_seen_although_the_end_of_its_fault_cures_it(
     tmp_path: Path, flaw: str, result: tuple[int | str, ...]

@@ -46,13 +46,13 @@ from hearsay.workloads.generators.base import (
     Calls,
     Completion,
     Context,
+    Decision,
     EachWorker,
     Generator,
     Limit,
     Phases,
     Repeat,
     Stagger,
-    Step,
     once,
 )
 from hearsay.workloads.generators.rng import RngState
@@ -433,7 +433,7 @@ class Breaks:
     def __init__(self, when: str) -> None:
         self.when = when
 
-    def next(self, context: Context) -> tuple[Step, Generator]:
+    def next(self, context: Context) -> tuple[Decision, Generator]:
         if self.when == "next" and context.now > SECOND:
             raise Broken
         step, _ = TEN_HZ.inner.next(context)
@@ -466,7 +466,7 @@ def test_a_generator_that_raises_leaves_a_healed_cluster(when: str) -> None:
 
 def test_a_generator_that_names_a_busy_process_is_refused() -> None:
     class Overlaps(Breaks):
-        def next(self, context: Context) -> tuple[Step, Generator]:
+        def next(self, context: Context) -> tuple[Decision, Generator]:
             step, _ = once(Read("x")).next(Context(context.now, (ProcessId(0),), 3))
             return step, self
 

@@ -10,7 +10,7 @@ import pytest
 from hearsay.base.units import MS, Nanos
 from hearsay.base.user_errors import UserCodeFailed
 from hearsay.driver.faults.fault_queue import FaultTime
-from hearsay.driver.read_back import RECENT_CHANGES, WAIT_MAX_NS, ReadBack
+from hearsay.driver.read_back import RECENT_WRITES, WAIT_MAX_NS, ReadBack
 from hearsay.driver.run_state import Phase
 from hearsay.histories.calls.call import (
     Append,
@@ -67,27 +67,27 @@ def reads_after_undo(read_back: ReadBack) -> list[Call]:
 def test_a_fault_spares_the_keys_of_the_last_writes_and_of_one_that_was_on_its_way() -> None:
     read_back = after_writes("a", "b", "c")
     read_back.record_injection(next_op=10)
-    assert list(read_back.spared) == ["c", "b"]
+    assert list(read_back.protected_keys) == ["c", "b"]
 
     read_back.record_call(9, Write("on its way", 1), Ok())
     read_back.record_call(8, Write("older", 1), Ok())
     read_back.record_call(10, Write("later", 1), Ok())
-    assert list(read_back.spared) == ["on its way", "c", "b"]
+    assert list(read_back.protected_keys) == ["on its way", "c", "b"]
 
 
 def test_a_write_that_failed_is_not_the_newest() -> None:
     read_back = after_writes("a")
     read_back.record_call(5, Write("refused", 1), Failed("no"))
     read_back.record_injection(next_op=10)
-    assert read_back.spared == ("a",)
+    assert read_back.protected_keys == ("a",)
 
 
 def test_the_latest_acknowledged_writes_and_the_first_interrupted_ones_are_read() -> None:
-    read_back = after_writes(*(f"ok{number}" for number in range(RECENT_CHANGES + 1)))
-    for number in range(RECENT_CHANGES + 1):
+    read_back = after_writes(*(f"ok{number}" for number in range(RECENT_WRITES + 1)))
+    for number in range(RECENT_WRITES + 1):
         read_back.record_call(100 + number, Write(f"unknown{number}", 1), UNKNOWN)
     keys = {read.key for read in reads_after_undo(read_back)}
-    assert len(keys) == 2 * RECENT_CHANGES
+    assert len(keys) == 2 * RECENT_WRITES
     assert "ok0" not in keys
     assert {"ok1", "unknown0"} <= keys
 
@@ -128,7 +128,7 @@ def test_a_group_of_keys_goes_by_its_own_name() -> None:
     read_back = after_writes(final=[whole])
     read_back.record_call(1, Txn("g", (Write("g.0", 1),)), Ok())
     read_back.record_injection(next_op=2)
-    assert read_back.spared == ("g",)
+    assert read_back.protected_keys == ("g",)
     assert reads_after_undo(read_back) == [whole]
 
 

@@ -13,7 +13,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from hearsay.base.errors import ProbeCrashed
+from hearsay.base.errors import TrialCrashed
 from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.base.wall_clock import monotonic_ns, utc_now
 from hearsay.nemesis.clocks import deadlines, leased_time
@@ -301,5 +301,5 @@ def test_a_wrong_address_in_the_trial_is_not_blamed_on_the_machine(
 ) -> None:
     assert vdso_unsupported_reason() is None
     monkeypatch.setattr(leased_time, "_own_vdso", lambda: range(-2, -1))
-    with pytest.raises(ProbeCrashed):
+    with pytest.raises(TrialCrashed):
         vdso_unsupported_reason()

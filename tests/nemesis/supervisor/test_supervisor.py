@@ -13,8 +13,8 @@ from queue import Queue
 
 import pytest
 
-from hearsay.base.errors import ProbeCrashed
-from hearsay.nemesis.supervisor import probe
+from hearsay.base.errors import TrialCrashed
+from hearsay.nemesis.supervisor import trial
 from hearsay.nemesis.supervisor.bpf import Trap, traps_of
 from hearsay.nemesis.supervisor.handler import Decision, Hold, SyscallResult
 from hearsay.nemesis.supervisor.system_call import RENAMES, SYNCS, SystemCall
@@ -214,10 +214,10 @@ def test_a_32_bit_call_does_not_escape_in_silence(tmp_path: Path) -> None:
 
 def test_a_machine_that_has_a_supervisor_already_is_refused_with_the_remedy(tmp_path: Path) -> None:
     with supervised(tmp_path, Scripted(Trap("fsync"))) as program:
-        request = "from hearsay.nemesis.supervisor import probe; why = probe.unsupported_reason()"
+        request = "from hearsay.nemesis.supervisor import trial; why = trial.unsupported_reason()"
         assert program.do(f"import site; site.main(); {request}") == "ok"
         assert program.do("assert 'WSL2' in why, why") == "ok"
-    assert probe.unsupported_reason() is None
+    assert trial.unsupported_reason() is None
 
 
 @pytest.mark.parametrize(
@@ -228,10 +228,10 @@ def test_a_crash_of_the_trial_is_not_blamed_on_the_machine(
     bug: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     require_supervisor()
-    program = probe._PROBE_PROGRAM.replace("install_filter(", f"{bug}; install_filter(")
-    monkeypatch.setattr(probe, "_PROBE_PROGRAM", program)
-    with pytest.raises(ProbeCrashed, match="trial failed"):
-        probe.unsupported_reason.__wrapped__()
+    program = trial._TRIAL_PROGRAM.replace("install_filter(", f"{bug}; install_filter(")
+    monkeypatch.setattr(trial, "_TRIAL_PROGRAM", program)
+    with pytest.raises(TrialCrashed, match="trial failed"):
+        trial.unsupported_reason.__wrapped__()
 
 
 def test_a_crash_of_the_trials_supervisor_is_not_blamed_on_the_machine(
@@ -239,5 +239,5 @@ def test_a_crash_of_the_trials_supervisor_is_not_blamed_on_the_machine(
 ) -> None:
     require_supervisor()
     monkeypatch.setattr(SystemCall, "_find_paths", None)
-    with pytest.raises(ProbeCrashed, match="TypeError"):
-        probe.unsupported_reason.__wrapped__()
+    with pytest.raises(TrialCrashed, match="TypeError"):
+        trial.unsupported_reason.__wrapped__()

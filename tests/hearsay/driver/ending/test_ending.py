@@ -21,10 +21,10 @@ from hearsay.workloads.generators.base import (
     PENDING,
     Calls,
     Context,
+    Decision,
     EachWorker,
     Generator,
     Repeat,
-    Step,
     once,
 )
 from tests.hearsay.driver.fake_store import HANGS, REFUSES, SERVES, Behaviour, Reply, Request
@@ -92,7 +92,7 @@ def test_no_read_is_awaited_if_a_majority_is_dead() -> None:
     assert phases_of(run).index(Phase.FINAL) < phases_of(run).index(Phase.RECOVERING)
 
 
-def test_a_read_that_is_awaited_in_vain_puts_the_final_reads_after_the_changes() -> None:
+def test_a_read_that_is_awaited_in_vain_puts_the_final_reads_after_the_is_write() -> None:
     phases = phases_of(short_run(failing(REFUSES, until=DEADLINE - SECOND)).run())
     assert phases.index(Phase.RECOVERING) < phases.index(Phase.FINAL)
 
@@ -152,7 +152,7 @@ def old_key_run(reply: Reply, *, until: int = FOREVER, recovery_max: int = RECOV
     ).run()
 
 
-def test_final_reads_that_failed_are_made_again_after_the_changes() -> None:
+def test_final_reads_that_failed_are_made_again_after_the_is_write() -> None:
     run = old_key_run(REFUSES, until=DEADLINE - SECOND)
     assert phases_of(run).count(Phase.FINAL) == 2
     assert events_of(run, NotRecovered) == []
@@ -191,7 +191,7 @@ class NotesRepetitions:
     def __init__(self) -> None:
         self.repeats: list[bool] = []
 
-    def next(self, context: Context) -> tuple[Step, Generator]:
+    def next(self, context: Context) -> tuple[Decision, Generator]:
         self.repeats.append(context.repeats_reads)
         return once(Read("k")).next(context)
 
@@ -230,7 +230,7 @@ def test_final_reads_get_their_time_after_a_violation_if_reads_are_served() -> N
 
 
 def test_a_change_that_appears_late_is_not_lost() -> None:
-    run: Run = short_run(lacks_changes=lambda _: run.now < 2 * SECOND)
+    run: Run = short_run(lacks_writes=lambda _: run.now < 2 * SECOND)
     checked = lag_check(run.run())
     assert checked.last_reads_from is not None
     assert checked.last_reads_from > 2 * SECOND - 10 * MS
@@ -238,7 +238,7 @@ def test_a_change_that_appears_late_is_not_lost() -> None:
 
 
 def test_a_change_is_lost_once_nothing_new_has_come_for_the_time_of_a_recovery() -> None:
-    run = short_run(lacks_changes=lambda history: bool(history.ops)).run()
+    run = short_run(lacks_writes=lambda history: bool(history.ops)).run()
     assert RECOVERY_MAX < duration_of(run, Phase.FINAL) < RECOVERY_MAX + SECOND
     assert lag_check(run).last_reads_from is not None
     assert topics_of(run) == set()
@@ -249,7 +249,7 @@ def test_a_round_that_is_cut_short_does_not_replace_the_earlier_ones() -> None:
         lambda _: SLOW,
         final_generator=reads_without_end,
         final_max=500 * MS,
-        lacks_changes=lambda _: True,
+        lacks_writes=lambda _: True,
     ).run()
     assert lag_check(run).last_reads_from == calls_in(run, Phase.FINAL)[0].time
 
@@ -263,8 +263,8 @@ def growing(request: Request) -> Reply:
     return Reply(150 * MS, Ok(request.now) if request.call.read_only else None)
 
 
-def test_changes_that_keep_arriving_are_a_backlog() -> None:
-    run = short_run(growing, lacks_changes=lambda _: True).run()
+def test_writes_that_keep_arriving_are_a_backlog() -> None:
+    run = short_run(growing, lacks_writes=lambda _: True).run()
     assert topics_of(run) == {"backlog"}
     assert lag_check(run).last_reads_from is None
 
@@ -277,7 +277,7 @@ def test_a_round_that_delivers_without_end_is_a_backlog() -> None:
 
 def test_a_backlog_that_has_arrived_at_last_is_no_problem() -> None:
     until = MAIN_ENDS + 2 * RECOVERY_MAX
-    run: Run = short_run(growing, lacks_changes=lambda _: run.now < until + 300 * MS)
+    run: Run = short_run(growing, lacks_writes=lambda _: run.now < until + 300 * MS)
     assert topics_of(run.run()) == set()
 
 
@@ -290,7 +290,7 @@ def test_an_empty_answer_proves_no_loss_if_the_node_delivers_more_later() -> Non
     run = short_run(
         behave,
         final_generator=lambda _: EachWorker(once(Dequeue("q"))),
-        lacks_changes=lambda _: True,
+        lacks_writes=lambda _: True,
     ).run()
     assert topics_of(run) == {"incomplete-reads"}
     assert lag_check(run).last_reads_from is None
@@ -307,7 +307,7 @@ def test_the_many_clients_of_a_burst_are_journaled_for_the_main_phase_and_the_fi
 
 def test_a_workload_that_has_no_call_for_long_is_given_up() -> None:
     class Blocked:
-        def next(self, context: Context) -> tuple[Step, Generator]:
+        def next(self, context: Context) -> tuple[Decision, Generator]:
             if context.now > DEADLINE - SECOND:
                 return PENDING, self
             return once(Write("k", context.now)).next(context)[0], self
@@ -324,16 +324,16 @@ def test_a_workload_that_has_no_call_for_long_is_given_up() -> None:
     assert run.now < DEADLINE + RECOVERY_MAX + SECOND
 
 
-def test_a_node_that_lags_gets_no_changes_to_measure_a_failure_rate() -> None:
-    changes = Counter[int]()
+def test_a_node_that_lags_gets_no_writes_to_measure_a_failure_rate() -> None:
+    writes = Counter[int]()
 
     def behave(request: Request) -> Reply:
         if request.now < MAIN_ENDS or request.call.read_only:
             return SLOW
-        changes[request.node] += 1
+        writes[request.node] += 1
         if request.node == 2:
             return REFUSES if request.now < 2 * SECOND else SLOW
-        return SLOW if changes[request.node] % 2 else REFUSES
+        return SLOW if writes[request.node] % 2 else REFUSES
 
     run = short_run(behave)
     run.is_settled = lambda: False

@@ -77,7 +77,7 @@ class Story:
         if after_fault:
             self.tracker.record_fault()
         self.healed_op = self.next_op
-        self.tracker.record_healing(self.next_op, spared=())
+        self.tracker.record_healing(self.next_op, protected_keys=())
 
     def pass_deadline(self) -> None:
         self.deadline = self.now
@@ -283,11 +283,11 @@ def test_answers_that_change_nothing_are_service_only_if_there_are_many_in_a_row
     assert story.violation() is None
 
 
-def test_an_answer_that_changes_nothing_does_not_show_that_a_node_accepts_changes() -> None:
+def test_an_answer_that_changes_nothing_does_not_show_that_a_node_accepts_is_write() -> None:
     story = Story()
     story.calls(SWAP, REFUSED)
     story.calls(SWAP, NOT_SWAPPED)
-    assert story.tracker.lacks_service == {"changes": True}
+    assert story.tracker.lacks_service == {"writes": True}
 
 
 def test_a_call_that_ends_late_does_not_undo_a_later_success() -> None:
@@ -424,7 +424,7 @@ def test_the_only_serving_node_must_be_replaced_unless_it_died_and_there_is_no_f
 
 
 @pytest.mark.parametrize("after_fault", [False, True])
-def test_changes_that_never_worked_are_expected_only_after_a_fault(*, after_fault: bool) -> None:
+def test_writes_that_never_worked_are_expected_only_after_a_fault(*, after_fault: bool) -> None:
     story = Story()
     story.calls(WRITE, REFUSED)
     story.heal(after_fault=after_fault)

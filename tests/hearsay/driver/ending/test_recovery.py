@@ -57,7 +57,7 @@ NEVER = "liveness: never recovers: "
 Hits = Callable[[Request], bool]
 
 
-def changes(request: Request) -> bool:
+def is_write(request: Request) -> bool:
     return not all(isinstance(step, Read) for step in steps_of(request.call))
 
 
@@ -73,17 +73,17 @@ WHAT: dict[str, tuple[Hits, str]] = {
     "all nodes": (lambda _: True, "reads"),
     "one node": (lambda request: request.node == 1, "some nodes"),
     "two nodes": (lambda request: request.node > 0, "some nodes"),
-    "reads": (lambda request: not changes(request), "reads"),
-    "changes": (changes, "changes"),
-    "one kind": (swaps, "changes"),
+    "reads": (lambda request: not is_write(request), "reads"),
+    "writes": (is_write, "writes"),
+    "one kind": (swaps, "writes"),
     "one kind at one node": (lambda request: swaps(request) and request.node == 2, "some nodes"),
     "some keys": (has_odd_key, "some keys"),
-    "changes of some keys": (
-        lambda request: changes(request) and has_odd_key(request),
+    "writes of some keys": (
+        lambda request: is_write(request) and has_odd_key(request),
         "some keys",
     ),
-    "changes of one key": (
-        lambda request: changes(request) and request.call.key == "k3",
+    "writes of one key": (
+        lambda request: is_write(request) and request.call.key == "k3",
         "some keys",
     ),
 }
@@ -144,9 +144,9 @@ def test_the_verdict_depends_neither_on_the_seed_nor_on_when_it_breaks(what: str
     covering_sample(product(["append", "wr", "mini", "cas-register"], HOW), quick=True),
 )
 def test_keys_stay_in_use_until_they_are_changed_again(workload: str, how: str) -> None:
-    store = FakeStore(broken("changes of some keys", how), workload)
+    store = FakeStore(broken("writes of some keys", how), workload)
     # Calls that hang are few, and most transactions on several keys have an odd one.
-    assert store.result() in (NEVER + "some keys", NEVER + "changes" if how == "hangs" else "")
+    assert store.result() in (NEVER + "some keys", NEVER + "writes" if how == "hangs" else "")
 
 
 @pytest.mark.parametrize("is_for_ever", [False, True])
@@ -228,7 +228,7 @@ def failing_by_chance(
         ("all nodes", (0.05, 0.5), FOREVER, False),
         ("one node", (0.05, 0.5), FOREVER, False),
         ("one kind", (0.05, 0.6), FOREVER, False),
-        ("changes", (0.2, 0.8), FOREVER, False),
+        ("writes", (0.2, 0.8), FOREVER, False),
         ("all nodes", (0.5, 0.5), FOREVER, True),
         ("one node", (0.5, 0.5), FOREVER, True),
         ("all nodes", (0.5, 0.1), FOREVER, True),
@@ -242,7 +242,7 @@ def test_a_healed_system_must_not_fail_more_calls_than_before(
     stores = [failing_by_chance(what, how, shares, seed, until) for seed in range(3)]
     results = [store.result() for store in stores]
     if is_valid and how == "hangs":
-        # Time-outs leave room for so few calls that all changes of one key may fail by chance.
+        # Time-outs leave room for so few calls that all writes of one key may fail by chance.
         # Nobody knows then whether that key has recovered, but no rate has risen.
         for number, store in enumerate(stores):
             doubts = [event for event in store.journal() if type(event) is NotRecovered]
@@ -273,7 +273,7 @@ def test_calls_that_an_unconfirmed_fault_breaks_are_not_taken_for_its_usual_fail
 def test_a_workload_without_reads_does_not_wait_for_their_rate() -> None:
     rng = random.Random(1)
     store = FakeStore(
-        lambda request: SERVES if changes(request) or rng.random() < 0.8 else REFUSES, "insert"
+        lambda request: SERVES if is_write(request) or rng.random() < 0.8 else REFUSES, "insert"
     )
     assert store.result() == "valid"
     assert store.run.now < HEALED_AT + RECOVERY_MAX
@@ -285,7 +285,7 @@ def test_load_that_a_system_sheds_is_no_hang(workload: str) -> None:
 
     def serves_one_small_call_at_a_time(request: Request) -> Reply:
         nonlocal busy_until
-        if request.now < busy_until or (changes(request) and len(steps_of(request.call)) > 2):
+        if request.now < busy_until or (is_write(request) and len(steps_of(request.call)) > 2):
             return REFUSES
         busy_until = request.now + 30 * MS
         return Reply(30 * MS)
@@ -345,7 +345,7 @@ def led_by(
 ) -> Behaviour:
     return lambda request: (
         SERVES
-        if request.node == leader(request.now) or (serve_reads and not changes(request))
+        if request.node == leader(request.now) or (serve_reads and not is_write(request))
         else others
     )
 
@@ -378,7 +378,7 @@ def reading_only_after_a_change() -> Behaviour:
     changed = list[Request]()
 
     def behave(request: Request) -> Reply:
-        if request.now >= HEALED_AT and changes(request):
+        if request.now >= HEALED_AT and is_write(request):
             changed.append(request)
         return SERVES if changed or request.now < FAULT_AT else REFUSES
 
@@ -483,30 +483,30 @@ def test_the_final_reads_do_not_wait_for_followers_that_refuse() -> None:
     assert history.last_reads_until - history.last_reads_from < 100 * MS
 
 
-def catching_up_after(changes_needed: int, behaviour: Behaviour) -> FakeStore:
-    """Return a store with many keys, whose nodes agree only after some changes since healing."""
+def catching_up_after(writes_needed: int, behaviour: Behaviour) -> FakeStore:
+    """Return a store with many keys, whose nodes agree only after some writes since healing."""
 
     def counting(request: Request) -> Reply:
-        if request.now > HEALED_AT and changes(request):
+        if request.now > HEALED_AT and is_write(request):
             made.append(request)
         return behaviour(request)
 
     made: list[Request] = []
     store = FakeStore(counting, options={"workload_options": {"keys-active": "30"}})
-    store.run.is_settled = lambda: len(made) >= changes_needed
+    store.run.is_settled = lambda: len(made) >= writes_needed
     return store
 
 
-@pytest.mark.parametrize(("changes_needed", "is_valid"), [(0, True), (3, True), (30, False)])
-def test_a_node_may_need_a_few_changes_to_catch_up_but_not_many(
-    changes_needed: int, *, is_valid: bool
+@pytest.mark.parametrize(("writes_needed", "is_valid"), [(0, True), (3, True), (30, False)])
+def test_a_node_may_need_a_few_writes_to_catch_up_but_not_many(
+    writes_needed: int, *, is_valid: bool
 ) -> None:
-    result = catching_up_after(changes_needed, lambda _: SERVES).result(None)
+    result = catching_up_after(writes_needed, lambda _: SERVES).result(None)
     assert result == ("valid" if is_valid else "liveness: never settles")
 
 
-def test_the_keys_are_tested_once_a_few_changes_have_let_the_nodes_catch_up() -> None:
-    store = catching_up_after(3, broken("changes of some keys", "refuses"))
+def test_the_keys_are_tested_once_a_few_writes_have_let_the_nodes_catch_up() -> None:
+    store = catching_up_after(3, broken("writes of some keys", "refuses"))
     assert store.result() == NEVER + "some keys"
 
 
@@ -587,15 +587,15 @@ def test_a_users_checker_sees_the_final_calls_last(*, has_notes: bool) -> None:
             lambda call: isinstance(call, Transfer) and "a7" in (call.source, call.target),
             "some keys",
         ),
-        ("bank", {}, lambda call: isinstance(call, Transfer) and call.amount > 0, "changes"),
+        ("bank", {}, lambda call: isinstance(call, Transfer) and call.amount > 0, "writes"),
         ("append", {}, lambda call: len({step.key for step in call.micro}) > 1, "reads"),
         (
             "register",
             {"deletes-percent": 50},
             lambda call: call == Write(call.key, None),
-            "changes",
+            "writes",
         ),
-        ("lock", {}, lambda call: isinstance(call, Acquire), "changes"),
+        ("lock", {}, lambda call: isinstance(call, Acquire), "writes"),
     ],
 )
 def test_each_workload_has_its_own_kinds_and_keys(
@@ -643,8 +643,8 @@ def test_after_a_pause_of_hearsay_the_calls_go_on_until_none_is_spoiled(
 
 
 def test_what_never_worked_or_cannot_be_tried_is_inconclusive() -> None:
-    assert FakeStore(broken("changes", "refuses", since=0)).result() == "not serving"
-    assert FakeStore(broken("changes", "refuses"), Counted(calls_max=120)).result() == "not serving"
+    assert FakeStore(broken("writes", "refuses", since=0)).result() == "not serving"
+    assert FakeStore(broken("writes", "refuses"), Counted(calls_max=120)).result() == "not serving"
     assert FakeStore(lambda _: SERVES, Counted(calls_max=120)).result() == "valid"
 
 
@@ -678,7 +678,7 @@ def test_a_swap_that_can_never_succeed_again_is_not_demanded() -> None:
 
 def test_a_campaigns_burst_spoils_the_final_reads_but_hides_no_hang() -> None:
     burst = {"overload": True}
-    for what, result in (("all nodes", NEVER + "reads"), ("changes", NEVER + "changes")):
+    for what, result in (("all nodes", NEVER + "reads"), ("writes", NEVER + "writes")):
         assert FakeStore(broken(what, "hangs"), concurrency=12, options=burst).result() == result
 
     def accepts_two_clients(request: Request) -> Reply:

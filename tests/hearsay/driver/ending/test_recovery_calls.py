@@ -70,9 +70,9 @@ CLIENTS: dict[str, Callable[[], Route | None]] = {
 }
 LOSSES: dict[str, tuple[Callable[[Call], bool], str]] = {
     "a key": (lambda call: call.key == "k1", "some keys"),
-    "the changes of a key": (lambda call: call.key == "k1" and not call.read_only, "some keys"),
+    "the writes of a key": (lambda call: call.key == "k1" and not call.read_only, "some keys"),
     "a shard": (lambda call: int(call.key[1:]) % 3 == 1, "some keys"),
-    "a kind of call": (lambda call: isinstance(call, Write), "changes"),
+    "a kind of call": (lambda call: isinstance(call, Write), "writes"),
 }
 
 

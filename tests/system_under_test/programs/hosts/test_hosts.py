@@ -17,7 +17,7 @@ import pytest
 
 import hearsay
 from hearsay import Call, Clients, Controlled, Node, Ok, Outcome, Read, Settling, System
-from hearsay.base.errors import BadInput, EnvironmentFailure, ProbeCrashed
+from hearsay.base.errors import BadInput, EnvironmentFailure, TrialCrashed
 from hearsay.base.exit_codes import ExitCode
 from hearsay.base.names import NodeId
 from hearsay.histories.op import ProcessId
@@ -295,5 +295,5 @@ class Commandless(Servers):
 
 def test_a_wrong_system_call_is_not_blamed_on_the_machine(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(isolation, "_NAMESPACES", -1)
-    with pytest.raises(ProbeCrashed, match="Invalid argument"):
+    with pytest.raises(TrialCrashed, match="Invalid argument"):
         hosts_unsupported_reason.__wrapped__()

@@ -56,7 +56,7 @@ class StepId(NamedTuple):
 
 
 @dataclass(slots=True)
-class Step:
+class RecordedStep:
     """A step and its results.
 
     Attributes:
@@ -91,11 +91,11 @@ def debug(plan: SimulatedPlan, step: StepId) -> None:
 
 
 def _suspects(
-    latest_first: Sequence[Step], anomaly: Anomaly, simulated: SimulationResult
+    latest_first: Sequence[RecordedStep], anomaly: Anomaly, simulated: SimulationResult
 ) -> Iterator[tuple[StepId, str]]:
     """Yield the steps that may have caused ``anomaly``, the most certain one first."""
 
-    def between(since_ns: int, until_ns: int) -> Iterator[Step]:
+    def between(since_ns: int, until_ns: int) -> Iterator[RecordedStep]:
         return (step for step in latest_first if since_ns <= step.id.at_ns <= until_ns)
 
     at_ns = anomaly.at or 0
@@ -124,7 +124,7 @@ class _Tracer:
     """Records the ``steps`` of one simulation until ``until_ns``, or hands ``stop_at`` to pdb."""
 
     def __init__(self, until_ns: int, stop_at: StepId | None = None) -> None:
-        self.steps: Final[list[Step]] = []
+        self.steps: Final[list[RecordedStep]] = []
         self._until_ns = until_ns
         self._stop_at = stop_at
         self._scheduler = Scheduler()  # Nodes boot before the cluster's own scheduler is known.
@@ -155,7 +155,7 @@ class _Tracer:
         if self._is_auditing or not _is_step(frame):
             return None
         self._counts[now, code] += 1
-        step = Step(StepId(now, code, self._counts[now, code]))
+        step = RecordedStep(StepId(now, code, self._counts[now, code]))
         if step.id == self._stop_at:
             pdb.Pdb().set_trace(frame)
             return frame.f_trace
@@ -169,13 +169,13 @@ class _Tracer:
             self._audited_step(broken.audit).broken = broken.audit
         return frame.f_trace
 
-    def _audited_step(self, audit: Audit) -> Step:
+    def _audited_step(self, audit: Audit) -> RecordedStep:
         recent = [it for it in self.steps if it.id.at_ns == self._scheduler.now]
         named = [it for it in recent if it.id.code.co_qualname == _AUDITED_FUNCTIONS.get(audit)]
         return (named or [it for it in recent if not it.is_helper] or self.steps)[-1]
 
     def _in_step(
-        self, step: Step, frame: FrameType, event: str, value: Any
+        self, step: RecordedStep, frame: FrameType, event: str, value: Any
     ) -> TraceFunction | None:
         if event == "exception":
             error = value[1]
@@ -190,7 +190,7 @@ class _Tracer:
                 step.is_helper = not frame.f_code.co_flags & CO_COROUTINE
         return frame.f_trace
 
-    def _note_output(self, step: Step, node: Node, result: object) -> None:
+    def _note_output(self, step: RecordedStep, node: Node, result: object) -> None:
         outbox = node.state.outbox
         events = [*outbox.state_events, *outbox.send_events]
         sends = [(target, body) for target, _, body in outbox.sends]

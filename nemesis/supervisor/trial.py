@@ -12,15 +12,15 @@ from functools import cache
 from pathlib import Path
 from typing import Final
 
-from hearsay.base.errors import ProbeCrashed
+from hearsay.base.errors import TrialCrashed
 from hearsay.nemesis.supervisor.bpf import Trap
 from hearsay.nemesis.supervisor.supervisor import Supervisor
 from hearsay.nemesis.supervisor.system_call import SystemCall
 from hearsay.system_under_test.programs.processes.child import describe_exit
 from hearsay.system_under_test.programs.processes.syscalls import ARCHITECTURES, native_architecture
 
-_PROBE_TIMEOUT_S: Final = 30.0
-_PROBE_PROGRAM: Final = """
+_TRIAL_TIMEOUT_S: Final = 30.0
+_TRIAL_PROGRAM: Final = """
 import os, sys
 sys.path.insert(0, sys.argv[1])
 from hearsay.system_under_test.programs.processes.seccomp import install_filter
@@ -55,7 +55,7 @@ _REMEDIES: Final = {
 }
 
 
-class _ProbeHandler:
+class _TrialHandler:
     """A handler that reads the caller's memory, as the handlers of faults do."""
 
     traps = (Trap("truncate"),)
@@ -73,7 +73,7 @@ def unsupported_reason() -> str | None:
     """Return why system calls cannot be supervised here, with the remedy; ``None`` if they can.
 
     Raises:
-        ProbeCrashed: The trial failed for a reason that is not the machine's.
+        TrialCrashed: The trial failed for a reason that is not the machine's.
     """
     machine = os.uname()
     reason: str | None
@@ -81,38 +81,38 @@ def unsupported_reason() -> str | None:
         reason = "it needs Linux on x86-64 or arm64; use a virtual machine"
     else:
         try:
-            reason = _run_probe()
-        except ProbeCrashed:
+            reason = _run_trial()
+        except TrialCrashed:
             if (reason := _refusal()) is None:
                 raise
     return f"this machine allows no supervisor of system calls: {reason}" if reason else None
 
 
-def _run_probe() -> str | None:
+def _run_trial() -> str | None:
     failures: list[Exception] = []
-    handler = _ProbeHandler()
+    handler = _TrialHandler()
     supervisor = Supervisor("a trial", [handler], failures.append)
     root = Path(__file__).parents[3]
     arguments = (str(root), str(supervisor.channel), supervisor.filter.hex())
     try:
         result = subprocess.run(  # noqa: S603
-            (sys.executable, "-P", "-c", _PROBE_PROGRAM, *arguments),
+            (sys.executable, "-P", "-c", _TRIAL_PROGRAM, *arguments),
             pass_fds=[supervisor.channel],
             capture_output=True,
             text=True,
-            timeout=_PROBE_TIMEOUT_S,
+            timeout=_TRIAL_TIMEOUT_S,
             check=False,
         )
     except subprocess.TimeoutExpired as error:
-        raise ProbeCrashed("a trapped call of the supervisor's trial did not return") from error
+        raise TrialCrashed("a trapped call of the supervisor's trial did not return") from error
     finally:
         supervisor.close()
 
     if failures:
-        raise ProbeCrashed(f"the supervisor failed in its trial: {failures[0]!r}") from failures[0]
+        raise TrialCrashed(f"the supervisor failed in its trial: {failures[0]!r}") from failures[0]
     if result.returncode:
         last_line = "".join(result.stderr.splitlines()[-1:]) or describe_exit(result.returncode)
-        crash = ProbeCrashed(f"the supervisor's trial failed: {last_line}")
+        crash = TrialCrashed(f"the supervisor's trial failed: {last_line}")
         crash.add_note(result.stderr)
         raise crash
     if handler.denial:
