@@ -148,7 +148,11 @@ class LinearizabilityMonitor(Generic[State]):
             key.latest.pop(op.process, None)
         else:
             key.latest[op.process] = op.completed, op.index
-        return before[1] if before is not None and before[0] >= op.invoked else None
+
+        if before is None:
+            return None
+        completed, index = before
+        return index if completed >= op.invoked else None
 
 
 def _anomaly(key: str, counterexample: SearchCounterexample) -> Anomaly:

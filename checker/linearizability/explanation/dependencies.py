@@ -18,7 +18,7 @@ that it cannot be checked without, and they vary with the model:
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
-from collections.abc import Hashable, Iterable, Sequence
+from collections.abc import Container, Hashable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
@@ -57,22 +57,21 @@ def dependencies(ops: Sequence[Op], model: Model[State]) -> list[list[int]]:
 def _by_element(ops: Sequence[Op], model: ElementModel) -> list[list[int]]:
     """Return the dependencies for an ``ElementModel``.
 
-    The result is a graph, as in ``dependencies``.  Each change, such as ("added", 3), gets an extra
-    node.  Ops that rely on the change point to that node, and the node points to the ops that make
-    the change.  This takes fewer edges than linking the ops directly.
+    The result is a graph, as in ``dependencies``.  Each token, such as ("added", 3), gets an extra
+    node.  Ops that rely on the token point to that node, and the node points to the ops that offer
+    it.  This takes fewer edges than linking the ops directly.
     """
     nodes: dict[Hashable, int] = {}
     needed: list[list[int]] = [[] for _ in ops]
-    offers = [
-        () if isinstance(op.outcome, Failed) else tuple(model.offers(op.call, answer_of(op)))
-        for op in ops
-    ]
-    for position, tokens in enumerate(offers):
-        for token in tokens:
-            node = nodes.setdefault(token, len(needed))
-            if node == len(needed):
+    for position, op in enumerate(ops):
+        if isinstance(op.outcome, Failed):
+            continue
+        for token in model.offers(op.call, answer_of(op)):
+            if token not in nodes:
+                nodes[token] = len(needed)
                 needed.append([])
-            needed[node].append(position)
+            needed[nodes[token]].append(position)
+
     for position, op in enumerate(ops):
         if not isinstance(op.outcome, Failed):
             relies_on = dict.fromkeys(model.relies_on(op.call, answer_of(op)))
@@ -90,25 +89,37 @@ def _by_substring(ops: Sequence[Op], initial: str) -> list[list[int]]:
     needed: list[list[int]] = [[] for _ in ops]
     for position, op in enumerate(ops):
         if isinstance(op.call, Write | Append):
-            piece = op.call.value if isinstance(op.call, Write) else op.call.element
-            node = nodes.setdefault(str(piece), len(needed))
-            if node == len(needed):
+            piece = str(op.call.value if isinstance(op.call, Write) else op.call.element)
+            if piece not in nodes:
+                nodes[piece] = len(needed)
                 needed.append([])
-            needed[node].append(position)
+            needed[nodes[piece]].append(position)
+
     sizes = sorted({len(piece) for piece in nodes})
     for position, op in enumerate(ops):
         if isinstance(op.call, Read) and isinstance(op.outcome, Ok):
             text = text_of(op.outcome) or ""
-            starts = [0, len(initial)]
-            seen = {0, len(initial)}
-            for start in starts:  # The list grows during the loop.
-                for end in (start + size for size in sizes if start + size <= len(text)):
-                    if text[start:end] in nodes:
-                        needed[position].append(nodes[text[start:end]])
-                        if end not in seen:
-                            seen.add(end)
-                            starts.append(end)
+            needed[position] = [nodes[piece] for piece in _pieces_of(text, initial, nodes, sizes)]
     return needed
+
+
+def _pieces_of(
+    text: str, initial: str, pieces: Container[str], sizes: Sequence[int]
+) -> Iterator[str]:
+    """Yield the ``pieces`` that may be part of ``text``; ``sizes`` has their lengths.
+
+    A piece must begin at the start of the text, after the initial text, or after another piece.
+    """
+    starts = [0, len(initial)]
+    seen = set(starts)
+    for start in starts:  # The list grows during the loop.
+        for size in sizes:
+            end = start + size
+            if end <= len(text) and text[start:end] in pieces:
+                yield text[start:end]
+                if end not in seen:
+                    seen.add(end)
+                    starts.append(end)
 
 
 def _by_lock_hold(ops: Sequence[Op]) -> list[list[int]]:
@@ -123,6 +134,7 @@ def _by_lock_hold(ops: Sequence[Op]) -> list[list[int]]:
             groups = [owner_ops[i : i + 2] for i in range(0, len(owner_ops), 2)]
         else:
             groups = [owner_ops]
+        # Each op of a group depends on the next one, in a ring.
         for group in groups:
             for position, other in zip(group, [*group[1:], group[0]], strict=True):
                 if other != position:
@@ -146,12 +158,20 @@ def _all_alternate(ops: Sequence[Op]) -> bool:
 
 
 def _alternate(ops: Sequence[Op]) -> bool:
+    """Return whether one owner's ``ops`` are acquire, release, acquire ..., one after another.
+
+    Each release must return the permits that were acquired. Only the last op may lack an answer.
+    """
     for i, op in enumerate(ops):
-        if isinstance(op.call, Acquire) != (i % 2 == 0):
+        should_acquire = i % 2 == 0
+        if isinstance(op.call, Acquire) != should_acquire:
             return False
-        if i and not (ops[i - 1].completed < op.invoked or ops[i - 1].process == op.process):
-            return False
-        if i % 2 and op.call.permits != ops[i - 1].call.permits:  # type: ignore[attr-defined]
+        if i == 0:
+            continue
+        previous = ops[i - 1]
+        if previous.completed >= op.invoked and previous.process != op.process:
+            return False  # The two may have taken effect in either order.
+        if not should_acquire and op.call.permits != previous.call.permits:  # type: ignore[attr-defined]
             return False
     return all(isinstance(op.outcome, Ok) for op in ops[:-1])
 
@@ -221,6 +241,8 @@ class SourceIndex:
         writers = None if needed is None else self._writers.get(needed)
         if writers is None:
             return []
+
+        # An answered write that ended before ``horizon`` was overwritten before ``op`` began.
         latest = self._latest_effect(op)
         began_in_time = bisect_right(writers.answered, latest, key=lambda each: each[1].invoked)
         horizon = self._overwriters.latest_start(needed, before=op.invoked)
@@ -236,6 +258,8 @@ class SourceIndex:
             for position, source in writers.indeterminate
             if source.invoked <= latest and source is not op
         ]
+
+        # No write explains the value, so choose one for the explanation to name.
         if not sources:
             earlier = writers.answered[:began_in_time]
             sources = [position for position, source in earlier if source is not op][-1:]

@@ -30,6 +30,7 @@ from hearsay.histories.text.notation import (
 )
 
 _GAP_READS_MIN: Final = 3
+"""An element counts as gone for good if this many reads at the end of the history skip it."""
 
 
 def explain_elements(
@@ -49,6 +50,8 @@ def explain_elements(
             for token in model.relies_on(op.call, op.outcome):
                 if explanation := explainer.explain(op, token):
                     return explanation
+
+    # No answer shows an element that it must not show, so look for one that lacks an element.
     reads = [op for op in evidence if isinstance(op.call, Read)]
     appends = [op for op in evidence if isinstance(op.call, Append) and isinstance(op.outcome, Ok)]
     missed = (explain_missing(pair, clock) for pair in product(reads, appends))
@@ -61,18 +64,22 @@ def explain_unexpected_elements(
     """Yield each of ``ops`` that shows an element which nobody added, or only calls that failed."""
     offers, failed = _ops_by_token(ops, model)
     for op in ops:
-        tokens = model.relies_on(op.call, op.outcome) if isinstance(op.outcome, Ok) else ()
-        for token in (token for token in tokens if token not in offers):
-            if explanation := _ElementExplainer(offers, failed, time_formatter_for((op,))).explain(
-                op, token
-            ):
+        if not isinstance(op.outcome, Ok):
+            continue
+        for token in model.relies_on(op.call, op.outcome):
+            if token in offers:
+                continue
+            explainer = _ElementExplainer(offers, failed, time_formatter_for((op,)))
+            if explanation := explainer.explain(op, token):
                 yield op, explanation
 
 
 def explain_gap(ops: Sequence[Op]) -> tuple[Explanation, Op, Op] | None:
-    """Return an addition that the last reads all lack although they show a later one, and a read.
+    """Explain that the last reads all lack an element, although they show one that was added later.
 
-    A stale read lacks the newest elements, so it does not explain that.
+    For example, 1, 2 and 3 are added one after another, and the last reads return [1, 3]. They are
+    not merely stale, because a stale read lacks only the newest elements. Return the explanation,
+    the addition of 2 and the last read, or None if there is no such gap.
     """
     if not all(isinstance(op.call, Add | Append | Read) for op in ops):
         return None
@@ -84,14 +91,19 @@ def explain_gap(ops: Sequence[Op]) -> tuple[Explanation, Op, Op] | None:
     reads = [op for op in ops if isinstance(op.call, Read) and isinstance(op.outcome, Ok)]
     if len(reads) < _GAP_READS_MIN:
         return None
+
     gaps = set(added)
     for read in reads[-_GAP_READS_MIN:]:
         shown = added.keys() & _elements_present(read)
         newest = max((added[name].invoked for name in shown), default=0)
         gaps = {name for name in gaps - shown if added[name].completed < newest}
-    for add in (added[name] for name in added if name in gaps):
-        if explanation := explain_missing((reads[-1], add), time_formatter_for((add, reads[-1]))):
-            return explanation, add, reads[-1]
+
+    last_read = reads[-1]
+    for name, add in added.items():
+        if name not in gaps:
+            continue
+        if explanation := explain_missing((last_read, add), time_formatter_for((add, last_read))):
+            return explanation, add, last_read
     return None
 
 
@@ -117,9 +129,9 @@ def explain_missing(culprits: Sequence[Op], clock: TimeFormatter) -> Explanation
         case (
             Op(call=Read(), outcome=Ok(values=((tuple() | None) as seen,))) as read,
             Op(call=Add(element=element) | Append(element=element)) as add,
-        ) if add.completed < read.invoked and all(
-            not strict_equal(element, each) for each in seen or ()
-        ):
+        ) if add.completed < read.invoked:
+            if any(strict_equal(element, each) for each in seen or ()):
+                return None
             container = "set" if isinstance(add.call, Add) else "list"
             brief = f"process {read.process} read a {container} without {describe_value(element)}"
             return Explanation(
@@ -146,6 +158,8 @@ def explain_lost_element(ops: Sequence[Op]) -> tuple[Explanation, tuple[Op, ...]
         for op in reversed(ops)
         if isinstance(op.call, Add | Append) and not isinstance(op.outcome, Failed)
     }
+
+    # The witness of an element is the first answered op to end that added it or showed it.
     ended = sorted((op for op in ops if isinstance(op.outcome, Ok)), key=lambda op: -op.completed)
     witnesses: dict[Hashable, Op] = {}
     for read in ops:
@@ -156,21 +170,30 @@ def explain_lost_element(ops: Sequence[Op]) -> tuple[Explanation, tuple[Op, ...]
             for name in _elements_present(witness):
                 if name in additions:
                     witnesses.setdefault(name, witness)
+
         shown = set(_elements_present(read))
         for name, witness in witnesses.items():
-            if name in shown:
-                continue
-            for add in (witness, additions[name]):
-                if isinstance(add.outcome, Ok) and (
-                    explanation := explain_missing((read, add), time_formatter_for((add, read)))
-                ):
-                    return explanation, (add, read)
-            if isinstance(witness.call, Read):
-                proof = additions[name], witness, read
-                return _explain_vanished(
-                    _describe_element(name), witness, read, time_formatter_for(proof)
-                ), proof
+            if name not in shown and (proof := _prove_loss(name, additions[name], witness, read)):
+                return proof
     return None
+
+
+def _prove_loss(
+    name: Hashable, addition: Op, witness: Op, read: Op
+) -> tuple[Explanation, tuple[Op, ...]] | None:
+    """Explain that ``read`` lacks the element ``name``, which ``witness`` had added or shown."""
+    # An addition that had ended before the read began gives the shorter proof.
+    for add in (witness, addition):
+        if not isinstance(add.outcome, Ok):
+            continue
+        if explanation := explain_missing((read, add), time_formatter_for((add, read))):
+            return explanation, (add, read)
+
+    if not isinstance(witness.call, Read):
+        return None
+    proof = addition, witness, read
+    clock = time_formatter_for(proof)
+    return _explain_vanished(_describe_element(name), witness, read, clock), proof
 
 
 def _elements_present(op: Op) -> list[Hashable]:
@@ -205,6 +228,7 @@ def explain_duplicate(ops: Sequence[Op], read: Op) -> tuple[Explanation, list[Op
             counts = Counter(map(value_key, seen))
         case _:
             return None
+
     for element in seen:
         times = counts[value_key(element)]
         if times == 1:
@@ -216,6 +240,7 @@ def explain_duplicate(ops: Sequence[Op], read: Op) -> tuple[Explanation, list[Op
             and not isinstance(op.outcome, Failed)
             and strict_equal(op.call.element, element)
         ]
+        # A set holds an element only once, however often it was added.
         is_set = bool(added) and isinstance(added[0].call, Add)
         if is_set or 0 < len(added) < times:
             name = describe_value(element)
@@ -257,6 +282,7 @@ class _ElementExplainer:
                 )
             acts = OpDescriber(self.clock)
             return explain_failed(f"{saw} shows {element}", acts.action(op), failed_adds, acts)
+
         first = min(sources, key=lambda each: each.invoked)
         if first.invoked > op.completed:
             return Explanation(
@@ -264,7 +290,10 @@ class _ElementExplainer:
                 f"{saw} shows {element}, before anyone added it: process {first.process}'s "
                 f"{describe_call(first.call)} began only at {self.clock(first.invoked)}",
             )
-        taken = self.offers.get(_dequeue_token(token), []) if isinstance(op.call, Dequeue) else []
+
+        if not isinstance(op.call, Dequeue):
+            return None
+        taken = self.offers.get(_dequeue_token(token), [])
         if len(taken) > len(sources):
             takers = " and ".join(
                 f"process {each.process} (at {self.clock(each.completed)})" for each in taken
@@ -307,7 +336,9 @@ def _describe_element(token: Hashable) -> str:
 
 def _element(token: Hashable) -> Hashable:
     assert isinstance(token, tuple), "relies_on must identify an element by a tuple"
-    element: Hashable = token if not token or isinstance(token[0], type | tuple) else token[-1]
+    # The token is the element's key, such as (int, 3), or has a label: ("in", (int, 3)).
+    is_bare_key = not token or isinstance(token[0], type | tuple)
+    element: Hashable = token if is_bare_key else token[-1]
     return element
 
 

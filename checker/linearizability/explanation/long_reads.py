@@ -33,7 +33,7 @@ def explain_long_read(ops: Sequence[Op], *, is_list: bool, may_repeat: bool) -> 
     ``may_repeat`` is true if a read of the set may list an element twice.  Cost: O(n log n + size
     of the answers), plus the number of elements for each read of a set with removals.
     """
-    changes = _ElementIndex(ops)
+    index = _ElementIndex(ops)
     longest: tuple[Op, list[str]] | None = None
     for read in sorted(ops, key=lambda op: op.completed):
         match read:
@@ -41,14 +41,16 @@ def explain_long_read(ops: Sequence[Op], *, is_list: bool, may_repeat: bool) -> 
                 seen = list(map(describe_value, value))
             case _:
                 continue
-        proof = next(changes.wrong_elements(read, seen), None)
+
+        proof = next(index.wrong_elements(read, seen), None)
         if not proof and not may_repeat:
-            proof = changes.wrong_count(read, seen, is_list=is_list)
+            proof = index.wrong_count(read, seen, is_list=is_list)
         if not proof and is_list:
-            proof = changes.wrong_order(read, seen) or (
-                longest and _incompatible_order_proof(*longest, read, seen)
-            )
+            proof = index.wrong_order(read, seen)
+            if not proof and longest:
+                proof = _incompatible_order_proof(*longest, read, seen)
         if proof:
+            # A short read is left to the usual explanation, which prints it in full.
             return proof if len(seen) > UNABRIDGED_MAX else None
         if longest is None or len(seen) > len(longest[1]):
             longest = read, seen
@@ -95,6 +97,7 @@ class _ElementIndex:
                         *begun,
                         removal,
                     )
+
         if not self._removed:  # ``explain_lost_element`` has looked for missing elements.
             return
         shown = frozenset(seen)
@@ -133,19 +136,19 @@ class _ElementIndex:
         """Return a proof that ``read`` shows an element more often than it can be there."""
         for element, times in Counter(seen).items():
             adds = self._added[element]
-            if times > (len(adds) if is_list else 1) and (
-                duplicate := explain_duplicate(adds, read)
-            ):
-                return duplicate[0], (*adds, read)
+            times_max = len(adds) if is_list else 1
+            if times > times_max and (duplicate := explain_duplicate(adds, read)):
+                explanation, _ = duplicate
+                return explanation, (*adds, read)
         return None
 
     def wrong_order(self, read: Op, seen: Sequence[str]) -> Proof | None:
         """Return a proof that the list has an element before one whose append had ended earlier."""
-        newest: tuple[str, Op] | None = None
+        newest: tuple[str, Op] | None = None  # The element so far whose append began last.
         for element in seen:
             add, *others = self._added[element]
             if others:
-                continue
+                continue  # It is unknown which of the appends put the element here.
             if newest and add.completed < newest[1].invoked and isinstance(add.outcome, Ok):
                 first, later = newest
                 clock = time_formatter_for((add, later, read))
@@ -155,11 +158,8 @@ class _ElementIndex:
                     f" {clock(add.completed)}, before that of {first} began at"
                     f" {clock(later.invoked)}"
                 )
-                return Explanation(symptoms.WRONG_ORDER, description, "Wrong order", brief), (
-                    add,
-                    later,
-                    read,
-                )
+                explanation = Explanation(symptoms.WRONG_ORDER, description, "Wrong order", brief)
+                return explanation, (add, later, read)
             if newest is None or add.invoked > newest[1].invoked:
                 newest = element, add
         return None

@@ -27,6 +27,7 @@ from hearsay.histories.calls.call import CompareAndSet, Failed, Ok
 from hearsay.histories.op import Op, ProcessId, answer_of, precedes, replace_fields
 
 _EVIDENCE_MAX: Final = 64
+"""No such explanation is tried for evidence with more ops than this."""
 _SOURCES_MAX: Final = 4
 """The largest number of writes that an explanation rules out one by one.
 
@@ -76,6 +77,9 @@ class _OldValueExplainer:
         ]
         if other is None or not sources:
             return None
+
+        # The sources that had finished before ``other`` began are ruled out together. Each of the
+        # others needs a reason of its own.
         finished = [op for op in sources if precedes(op, other)]
         late = [op for op in sources if not precedes(op, other)]
         if not late or len(late) > _SOURCES_MAX:
@@ -91,6 +95,7 @@ class _OldValueExplainer:
                 else "every other write of that value"
             )
             reasons.insert(0, f"{what} had finished by {self.describer.clock(last.completed)}")
+
         return (
             f"{self.describer.timed_action(self.reader)},"
             f" although {self.describer.noun_phrase(other)} had finished at "
@@ -125,6 +130,7 @@ class _OldValueExplainer:
 
     def _rule_out(self, source: Op, other: Op) -> str | None:
         """Say why the write ``source`` cannot have taken effect after ``other``; None if unsure."""
+        # Suppose that it did take effect that late, and search for the answer that contradicts it.
         late = replace_fields(
             source,
             invoked=max(source.invoked, other.invoked),
@@ -142,6 +148,7 @@ class _OldValueExplainer:
         found = search_exactly(moved, model, self.budget)
         if not isinstance(found, SearchCounterexample):
             return None
+
         which = f"{self.describer.noun_phrase(source)}{unknown_outcome_suffix(source)}"
         counterexample = rest[found.op.index]
         if counterexample is late:

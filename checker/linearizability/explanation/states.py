@@ -43,7 +43,9 @@ from hearsay.histories.text.notation import (
 _INDETERMINATE: Final = Indeterminate("its answer is not needed")
 _STATES_MAX: Final = 100_000
 _SEARCHES_MAX: Final = 40
+"""Shrinking the evidence takes at most this many searches, of ``_STATES_MAX`` configurations."""
 _ANSWERS_MAX: Final = 5
+"""A message lists at most this many of the answers that the model would allow."""
 _TEXT_CHARS_MAX: Final = 200
 
 
@@ -54,6 +56,7 @@ def explain_by_states(
     first = search_exactly(part.ops, model, budget)
     where = f" on {describe_key(key)}" if key else ""
     if not isinstance(first, SearchCounterexample) or not first.dead_ends:
+        # The possible states are unknown, so only say where the earlier search got stuck.
         return Anomaly(
             kind=KIND,
             symptom=symptoms.impossible_symptom(found.op),
@@ -65,6 +68,7 @@ def explain_by_states(
             given="all other operations",
             culprit=found.op.index,
         )
+
     culprit = first.op
     ends = sorted(first.dead_ends, key=lambda end: (_distance(end, culprit), -len(end.order)))
     first = replace(first, dead_ends=tuple(map(_truncate_dead_end, ends)))
@@ -72,7 +76,10 @@ def explain_by_states(
     conflicting, is_minimal = _conflicting_ops(part, culprit, model, budget)
     cause = _cause([part.op(index) for index in end.order], culprit, model)
     evidence = {op.index: op for op in (*cause, *conflicting, culprit)}
+
     clock = time_formatter_for(evidence.values())
+    label = f"key {describe_key(key)}: " if key else ""
+    minimality_note = () if is_minimal else (NOT_MINIMAL,)
     given = f"given {' and '.join(map(_describe_briefly, conflicting))}, " if conflicting else ""
     reason = given + _describe_expected(first)
     return Anomaly(
@@ -83,10 +90,10 @@ def explain_by_states(
         headline=f"Impossible answer{where}: {_describe_briefly(culprit)}",
         why=reason,
         explanation=(
-            f"{f'key {describe_key(key)}: ' if key else ''}{_describe_briefly(culprit)} between"
+            f"{label}{_describe_briefly(culprit)} between"
             f" {clock(culprit.invoked)} and {clock(culprit.completed)} is impossible: {reason}"
         ),
-        details=(*(() if is_minimal else (NOT_MINIMAL,)), *prefix_lines(part, first, clock)),
+        details=(*minimality_note, *prefix_lines(part, first, clock)),
         given="the answers before them",
         culprit=culprit.index,
         order=order_of(first),
@@ -105,6 +112,7 @@ def _describe_expected(found: SearchCounterexample) -> str:
         )
         others = f"; it does not fit {format_count(len(ends) - 1, 'other state')} either"
         return f"in {which} {ends[0].state}: {ends[0].reason}{others if ends[1:] else ''}"
+
     answers = sorted({_truncate(end.answer) for end in ends}, key=natural_key)
     if len(answers) > _ANSWERS_MAX:
         answers[_ANSWERS_MAX - 1 :] = [f"one of {len(answers) - _ANSWERS_MAX + 1} others"]
@@ -157,18 +165,19 @@ def _conflicting_ops(
 
 
 def _cause(order: Sequence[Op], culprit: Op, model: Model[Any]) -> tuple[Op, ...]:
-    """Return the op of ``order`` since which ``culprit`` is impossible, or else the last change."""
+    """Return the op of ``order`` since which ``culprit`` is impossible, or else the last write."""
     state = model.initial
-    changes: list[tuple[Op, object]] = []
+    writes: list[tuple[Op, object]] = []  # Each op that changed the state, and the state before.
     for op in order:
         before = state
         state = model.step(state, op.call, answer_of(op))
         if state != before:
-            changes.append((op, before))
-    for op, before in reversed(changes):
+            writes.append((op, before))
+
+    for op, before in reversed(writes):
         if not isinstance(model.step(before, culprit.call, answer_of(culprit)), Inconsistent):
             return (op,)
-    return tuple(op for op, _ in changes[-1:])
+    return tuple(op for op, _ in writes[-1:])
 
 
 def _distance(end: DeadEnd, culprit: Op) -> int:

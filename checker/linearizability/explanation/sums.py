@@ -1,7 +1,7 @@
 """Find a small proof that a counter, or the version of a register, is not linearizable.
 
 Every answer of a counter depends on all earlier increments, so none of them can simply be left out.
-But two answers fix the sum at two moments, and only the changes between them matter::
+But two answers fix the sum at two moments, and only the writes between them matter::
 
     increment 2 -> 122     it began at 120
     increment 3 -> 123     so did this one
@@ -15,7 +15,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from itertools import combinations
-from typing import Final
+from typing import Final, NamedTuple
 
 from msgspec import Struct
 
@@ -44,40 +44,32 @@ class _Addition(Struct, frozen=True, eq=False):
         return (self.after or 0) - self.delta
 
 
+class _Contradiction(NamedTuple):
+    """Two answers that fit in neither order, and the writes that are needed to show it."""
+
+    earlier: _Addition
+    later: _Addition
+    between: list[Op]
+
+
 def explain_sums(ops: Sequence[Op], culprit: Op, noun: str) -> tuple[Explanation, list[Op]] | None:
     """Explain why two answers near ``culprit`` contradict each other; return None if none do.
 
     ``noun`` names the number: "sum" or "version". The list has the proof, and ends with the answer
     to blame. A lost update is preferred, and then the earliest and shortest proof.
     """
-    steps = list(_steps(ops))
-    answers = sorted((it for it in steps if it.after is not None), key=lambda it: it.op.completed)
-    at = sum(it.op.completed < culprit.completed for it in answers)
-    near = answers[max(at - _EARLIER_MAX, 0) : at + _LATER_MAX]
-    began = min((it.op.invoked for it in near), default=FOREVER)
-    changes = [
-        it
-        for it in steps
-        if it.delta and began <= it.op.completed and near and it.op.invoked <= near[-1].op.completed
-    ]
-    proofs = [
-        (one, other, list(dict.fromkeys(forth + back)))
-        for other, one in combinations(reversed(near), 2)
-        if other.op.completed >= culprit.completed
-        and (forth := _refute(one, other, changes)) is not None
-        and (back := _refute(other, one, changes)) is not None
-    ]
-    if not proofs:
+
+    def rank(found: _Contradiction) -> tuple[bool, int, bool, int]:
+        earlier, later, between = found
+        is_preferred = _is_lost_update(earlier, later) and not precedes(culprit, later.op)
+        are_concurrent = not precedes(earlier.op, later.op)
+        return not is_preferred, later.op.completed, are_concurrent, len(between)
+
+    best = min(_contradictions(ops, culprit), key=rank, default=None)
+    if best is None:
         return None
-    one, other, between = min(
-        proofs,
-        key=lambda it: (
-            precedes(culprit, it[1].op) or not _is_lost_update(*it[:2]),
-            it[1].op.completed,
-            not precedes(it[0].op, it[1].op),
-            len(it[2]),
-        ),
-    )
+
+    one, other, between = best
     proof = [one.op, *between, other.op]
     describer = OpDescriber(time_formatter_for(proof))
     symptom = symptoms.impossible_symptom(culprit)  # It must not depend on the proof.
@@ -97,52 +89,88 @@ def explain_sums(ops: Sequence[Op], culprit: Op, noun: str) -> tuple[Explanation
     return Explanation(symptom, description, "Impossible answer", brief, is_generic=True), proof
 
 
+def _contradictions(ops: Sequence[Op], culprit: Op) -> Iterator[_Contradiction]:
+    """Yield the pairs of answers near ``culprit`` that contradict each other."""
+    additions = list(_additions(ops))
+    answers = [addition for addition in additions if addition.after is not None]
+    answers.sort(key=lambda answer: answer.op.completed)
+    at = sum(answer.op.completed < culprit.completed for answer in answers)
+    near = answers[max(at - _EARLIER_MAX, 0) : at + _LATER_MAX]
+    if not near:
+        return
+
+    began, ended = min(answer.op.invoked for answer in near), near[-1].op.completed
+    writes = [
+        addition
+        for addition in additions
+        if addition.delta and began <= addition.op.completed and addition.op.invoked <= ended
+    ]
+
+    for later, earlier in combinations(reversed(near), 2):
+        if later.op.completed < culprit.completed:
+            continue
+        forth = _refute(earlier, later, writes)
+        if forth is None:
+            continue
+        back = _refute(later, earlier, writes)
+        if back is not None:
+            yield _Contradiction(earlier, later, list(dict.fromkeys(forth + back)))
+
+
 def _is_lost_update(one: _Addition, other: _Addition) -> bool:
     return bool(one.delta and other.delta) and one.before == other.before
 
 
-def _steps(ops: Sequence[Op]) -> Iterator[_Addition]:
+def _additions(ops: Sequence[Op]) -> Iterator[_Addition]:
     """Yield the ops that change or show a counter's sum, or a register's version."""
     for op in ops:
         match op.call, op.outcome:
             case (_, Failed()) | (Put(), Ok(values=(False,))):
                 pass
             case Put(version=version), Ok(values=(True,)):
-                yield _Addition(op, 1, version + 1)
+                yield _Addition(op, delta=1, after=version + 1)
             case Put(), _:
-                yield _Addition(op, 1, None, is_certain=False)
+                yield _Addition(op, delta=1, after=None, is_certain=False)
             case Increment(by=by), Ok(values=(int(after),)):
-                yield _Addition(op, by, after)
+                yield _Addition(op, delta=by, after=after)
             case Increment(by=by), outcome:
-                yield _Addition(op, by, None, isinstance(outcome, Ok))
+                yield _Addition(op, delta=by, after=None, is_certain=isinstance(outcome, Ok))
             case Read(), Ok(values=((int() | None) as after,) | ((_, int(after)),)):
-                yield _Addition(op, 0, after or 0)
+                # A counter returns its sum or nil, and a register returns (value, version).
+                yield _Addition(op, delta=0, after=after or 0)
             case _:
                 pass
 
 
-def _refute(first: _Addition, second: _Addition, changes: Sequence[_Addition]) -> list[Op] | None:
-    """Return the changes which show that ``second`` cannot come after ``first``; None if it can."""
+def _refute(first: _Addition, second: _Addition, writes: Sequence[_Addition]) -> list[Op] | None:
+    """Return the writes which show that ``second`` cannot come after ``first``; None if it can."""
     if precedes(second.op, first.op):
         return []
-    between = [
-        it
-        for it in changes
-        if it is not first
-        and it is not second
-        and not (precedes(it.op, first.op) and it.op.completed != FOREVER)
-        and not precedes(second.op, it.op)
-    ]
+
+    between = [write for write in writes if _may_come_between(first, write, second)]
     gap = second.before - (first.after or 0)
-    if gap and all(gap * it.delta < 0 for it in between):
-        return []  # Every change leads further away, so none needs to be shown.
+    if gap and all(gap * write.delta < 0 for write in between):
+        return []  # Every write leads further away, so none needs to be shown.
+
     certain = [
-        it
-        for it in between
-        if it.is_certain and precedes(first.op, it.op) and precedes(it.op, second.op)
+        write
+        for write in between
+        if write.is_certain and precedes(first.op, write.op) and precedes(write.op, second.op)
     ]
-    gap -= sum(it.delta for it in certain)
+    gap -= sum(write.delta for write in certain)
     optional = {*between} - {*certain}
-    if can_add_up_to(gap, [it.delta for it in optional]) is not False:
+    if can_add_up_to(gap, [write.delta for write in optional]) is not False:
         return None
-    return [it.op for it in (between if any(gap * it.delta > 0 for it in optional) else certain)]
+
+    # The optional writes need to be shown only if one of them narrows the gap.
+    narrows_gap = any(gap * write.delta > 0 for write in optional)
+    shown = between if narrows_gap else certain
+    return [write.op for write in shown]
+
+
+def _may_come_between(first: _Addition, write: _Addition, second: _Addition) -> bool:
+    if write is first or write is second:
+        return False
+    if precedes(write.op, first.op) and write.op.completed != FOREVER:
+        return False
+    return not precedes(second.op, write.op)

@@ -24,7 +24,7 @@ from hearsay.histories.text.notation import (
 def explain_stale_text(
     ops: Sequence[Op], evidence: Sequence[Op], read: Op, clock: TimeFormatter
 ) -> tuple[Explanation, list[Op]] | None:
-    """Explain that ``read`` misses a change, and return the few ops that prove it; else None.
+    """Explain that ``read`` misses an update, and return the few ops that prove it; else None.
 
     The object is a string that clients overwrite and append to. A read of "abc" must stem from a
     write of a prefix, such as "a". The read is stale if it misses a write or append that ran
@@ -32,7 +32,7 @@ def explain_stale_text(
 
     Args:
         ops: All ops of the object, among which to look for the read's possible writes.
-        evidence: The ops among which to look for the change that was missed.
+        evidence: The ops among which to look for the update that was missed.
         read: The first op whose answer cannot be explained.
         clock: Formats moments.
     """
@@ -40,6 +40,7 @@ def explain_stale_text(
         return None
     if (text := text_of(read.outcome)) is None:
         return None
+
     prefix_writes = [
         op
         for op in ops
@@ -48,25 +49,27 @@ def explain_stale_text(
         and op.invoked <= read.completed
         and text.startswith(str(op.call.value))
     ]
-    for change in evidence:
-        match change.call, change.outcome:
+    for update in evidence:
+        match update.call, update.outcome:
             case Append(element=str() as piece), Ok() if piece not in text:
                 verb = "appended"
             case Write(value=str() as piece), Ok() if not text.startswith(piece):
                 verb = "written"
             case _:
                 continue
-        is_newer = all(write.completed < change.invoked for write in prefix_writes)
-        if is_newer and change.completed < read.invoked:
-            missed = f"{describe_value(piece)}, which process {change.process} had {verb}"
+
+        # The text shows no trace of ``update``. That is wrong unless it can have been overwritten.
+        is_newer = all(write.completed < update.invoked for write in prefix_writes)
+        if is_newer and update.completed < read.invoked:
+            missed = f"{describe_value(piece)}, which process {update.process} had {verb}"
             explanation = Explanation(
                 symptoms.STALE_READ,
                 f"{OpDescriber(clock).timed_action(read)} and missed {missed};"
                 " that change had finished at"
-                f" {clock(change.completed)}, before the read began, and no later write explains"
+                f" {clock(update.completed)}, before the read began, and no later write explains"
                 " the text",
                 "Missed write",
                 f"process {read.process} missed {missed}",
             )
-            return explanation, [*prefix_writes[-1:], change, read]
+            return explanation, [*prefix_writes[-1:], update, read]
     return None

@@ -42,8 +42,8 @@ def explain_value(
         clock: Formats moments.
     """
     index = _ValueIndex(ops, model)
-    changes = [op for op in evidence if index.replaces(op)]
-    explainer = _ValueExplainer(evidence, changes, index, OpDescriber(clock), clock)
+    swaps = [op for op in evidence if index.replaces(op)]
+    explainer = _ValueExplainer(evidence, swaps, index, OpDescriber(clock), clock)
     explainers: tuple[Callable[[Op], Explanation | None], ...] = (
         explainer.explain_unwritten,
         explainer.explain_failed_write,
@@ -105,12 +105,12 @@ class _ValueExplainer:
     """Builds the explanations for ``explain_value``, which tries them until one applies.
 
     Each method takes an op and tries one reason why its answer is impossible. It returns None if
-    that reason does not apply. ``changes`` are the compare-and-sets in the evidence that certainly
+    that reason does not apply. ``swaps`` are the compare-and-sets in the evidence that certainly
     changed the value.
     """
 
     evidence: Sequence[Op]
-    changes: Sequence[Op]
+    swaps: Sequence[Op]
     index: _ValueIndex
     describer: OpDescriber
     clock: TimeFormatter
@@ -161,6 +161,8 @@ class _ValueExplainer:
                 continue
             if not self.index.is_written_before(op, other):
                 continue
+
+            # ``other`` shows a different value, after the write of the old one and before ``op``.
             sources = self.index.writers(op)
             again = f"nothing wrote {value} again" if sources else f"nothing ever wrote {value}"
             if any(source.invoked > op.completed for source in sources):
@@ -178,14 +180,14 @@ class _ValueExplainer:
 
         This applies only if ``op`` and the compare-and-set provably saw the same write.
         """
-        for other in self.changes:
-            if (
-                precedes(other, op)
-                and self.index.value_seen(other) == self.index.value_seen(op)
-                and not self.index.is_initial(op)
-                and len(sources := self.index.possible_sources(op)) == 1
-                and self.index.possible_sources(other) == sources
-            ):
+        if self.index.is_initial(op):
+            return None
+        seen = self.index.value_seen(op)
+        for other in self.swaps:
+            if not precedes(other, op) or self.index.value_seen(other) != seen:
+                continue
+            sources = self.index.possible_sources(op)
+            if len(sources) == 1 and self.index.possible_sources(other) == sources:
                 return self._old_value(
                     op,
                     other,
@@ -221,26 +223,25 @@ class _ValueExplainer:
         if not self.index.replaces(op):
             return None
         conflicting = [
-            each
-            for each in self.changes
-            if self.index.value_seen(each) == self.index.value_seen(op)
+            each for each in self.swaps if self.index.value_seen(each) == self.index.value_seen(op)
         ]
-        times = len(self.index.writers(op)) + self.index.is_initial(op)
+        times = self.index.count_origins(op, self.index.writers(op))
         if len(conflicting) <= times:
             return None
+
         claims = " and ".join(
             f"{self.describer.noun_phrase(each)} (answered at {self.clock(each.completed)})"
             for each in conflicting
         )
         both = "both" if len(conflicting) == 2 else "all"
         often = f"only {format_times(times)}"
-        changers = " and ".join(f"process {each.process}" for each in conflicting)
+        processes = " and ".join(f"process {each.process}" for each in conflicting)
         return Explanation(
             symptoms.LOST_UPDATE,
             f"{claims} {both} succeeded, although {describe_seen(op)} appeared "
             f"in the register {often}, and each of them replaced that value",
             "Lost update",
-            f"{changers} {both} replaced {describe_seen(op)}, which appeared {often}",
+            f"{processes} {both} replaced {describe_seen(op)}, which appeared {often}",
         )
 
     def explain_zone_conflict(self, one: Zone, other: Zone, model: ValueModel) -> Explanation:
@@ -277,14 +278,10 @@ class _ValueExplainer:
 
     def _values_of(self, zone: Zone, model: ValueModel) -> str:
         """Name the register's values in the period ``zone``, such as "3" or "2 and then 5"."""
-        names = {
-            value: text
-            for op in self.evidence
-            for value, text in (
-                (model.installs(op.call, answer_of(op)), describe_written(op.call)),
-                (model.needs(op.call, answer_of(op)), describe_found(op)),
-            )
-        }
+        names: dict[Hashable, str] = {}
+        for op in self.evidence:
+            names[model.installs(op.call, answer_of(op))] = describe_written(op.call)
+            names[model.needs(op.call, answer_of(op))] = describe_found(op)
         return " and then ".join(names[value] for value in zone.values if value in names)
 
 
@@ -329,6 +326,10 @@ class _ValueIndex:
         """Return the other ops that may have written the value that ``op`` saw."""
         return [each for each in self._writers.get(self.value_seen(op), []) if each is not op]
 
+    def count_origins(self, op: Op, writers: Sequence[Op]) -> int:
+        """Count ``writers``, and also the initial state if ``op`` saw the initial value."""
+        return len(writers) + 1 if self.is_initial(op) else len(writers)
+
     def possible_sources(self, op: Op) -> list[Op]:
         """Return the writes that ``op`` may have read from, given their values and timing.
 
@@ -357,15 +358,16 @@ class _ValueIndex:
         Calls that may have got the value of ``newer`` from a later write do not count.
         """
         writers = self._writers.get(self.value_after(newer), ())
-        rewritten_ns = min(
-            (it.invoked for it in writers if it.index > newer.index), default=FOREVER
-        )
-        ops = (it for it in self._ops if it is not op and not precedes(it, op))
-        return [
-            seen
-            for it in ops
-            if it.completed < rewritten_ns and (seen := self.value_seen(it)) is not None
-        ]
+        rewrites = (writer for writer in writers if writer.index > newer.index)
+        rewritten_ns = min((rewrite.invoked for rewrite in rewrites), default=FOREVER)
+
+        values = []
+        for other in self._ops:
+            if other is op or precedes(other, op) or other.completed >= rewritten_ns:
+                continue
+            if (seen := self.value_seen(other)) is not None:
+                values.append(seen)
+        return values
 
     def sources_completed_at(self, op: Op) -> Nanos:
         """Return the time from which to look for an op that overwrote the value that ``op`` saw.
@@ -376,7 +378,7 @@ class _ValueIndex:
         taken effect, even if it had not completed yet.
         """
         sources = self._writers_invoked_in_time(op)
-        if len(sources) + self.is_initial(op) == 1:
+        if self.count_origins(op, sources) == 1:
             return Nanos(0)
         return max((each.completed for each in sources), default=Nanos(0))
 
@@ -391,7 +393,7 @@ class _ValueIndex:
         if all(precedes(each, other) for each in sources):
             return True
         seen_first = self._seen_first.get(self.value_seen(op), FOREVER)
-        return len(sources) + self.is_initial(op) == 1 and seen_first < other.invoked
+        return self.count_origins(op, sources) == 1 and seen_first < other.invoked
 
     def _writers_invoked_in_time(self, op: Op) -> list[Op]:
         return [each for each in self.writers(op) if each.invoked <= op.completed]

@@ -31,6 +31,7 @@ from hearsay.histories.op import FOREVER
 _Proof: TypeAlias = PatternCounterexample | SearchCounterexample
 
 _EXPLAINED_MAX: Final = 100
+"""At most this many keys are explained in the search for the earliest violation."""
 
 
 def explain_violations(
@@ -64,6 +65,7 @@ def explain_violations(
         yield from islice(keys, SHOWN_MAX)
         yield from takewhile(lambda _: not budget.deadline(), keys)
 
+    # One key alone may not tell a lost write from a stale read, so look at the misses of all keys.
     reported = {each.symptom for each in shown}
     hidden: dict[str, Anomaly] = {}
     if symptoms.LOST_WRITE in reported:
@@ -76,16 +78,20 @@ def explain_violations(
             reported = {each.symptom for each in shown}
             if loss := misses.lost_in_a_crash():
                 hidden[symptoms.LOST_WRITE] = explain_loss(loss)
+
+    # Only a key's first flaw was explained, and that may hide a later one with another symptom.
     for key in keys_until_deadline():
         for anomaly in explain_origins(key, parts[key], model):
             hidden.setdefault(anomaly.symptom, anomaly)
-    found = (*shown, *shown[-1:] * omitted, *(hidden[it] for it in hidden if it not in reported))
+    others = [anomaly for symptom, anomaly in hidden.items() if symptom not in reported]
+    return [_with_final_severity(anomaly) for anomaly in shown + shown[-1:] * omitted + others]
+
+
+def _with_final_severity(anomaly: Anomaly) -> Anomaly:
     # All misses together have shown that such a write is gone, if its own key could not.
-    seems_gone = (symptoms.LOST_WRITE, Severity.MISSED_WRITE)
-    return [
-        replace(it, severity=Severity.LOSS) if (it.symptom, it.severity) == seems_gone else it
-        for it in found
-    ]
+    if anomaly.symptom == symptoms.LOST_WRITE and anomaly.severity == Severity.MISSED_WRITE:
+        return replace(anomaly, severity=Severity.LOSS)
+    return anomaly
 
 
 def _noticed_at(proof: _Proof) -> int:
@@ -108,12 +114,13 @@ def _explain(
         found = explain(key, part, proof, model, budget)
     if len(found.evidence) <= READABLE_OPS_MAX or not found.order:
         return found
-    # No few operations prove it by themselves, so show those around the impossible answer.
+
+    # The proof is too long to read, so show only the ops around the impossible answer.
     culprit = SearchCounterexample(op=part.op(found.culprit or 0), explained=0, dead_ends=())
     short = explain_by_states(key, part, culprit, model, budget)
     if not short.order or short.culprit != found.culprit:
         return found
-    if found.why:
+    if found.why:  # ``found`` has only a generic explanation, so that of ``short`` replaces it.
         return replace(short, symptom=found.symptom)
     failed = (index for index in found.evidence if isinstance(part.op(index).outcome, Failed))
     return replace(found, evidence=tuple(sorted({*short.evidence, *failed})), given=short.given)

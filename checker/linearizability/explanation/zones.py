@@ -63,13 +63,12 @@ def conflicting_zones(
     """
     zones = _zones(ops, evidence, model)
     for one in zones:
+        if one.latest_start >= one.earliest_end:
+            continue  # A single moment is enough for this zone.
         for other in zones:
-            if (
-                one is not other
-                and one.latest_start < one.earliest_end
-                and one.latest_start < other.earliest_end
-                and other.latest_start < one.earliest_end
-            ):
+            must_precede = one.latest_start < other.earliest_end
+            must_follow = other.latest_start < one.earliest_end
+            if one is not other and must_precede and must_follow:
                 return one, other
     return None
 
@@ -79,6 +78,8 @@ def _zones(ops: Sequence[Op], evidence: Sequence[Op], model: ValueModel) -> list
         model.installs(op.call, answer_of(op)) for op in ops if not isinstance(op.outcome, Failed)
     )
     installed[model.initial] += 1
+
+    # Map each value that was written only once to its chain, which a compare-and-set extends.
     chains: dict[Hashable, list[Hashable]] = {}
     seen = {model.needs(op.call, op.outcome) for op in evidence if isinstance(op.outcome, Ok)}
     for op in evidence:
@@ -88,21 +89,21 @@ def _zones(ops: Sequence[Op], evidence: Sequence[Op], model: ValueModel) -> list
         happened = isinstance(op.outcome, Ok) or (
             not isinstance(op.outcome, Failed) and written in seen and installed[written] == 1
         )
+        if not happened:
+            continue
         op_chains = [
             chains.setdefault(value, [value])
             for value in (found, written)
-            if happened and value is not None and installed[value] == 1
+            if value is not None and installed[value] == 1
         ]
         if len(op_chains) == 2 and op_chains[0] is not op_chains[1]:
             op_chains[0].extend(op_chains[1])
             for value in op_chains[1]:
                 chains[value] = op_chains[0]
+
     distinct = {id(chain): chain for chain in chains.values()}
-    return [
-        zone
-        for chain in distinct.values()
-        if (zone := _zone(tuple(chain), evidence, model)) is not None
-    ]
+    zones = (_zone(tuple(chain), evidence, model) for chain in distinct.values())
+    return [zone for zone in zones if zone is not None]
 
 
 def _zone(values: tuple[Hashable, ...], evidence: Sequence[Op], model: ValueModel) -> Zone | None:

@@ -152,12 +152,16 @@ class _TextHistory:
         pieces = self._last_pieces(text, end)
         if is_initial or writes or len(pieces) > 1:
             # "5,12," ends with "2," as well as with "12,", but nothing can produce "5,1".
-            pieces = [it for it in pieces if self._is_possible(text, end - len(it), possible)]
+            pieces = [
+                piece for piece in pieces if self._is_possible(text, end - len(piece), possible)
+            ]
         groups = [ops for ops in (writes, *map(self._appends.get, pieces)) if ops]
         if not groups:
             return _INITIAL if is_initial else None
         if not is_initial and len(groups) == len(groups[0]) == 1:
             return groups[0][0].index
+
+        # There are several candidates. Guess the one that began last before the read ended.
         self._has_guessed = True
         in_time = (op for ops in groups for op in islice(_begun_by(read.completed, ops), 1))
         latest = max(in_time, key=attrgetter("invoked", "index"), default=None)
@@ -191,7 +195,7 @@ class _TextHistory:
 
         ``possible`` keeps the answers for the prefixes of ``text``, by their lengths.
         """
-        pending = [end]
+        pending = [end]  # This is a depth-first search of ever shorter prefixes, with a stack.
         while end not in possible:
             top = pending[-1]
             pieces = self._last_pieces(text, top)
@@ -200,7 +204,9 @@ class _TextHistory:
                 any(map(possible.get, shorter))
                 or self._is_initial(text, top)
                 or self._writes_of(text, top)
-                or any(self._has_produced(self._appends[it][0].index, text, top) for it in pieces)
+                or any(
+                    self._has_produced(self._appends[piece][0].index, text, top) for piece in pieces
+                )
             ):
                 possible[pending.pop()] = True
             elif unknown := [length for length in shorter if length not in possible]:
@@ -233,17 +239,18 @@ class _TextHistory:
     def _find_stale_read(self) -> PatternCounterexample | None:
         """Return a counterexample if a read misses the last write or append before it, else None.
 
-        The miss is excused if another write may have overwritten the missed op, and the read's
+        The miss is legal if another write may have overwritten the missed op, and the read's
         answer begins with the value of that write.
         """
         ending = deque(sorted(self._updates, key=completion))
-        newest = _INITIAL
+        newest = _INITIAL  # The update that began last, among those that ended before the read.
         for read in self._reads:
             while ending and ending[0].completed < read.invoked:
                 newest = max(newest, ending.popleft().index)
             text = self._strings[read.index]
             if newest == _INITIAL or self._strings[newest] in text:
                 continue
+
             missed = self._ops[newest]
             starts = (op for ops in self._starts_of(text) for op in _begun_by(read.completed, ops))
             if all(write.completed < missed.invoked for write in starts):

@@ -67,7 +67,7 @@ def search_breadth_first(
     unless they belong to the same process.
 
     Args:
-        ops: The operations, ascending by index. They must obey the laws in ``Op``'s docstring.
+        ops: The operations, ascending by index. They must be as ``Op``'s docstring demands.
         model: The sequential specification of the object.
         budget: ``states_max`` bounds the configurations explored, and the work of comparing
             them.
@@ -165,6 +165,12 @@ class _OutOfBudget(Exception):
 
 
 class _Search(Generic[State]):
+    """The configurations that explain the events so far, and the ops that are open.
+
+    A configuration is passed as ``state, done, entry``, where ``done`` is the bitmask of the open
+    mutators that have taken effect. Linearizations are recorded only if ``traced`` is true.
+    """
+
     def __init__(
         self, model: Model[State], budget: Budget, *, traced: bool, has_ties: bool
     ) -> None:
@@ -187,6 +193,7 @@ class _Search(Generic[State]):
         """Maps the index of each op in flight to the bit that stands for it in bitmasks."""
         self._groups: dict[Hashable, _IndeterminateGroup] = {}
         self._guards = 0
+        """A bitmask of the top bit of each counter in ``_Entry.used``; see ``_dominates``."""
 
     def run(
         self, ops: Sequence[Op], predecessors: Mapping[int, int]
@@ -240,6 +247,8 @@ class _Search(Generic[State]):
         if not self._model.observes_only(op.call, op.outcome):
             self._mutators[bit] = op
             return
+
+        # An observer is linearized at once in each configuration whose state fits it (rule 2).
         self._observers |= bit
         settled: _Frontier[State] = {}
         for (state, done), entries in self._frontier.items():
@@ -275,6 +284,7 @@ class _Search(Generic[State]):
         for state, done, entry in expansion.work:  # The list grows during the loop.
             for successor in self._successors(state, done, entry):
                 self._visit(expansion, *successor)
+
         del self._in_flight[bit], self._bits[op.index]
         self._mutators.pop(bit, None)
         self._observers &= ~bit
@@ -312,6 +322,7 @@ class _Search(Generic[State]):
             return False
         entries[:] = [other for other in entries if not self._dominates(entry, other)]
         entries.append(entry)
+
         self._explored += 1
         if self._explored > self._budget.states_max:
             raise _OutOfBudget(Cause.MEMORY_LIMIT)
@@ -351,6 +362,8 @@ class _Search(Generic[State]):
             )
             settled = self._linearize_reads(after, done | bit, next_entry, entry.pending_reads)
             yield after, done | bit, settled
+
+        # Try the next unused op of each group of indeterminate ops (rule 3).
         for group in self._groups.values():
             taken = entry.used >> (_LANE_BITS * group.number) & ((1 << _LANE_BITS) - 1)
             if taken == len(group.ops) or group.predecessor & ~linearized:

@@ -83,6 +83,7 @@ class _LookAheadQueue(Queue):
                     dequeues.setdefault(value_key(element), []).append(op)
             elif isinstance(op.call, Dequeue) and not isinstance(op.outcome, Failed):
                 indeterminate_starts.append(op.invoked)
+
         self._earliest_dequeue: dict[Hashable, Nanos] = {}
         """Maps each element to a time before which it was certainly not dequeued."""
         self._latest_dequeue: dict[Hashable, Nanos] = {}
@@ -93,16 +94,14 @@ class _LookAheadQueue(Queue):
                 self._earliest_dequeue[name] = seen[0].invoked
                 self._latest_dequeue[name] = seen[0].completed
             elif times == 1 and not seen:
+                # Only an indeterminate dequeue can have taken it.
                 self._earliest_dequeue[name] = min(indeterminate_starts)
 
     def step(self, state: QueueState, call: Call, outcome: Ok | None) -> QueueState | Inconsistent:
-        if (
-            isinstance(call, Dequeue)
-            and outcome is None
-            and state
-            and state[0] in self._latest_dequeue
-        ):
-            return _PRUNED
+        is_indeterminate_dequeue = outcome is None and isinstance(call, Dequeue)
+        if is_indeterminate_dequeue and state and state[0] in self._latest_dequeue:
+            return _PRUNED  # An answered dequeue returned the element at the head.
+
         after = super().step(state, call, outcome)
         if isinstance(call, Enqueue):
             latest = self._latest_dequeue.get(value_key(call.element), FOREVER)

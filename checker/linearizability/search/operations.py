@@ -38,11 +38,14 @@ class NumberedOps:
         self.is_observer = [model.observes_only(op.call, answer_of(op)) for op in self.ops]
         kinds: dict[Hashable, int] = {}
         self._kind = [kinds.setdefault(kind_of(op, model), len(kinds)) for op in self.ops]
+
+        # An op that is tied to another has a group of its own, with a negative number.
         position = {op.index: at for at, op in enumerate(self.ops)}
         ties = tied_predecessors(relevant).items()
         self._predecessor = {position[later]: position[earlier] for later, earlier in ties}
         tied = {*self._predecessor, *self._predecessor.values()}
         self.group = [~at if at in tied else kind for at, kind in enumerate(self._kind)]
+
         masks: dict[int, int] = {}
         for bit, group in enumerate(self.group[self.answered :]):
             masks[group] = masks.get(group, 0) | 1 << bit
@@ -74,7 +77,8 @@ def kind_of(op: Op, model: Model[State]) -> Hashable:
     """Return a key that ops share if they have the same call and answer; 1 differs from True."""
     answer = tuple(map(fast_value_key, op.outcome.values)) if isinstance(op.outcome, Ok) else None
     # Anybody may release a plain mutex, so the owner in its calls makes no difference.
-    return type(op.call) if type(model) is Mutex else call_key(op.call), answer
+    call = type(op.call) if type(model) is Mutex else call_key(op.call)
+    return call, answer
 
 
 def call_key(call: Call | MicroOp) -> Hashable:

@@ -27,15 +27,28 @@ def check_as_transactions(history: History, model: Model[Any], budget: Budget) -
     """Return the verdict on the transactions, or ``None`` if the calls cannot be translated."""
     is_list = type(model) is AppendList
     if is_list or type(model) is MultiRegister:
-        seen = (it for op in history.ops if type(op.outcome) is Ok for it in op.outcome.values)
-        if any(value is not None and isinstance(value, tuple) != is_list for value in seen):
+        if _has_wrong_shape(history, is_list=is_list):
             return None
     else:
         initial = initial_states(history, model)
-        if not is_value_model(model) or (ops := _effective_ops(history, model, initial)) is None:
+        if not is_value_model(model):
+            return None
+        ops = _effective_ops(history, model, initial)
+        if ops is None:
             return None
         history = History(tuple(_register_txns(ops, model, initial)))
     return check(history, workload="append" if is_list else "wr", models=_LEVELS, budget=budget)
+
+
+def _has_wrong_shape(history: History, *, is_list: bool) -> bool:
+    """Return whether some answer is a list where a single value is expected, or the reverse."""
+    for op in history.ops:
+        if type(op.outcome) is not Ok:
+            continue
+        for value in op.outcome.values:
+            if value is not None and isinstance(value, tuple) != is_list:
+                return True
+    return False
 
 
 def _effective_ops(
@@ -51,6 +64,7 @@ def _effective_ops(
         value = model.installs(op.call, answer_of(op))
         if value is not None and not isinstance(op.outcome, Failed):
             writers.setdefault((object_key(op.call, model), value), []).append(op)
+
     ops = [op for op in history.ops if isinstance(op.outcome, Ok)]
     for op in ops:  # The list grows, since an unknown compare-and-set needs a value, too.
         key, value = object_key(op.call, model), model.needs(op.call, answer_of(op))
@@ -81,5 +95,7 @@ def _register_txns(
             seen = (number(key, needed),)
         if (written := model.installs(op.call, answer)) is not None:
             steps.append(Write(key, number(key, written)))
+        # A plain write keeps its unknown outcome. An unknown compare-and-set is among ``ops`` only
+        # if it must have swapped, so it gets the answer that it then had.
         outcome = op.outcome if answer is None and not seen else Ok(*seen)
         yield replace_fields(op, call=Txn("", tuple(steps)), outcome=outcome)

@@ -119,12 +119,10 @@ class RegisterWrites:
         # A process's own write is over before its next call begins, even at the same instant.
         own = self._by_process.get(read.process, [])
         earlier = bisect_left(own, read.index, key=_INDEX)
-        if (
-            earlier
-            and until >= read.invoked
-            and (write is None or precedes(write, own[earlier - 1]))
-        ):
-            return Nanos(read.invoked - 1), own[earlier - 1]
+        if earlier and until >= read.invoked:
+            last_own = own[earlier - 1]
+            if write is None or precedes(write, last_own):
+                return Nanos(read.invoked - 1), last_own
         return until, first
 
     def is_concurrent_with_a_write(self, op: Op) -> bool:
@@ -269,16 +267,21 @@ def check_monotonic_reads(history: History, model: ValueModel) -> Verdict:
         for op in part.ops:
             if writes.value_seen(op) is None:
                 continue
+            is_observation = observes(op.call, op.outcome)
             if writes.fresh_until(op) is None:
-                unwritten += observes(op.call, op.outcome)
+                if is_observation:
+                    unwritten += 1
                 continue
-            first_reads += op.process not in progress and observes(op.call, op.outcome)
+            if is_observation and op.process not in progress:
+                first_reads += 1
+
             before = _find_newer_read(writes, progress.setdefault(op.process, _ReadProgress()), op)
             if before:
                 problem = f"this process had already seen a newer value: {describe_op(before[-1])}"
                 sources = [write for read in (*before, op) for write in writes.sources(read)]
                 anomalies.append(_anomaly(key, op, [*before, *sources], problem, "monotonic reads"))
                 break
+
     exempt = {
         "reads with no earlier read to compare against": first_reads,
         "reads of values that nobody wrote": unwritten,
@@ -293,12 +296,18 @@ def _find_newer_read(writes: RegisterWrites, progress: _ReadProgress, op: Op) ->
     """
     value = writes.value_seen(op)
     sources = writes.sources(op)
-    has_one_source = len(sources) + writes.is_initial(op) == 1
-    if has_one_source and value in progress.overwritten:
+
+    # The process read 1, then 2, and now 1 again, although 1 has only one origin.
+    origins = len(sources) + 1 if writes.is_initial(op) else len(sources)
+    if origins == 1 and value in progress.overwritten:
         return progress.overwritten[value]
+
+    # The process read 2 and now 1, although all writes of 1 ended before any write of 2 began.
     last_end = max([source.completed for source in sources], default=_START)
     if progress.seen_by is not None and last_end < progress.began:
         return (progress.seen_by,)
+
+    # The read is legal. Note which values the process now knows to be overwritten.
     if progress.latest is not None and progress.current != value:
         progress.overwritten.setdefault(progress.current, (progress.latest, op))
     installed = writes.value_installed(op)
@@ -306,6 +315,7 @@ def _find_newer_read(writes: RegisterWrites, progress: _ReadProgress, op: Op) ->
         progress.overwritten.setdefault(value, (op,))
     progress.current = value if installed is None else installed
     progress.latest = op
+
     began = min([source.invoked for source in sources], default=_START)
     if not writes.is_initial(op) and began > progress.began:
         progress.began, progress.seen_by = began, op

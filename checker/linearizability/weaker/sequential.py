@@ -10,7 +10,7 @@ decide some hundreds of operations.
 
 from __future__ import annotations
 
-from collections.abc import Container, Hashable, Mapping, Sequence
+from collections.abc import Container, Hashable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from graphlib import CycleError, TopologicalSorter
 from itertools import pairwise
@@ -41,7 +41,9 @@ from hearsay.histories.text.notation import describe_op, time_formatter_for
 _INDETERMINATE: Final = Indeterminate("it is not part of the evidence")
 _STATES_PER_DEADLINE_CHECK = 256
 _FIRST_ROUND_STATES_MAX: Final = 20_000
+"""Each search first gets this many configurations; see ``check_sequential``."""
 _STATES_MAX: Final = 5_000
+"""While evidence is shrunk, the search of one subset may explore this many configurations."""
 _WORK_MAX: Final = 200_000
 """The most ops and configurations to examine while shrinking evidence; they take a few seconds."""
 
@@ -55,7 +57,9 @@ def check_sequential(history: History, model: Model[State], budget: Budget) -> V
     initial = initial_states(history, model)
     summary = f"{len(history.ops):,} ops of {len({op.session for op in history.ops}):,} processes"
     cause, explored = Cause.TIME_LIMIT, 0
-    # Either question may be the hard one, so both get a small budget before either gets all.
+
+    # Linearizability or sequential consistency may be the harder one to decide, so both searches
+    # get a small budget before either gets all.
     for states_max in dict.fromkeys(
         (min(_FIRST_ROUND_STATES_MAX, budget.states_max), budget.states_max)
     ):
@@ -64,6 +68,7 @@ def check_sequential(history: History, model: Model[State], budget: Budget) -> V
             return conclude(
                 (), count_observations(history), f"{summary}, which are linearizable as well"
             )
+
         if states_max <= _FIRST_ROUND_STATES_MAX:
             verdict = check_as_transactions(history, model, budget)
             if isinstance(verdict, Valid):
@@ -71,6 +76,7 @@ def check_sequential(history: History, model: Model[State], budget: Budget) -> V
             if isinstance(verdict, Invalid):
                 suspects = verdict.anomalies[0].evidence
                 return _invalid_verdict(history, model, suspects, budget.for_evidence())
+
         search = _Search(history.ops, model, initial, limited)
         answer = search.run()
         if answer:
@@ -133,6 +139,8 @@ class _Configuration(Generic[State]):
 
 
 class _Search(Generic[State]):
+    """A depth-first search for an interleaving of ``programs``, the ops of each process."""
+
     def __init__(
         self, ops: Sequence[Op], model: Model[State], initial: Mapping[str, State], budget: Budget
     ) -> None:
@@ -186,23 +194,22 @@ class _Search(Generic[State]):
                 return None
             if len(self.seen) % _STATES_PER_DEADLINE_CHECK == 0 and self._budget.deadline():
                 return None
-            # Also try to skip each op that shrinking made indeterminate: it may have had no effect.
-            work.extend(
-                self._apply_reads(
-                    _Configuration(
-                        (*config.done[:number], done + 1, *config.done[number + 1 :]), config.states
-                    )
-                )
-                for number, done in enumerate(config.done)
-                if done < len(self.programs[number])
-                and self.programs[number][done].outcome is _INDETERMINATE
-            )
-            work.extend(
-                self._apply_reads(after)
-                for number in reversed(range(len(self.programs)))
-                if (after := self._step(config, number)) is not None
-            )
+            work.extend(map(self._apply_reads, self._successors(config)))
         return False
+
+    def _successors(self, config: _Configuration[State]) -> Iterator[_Configuration[State]]:
+        """Yield the configurations in which one process is one op further."""
+        # Try to skip each op that shrinking made indeterminate: it may have had no effect.
+        for number, done in enumerate(config.done):
+            program = self.programs[number]
+            if done < len(program) and program[done].outcome is _INDETERMINATE:
+                skipped = (*config.done[:number], done + 1, *config.done[number + 1 :])
+                yield _Configuration(skipped, config.states)
+
+        for number in reversed(range(len(self.programs))):
+            after = self._step(config, number)
+            if after is not None:
+                yield after
 
     @staticmethod
     def _is_finished(program: Sequence[Op], done: int) -> bool:
@@ -297,7 +304,7 @@ class _Oracle(Generic[State]):
             verdict = check_as_transactions(self._history.only(kept), self._model, self._budget)
             if isinstance(verdict, Valid | Invalid):
                 return isinstance(verdict, Invalid)
-        self.gave_up |= answer is None
+            self.gave_up = True
         return answer is False
 
     def is_exhausted(self) -> bool:
@@ -317,16 +324,12 @@ def _sources(ops: Sequence[Op], model: Model[State]) -> list[list[int]]:
             written = None if model.observes_only(op.call, answer_of(op)) else True
         if written is not None:
             writers.setdefault((object_key(op.call, model), written), []).append(position)
-    return [
-        writers.get(
-            (
-                object_key(op.call, model),
-                model.needs(op.call, answer_of(op)) if is_value_model(model) else True,
-            ),
-            [],
-        )
-        for op in ops
-    ]
+
+    sources = []
+    for op in ops:
+        needed = model.needs(op.call, answer_of(op)) if is_value_model(model) else True
+        sources.append(writers.get((object_key(op.call, model), needed), []))
+    return sources
 
 
 def _anomaly(search: _Search[Any], evidence: Reduced, *, keeps_all_calls: bool) -> Anomaly:
@@ -338,6 +341,14 @@ def _anomaly(search: _Search[Any], evidence: Reduced, *, keeps_all_calls: bool) 
     reason = f": {progress} no process can take its next step" if is_complete else ""
     if keeps_all_calls:
         reason = ", whatever the others did"
+
+    details = [] if evidence.is_minimal else [NOT_MINIMAL]
+    if is_complete:
+        details += [
+            f"{describe_op(op, clock, abridge)} is next in its process,"
+            f" but is impossible in the state {search.state_of(op)}"
+            for op in search.blocked_ops()
+        ]
     return Anomaly(
         kind="not sequentially consistent",
         source="Lamport 1979",
@@ -347,13 +358,5 @@ def _anomaly(search: _Search[Any], evidence: Reduced, *, keeps_all_calls: bool) 
             f"no order of the {count:,} operations shown explains all answers and keeps the order "
             f"of every process{reason}"
         ),
-        details=(
-            *([] if evidence.is_minimal else [NOT_MINIMAL]),
-            *(
-                f"{describe_op(op, clock, abridge)} is next in its process,"
-                f" but is impossible in the state {search.state_of(op)}"
-                for op in search.blocked_ops()
-                if is_complete
-            ),
-        ),
+        details=tuple(details),
     )

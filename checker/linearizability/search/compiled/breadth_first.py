@@ -81,12 +81,9 @@ def _add_in_flight(mode: int, problem: Problem, window: Window, op: int) -> None
         if problem.is_answered[op] and problem.need[kind] != ANY:
             window.read_count[problem.need[kind]] += 1
     if not problem.is_answered[op]:
-        if window.lane_op[slot] < 0:
-            window.lane_op[slot] = op
-            if mode == REGISTER:
-                _find_writers(problem, window, slot)
-        window.lane_count[slot] += 1
+        _add_to_lane(mode, problem, window, op)
         return
+
     window.slot_op[slot] = op
     word = slot >> 6
     bit = bit_of(slot)
@@ -95,9 +92,30 @@ def _add_in_flight(mode: int, problem: Problem, window: Window, op: int) -> None
     if problem.observer[op]:
         window.masks[OBSERVERS, word] |= bit
         return
+    _order_equal_mutators(problem, window, op)
+    window.masks[MUTATORS, word] |= bit
+    if problem.is_unread[op]:
+        window.masks[UNREAD, word] |= bit
+
+
+@inner_jit
+def _add_to_lane(mode: int, problem: Problem, window: Window, op: int) -> None:
+    """Count the indeterminate ``op`` in its lane, and open the lane if it is the first."""
+    lane = problem.slot[op]
+    if window.lane_op[lane] < 0:
+        window.lane_op[lane] = op
+        if mode == REGISTER:
+            _find_writers(problem, window, lane)
+    window.lane_count[lane] += 1
+
+
+@inner_jit
+def _order_equal_mutators(problem: Problem, window: Window, op: int) -> None:
+    """Note which goes first: ``op``, or each other mutator of its kind in flight (rule 5)."""
     # Rule 5 swaps two ops of one kind.  The swap must not break process order: the op that moves
     # earlier must have no predecessor (``predecessor``), and the other no successor
     # (``has_successor``).
+    slot = problem.slot[op]
     for other in range(window.slot_op.size):
         other_op = window.slot_op[other]
         if other_op < 0 or other_op == op or problem.kind[other_op] != problem.kind[op]:
@@ -108,10 +126,7 @@ def _add_in_flight(mode: int, problem: Problem, window: Window, op: int) -> None
             if problem.predecessor[other_op] < 0 and not problem.has_successor[op]:
                 window.preferred[slot, other >> 6] |= bit_of(other)
         elif problem.predecessor[op] < 0 and not problem.has_successor[other_op]:
-            window.preferred[other, word] |= bit
-    window.masks[MUTATORS, word] |= bit
-    if problem.is_unread[op]:
-        window.masks[UNREAD, word] |= bit
+            window.preferred[other, slot >> 6] |= bit_of(slot)
 
 
 @inner_jit
@@ -176,9 +191,12 @@ def _invoke(mode: int, problem: Problem, window: Window, memory: Memory, op: int
                 memory.scratch[4, 0] = step(mode, problem, memory, memory.frontier[i, 0], kind)
                 if scalars[MISSES]:
                     return STEPS_MISSING
+
     _add_in_flight(mode, problem, window, op)
     if not observer:
         return FINISHED
+
+    # Mark the observer as pending in each row, and clear that bit again where its answer fits.
     word = 1 + words + (slot >> 6)
     bit = bit_of(slot)
     for i in range(scalars[FRONTIER_SIZE]):
@@ -268,6 +286,29 @@ def _linearize(
     scalars = memory.scalars
     if not _seed_pool(problem, window, memory, op):
         return POOL_FULL
+    status = _expand_pool(mode, problem, window, memory, op, width, limit)
+    if status != FINISHED:
+        return status
+    if not scalars[GOALS]:
+        return STUCK
+
+    rows = 0
+    for i in range(scalars[POOL_SIZE]):
+        if memory.pool_flag[i] == GOAL:
+            copy(memory.frontier[rows], memory.pool[i])
+            memory.frontier_trail[rows] = memory.pool_trail[i]
+            rows += 1
+    scalars[FRONTIER_SIZE] = rows
+    scalars[IN_EXPANSION] = 0
+    return FINISHED
+
+
+@inner_jit
+def _expand_pool(
+    mode: int, problem: Problem, window: Window, memory: Memory, op: int, width: int, limit: int
+) -> int:
+    """Expand the rows of the pool that lack ``op``; return ``FINISHED``, or why it must pause."""
+    scalars = memory.scalars
     # Expanding one row adds at most this many entries to ``trail_op``.
     trail_entries = (window.slot_op.size + window.lane_op.size + 1) * (window.slot_op.size + 2)
     while scalars[EXPANDED] < scalars[POOL_SIZE]:
@@ -287,16 +328,6 @@ def _linearize(
             if scalars[MISSES]:
                 return STEPS_MISSING
         scalars[EXPANDED] += 1
-    if not scalars[GOALS]:
-        return STUCK
-    rows = 0
-    for i in range(scalars[POOL_SIZE]):
-        if memory.pool_flag[i] == GOAL:
-            copy(memory.frontier[rows], memory.pool[i])
-            memory.frontier_trail[rows] = memory.pool_trail[i]
-            rows += 1
-    scalars[FRONTIER_SIZE] = rows
-    scalars[IN_EXPANSION] = 0
     return FINISHED
 
 

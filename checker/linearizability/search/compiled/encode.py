@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Hashable, Iterable, Sequence
 from dataclasses import dataclass
-from typing import Any, Final, Generic
+from typing import Any, Final, Generic, NamedTuple
 
 import numpy as np
 
@@ -16,7 +16,7 @@ from hearsay.checker.interface.model import (
     is_sum_model,
     is_value_model,
 )
-from hearsay.checker.linearizability.search.compiled.layout import Operations
+from hearsay.checker.linearizability.search.compiled.layout import KnownSteps, Operations
 from hearsay.checker.linearizability.search.compiled.precomputed import precompute
 from hearsay.checker.linearizability.search.compiled.problem import (
     ANY,
@@ -96,57 +96,70 @@ def encode(ops: Sequence[Op], model: Model[State]) -> Encoded[State]:
     ops = [op for op in ops if not isinstance(op.outcome, Failed)]
     kind = _numbered(kind_of(op, model) for op in ops)
     examples = list(dict(zip(kind.tolist(), ops, strict=True)).values())
-    answered = [(op.call, answer_of(op)) for op in examples]
-    observes = [model.observes_only(*each) for each in answered]
-    states: Sequence[Any] | None = None
-    steps: StepCache[State] | None = None
-    value_count = 0
-    precomputed = precompute(examples, model) if type(model) is Text else None
-    sums = _encode_counter(answered, model, len(ops)) if is_sum_model(model) else None
-    if sums is not None:
-        mode, initial, pairs = COUNTER, *sums
-    elif is_value_model(model):
-        mode, initial = REGISTER, 0
-        numbers: dict[Hashable, int] = {model.initial: 0}
-        pairs = [
-            (
-                _intern(numbers, model.needs(*each)),
-                ANY if observer else _intern(numbers, model.installs(*each)),
-            )
-            for each, observer in zip(answered, observes, strict=True)
-        ]
-        states = list(numbers)
-        value_count = len(numbers)
-    elif precomputed is not None:
-        mode = TABLE
-        initial = precomputed.initial
-        pairs = precomputed.pairs
-        states = precomputed.states
-    else:
-        mode, initial = TABLE, 0
-        pairs = [(ANY, LOOKUP)] * len(examples)
-        steps = StepCache(model, examples)
-        states = steps.states
-    return Encoded(
-        Operations(
-            mode=mode,
-            initial=initial,
-            invoked=np.array([op.invoked for op in ops], dtype=np.int64),
-            completed=np.array([op.completed for op in ops], dtype=np.int64),
-            early=np.zeros(len(ops), dtype=np.bool_),
-            process=np.array([op.process for op in ops], dtype=np.int64),
-            kind=kind,
-            observer=np.array(observes, dtype=np.uint8)[kind],
-            need=np.array([need for need, _ in pairs], dtype=np.int64),
-            put=np.array([put for _, put in pairs], dtype=np.int64),
-            call_id=_numbered(call_key(op.call) for op in examples),
-            value_count=value_count,
-            steps=None if precomputed is None else precomputed.steps,
-        ),
-        ops,
-        states,
-        steps,
+    observes = [model.observes_only(op.call, answer_of(op)) for op in examples]
+    encoded = _encode_model(model, examples, observes, op_count=len(ops))
+
+    operations = Operations(
+        mode=encoded.mode,
+        initial=encoded.initial,
+        invoked=np.array([op.invoked for op in ops], dtype=np.int64),
+        completed=np.array([op.completed for op in ops], dtype=np.int64),
+        early=np.zeros(len(ops), dtype=np.bool_),
+        process=np.array([op.process for op in ops], dtype=np.int64),
+        kind=kind,
+        observer=np.array(observes, dtype=np.uint8)[kind],
+        need=np.array([need for need, _ in encoded.pairs], dtype=np.int64),
+        put=np.array([put for _, put in encoded.pairs], dtype=np.int64),
+        call_id=_numbered(call_key(op.call) for op in examples),
+        value_count=encoded.value_count,
+        steps=encoded.known_steps,
     )
+    return Encoded(operations, ops, encoded.states, encoded.step_cache)
+
+
+class _EncodedModel(NamedTuple):
+    """A model as numbers; ``Operations`` and ``Encoded`` describe the fields."""
+
+    mode: int
+    initial: int
+    pairs: Sequence[tuple[int, int]]
+    """One ``(need, put)`` for each kind of op, as in ``rows.step``."""
+    states: Sequence[Any] | None = None
+    value_count: int = 0
+    known_steps: KnownSteps | None = None
+    step_cache: StepCache[Any] | None = None
+
+
+def _encode_model(
+    model: Model[State], examples: Sequence[Op], observes: Sequence[bool], *, op_count: int
+) -> _EncodedModel:
+    """Choose the fastest mode that suits the model; ``examples`` has one op of each kind."""
+    answered = [(op.call, answer_of(op)) for op in examples]
+    if is_sum_model(model) and (sums := _encode_counter(answered, model, op_count)) is not None:
+        initial, pairs = sums
+        return _EncodedModel(COUNTER, initial, pairs)
+
+    if is_value_model(model):
+        numbers: dict[Hashable, int] = {model.initial: 0}
+        pairs = []
+        for (call, answer), is_observer in zip(answered, observes, strict=True):
+            need = _intern(numbers, model.needs(call, answer))
+            put = ANY if is_observer else _intern(numbers, model.installs(call, answer))
+            pairs.append((need, put))
+        return _EncodedModel(
+            REGISTER, initial=0, pairs=pairs, states=list(numbers), value_count=len(numbers)
+        )
+
+    if type(model) is Text:
+        known = precompute(examples, model)
+        return _EncodedModel(
+            TABLE, known.initial, known.pairs, states=known.states, known_steps=known.steps
+        )
+
+    # The search asks any other model for each transition when it first needs it.
+    cache = StepCache(model, examples)
+    pairs = [(ANY, LOOKUP)] * len(examples)
+    return _EncodedModel(TABLE, initial=0, pairs=pairs, states=cache.states, step_cache=cache)
 
 
 def _numbered(keys: Iterable[Hashable]) -> Int32s:

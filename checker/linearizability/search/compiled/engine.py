@@ -131,9 +131,9 @@ def decide_from_any_value(
     layout = lay_out(part, look_ahead=look_ahead)
     budget = budget.with_states_max(_EXCERPT_STATES_MAX)
     needed = np.unique(part.need[part.kind])
-    # ``part.values`` stands for every value that no op needs to see.
+    # ``part.value_count`` stands for every value that no op needs to see.
     initial = [*needed[needed >= 0].tolist(), part.value_count]
-    run = _BeamSearch(layout, part.mode, initial, budget, None, None)
+    run = _BeamSearch(layout, part.mode, initial, budget, step=None, on_work=None)
     run.seed_early_ops(layout.problem.slot[part.early[layout.rows]].tolist())
     run.work_max = _EXCERPT_WORK_MAX
     return run.exact_answer()
@@ -221,7 +221,7 @@ class _BeamSearch:
 
     def exact_answer(self) -> CompiledAnswer:
         """Search without ever dropping a configuration, and return the answer."""
-        return self._run(lambda: self._advance(0, until=-1))
+        return self._run(lambda: self._advance(width=0, until=-1))
 
     def _run(self, search: Callable[[], int]) -> CompiledAnswer:
         try:
@@ -246,8 +246,8 @@ class _BeamSearch:
         ``_search_exhaustively``.
         """
         width = _INITIAL_WIDTH
-        attempts = 0
-        farthest = 0
+        attempts = 0  # The number of dead ends since the search last got past ``farthest``.
+        farthest = 0  # The latest event at which it has got stuck.
         interval = _CHECKPOINT_EVENTS
         while True:
             event = int(self._memory.scalars[EVENT])
@@ -255,6 +255,7 @@ class _BeamSearch:
             event = int(self._memory.scalars[EVENT])
             if status == FINISHED or (status == STUCK and not self._memory.scalars[TRUNCATED]):
                 return status
+
             if status == PAUSED:
                 self._checkpoint()
                 is_easy = self._memory.scalars[FRONTIER_SIZE] <= _EASY_ROWS
@@ -264,6 +265,8 @@ class _BeamSearch:
                 if event > farthest:
                     width, attempts = _INITIAL_WIDTH, 0
                 continue
+
+            # The search is stuck, but perhaps only because it has dropped configurations.
             interval = _CHECKPOINT_EVENTS
             attempts = attempts + 1 if event <= farthest else 1
             farthest = max(farthest, event)
@@ -275,10 +278,10 @@ class _BeamSearch:
                     return STUCK
             if attempts > _ATTEMPTS:
                 return self._search_exhaustively(width)
+
             width = _INITIAL_WIDTH * _WIDTH_FACTOR**attempts
-            self._restore(
-                self._snapshots[-min(_REWIND_FACTOR ** (attempts - 1), len(self._snapshots))]
-            )
+            checkpoints_back = min(_REWIND_FACTOR ** (attempts - 1), len(self._snapshots))
+            self._restore(self._snapshots[-checkpoints_back])
 
     def _search_exhaustively(self, width: int) -> int:
         """Search again, with an ever wider beam, until the result is certain.
@@ -287,9 +290,9 @@ class _BeamSearch:
         ``FINISHED`` if there is a linearization, or ``STUCK`` for a proven violation.
         """
         while True:
-            width = (
-                width * _WIDTH_FACTOR if 0 < width * _WIDTH_FACTOR <= self._budget.states_max else 0
-            )
+            width *= _WIDTH_FACTOR
+            if width > self._budget.states_max:
+                width = 0  # Keep all configurations.
             self._restore(self._exact_snapshot)
             status = self._advance(width, until=-1)
             if status == FINISHED or not self._memory.scalars[TRUNCATED]:
@@ -332,6 +335,8 @@ class _BeamSearch:
             scalars = self._memory.scalars
             if status in {FINISHED, STUCK} or (status == PAUSED and scalars[EVENT] == until):
                 return int(status)
+
+            # The JIT function has stopped early. Give it what it lacks, and call it again.
             work = 0
             if status == POOL_FULL:
                 self._grow_pool()
@@ -347,6 +352,7 @@ class _BeamSearch:
             else:
                 assert status == PAUSED, "all other statuses are handled above"
                 work = WORK_QUANTUM
+
             if scalars[EXPLORED] > self.work_max:
                 raise _OutOfBudget(Cause.MEMORY_LIMIT)
             if self._on_work is not None:
@@ -406,6 +412,7 @@ class _BeamSearch:
         rehash(larger, self._words)
 
     def _bytes_needed(self, row_count: int) -> int:
+        # A row is in the frontier and in the pool, and the 40 bytes cover the other arrays per row.
         return row_count * (2 * 8 * self._row_words + 40) + 8 * self._memory.trail_op.size
 
     def _compact_or_grow_trails(self) -> None:
@@ -417,6 +424,8 @@ class _BeamSearch:
         for snapshot in snapshots:
             snapshot.trail[:] = roots[start : start + snapshot.trail.size]
             start += snapshot.trail.size
+
+        # Double the room, unless compacting has freed more than half of it.
         size = memory.trail_op.size
         if 2 * int(memory.scalars[TRAILS]) < size:
             return

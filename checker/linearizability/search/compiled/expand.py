@@ -208,6 +208,7 @@ def _add_successor(
     row[0] = after
     _linearize_reads(mode, problem, window, memory, row)
     copy(settled, row)
+
     flag = PENDING
     if is_linearized(problem, window, returning_op, row):
         flag = GOAL
@@ -215,6 +216,7 @@ def _add_successor(
         row[1 + (slot >> 6)] &= ~bit_of(slot)
     i = insert(window, memory, row, flag, words)
     if i >= 0:
+        # Record the order: first the hidden writes (rule 6), then ``op``, and then the observers.
         trail = np.int64(memory.pool_trail[source])
         hidden = memory.scratch[3]
         copy(hidden, before)
@@ -246,15 +248,17 @@ def expand(
             if not _is_first_of_kind(window, memory.pool[i], slot):
                 continue
             op = window.slot_op[slot]
-            if window.masks[TIED, word] & bit_of(slot) and not is_ready(
-                problem, window, slot, memory.pool[i]
-            ):
+            tied = window.masks[TIED, word] & bit_of(slot) != 0
+            if tied and not is_ready(problem, window, slot, memory.pool[i]):
                 continue
+
             kind = problem.kind[op]
             state = memory.pool[i, 0]
             after = step(mode, problem, memory, state, kind)
             if after < 0:
                 continue
+
+            # Build the new row. A blind write hides the unread ones before it (rule 6).
             copy(row, memory.pool[i])
             if mode == REGISTER and problem.need[kind] == ANY:
                 _linearize_unread_writes(problem, window, row)
@@ -296,20 +300,21 @@ def _expand_lanes(
         lane_word = 1 + 2 * words + (lane >> 2)
         shift = np.int64(LANE_BITS * (lane & 3))
         used = memory.pool[i, lane_word] >> shift & LANE_MEMBERS_MAX
+        if used >= window.lane_count[lane]:
+            continue  # All ops of this lane have taken effect already.
         before = np.int64(problem.predecessor[op])
-        if used >= window.lane_count[lane] or (
-            before >= 0 and not is_linearized(problem, window, before, memory.pool[i])
-        ):
+        if before >= 0 and not is_linearized(problem, window, before, memory.pool[i]):
             continue
+
         kind = problem.kind[op]
         state = memory.pool[i, 0]
         after = step(mode, problem, memory, state, kind)
-        if (
-            after < 0
-            or after == state
-            or _has_answered_equivalent(mode, problem, window, memory, i, op, after)
-        ):
+        if after < 0 or after == state:
+            continue  # It does not fit, or it would change nothing (rule 3).
+        if _has_answered_equivalent(mode, problem, window, memory, i, op, after):
             continue
+
+        # Build the new row. A blind write hides the unread ones before it (rule 6).
         copy(row, memory.pool[i])
         if mode == REGISTER and problem.need[kind] == ANY:
             _linearize_unread_writes(problem, window, row)

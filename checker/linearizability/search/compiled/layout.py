@@ -126,12 +126,15 @@ def cut_excerpt(
     start = operations.invoked[before[-min(size, before.size)]]
     inside = (operations.invoked >= start) & (operations.invoked <= end)
     is_answered = inside & (operations.completed <= end)
+
+    # Observers that cross either end are left out. Mutators stay, as early or as indeterminate.
     is_mutator = operations.observer == 0
     open_at_start = (operations.invoked < start) & (operations.completed >= start) & is_mutator
     early = open_at_start & (operations.completed <= end)
     if np.count_nonzero(early) > _EARLY_MAX:
         early[:] = False
     indeterminate = (open_at_start & ~early) | (inside & ~is_answered & is_mutator)
+
     rows = np.flatnonzero(is_answered | early | indeterminate)
     part = operations.select(rows)
     # An op that crosses either end of the excerpt gets its own process, to free it from process
@@ -165,7 +168,7 @@ def lay_out(operations: Operations, *, look_ahead: bool) -> Layout:
         part = part.select(np.flatnonzero(useful))
         invoked_at, returned_at = _events(part)
         until = _observable_until(part, invoked_at, returned_at)
-    return _assemble(part, rows, invoked_at, returned_at, until, look_ahead)
+    return _assemble(part, rows, invoked_at, returned_at, until, look_ahead=look_ahead)
 
 
 def _observable_until(part: Operations, invoked_at: Int32s, returned_at: Int32s) -> Int32s:
@@ -214,11 +217,15 @@ def _assemble(
     invoked_at: Int32s,
     returned_at: Int32s,
     until: Int32s,
+    *,
     look_ahead: bool,
 ) -> Layout:
+    """Build the ``Layout``; ``invoked_at``, ``returned_at`` and ``until`` are event numbers."""
     after = _tied_predecessors(part)
     followed = np.zeros(after.size, dtype=np.uint8)
     followed[after[after >= 0]] = 1
+
+    # Give each answered op a slot, and each group of indeterminate ops a lane.
     is_answered = (returned_at != _NEVER).astype(np.uint8)
     group, member_offset, members, expiry = _groups(is_answered, part.kind, after, until)
     answered = np.flatnonzero(is_answered)
@@ -226,11 +233,15 @@ def _assemble(
     slot = np.empty(after.size, dtype=np.int32)
     slot[answered] = _allocate(invoked_at[answered], returned_at[answered])
     slot[members] = lane[group[members]]
+
+    # Merge the invocations, the returns and the expiries of lanes into one list of events.
     expiring = np.flatnonzero(expiry != _NEVER)
     times = (invoked_at, returned_at[answered], expiry[expiring])
     order = np.argsort(np.concatenate(times), kind="stable")
     event_type = np.repeat([INVOKE, RETURN, EXPIRE], [each.size for each in times])[order]
     event_op = np.concatenate((np.arange(after.size), answered, lane[expiring]))[order]
+
+    # Only a register has the tables for rules 6 and 7 of ``breadth_first.py``.
     prior_writes = np.full(part.kind.size, _NEVER, dtype=np.int32)
     reader_offset = min_prior_writes = np.zeros(0, dtype=np.int32)
     is_unread = np.zeros(part.kind.size, dtype=np.uint8)
@@ -240,6 +251,7 @@ def _assemble(
     if not look_ahead:
         prior_writes[:] = _NEVER
         min_prior_writes[:] = _NEVER
+
     problem = Problem(
         event_type=event_type.astype(np.uint8),
         event_op=event_op.astype(np.int32),
@@ -261,7 +273,8 @@ def _assemble(
         member_offset=member_offset,
         members=members,
     )
-    slots, lanes = (int(slot[which].max(initial=-1)) + 1 for which in (group < 0, group >= 0))
+    slots = int(slot[group < 0].max(initial=-1)) + 1
+    lanes = int(slot[group >= 0].max(initial=-1)) + 1
     return Layout(problem=problem, rows=rows, slots=slots, lanes=lanes)
 
 
@@ -276,14 +289,15 @@ def _seen_until(part: Operations, invoked_at: Int32s, returned_at: Int32s) -> In
     until = np.full(part.value_count + 1, -1, dtype=np.int32)
     answered = (returned_at != _NEVER) & (need != ANY)
     np.maximum.at(until, need[answered], returned_at[answered])
+
     # Go from latest to earliest, so that one pass usually follows a whole compare-and-set chain.
     links = np.flatnonzero((returned_at == _NEVER) & (need != ANY) & (put != ANY))[::-1]
-    changes = [(int(invoked_at[op]), int(need[op]), int(put[op])) for op in links]
+    swaps = [(int(invoked_at[op]), int(need[op]), int(put[op])) for op in links]
     latest: list[int] = until.tolist()
     changed = True
     while changed:
         changed = False
-        for invoked, needed, installed in changes:
+        for invoked, needed, installed in swaps:
             if invoked < latest[installed] and latest[needed] < latest[installed]:
                 latest[needed] = latest[installed]
                 changed = True
@@ -314,6 +328,7 @@ def _groups(
             if not is_tied:
                 current[op_kind] = group_id
         groups[group_id].append(op)
+
     group = np.full(kind.size, -1, dtype=np.int32)
     for number, ops in enumerate(groups):
         group[ops] = number
@@ -354,11 +369,14 @@ def _look_ahead(
     readers = np.flatnonzero((need != ANY) & (returned_at != _NEVER))
     readers = readers[np.argsort(need[readers], kind="stable")]
     values = need[readers]
+
+    # Count the writes of each reader's value that are invoked before the reader returns.
     writes = np.sort(_pair(put, invoked_at))
     counts = np.searchsorted(writes, _pair(values, returned_at[readers]))
     counts -= np.searchsorted(writes, _pair(values, 0))
     prior_writes = np.full(need.size, _NEVER, dtype=np.int32)
     prior_writes[readers] = counts
+
     minima = np.minimum.accumulate(_pair(values, counts)[::-1])[::-1] - _pair(values, 0)
     reader_offset = np.searchsorted(values, np.arange(part.value_count + 2))
     return prior_writes, reader_offset.astype(np.int32), minima.astype(np.int32)
@@ -374,8 +392,11 @@ def _unread_writes(part: Operations, invoked_at: Int32s, returned_at: Int32s) ->
     write_ends = np.append(np.where(put != ANY, returned_at, _NEVER), _NEVER)
     earliest_end = np.minimum.accumulate(write_ends[::-1])[::-1]
     overwritten_at = earliest_end[np.searchsorted(invoked_at, returned_at)]
+
+    # Among the readers of A's value that began before that moment, find the one that ends last.
     order = np.argsort(need, kind="stable")
     begun = np.searchsorted(_pair(need, invoked_at)[order], _pair(put, overwritten_at))
     latest_end = np.append(-1, np.maximum.accumulate(_pair(need, returned_at)[order]))[begun]
+
     is_blind = (need == ANY) & (put != ANY) & (returned_at != _NEVER)
     return np.array(is_blind & (latest_end < _pair(put, invoked_at)), dtype=np.uint8)

@@ -3,12 +3,12 @@
 The state is a string that ops write, append to and read. A string matters only if some
 read returned it, or if appends can extend it to one that a read returned. If the state is any
 other string, no read in the history fits until the next write. So all those strings share one
-state, called *lost*.
+state, called the *sink*.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
@@ -47,6 +47,8 @@ def precompute(examples: Sequence[Op], model: Text) -> Precomputed:
         if isinstance(op.call, Append) and op.call.element:
             pieces.setdefault(str(op.call.element), []).append(kind)
     sizes = sorted({len(piece) for piece in pieces})
+
+    # Work backwards from the texts that were read: "abc" follows from "ab" by appending "c".
     texts = list(dict.fromkeys(text for text in map(_text_read, examples) if text is not None))
     numbers = {text: number for number, text in enumerate(texts)}
     steps: list[tuple[int, int]] = []
@@ -58,24 +60,28 @@ def precompute(examples: Sequence[Op], model: Text) -> Precomputed:
                     if before == len(texts):
                         texts.append(text[:-size])
                     steps.append((before * len(examples) + kind, after))
+
     sink = len(texts)
-    pairs = []
-    for op in examples:
-        match op.call:
-            case Write(value=written):
-                pairs.append((ANY, numbers.get(str(written), sink)))
-            case Append(element=piece) if piece:
-                pairs.append((ANY, LOOKUP))
-            case Read() if isinstance(op.outcome, Ok):
-                # An answer that is not a text matches no state.
-                answer = _text_read(op)
-                pairs.append((sink + 1 if answer is None else numbers[answer], ANY))
-            case _:
-                pairs.append((ANY, ANY))
+    pairs = [_need_and_put(op, numbers, sink) for op in examples]
     keys, values = np.array(steps, dtype=np.int64).reshape(-1, 2).T.copy()
     initial = numbers.get(model.initial, sink)
     known = KnownSteps(keys, values, sink)
     return Precomputed(initial=initial, states=texts, pairs=pairs, steps=known)
+
+
+def _need_and_put(op: Op, numbers: Mapping[str, int], sink: int) -> tuple[int, int]:
+    match op.call:
+        case Write(value=written):
+            return ANY, numbers.get(str(written), sink)
+        case Append(element=piece) if piece:
+            return ANY, LOOKUP
+        case Read() if isinstance(op.outcome, Ok):
+            answer = _text_read(op)
+            if answer is None:
+                return sink + 1, ANY  # An answer that is not a text matches no state.
+            return numbers[answer], ANY
+        case _:
+            return ANY, ANY
 
 
 def _text_read(op: Op) -> str | None:

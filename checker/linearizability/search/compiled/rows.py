@@ -52,7 +52,7 @@ _DE_BRUIJN_INDEX[[(1 << bit) * 0x03F79D71B4CB0A89 >> 58 & 63 for bit in range(64
 
 
 @inner_jit
-def mix(word: int) -> int:
+def hash_word(word: int) -> int:
     """Hash a word to a non-negative number with the finalizer of MurmurHash3."""
     bits = np.uint64(word)
     bits ^= bits >> np.uint64(33)
@@ -96,13 +96,16 @@ def step(mode: int, problem: Problem, memory: Memory, state: int, kind: int) -> 
         return _BLOCKED
     if put[kind] != LOOKUP:
         return state if put[kind] == ANY else put[kind]
+
+    # Look the transition up in the hash table, with linear probing.
     key = state * np.int64(need.size) + kind
     mask = memory.step_keys.size - 1
-    i = mix(key) & mask
+    i = hash_word(key) & mask
     while memory.step_keys[i] != -1:
         if memory.step_keys[i] == key:
             return memory.step_values[i]
         i = (i + 1) & mask
+
     if memory.scalars[DEFAULT_STATE] != LOOKUP:
         return memory.scalars[DEFAULT_STATE]
     count = memory.scalars[MISSES]
@@ -184,6 +187,8 @@ def insert(window: Window, memory: Memory, row: Int64s, flag: int, words: int) -
     scalars, pool, pool_flag = memory.scalars, memory.pool, memory.pool_flag
     bucket = _bucket_of(memory, row, flag, words)
     first = memory.heads[bucket] if memory.stamps[bucket] == scalars[STAMP] else -1
+
+    # Look in the bucket for a row that makes the new one redundant.
     i = first
     while i != -1:
         same_key = pool_flag[i] == flag and _has_same_key(pool[i], row, words)
@@ -192,13 +197,17 @@ def insert(window: Window, memory: Memory, row: Int64s, flag: int, words: int) -
         i = memory.pool_next[i]
     if scalars[POOL_SIZE] == pool.shape[0]:
         return NO_ROOM
+
+    # Mark the rows that the new one makes redundant.
     i = first
     while i != -1:
         same_key = pool_flag[i] == flag and _has_same_key(pool[i], row, words)
         if same_key and _dominates(window, row, pool[i], words):
             pool_flag[i] = DOMINATED
-            scalars[GOALS] -= flag == GOAL
+            if flag == GOAL:
+                scalars[GOALS] -= 1
         i = memory.pool_next[i]
+
     i = scalars[POOL_SIZE]
     copy(pool[i], row)
     pool_flag[i] = flag
@@ -207,7 +216,8 @@ def insert(window: Window, memory: Memory, row: Int64s, flag: int, words: int) -
     memory.stamps[bucket] = scalars[STAMP]
     scalars[POOL_SIZE] = i + 1
     scalars[EXPLORED] += 1
-    scalars[GOALS] += flag == GOAL
+    if flag == GOAL:
+        scalars[GOALS] += 1
     return i
 
 
@@ -216,8 +226,8 @@ def _bucket_of(memory: Memory, row: Int64s, flag: int, words: int) -> int:
     """Return the hash bucket of the configuration ``row``; the arguments are as for ``insert``."""
     key = row[0] * 2 + flag
     for i in range(1, 1 + words):
-        key = mix(key) ^ row[i]
-    return mix(key) & (memory.heads.size - 1)
+        key = hash_word(key) ^ row[i]
+    return hash_word(key) & (memory.heads.size - 1)
 
 
 @inner_jit
@@ -252,7 +262,7 @@ def insert_steps(memory: Memory, keys: Int64s, values: Int64s) -> None:
     """Add state transitions to the hash table in ``memory``, which must have room for them."""
     mask = memory.step_keys.size - 1
     for number in range(keys.size):
-        i = mix(keys[number]) & mask
+        i = hash_word(keys[number]) & mask
         while memory.step_keys[i] != -1 and memory.step_keys[i] != keys[number]:
             i = (i + 1) & mask
         memory.step_keys[i] = keys[number]
@@ -270,13 +280,9 @@ def compact_trails(memory: Memory, roots: Int32s) -> None:
     count = scalars[TRAILS]
     # The extra entry is for trail -1, the empty order: it must stay -1.
     new_index = np.full(count + 1, -1, dtype=np.int32)
-    for i in range(scalars[FRONTIER_SIZE]):
-        _mark(memory, new_index, memory.frontier_trail[i])
-    if scalars[IN_EXPANSION]:
-        for i in range(scalars[POOL_SIZE]):
-            _mark(memory, new_index, memory.pool_trail[i])
-    for i in range(roots.size):
-        _mark(memory, new_index, roots[i])
+    _mark_all(memory, new_index, roots)
+
+    # Move the marked entries to the front. A parent precedes its children, so it has moved already.
     kept = 0
     for i in range(count):
         if new_index[i] >= 0:
@@ -285,6 +291,7 @@ def compact_trails(memory: Memory, roots: Int32s) -> None:
             memory.trail_parent[kept] = new_index[parent] if parent >= 0 else -1
             new_index[i] = kept
             kept += 1
+
     for i in range(roots.size):
         roots[i] = new_index[roots[i]]
     for i in range(scalars[FRONTIER_SIZE]):
@@ -293,6 +300,19 @@ def compact_trails(memory: Memory, roots: Int32s) -> None:
         for i in range(scalars[POOL_SIZE]):
             memory.pool_trail[i] = new_index[memory.pool_trail[i]]
     scalars[TRAILS] = kept
+
+
+@inner_jit
+def _mark_all(memory: Memory, new_index: Int32s, roots: Int32s) -> None:
+    """Mark the linearizations of all current configurations, and those that end at ``roots``."""
+    scalars = memory.scalars
+    for i in range(scalars[FRONTIER_SIZE]):
+        _mark(memory, new_index, memory.frontier_trail[i])
+    if scalars[IN_EXPANSION]:
+        for i in range(scalars[POOL_SIZE]):
+            _mark(memory, new_index, memory.pool_trail[i])
+    for i in range(roots.size):
+        _mark(memory, new_index, roots[i])
 
 
 @inner_jit

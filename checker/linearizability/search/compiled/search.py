@@ -56,9 +56,11 @@ def search_compiled(
             on_work=take_turn,
         )
         if take_turn and isinstance(answer, Undecided) and answer.cause is Cause.MEMORY_LIMIT:
-            take_turn(MODEL_STEP_COST * budget.states_max)  # It may still have room.
+            # The depth-first search gets a last turn, because it may still have room.
+            take_turn(MODEL_STEP_COST * budget.states_max)
     except _DecidedDepthFirst as decided:
         return decided.answer
+
     match answer:
         case CompiledOrder(rows=rows):
             return Linearizable([encoded.ops[row] for row in rows], answer.configurations)
@@ -137,7 +139,8 @@ class CompiledExcerpt(Generic[State]):
     ) -> SearchCounterexample | None:
         part = self._part.select(np.array(positions, dtype=np.int64))
         answer = decide_from_any_value(part, budget, look_ahead=False)
-        self.gave_up |= isinstance(answer, Undecided)
+        if isinstance(answer, Undecided):
+            self.gave_up = True
         if not isinstance(answer, CompiledCounterexample):
             return None
         op = self._original(positions)[answer.row]
