@@ -63,8 +63,10 @@ def fixed_addresses(system: System, roles: Mapping[str, tuple[str, ...]]) -> Fix
         'ports from 1 to 65534, as in {"n0": 8001, "n1": (8002, 9002)}',
     )
     if ports:
+        # Roles fix the number of nodes. Without roles, the ports do.
         count = sum(map(len, roles.values())) or len(ports)
         _check_every_node_has_ports(system, ports, count)
+
     taken = {name.lower() for names in host_names.values() for name in names}
     return FixedAddresses(
         host_names=host_names,
@@ -87,6 +89,7 @@ def _by_node(
     malformed = f"{where} is {declared!r}, but it must map the names of nodes to {expected}"
     if not isinstance(declared, Mapping):
         raise BadOption("--system", malformed)
+
     by_node: dict[str, tuple[Any, ...]] = {}
     owners: dict[str, str] = {}
     for node, given in declared.items():
@@ -95,7 +98,8 @@ def _by_node(
         if not (_NODE_NAME.fullmatch(str(node)) and values and all(map(is_valid, values))):
             raise BadOption("--system", malformed)
         for value in values:
-            if (owner := owners.setdefault(str(value).lower(), node)) != node:
+            owner = owners.setdefault(str(value).lower(), node)
+            if owner != node:
                 raise BadOption(
                     "--system",
                     f"{where} gives {value!r} to both {owner} and {node}, but it can lead to only"

@@ -87,19 +87,19 @@ class FaultMethod:
     @property
     def summary(self) -> str:
         """Return the first paragraph of the docstring as one line, without its full stop."""
-        return " ".join((inspect.getdoc(self.method) or "").partition("\n\n")[0].split()).rstrip(
-            "."
-        )
+        first_paragraph, _, _ = (inspect.getdoc(self.method) or "").partition("\n\n")
+        return " ".join(first_paragraph.split()).rstrip(".")
 
 
 def fault_methods(system: object) -> dict[str, FaultMethod]:
     """Return the faults of ``system`` by their kind.  A method that overrides one is one too."""
-    return {
-        name.replace("_", "-"): FaultMethod(
-            getattr(system, name), getattr(member, _TARGET_ATTRIBUTE)
-        )
-        for owner in reversed(type(system).__mro__)
-        for name, member in vars(owner).items()
-        if inspect.isfunction(member) and hasattr(member, _TARGET_ATTRIBUTE)
-        if callable(getattr(system, name))
-    }
+    faults = {}
+    for owner in reversed(type(system).__mro__):
+        for name, member in vars(owner).items():
+            if not (inspect.isfunction(member) and hasattr(member, _TARGET_ATTRIBUTE)):
+                continue
+            method = getattr(system, name)
+            if callable(method):  # A subclass may have replaced the method by a value.
+                target = getattr(member, _TARGET_ATTRIBUTE)
+                faults[name.replace("_", "-")] = FaultMethod(method, target)
+    return faults

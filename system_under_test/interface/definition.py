@@ -10,7 +10,7 @@ from contextlib import suppress
 from dataclasses import fields
 from difflib import get_close_matches
 from functools import cache
-from itertools import count
+from itertools import count, starmap
 from pathlib import Path
 from typing import Any, Final
 
@@ -63,7 +63,10 @@ def validate_system(system: System) -> None:
 
 
 def _check_names(system: System) -> None:
-    """Refuse what was meant as a member, but would be ignored: the server would get the blame."""
+    """Refuse a name that looks like a member of ``System``, but that Hearsay would ignore.
+
+    Otherwise a misspelled method or a misplaced setting could make a correct server look broken.
+    """
     defined = frozenset(name for _, name in _user_members(system))
     for name in sorted(getattr(system, "__dict__", {}).keys() & _GROUPED.keys()):
         if _is_setting_name(name):
@@ -76,19 +79,33 @@ def _check_names(system: System) -> None:
 
 def _advice(system: System, owner: type, name: str, defined: frozenset[str]) -> str | None:
     """Return what to do about ``name`` in ``owner``; ``None`` if it is all right."""
-    if (base := MEMBERS.get(name)) is not None:
-        if not isinstance(system, base):
-            inherit = f"inherit from hearsay.{base.__name__}, or rename it if it is a helper"
-            return None if name in options_of(system) else inherit
-        first = next(kind for kind in type(system).__mro__ if name in vars(kind))
-        order = f"put {owner.__name__} before {base.__name__} among the base classes"
-        return order if first is base else None
-    if (intended := _closest_member(name, defined)) is None:
+    if name in MEMBERS:
+        return _advice_on_bases(system, owner, name)
+
+    intended = _closest_member(name, defined)
+    if intended is None:
         return None
+    # A name that merely resembles a member may be the user's own option or helper.
     is_certain = intended in _GROUPED and _is_setting_name(name)
     if not is_certain and (name in options_of(system) or _is_used(system, name)):
         return None
     return _GROUPED.get(intended, f"did you mean {intended}?")
+
+
+def _advice_on_bases(system: System, owner: type, name: str) -> str | None:
+    """Return what to do if the base classes of ``system`` keep its member ``name`` from working."""
+    base = MEMBERS[name]
+    if not isinstance(system, base):
+        # For example, it has ``status``, but does not inherit from ``Replicated``.
+        if name in options_of(system):
+            return None
+        return f"inherit from hearsay.{base.__name__}, or rename it if it is a helper"
+
+    # In ``class Store(System, Mixin)``, the defaults of ``System`` hide the members of ``Mixin``.
+    first = next(kind for kind in type(system).__mro__ if name in vars(kind))
+    if first is base:
+        return f"put {owner.__name__} before {base.__name__} among the base classes"
+    return None
 
 
 def _is_setting_name(name: str) -> bool:
@@ -107,7 +124,7 @@ def _user_members(system: System) -> Iterator[tuple[type, str]]:
 
 @cache  # A campaign checks its system for every run that it plans.
 def _closest_member(name: str, defined: frozenset[str]) -> str | None:
-    """Return the grouped setting that ``name`` resembles, or the member unless it is written."""
+    """Return the grouped setting or member that ``name`` resembles; skip those in ``defined``."""
     known = [*_GROUPED, *(member for member in MEMBERS if member not in defined)]
     close = get_close_matches(re.sub("^(is|get|on)_", "", name), known, n=1, cutoff=0.85)
     return next(iter(close), None)
@@ -154,7 +171,9 @@ def _check_methods(system: System) -> None:
 def _check_attributes(system: System) -> None:
     name, messages, ports = type(system).__name__, system.messages, system.ports
     for kind in (Files, Logs, Clients, Defaults, Campaign):
-        if not isinstance(value := getattr(system, attribute := kind.__name__.lower()), kind):
+        attribute = kind.__name__.lower()  # ``system.files`` must be a ``Files``, and so on.
+        value = getattr(system, attribute)
+        if not isinstance(value, kind):
             hint = f"; write Files(durable={value!r})" if kind is Files else ""
             raise ValueError(  # noqa: TRY004  It is the user's input.
                 f"{name}.{attribute} is {value!r}, not a hearsay.{kind.__name__}{hint}"
@@ -188,7 +207,8 @@ def _check_guarantees(system: System) -> None:
         "tolerates_partial_partitions",
         "locks_end_with_holder",
     ):
-        if type(value := getattr(system, flag)) is not bool:
+        value = getattr(system, flag)
+        if type(value) is not bool:
             raise ValueError(f"{name}.{flag} is {value!r}, not a bool")
     if system.locks_end_with_holder and system.clients.smart:
         raise ValueError(
@@ -208,6 +228,7 @@ def _check_programs(system: System) -> None:
         isinstance(key, str) and isinstance(source, str | Path) for key, source in images.items()
     ):
         raise ValueError(f'{name}.images is {images!r}, not a dict such as {{"db": "db.tar"}}')
+
     versions = require_tuple(f"{name}.versions", system.versions)
     texts = {version for version in versions if isinstance(version, str)}
     if not isinstance(versions, Sequence) or len(texts) < len(versions):
@@ -294,10 +315,7 @@ def nodes_by_role(system: System) -> dict[str, tuple[NodeId, ...]]:
     """
     name = type(system).__name__
     roles: object = system.roles
-    if not isinstance(roles, Mapping) or not all(
-        isinstance(role, str) and role and type(size) is int and size > 0
-        for role, size in roles.items()
-    ):
+    if not isinstance(roles, Mapping) or not all(starmap(_is_role, roles.items())):
         raise BadOption(
             "--system",
             f"{name}.roles is {roles!r}; it must give each role at least one node:"
@@ -307,8 +325,13 @@ def nodes_by_role(system: System) -> dict[str, tuple[NodeId, ...]]:
         if role not in roles:
             problem = not_one_of(role, roles) if roles else f"{name} has no roles"
             raise BadOption("--system", f"{name}.clients.roles: {problem}")
+
     numbers = count()
     return {
         role: tuple(NodeId(f"n{next(numbers)}") for _ in range(size))
         for role, size in roles.items()
     }
+
+
+def _is_role(name: object, size: object) -> bool:
+    return isinstance(name, str) and name != "" and type(size) is int and size > 0

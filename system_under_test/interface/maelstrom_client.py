@@ -61,6 +61,7 @@ class MaelstromClient:
         self._msg_id += 1
         body = {"type": kind, "msg_id": self._msg_id, **fields}
         self._connection.sendall(json.dumps(body, separators=(",", ":")).encode() + b"\n")
+
         for line in self._answers:
             body = json.loads(line)
             if body.get("in_reply_to") == self._msg_id:
@@ -68,9 +69,9 @@ class MaelstromClient:
                 if answer["type"] == "error":
                     raise MaelstromError(answer["code"], str(answer.get("text") or ""))
                 return answer
-            if body.get("type") == f"{kind}_ok" and body.get("in_reply_to") not in range(
-                self._msg_id
-            ):
+            # A late answer to an earlier request is skipped, but one to no request is malformed.
+            answers_earlier_request = body.get("in_reply_to") in range(self._msg_id)
+            if body.get("type") == f"{kind}_ok" and not answers_earlier_request:
                 AnswerBody(body, self._node, kind).reject(f"its in_reply_to is not {self._msg_id}")
         raise ConnectionError("the node has ended")
 

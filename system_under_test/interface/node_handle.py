@@ -31,6 +31,7 @@ SHARED_DIRECTORY: Final = "shared"
 """The name of ``Node.shared_directory``."""
 
 _LINES_MAX: Final = 5
+"""The error of ``Node.run`` quotes this many lines from the end of the program's output."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -156,6 +157,7 @@ class Node:
         assertions = self.assertions.add(self.directory, "run", self.user)
         given = replace(given, env={OUTPUT_ENV_VAR: assertions, **given.env})
         program = host_command(given, self.images, self.directory, [assertions])
+
         account = subprocess_user_args(self.user)
         variables = {name: str(value) for name, value in program.env.items()}
         ids = (account["user"], account["group"], *account["extra_groups"]) if account else ()
@@ -171,10 +173,10 @@ class Node:
             check=False,
         )
         self.assertions.release(assertions)
+
         if result.returncode != 0:
-            lines = (
-                without_escapes(result.stdout + result.stderr).strip().splitlines()[-_LINES_MAX:]
-            )
+            output = without_escapes(result.stdout + result.stderr)
+            lines = output.strip().splitlines()[-_LINES_MAX:]
             name = given.argv[0] if given.argv else given.image
             raise RuntimeError(
                 "\n".join((f"{name} ended with exit code {result.returncode}", *lines))

@@ -86,6 +86,7 @@ class ProgramClient:
                 continue
             if not program.is_ready:
                 raise ProgramEnded(await program.describe_end())
+            # If a program that we took over has ended meanwhile, try another.
             if self._has_started_program or not program.has_ended:
                 return program
 

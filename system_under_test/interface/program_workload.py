@@ -54,7 +54,7 @@ _TAIL_BYTES: Final = 2_000
 
 
 class Programs(Workload):
-    """Your own test programs, which run again and again while faults strike.
+    """Your own test programs, which run again and again while faults are injected.
 
     For example::
 
@@ -91,14 +91,17 @@ class Programs(Workload):
                 longer.  Its outcome is then unknown, which is no failure.
         """
         given: object = repeated
-        if not (isinstance(given, Mapping) and given and all(type(it) is str for it in given)):
+        if not (isinstance(given, Mapping) and given and all(type(name) is str for name in given)):
             raise ValueError(
                 f"Programs got {given!r}, but needs a dict that gives each command a name, such as"
                 ' {"transfer": ["./transfer", "--fast"]}'
             )
-        for command in (*repeated.values(), *(() if final is None else (final,))):
+        commands = list(repeated.values())
+        if final is not None:
+            commands.append(final)
+        for command in commands:
             if not callable(command):
-                _as_command(command)
+                _as_command(command)  # This raises an error if it is malformed.
         require_positive("Programs.timeout_s", timeout_s)
         self.repeated = dict(repeated)
         self.final = final
@@ -137,6 +140,7 @@ class _Rounds:
     def next(self, context: Context) -> tuple[Decision, Generator]:
         if not context.free:
             return PENDING, self
+        # Find the number of the node that the first free process calls.
         node = context.free[0] % context.concurrency % context.nodes
         number, rng_state = next_random(self.rng_state)
         choice, seed = divmod(number, 2**_SEED_BITS)
@@ -191,14 +195,15 @@ class ProgramRunner:
         given: object = programs.final
         if isinstance(call, RunProgram):
             given = programs.repeated[call.key.removeprefix(node.prefix)]
-        if callable(function := given):
+        if callable(given):
+            function = given
             with wrap_user_errors("the function that returns its command", function):
                 given = _as_command(function(node, self._nodes))
         command = _as_command(given)
         variables = {
             "HEARSAY_SEED": call.seed,
             "HEARSAY_ADDRESS": f"{node.host}:{node.port()}",
-            "HEARSAY_ADDRESSES": ",".join(f"{it.host}:{it.port()}" for it in self._nodes),
+            "HEARSAY_ADDRESSES": ",".join(f"{each.host}:{each.port()}" for each in self._nodes),
             "HEARSAY_DIRECTORY": clients_directory(node),
         }
         return replace(command, env={**variables, **command.env})
@@ -213,6 +218,7 @@ class ProgramRunner:
             f"command: HEARSAY_SEED={command.env['HEARSAY_SEED']} {argv}",
             *(f"output: {line}" for line in output),
         )
+
         try:
             # After any other end, the last record may be torn.
             held = count_true_assertions(assertions) if status in (0, EXIT_UNAVAILABLE) else 0
@@ -222,6 +228,7 @@ class ProgramRunner:
             ) from error
         finally:
             self._node.assertions.release(assertions, context)
+
         last_line = f": {output[-1]}" if output else ""
         if status in _EXITS_NOT_STARTED:
             raise ProgramError(
@@ -238,10 +245,12 @@ class ProgramRunner:
 
 
 def _as_command(given: object) -> Command:
-    command = given if isinstance(given, Command) else None
-    argv = given if command is None else command.argv
-    if isinstance(argv, list | tuple) and (argv or (command and command.image)):
-        return command or Command(argv)
+    if isinstance(given, Command):
+        # An image has a default program, so a command with an image needs no arguments.
+        if isinstance(given.argv, list | tuple) and (given.argv or given.image):
+            return given
+    elif isinstance(given, list | tuple) and given:
+        return Command(given)
     raise TypeError(f'a test program is {given!r}, not a list of strings such as ["./test", "-v"]')
 
 
@@ -249,9 +258,11 @@ def _start(node: Node, command: Command, assertions: Path, log: Path) -> Guarded
     """Start a test program; raise ``OSError`` or ``HearsayError`` if that is impossible."""
     cwd = node.system_directory
     # An interpreter that lacks its script would exit just as a program does that has found a bug.
-    for script in map(str, command.argv[1:2] if command.image is None else ()):
+    if command.image is None and len(command.argv) > 1:
+        script = str(command.argv[1])
         if script.endswith(_SCRIPT_SUFFIXES) and not script.startswith("-"):
             (cwd / script).stat()
+
     clients_directory(node).mkdir(exist_ok=True)
     command = prepare_command(node, command, assertions)
     with log.open("ab") as output:

@@ -43,7 +43,7 @@ class Files:
             ``("flip-bit", "wipe")``.  ``--faults all`` and campaigns choose no others.
         last_write: Returns the offset at which the last record of a file begins.  Nothing is
             overwritten from there on, because no node could tell that from an unfinished write.
-            By default Hearsay spares the last 16 KiB, or half of what the run has added.
+            By default Hearsay leaves out the last 16 KiB, or half of what the run has added.
     """
 
     durable: Sequence[str] = ALL_FILES
@@ -81,7 +81,7 @@ class Logs:
 
     Attributes:
         alarms: A run fails if a line matches one of them.
-        events: The lines at which ``--at-events`` strikes; by default those about elections,
+        events: The lines at which ``--at-events`` injects faults; by default those about elections,
             snapshots, recovery and the like.
         restarts_after: If a node exits with a match in the last ten lines of its log, it has done
             so by design: Hearsay starts it again, as a service manager would.  A node that does so
@@ -97,7 +97,8 @@ class Logs:
 
     def __post_init__(self) -> None:
         for name in ("alarms", "events", "restarts_after", "damage_errors"):
-            require_tuple(f"Logs.{name}", patterns := getattr(self, name))
+            patterns = getattr(self, name)
+            require_tuple(f"Logs.{name}", patterns)
             for pattern in patterns:
                 try:
                     re.compile(pattern).search("")
@@ -224,9 +225,14 @@ class Campaign:
 
     def allows(self, fault: str) -> bool:
         """Return whether the system tolerates a kind or a variant."""
-        # A list of exceptions says yes to every other name, and a list of what is allowed says no.
-        is_singled_out = bool(self.tolerates(fault)) != bool(self.tolerates(""))
-        return bool(self.tolerates(fault if is_singled_out else fault.partition(":")[0]))
+        # ``tolerates`` either lists what is forbidden, or what is allowed. Its answer for "" is the
+        # one for all names that it does not list. So if "clock:rate" gets another answer, it is
+        # listed by itself; otherwise it follows "clock".
+        is_tolerated = bool(self.tolerates(fault))
+        if is_tolerated != bool(self.tolerates("")):
+            return is_tolerated
+        kind, _, _ = fault.partition(":")
+        return bool(self.tolerates(kind))
 
 
 def _require_types(group: object, **kinds: Any) -> None:

@@ -168,7 +168,7 @@ class System:
         locks_end_with_holder: True if a lock may become free once the node through which it was
             taken is killed, as with ``flock`` or a lease.  Each client then stays at its node.
         recovery_timeout_s: The seconds after healing within which the system must serve what it
-            served before, and its members must catch up.  If reads may lag, a change is lost once
+            served before, and its members must catch up.  If reads may lag, a write is lost once
             they have shown nothing new for this long.  It gets at least ``start_timeout_s`` and
             ``stall_max_s``.
         serving_nodes_min: The number of nodes that must serve calls again after healing, if

@@ -49,7 +49,7 @@ STEP_WORKLOADS: Final = (
 )
 """The names of the workloads whose calls ``in_steps`` can execute, for ``System.workloads``.
 
-Those that find most come first.
+Those that find the most bugs come first.
 """
 
 Step: TypeAlias = Read | Write | Append | Add | Scan
@@ -91,11 +91,9 @@ def in_steps(call: Call, take: Callable[[Step], Any]) -> Ok | Awaitable[Ok]:
         NotImplementedError: The call cannot be made of such steps.
     """
     steps = _steps_of(call)
-    return (
-        _run_steps_async(steps, take)
-        if inspect.iscoroutinefunction(take)
-        else _run_steps(steps, take)
-    )
+    if inspect.iscoroutinefunction(take):
+        return _run_steps_async(steps, take)
+    return _run_steps(steps, take)
 
 
 def _run_steps(steps: _Steps, execute: Callable[[Step], Any]) -> Ok:
@@ -125,19 +123,11 @@ def _steps_of(call: Call) -> _Steps:
     generator returns the values for the call's ``Ok``.
     """
     match call:
-        case Txn(micro=micro):
-            values: list[Value] = []
-            for step in micro:
-                if not isinstance(step, Step):
-                    raise NotImplementedError(step)
-                answer = yield step
-                if isinstance(step, Read):
-                    values.append(answer)
-                elif isinstance(step, Scan):
-                    values.append(tuple(part for key, value in answer for part in (key, value)))
-            return tuple(values)
+        case Txn():
+            return (yield from _steps_of_txn(call))
         case Read():
-            return ((yield call),)
+            value = yield call
+            return (value,)
         case Write() | Append() | Add():
             yield call
             return ()
@@ -158,3 +148,17 @@ def _steps_of(call: Call) -> _Steps:
             return ()
         case _:
             raise NotImplementedError(call)
+
+
+def _steps_of_txn(txn: Txn) -> _Steps:
+    values: list[Value] = []
+    for step in txn.micro:
+        if not isinstance(step, Step):
+            raise NotImplementedError(step)
+        answer = yield step
+        if isinstance(step, Read):
+            values.append(answer)
+        elif isinstance(step, Scan):
+            # The rows become one flat tuple: (key, value, key, value ...).
+            values.append(tuple(part for key, value in answer for part in (key, value)))
+    return tuple(values)
