@@ -161,10 +161,10 @@ def check_list_reads(
     """
     key, argument, seen = steps.key, steps.argument, steps.seen
     external, problems = marks.external, marks.problem_flags
-    # This is a hot loop, which also runs uncompiled, so its three checks are not separate calls.
+    # This is a hot loop, which also runs uncompiled, so its two checks are not separate calls.
     for m in steps.reads:
         t, start = writes.txn_of[m], steps.seen_offset[m]
-        left = length = _length(steps, m)
+        left = _length(steps, m)
         external[m] = 1
 
         # Go back through the transaction's steps on this key. Each append takes one element off
@@ -188,13 +188,22 @@ def check_list_reads(
             if w >= 0 and not writes.final[w] and writes.txn_of[w] != t:
                 problems[m] |= INTERMEDIATE
 
-        # It must not show what its own transaction appends only later.
-        for later in range(m + 1, steps.offset[t + 1]):
-            own = argument[later]
+    _check_future_appends(steps, writes, order, marks)
+
+
+@jit_helper
+def _check_future_appends(
+    steps: MicroOpArrays, writes: WriteIndex, order: ListOrder, marks: Marks
+) -> None:
+    """Mark the reads that show what their own transaction appends only later."""
+    key = steps.key
+    for m in steps.reads:
+        for later in range(m + 1, steps.offset[writes.txn_of[m] + 1]):
+            own = steps.argument[later]
             if key[later] == key[m] and steps.f[later] == WRITE and not writes.repeated[own]:
                 at = order.position[own]
-                if 0 <= at < length and seen[start + at] == own:
-                    problems[m] |= FUTURE
+                if 0 <= at < _length(steps, m) and steps.seen[steps.seen_offset[m] + at] == own:
+                    marks.problem_flags[m] |= FUTURE
 
 
 def check_append_order(

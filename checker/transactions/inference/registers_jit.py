@@ -28,6 +28,7 @@ from hearsay.checker.transactions.common_jit import (
     add_edge,
     last_seen,
 )
+from hearsay.checker.transactions.jit_dispatch import jit_helper
 from hearsay.histories.columns.columns import Int32s, UInt8s
 from hearsay.histories.columns.txn_columns import FAILED, READ, WRITE
 
@@ -49,29 +50,39 @@ def check_register_reads(steps: MicroOpArrays, writes: WriteIndex, marks: Marks)
 
     A writer whose value another transaction read is marked as committed, unless it failed.
     """
+    _check_within_transactions(steps, writes, marks)
+    _check_sources(steps, writes, marks)
+
+
+@jit_helper
+def _check_within_transactions(steps: MicroOpArrays, writes: WriteIndex, marks: Marks) -> None:
+    """Check that each read returns what its transaction has last read or written there."""
     key, txn_of = steps.key, writes.txn_of
     external, problems = marks.external, marks.problem_flags
-    # This is a hot loop, which also runs uncompiled, so its two checks are not separate calls.
     for m in steps.reads:
-        t, version = txn_of[m], last_seen(steps, m)
         external[m] = 1
-
-        # The read must return what its transaction has last read or written there.
-        for earlier in range(m - 1, steps.offset[t] - 1, -1):
+        for earlier in range(m - 1, steps.offset[txn_of[m]] - 1, -1):
             if key[earlier] == key[m]:
                 external[m] = external[earlier]  # A write is never marked as external.
                 is_read = steps.f[earlier] == READ
-                if version != (last_seen(steps, earlier) if is_read else steps.argument[earlier]):
+                expected = last_seen(steps, earlier) if is_read else steps.argument[earlier]
+                if last_seen(steps, m) != expected:
                     problems[m] |= INTERNAL
                 break
 
-        # If only one write can be its source, that must be a proper one.
+
+@jit_helper
+def _check_sources(steps: MicroOpArrays, writes: WriteIndex, marks: Marks) -> None:
+    """Check the source of each read whose value only one write can have produced."""
+    txn_of, problems = writes.txn_of, marks.problem_flags
+    for m in steps.reads:
+        version = last_seen(steps, m)
         if version < 0 or writes.repeated[version]:
             continue
         w = writes.writer[version]
         if w < 0:
             problems[m] |= GARBAGE
-        elif txn_of[w] == t:
+        elif txn_of[w] == txn_of[m]:
             if w > m:
                 problems[m] |= FUTURE
         elif steps.outcome[txn_of[w]] == FAILED:
