@@ -4,7 +4,7 @@ isort:skip_file
 The wire format of gossip-Raft: the messages between nodes, clients and the gateway.
 
 Each message body in system_under_test/gossip_raft/core/messages.py has a message here.
-That file explains the fields.  This file adds three laws:
+That file explains the fields.  This file adds three guarantees:
 
 1. Every request and reply has an envelope, which must name the receiver's cluster.
 2. A submessage that is not marked optional is always present, and a oneof is

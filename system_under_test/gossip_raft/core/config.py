@@ -136,6 +136,11 @@ class NodeConfig:
             raise BadField("members", "must name at least one node")
         if len(set(self.members)) != len(self.members):
             raise BadField("members", f"{self.members} names a node twice")
+        self._check_ranges()
+        self._check_election_timeouts()
+        self._check_topology()
+
+    def _check_ranges(self) -> None:
         for field in (
             "heartbeat_interval_ns",
             "fanout",
@@ -165,6 +170,8 @@ class NodeConfig:
             raise BadField(
                 "clock_drift_max_ppm", f"{self.clock_drift_max_ppm} is not between 0 and 999999"
             )
+
+    def _check_election_timeouts(self) -> None:
         if self.election_timeout_min_ns < 2 * self.heartbeat_interval_ns:
             raise BadField(
                 "election_timeout_min_ns",
@@ -178,8 +185,6 @@ class NodeConfig:
                 f" election_timeout_min_ns, {self.election_timeout_min_ns}",
             )
 
-        self._check_topology()
-
     def _check_topology(self) -> None:
         is_star = self.shape is ReplicationShape.STAR
         if self.heartbeats is HeartbeatMode.PLAIN and not is_star:
@@ -192,6 +197,8 @@ class NodeConfig:
                 raise BadField(field, f"cannot be set with shape 'star', but is set to {limit}")
         if self.children_max is None or self.depth_max is None:
             return
+
+        # For example, a tree with 2 children per node and depth 3 has room for 2 + 4 + 8 nodes.
         capacity = sum(self.children_max**depth for depth in range(1, self.depth_max + 1))
         if capacity < len(self.members) - 1:
             raise BadField(

@@ -147,12 +147,13 @@ class Configuration:
 
 def in_nanoseconds(timing: Mapping[str, int]) -> dict[str, int]:
     """Convert the section "timing" to fields of ``NodeConfig``."""
-    return {
-        f"{name.removesuffix('_ms')}_ns" if name.endswith("_ms") else name: (
-            value * MS if name.endswith("_ms") else value
-        )
-        for name, value in timing.items()
-    }
+    fields = {}
+    for name, value in timing.items():
+        if name.endswith("_ms"):
+            fields[f"{name.removesuffix('_ms')}_ns"] = value * MS
+        else:
+            fields[name] = value
+    return fields
 
 
 def is_loopback(address: str) -> bool:
@@ -194,8 +195,10 @@ def parse_configuration(text: str, file: Path) -> Configuration:
     topology = _parse_topology(root.section("topology")) if root.has("topology") else {}
     members = _parse_members(root, addresses) if root.has("members") else None
     root.reject_unknown_fields()
+
     addresses_by_path = {f"nodes.{node}": address for node, address in addresses.items()}
-    addresses_by_path |= {} if gateway is None else {"gateway": gateway}
+    if gateway is not None:
+        addresses_by_path["gateway"] = gateway
     _check_addresses(file, addresses_by_path)
     return Configuration(file, cluster, addresses, gateway, timing, members, topology)
 

@@ -28,7 +28,9 @@ from hearsay.system_under_test.gossip_raft.simulation.scheduler import Scheduler
 from hearsay.system_under_test.gossip_raft.simulation.transport import Switchboard, address_of
 
 SPARE: Final = NodeId("n99")
+"""The name of the learner that never runs."""
 TRANSFER_SHARE: Final = 0.15
+"""The probability that a request transfers leadership, instead of changing the membership."""
 _FIRST_REQUEST: Final = 2**32
 """Our requests have the administrator's name, so they must not have the IDs of its requests."""
 
@@ -89,6 +91,7 @@ class Churn:
             return TransferLeadership(rng.choice((None, *members)))
         else:
             changing = [rng.choice(self._nodes) if self._options.changes_voters else SPARE]
+
         for node in changing:
             if node in members:
                 return RemoveServer(node)

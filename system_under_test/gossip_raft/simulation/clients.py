@@ -189,9 +189,13 @@ class SimulatedClient:
         """Return nothing: a simulated run is repeated to learn where its requests went."""
 
     async def call(self, request: Request) -> CallOutcome:
-        if not isinstance(request, Execute) or (padding := self._clients.sample_padding()) is None:
+        if not isinstance(request, Execute):
+            return await self._send(request)
+        padding = self._clients.sample_padding()
+        if padding is None:
             return await self._send(request)
 
+        # Send the padding as a last command, and hide its result from the caller.
         outcome = await self._send(Execute((*request.commands, padding)))
         if isinstance(outcome, CallAnswered) and isinstance(reply := outcome.reply, Results):
             return CallAnswered(Results(reply.position, reply.results[:-1]))

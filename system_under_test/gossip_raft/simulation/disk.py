@@ -95,7 +95,8 @@ class SimulatedDisk:
 
     def impose(self, condition: DiskCondition) -> None:
         self._conditions.append((condition, self._affected))
-        self._fails_a_sync |= isinstance(condition, FailingSync)
+        if isinstance(condition, FailingSync):
+            self._fails_a_sync = True
         if isinstance(condition, Full):
             self.room_bytes = self.rng.randrange(ROOM_MAX_BYTES)
 
@@ -105,10 +106,12 @@ class SimulatedDisk:
         if imposed is None:
             return 0
         self._conditions.remove(imposed)
-        self._fails_a_sync &= self._has(FailingSync())
+        if not self._has(FailingSync()):
+            self._fails_a_sync = False
         if not (self._has(Full()) or self._has(Full(reclaims=True))):
             self.room_bytes = None
-        return self._affected - imposed[1]
+        _, affected_before = imposed
+        return self._affected - affected_before
 
     def repair(self) -> None:
         """Remove all conditions; damaged or lost data stay that way."""
@@ -168,8 +171,8 @@ class SimulatedDisk:
     def flip_bit(self) -> Evidence:
         """Damage the log or a snapshot; return what was hit.
 
-        The log's last record is never hit. Damage there looks like an unfinished write (law 3 of
-        ``core.log.durable_log``), so the node would drop the record without noticing the loss.
+        The log's last record is never hit. Damage there looks like an unfinished write (guarantee 3
+        of ``core.log.durable_log``), so the node would drop the record without noticing the loss.
         """
         contents = {name: file.data for name, file in self.directory.files.items()}
         sizes = {name: len(data) for name, data in contents.items() if is_snapshot(Path(name))}
@@ -222,7 +225,7 @@ class FaultyFiles(MemoryFiles):
         if flags & os.O_ACCMODE != os.O_RDONLY:
             self._begin(CrashMoment.ANY)
         if flags & os.O_CREAT and path.name not in self.directory.files:
-            self._allocate(1, 1)
+            self._allocate(least_bytes=1, most_bytes=1)
         fd = super().open(path, flags, mode)
         self._names[self.opened(fd).file] = path.name
         return fd
@@ -233,7 +236,7 @@ class FaultyFiles(MemoryFiles):
         if self._disk.rng.random() < 0.02:  # POSIX lets any write end early.
             size_bytes = (size_bytes + 1) // 2
         if opened.flags & os.O_APPEND or offset + size_bytes > len(opened.file.data):
-            size_bytes = self._allocate(1, size_bytes)
+            size_bytes = self._allocate(least_bytes=1, most_bytes=size_bytes)
         super().pwrite(fd, data[:size_bytes], offset)
         self._disk.written_bytes += size_bytes
         self._on_change(self._names[opened.file], False)

@@ -87,8 +87,10 @@ class File:
                 for sector in range(start, end, SECTOR_BYTES):
                     if rng.random() < 0.7:
                         yield sector, min(end, sector + SECTOR_BYTES)
+            elif how == "all":
+                yield start, end
             else:
-                yield start, end if how == "all" else rng.randint(start, end)
+                yield start, rng.randint(start, end)
 
 
 class NameChange(NamedTuple):
@@ -200,7 +202,10 @@ class MemoryFiles:
 
     def fsync(self, fd: int) -> None:
         opened = self.opened(fd)
-        (self.directory if opened.path == DATA_DIRECTORY else opened.file).sync()
+        if opened.path == DATA_DIRECTORY:
+            self.directory.sync()
+        else:
+            opened.file.sync()
 
     def fdatasync(self, fd: int) -> None:
         self.fsync(fd)

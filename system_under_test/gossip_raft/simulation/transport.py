@@ -124,7 +124,9 @@ class Switchboard:
     def unanswered(self, target: str) -> list[Message]:
         """Return the requests to ``target`` whose callers wait for a reply that has not left."""
         calls = self._calls.values()
-        return [it.request for it in calls if it.request.target == target and not it.is_answered]
+        return [
+            call.request for call in calls if call.request.target == target and not call.is_answered
+        ]
 
     def _submit(self, loop: SimulatedLoop, callback: Callable[[], object]) -> None:
         self._scheduler.call_at(self._scheduler.now + DIRECT_LATENCY_NS, loop.submit, callback)
@@ -294,7 +296,8 @@ class RoundTrips:
 
     def __call__(self, message: Message) -> Message:
         count = self._counts[type(message.body)] = self._counts[type(message.body)] + 1
-        if count > RARE_MESSAGES_MAX and count % ENCODING_INTERVAL and not self._encodes_all:
+        is_sampled = count <= RARE_MESSAGES_MAX or count % ENCODING_INTERVAL == 0
+        if not (is_sampled or self._encodes_all):
             return message
         encoded = self._codec_of(message.source).encode(message)
         parsed = type(encoded).FromString(encoded.SerializeToString())

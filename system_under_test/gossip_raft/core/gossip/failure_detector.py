@@ -58,6 +58,7 @@ class FailureDetector:
         for peer in tuple(self._probed_at):
             if peer not in suspected:
                 del self._probed_at[peer]  # It is no longer a member.
+
         probes = 0 if config.heartbeats is HeartbeatMode.PLAIN else config.indirect_probes
         others = [peer for peer in state.peers if peer not in suspected]
         unreachable: list[NodeId] = []
@@ -67,7 +68,7 @@ class FailureDetector:
             waited = Nanos(state.now - probed_at)
             if not probes or state.rules.is_unreachable(waited, config.request_timeout_ns):
                 unreachable.append(peer)
-            elif probed_at == state.now:
+            elif probed_at == state.now:  # We have only just begun to suspect it.
                 due.append((peer, tuple(state.rng.sample(others, min(probes, len(others))))))
         self.unreachable = tuple(unreachable)
         return due

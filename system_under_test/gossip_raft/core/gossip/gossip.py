@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections import deque
 from typing import Final
 
@@ -63,6 +64,7 @@ class Gossip:
         """The digests of all gossip records, cached for the current batch of outgoing messages."""
         self._shuffled_peers: list[NodeId] = []
         self._rounds: deque[tuple[RequestId, Nanos, Term | None]] = deque()
+        """The recent rounds of heartbeats, as (first request ID, time, our term if we led)."""
         self._timeout = state.config.election_timeout_min_ns
         self._is_plain = state.config.heartbeats is HeartbeatMode.PLAIN
         self._order_members()
@@ -77,10 +79,11 @@ class Gossip:
         forgotten to make room.
         """
         non_members = [node for node in self._last_heard_at if node not in self.peers]
-        if sender in non_members or self._state.rules.has_capacity(
-            len(non_members), NON_MEMBERS_MAX
-        ):
+        if sender in non_members:
             return True
+        if self._state.rules.has_capacity(len(non_members), NON_MEMBERS_MAX):
+            return True
+
         silent = [node for node in non_members if not self.recently_heard(node)]
         for node in silent:
             del self._last_heard_at[node]
@@ -99,6 +102,7 @@ class Gossip:
         source = NodeId(message.source)
         self._last_heard_at[source] = state.now
         self.failure_detector.mark_alive(source)
+
         changed: list[tuple[GossipRecord | None, GossipRecord]] = []
         is_current_incarnation = True
         for new in message.gossip:
@@ -108,8 +112,12 @@ class Gossip:
                 continue  # Skip our own record, and second-hand records of non-members.
             merged = new if old is None else state.rules.merge_records(old, new)
             if merged is old:
-                is_current_incarnation &= node != source or new.incarnation == merged.incarnation
+                if node == source and new.incarnation != merged.incarnation:
+                    is_current_incarnation = False  # The sender has restarted since it sent this.
                 continue
+
+            # The record is new. If its node has restarted, that node's beats begin again, and it
+            # has lost the records that it had.
             beat = 0
             if old is not None and old.incarnation == merged.incarnation:
                 beat = self._digests[node].beat
@@ -122,6 +130,7 @@ class Gossip:
             changed.append((old, merged))
             if state.id in merged.unreachable:
                 self.send_heartbeats((node,))  # Show that node that we are reachable after all.
+
         if is_current_incarnation:
             self._hears_us[source] = message.hears
             self._peer_versions.on_message(message)
@@ -189,6 +198,7 @@ class Gossip:
             peers = self._next_targets()
             peers += tuple(peer for peer in silent if peer not in peers)
         self.send_heartbeats(peers)
+
         for node, helpers in self.failure_detector.tick():
             if node not in peers:
                 self.send_heartbeats((node,))
@@ -260,6 +270,7 @@ class Gossip:
             state.recovering,
             commit_delay,
         )
+        # The incarnation can grow while we run, during the recovery from a lost disk.
         if fields != self._own_fields or self.records[state.id].incarnation != state.incarnation:
             self._own_fields = fields
             self._counter += 1
@@ -282,6 +293,7 @@ class Gossip:
         digest = self._own_digest
         if not self._is_plain:
             records = self._peer_versions.delta_for(target, own, self._others)
+            # If this is a request that carries others' records, its reply will confirm them.
             if len(records) > 1 and type(body) not in PEER_REPLIES and type(body) in PEER_MESSAGES:
                 self._peer_versions.record_sent(target, request, records)
             if type(body) is Heartbeat:
@@ -290,6 +302,7 @@ class Gossip:
                 digest = self._peer_versions.reply_digest(target, self._full_digest())
         elif type(body) is HeartbeatReply and target in self._digests:
             digest = (*digest, self._digests[target])
+
         heard_at = self._last_heard_at.get(target)
         hears = heard_at is not None and state.now - heard_at <= self._timeout
         return Message(state.id, target, request, state.term, records, body, digest, hears)
@@ -329,13 +342,18 @@ class Gossip:
     def not_answering(self) -> tuple[NodeId, ...]:
         """Return the peers that we keep calling, but that have not answered recently."""
         since = self._recent_since()
-        spans = ((peer, self.response_times.unanswered_span(peer)) for peer in self._state.peers)
-        return tuple(peer for peer, span in spans if span and span[0] < since <= span[1])
+        silent = []
+        for peer in self._state.peers:
+            if span := self.response_times.unanswered_span(peer):
+                first_sent_at, last_sent_at = span
+                if first_sent_at < since <= last_sent_at:
+                    silent.append(peer)
+        return tuple(silent)
 
     def _recent_since(self) -> int:
         """Return the time an election timeout ago, or two rounds of heartbeats if that is more."""
         state, config = self._state, self._state.config
-        rounds = 2 * -(-len(state.peers) // config.fanout)
+        rounds = 2 * math.ceil(len(state.peers) / config.fanout)
         return state.now - max(self._timeout, rounds * config.heartbeat_interval_ns)
 
     def is_unreachable(self, peer: NodeId) -> bool:

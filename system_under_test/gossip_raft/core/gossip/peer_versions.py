@@ -35,6 +35,7 @@ class PeerVersions:
         self._versions: dict[NodeId, dict[NodeId, Version]] = {}
         """The version of each node's gossip record that a peer is known to have, by peer."""
         self._sent: dict[NodeId, tuple[RequestId, tuple[GossipRecord, ...]]] = {}
+        """The latest request to each peer that carried others' records, and those records."""
         self._digests: dict[NodeId, dict[NodeId, Digest]] = {}
         """The digests that each peer sent in a heartbeat that we have not yet answered."""
 
@@ -55,6 +56,8 @@ class PeerVersions:
             self._versions[peer] = dict(digests)
         elif peer not in self._sent and len(message.gossip) <= 1:
             return  # The message has only the peer's own record, which we never send back.
+
+        # The peer has the records of the request that it answers, and those that it sends itself.
         versions = self._versions.setdefault(peer, {})
         sent = self._sent.get(peer)
         if sent is not None and sent[0] == message.request and type(message.body) in PEER_REPLIES:

@@ -55,15 +55,20 @@ class Quorum:
             return ()
         self._begin_term()
         timeout = state.config.election_timeout_min_ns
-        voters = (voter for voter in state.membership.voters if voter != state.id)
-        silent = ((v, state.now - self._last_contact_at.get(v, self._elected_at)) for v in voters)
-        return tuple(v for v, s in silent if state.rules.needs_direct_heartbeat(Nanos(s), timeout))
+        silent = []
+        for voter in state.membership.voters:
+            silent_for = Nanos(state.now - self._last_contact_at.get(voter, self._elected_at))
+            if voter != state.id and state.rules.needs_direct_heartbeat(silent_for, timeout):
+                silent.append(voter)
+        return tuple(silent)
 
     def maybe_commit(self) -> None:
         """Commit up to the last entry that a majority holds (PROTOCOL rules 6 and 7)."""
         state = self._state
         if not state.is_leader or state.commit_index == state.log.last.index:
             return
+
+        # Collect where the log of each voter ends on its disk.
         rules, membership = state.rules, state.membership
         positions = [
             record.last
@@ -74,6 +79,7 @@ class Quorum:
         ]
         if rules.counts_toward_quorum(state.id, membership):
             positions.append(state.last_durable)
+
         commit_point = rules.commit_point_from_positions(positions, len(membership.voters))
         if commit_point is None or not state.commit_index < commit_point.index <= len(state.log):
             return

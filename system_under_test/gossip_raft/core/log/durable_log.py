@@ -109,14 +109,17 @@ def recover(records: Iterable[tuple[int, Record | None]], end: int) -> Recovered
     last_offset = 0
     for offset, record in records:
         if record is None:
-            damaged_offset = offset if damaged_offset is None else damaged_offset
+            if damaged_offset is None:
+                damaged_offset = offset
         elif damaged_offset is not None:
             problem = f"the record is damaged, but a valid one follows at {offset}"
             raise DamagedLog(damaged_offset, problem)
         else:
             replay.add(offset, record)
             last_offset = offset
-    end = end if damaged_offset is None else damaged_offset
+
+    if damaged_offset is not None:
+        end = damaged_offset
     if not replay.is_sealed:
         raise DamagedLog(end, "the log's initial snapshot is damaged")
     state = DurableState(replay.hard, tuple(replay.log), base=replay.base)
@@ -188,19 +191,20 @@ class _Replay:
     def _invalid_reason(self, record: Record) -> str | None:
         """Return why ``record`` cannot come next, or ``None``."""
         if isinstance(record, Owner):
-            return (
-                None if self.owner is None else "the node that owns this log is named a second time"
-            )
+            if self.owner is not None:
+                return "the node that owns this log is named a second time"
+            return None
         if self.owner is None:
             return "the log's first record does not name the node that owns the log"
         if isinstance(record, Base):
-            return (
-                None
-                if self._record_count == 1
-                else "it says where a compacted log begins, but is not the log's second record"
-            )
+            if self._record_count != 1:
+                return "it says where a compacted log begins, but is not the log's second record"
+            return None
         if isinstance(record, Sealed):
             return None
+        return self._invalid_persist_reason(record)
+
+    def _invalid_persist_reason(self, record: Persist) -> str | None:
         base = self.base.index
         last = self.base.index + len(self.log)
         if record.truncate_from is not None:

@@ -111,12 +111,14 @@ def non_members(nodes: Iterable[NodeId], statuses: Collection[Status]) -> tuple[
     return ``None``, because a membership change may still be committed or undone.
     """
     expected = tuple(nodes)
-    if statuses and all(set(expected) <= set(s.membership.members) for s in statuses):
+    if statuses and all(set(expected) <= set(status.membership.members) for status in statuses):
         return ()
+
     highest_term = max((status.term for status in statuses), default=None)
     for status in statuses:
         is_leader = status.role == "leader" and status.term == highest_term
-        if is_leader and status.last == status.commit and status.commit.term == status.term:
+        has_committed_all = status.last == status.commit and status.commit.term == status.term
+        if is_leader and has_committed_all:
             return tuple(node for node in expected if node not in status.membership.members)
     return None
 

@@ -90,6 +90,8 @@ class PullServer:
         if not self._pending:
             self.has_pending = bool(self._snapshots.transfers)
             return
+
+        # This runs after every message, so return early if nothing has changed since the last time.
         state, seen = self._state, self._last_checked
         if (
             seen is not None
@@ -100,6 +102,8 @@ class PullServer:
         ):
             return
         self._last_checked = (state.log.last, state.known_commit_index, state.term)
+
+        # A puller that lacks only our commit point waits briefly, in case entries can go with it.
         commit_deadline = Nanos(state.now + state.config.commit_news_delay_ns)
         for puller, pull in tuple(self._pending.items()):
             if (
@@ -110,6 +114,7 @@ class PullServer:
             if self._is_due(pull):
                 del self._pending[puller]
                 self._answer(puller, pull)
+
         self.wake_at = NEVER
         for pull in self._pending.values():
             self.wake_at = min(self.wake_at, pull.deadline)

@@ -112,6 +112,8 @@ def choose_within_limits(
     current = tree.sources.get(own)
     if tree.has_capacity(leader, own):
         return leader
+
+    # If our source is within the limits and not behind us, only a much nearer one may replace it.
     own_depth = tree.depth(own)
     records = {record.node: record for record in usable}
     best: tuple[int, int, int, int] | None = None
@@ -122,7 +124,8 @@ def choose_within_limits(
         chosen = current
         current_rtt = rtts.get(current)
         much_nearer = tree.rules.is_much_nearer
-        usable = [r for r in usable if much_nearer(rtts.get(r.node), current_rtt)]
+        usable = [record for record in usable if much_nearer(rtts.get(record.node), current_rtt)]
+
     for record in usable:
         node = record.node
         depth = tree.depth(record.node)
@@ -132,10 +135,13 @@ def choose_within_limits(
             continue
         if not tree.has_capacity(node, own):
             continue
+
+        # A source must be ahead of us or nearer to the leader, so that no cycle forms (rule 1).
         is_shallower = own_depth is None or depth < own_depth
         is_ahead = record.last > last and not keeps_current
         if not (is_ahead or (record.last >= last and is_shallower)):
             continue
+
         # Round distances to powers of two, so that the number of children breaks near ties.
         rtt_bucket = rtts.get(node, Nanos(0)).bit_length()
         key = (depth, rtt_bucket, len(tree.children.get(node, ())), tree.members.index(node))

@@ -84,10 +84,17 @@ class AdminClient:
             answers = await asyncio.gather(
                 *(self._request(node, GetStatus(), STATUS_TIMEOUT_S) for node in nodes)
             )
-            statuses = {n: s for n, s in zip(nodes, answers, strict=True) if isinstance(s, Status)}
+            statuses = {
+                node: answer
+                for node, answer in zip(nodes, answers, strict=True)
+                if isinstance(answer, Status)
+            }
             for status in statuses.values():
                 await self._connections.update_addresses(status.membership.addresses)
-            leading = [(s.term, n) for n, s in statuses.items() if s.role == "leader"]
+
+            leading = [
+                (status.term, node) for node, status in statuses.items() if status.role == "leader"
+            ]
             if leading:
                 _, node = max(leading)
                 return node, statuses[node]

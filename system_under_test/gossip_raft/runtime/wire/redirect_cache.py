@@ -29,7 +29,7 @@ class RedirectCache:
         self._latest: dict[tuple[str, object], tuple[int, Message]] = {}
 
     def lookup(self, request: Message, now: Nanos) -> Message | None:
-        """Return the answer that spares sending ``request``; ``None`` if it must be sent."""
+        """Return the cached answer to ``request``; ``None`` if the request must be sent."""
         key = _cache_key(request)
         if key not in self._latest:
             return None

@@ -126,7 +126,7 @@ class Auditor:
                 at_ns=self.scheduler.now,
                 explanation=f"{culprit} {broken.problem}",
                 location=_location(broken),
-                message=next((_describe(it) for it in args if isinstance(it, Message)), ""),
+                message=next((_describe(arg) for arg in args if isinstance(arg, Message)), ""),
                 events=tuple(replace(event, at=self.scheduler.now) for event in events),
             )
             self.on_violation()
@@ -140,7 +140,7 @@ class Auditor:
         So rare situations are always audited, and common ones cost little.
         """
         count = self._occurrences[situation] = self._occurrences[situation] + 1
-        return count & (count - 1) == 0
+        return count.bit_count() == 1  # The count is a power of two.
 
     def is_committed(self, position: Position) -> bool:
         return position.index < len(self.committed) and self.committed[position.index] == position

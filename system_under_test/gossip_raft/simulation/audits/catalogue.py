@@ -64,7 +64,7 @@ class Audit(Enum):
     CAMPAIGNS = (
         "a campaign is justified",
         "D6, D9, D13, D14",
-        "only a voter without news of a leader may campaign, after a pre-vote or at the"
+        "only a voter that has not heard from a leader may campaign, after a pre-vote or at the"
         " leader's request, and not with a full disk",
         "needless elections depose a healthy leader, and clients must wait",
     )
@@ -84,7 +84,7 @@ class Audit(Enum):
     ELECTION_TIMER = (
         "a silent leader is replaced",
         "D6",
-        "a voter that can lead must campaign when it has had no news of a leader for the longest"
+        "a voter that can lead must campaign when it has not heard from a leader for the longest"
         " election time-out",
         "the cluster can stay without a leader, and serve nobody",
     )
@@ -179,7 +179,7 @@ class Audit(Enum):
         "the newer record wins",
         "D8",
         "a node must hold the newest whole record that it has received of each member",
-        "nodes act on outdated news, which can stall commits or lose acknowledged writes",
+        "nodes act on outdated records, which can stall commits or lose acknowledged writes",
     )
     RECOVERY = (
         "a lost disk is recovered before it counts",

@@ -1,4 +1,4 @@
-"""Audit clients and the gateway by the laws of ``core.client_session``."""
+"""Audit clients and the gateway by the guarantees of ``core.client_session``."""
 
 from __future__ import annotations
 
@@ -121,10 +121,8 @@ class ClientAuditor:
         match outcome:
             case CallAnswered(reply=Results(position=position)):
                 entry = auditor.logs[position].entry if auditor.is_committed(position) else None
-                if entry is None or (entry.session, entry.commands) != (
-                    write.session,
-                    write.commands,
-                ):
+                written = write.session, write.commands
+                if entry is None or (entry.session, entry.commands) != written:
                     raise Broken(
                         Audit.OUTCOMES,
                         f"reported its write, {write.session}, as done, but {entry_at(position)} is"
@@ -137,6 +135,7 @@ class ClientAuditor:
                     " and was not refused",
                 )
             case CallRefused(reason=reason):
+                # Without a session it was never sent, so the client or the gateway refused it.
                 if write.session is None and write.has_time and not write.is_overload:
                     raise Broken(Audit.REFUSALS, f"refused a write for an untrue reason: {reason}")
             case _:

@@ -44,6 +44,7 @@ _STORED: Final = (
     *("incarnation", "term", "vote", "recovering", "recovery term"),
     *("first position", "last position", "snapshot", "commit index"),
 )
+"""The names of the values that ``DurabilityAudit.on_ready`` compares, in its order."""
 _WITHOUT_DIGITS: Final = str.maketrans("", "", digits)
 
 
@@ -93,6 +94,7 @@ class DurabilityAudit:
             self._auditor.on_disk[state.id] = (view.durable, written)
         elif not ready.messages:
             return
+
         hard = written.hard
         last = (written.log[-1].term, written.log[-1].index) if written.log else written.base
         running = (
@@ -109,11 +111,11 @@ class DurabilityAudit:
             (written.base, last, written.snapshot, hard.commit),
         )
         if running != stored:
-            named = (
-                dict(zip(_STORED, chain(*values), strict=True)) for values in (running, stored)
-            )
-            problem = difference(next(named), next(named), "node")
+            in_memory = dict(zip(_STORED, chain(*running), strict=True))
+            on_disk = dict(zip(_STORED, chain(*stored), strict=True))
+            problem = difference(in_memory, on_disk, "node")
             raise Broken(Audit.DURABLE_BEFORE_SENT, f"goes on, although on its disk {problem}")
+
         if ready.persist is not None and self._auditor.is_due(("restart", self._writes)):
             self._compare_restarted(view.node, written)
 
@@ -129,12 +131,15 @@ class DurabilityAudit:
         is_writing = self._loop.job is not None
         if self._auditor.is_due(("files", self._writes, is_writing, self._disk_state())):
             when = "treated a write as durable, but after a power loss"
-            self._try_restart(Audit.FILES_HOLD_WRITES, when, False, lambda _: False)
+            self._try_restart(Audit.FILES_HOLD_WRITES, when, torn=False, survives=lambda _: False)
             if self._unsynced():
-                self._try_restart(Audit.FILES_HOLD_WRITES, when, True, self._by_chance)
+                self._try_restart(
+                    Audit.FILES_HOLD_WRITES, when, torn=True, survives=self._by_chance
+                )
 
     def on_leave(self) -> None:
-        if len(self._auditor.on_disk[self._config.id]) > 1:
+        is_writing = len(self._auditor.on_disk[self._config.id]) > 1
+        if is_writing:
             raise Broken(Audit.DURABLE_BEFORE_SENT, "sent a message before its write had ended")
 
     def on_name_lost(self, name: str) -> None:
@@ -145,16 +150,19 @@ class DurabilityAudit:
             when = (
                 f"{'renamed a file to' if last.new else 'removed'} {name}, and after a power loss"
             )
-            self._try_restart(Audit.RESTART_SUCCEEDS, when, False, lambda change: change is last)
-            self._try_restart(Audit.RESTART_SUCCEEDS, when, True, self._by_chance)
+            self._try_restart(
+                Audit.RESTART_SUCCEEDS, when, torn=False, survives=lambda change: change is last
+            )
+            self._try_restart(Audit.RESTART_SUCCEEDS, when, torn=True, survives=self._by_chance)
 
     def on_tick(self, view: NodeView) -> None:
         """Audit that the node notices when its disk has room again."""
         state, interval_ns = view.node.state, self._config.heartbeat_interval_ns
         if self._files.lacks_space and (self._disk.room_bytes is not None or self._loop.job):
-            self._roomy_intervals.clear()
+            self._roomy_intervals.clear()  # The disk is still full, or a retry may be under way.
         elif state.disk_is_full or self._files.lacks_space:
             self._roomy_intervals.add(state.now // interval_ns)
+            # The storage gets the time for two retries, and three intervals more.
             if (len(self._roomy_intervals) - 3) * interval_ns > 2 * RETRY_S * SECOND:
                 raise Broken(Audit.DISK_ERRORS, "has not noticed that its disk has room again")
         else:
@@ -209,6 +217,7 @@ class DurabilityAudit:
             raise Broken(
                 Audit.RESTART_IS_EQUAL, f"could not start from its writes: {error}"
             ) from error
+
         expected, found = _derived(running), _derived(restarted)
         if written.snapshot is not None:
             expected["state"] = auditor.states[written.snapshot.position.index]

@@ -35,7 +35,7 @@ class ElectionAudit(NodeAudit):
         self._promised_at = self.state.now if has_run else None
         """The time of the last promise to a leader; a restart counts as one (PROTOCOL D7)."""
         self._postponed_at = self.state.now
-        """The last time that the node had a reason, other than news, to restart its timer."""
+        """The last time that the node had a reason, other than gossip, to restart its timer."""
         self._round: tuple[RequestVote, RequestId] | None = None
         """The request of the running election or pre-vote, and its first ID."""
         self._supporters: set[str] = set()
@@ -48,6 +48,8 @@ class ElectionAudit(NodeAudit):
                 f"stayed in term {state.term}, although {message.source} showed it term"
                 f" {view.seen_term}",
             )
+
+        # Note a promise to the leader, or a vote for this node in the round that is running.
         if type(body) is Heartbeat:
             is_from_leader = message.gossip[0].leader == message.source
             if is_from_leader and message.term == state.term:
@@ -79,18 +81,19 @@ class ElectionAudit(NodeAudit):
             self._postponed_at = self.state.now
 
     def on_tick(self) -> None:
-        state, news = self.state, self._gossip.leader_news
+        state, contact = self.state, self._gossip.leader_contact
         if state.is_leader or state.has_resigned or state.disk_is_full or self._reason_to_abstain():
             self._postponed_at = state.now
-        waited_ns = state.now - max(self._postponed_at, 0 if news is None else news[1])
+        waited_ns = state.now - max(self._postponed_at, 0 if contact is None else contact.at_ns)
         if waited_ns > self.config.election_timeout_max_ns:
             raise Broken(
                 Audit.ELECTION_TIMER,
-                f"has had no news of a leader for {milliseconds(waited_ns)}, which is more than its"
+                f"has not heard from a leader for {milliseconds(waited_ns)}, which is more than its"
                 " longest election time-out, but does not campaign",
             )
 
     def _check_adoption(self, before: Summary, after: Summary) -> None:
+        """Audit a change of term that is not the start of the node's own election."""
         view, message = self.view, self.view.message
         if message is None or after.term != view.seen_term or after.term < before.term:
             raise Broken(
@@ -103,9 +106,12 @@ class ElectionAudit(NodeAudit):
             raise Broken(
                 Audit.TERMS, f"took its vote for {after.vote} along into term {after.term}"
             )
+
+        # A removed node must not depose a live leader (PROTOCOL D12).
         if message.source not in view.peers:
             last = message.gossip[0].last if message.gossip else ORIGIN
-            if before.role is Role.LEADER or self._has_news(before.term) or last <= before.last:
+            has_live_leader = before.role is Role.LEADER or self._has_heard_from_leader(before.term)
+            if has_live_leader or last <= before.last:
                 raise Broken(
                     Audit.TERMS,
                     f"adopted term {after.term} from {message.source}, which is not a member,"
@@ -118,31 +124,36 @@ class ElectionAudit(NodeAudit):
         granted = (
             f"gave {candidate} its {'pre-vote' if vote.pre_vote else 'vote'} in term {vote.term}"
         )
-        problem = self._reason_to_abstain()
+        if problem := self._reason_to_refuse(candidate, request, vote):
+            raise Broken(Audit.VOTES, f"{granted}, although {problem}")
+
+        before = self.view.before
+        if not vote.pre_vote:
+            self._postponed_at = state.now
+        elif state.term == before.term and state.vote != before.vote:
+            raise Broken(Audit.VOTES, f"{granted}, and recorded that as a vote")
+        if not request.transfer:
+            self._check_promise(granted)
+
+    def _reason_to_refuse(self, candidate: str, request: RequestVote, vote: Vote) -> str:
+        """Return why the node should not have granted ``vote``; "" if it was right to."""
+        state = self.state
         if (vote.term, vote.pre_vote) != (request.term, request.pre_vote):
-            problem = f"the request was {request}"
-        elif request.last < state.log.last:
-            problem = (
+            return f"the request was {request}"
+        if request.last < state.log.last:
+            return (
                 f"its own log ends with {entry_at(state.log.last)}, and the candidate's with"
                 f" {entry_at(request.last)}"
             )
-        elif vote.term <= state.recovery_term:
-            problem = f"it may have voted in any term up to {state.recovery_term} on its lost disk"
-        elif vote.pre_vote and vote.term <= state.term:
-            problem = f"it is in term {state.term} already"
-        elif vote.pre_vote and (state.is_leader or self._has_news(state.term)):
-            problem = "it knows of a live leader"
-        elif not vote.pre_vote and (state.term, state.vote) != (vote.term, candidate):
-            problem = f"it has recorded the vote {state.vote} in term {state.term}"
-        if problem:
-            raise Broken(Audit.VOTES, f"{granted}, although {problem}")
-        if vote.pre_vote and state.term == self.view.before.term:
-            if state.vote != self.view.before.vote:
-                raise Broken(Audit.VOTES, f"{granted}, and recorded that as a vote")
-        elif not vote.pre_vote:
-            self._postponed_at = state.now
-        if not request.transfer:
-            self._check_promise(granted)
+        if vote.term <= state.recovery_term:
+            return f"it may have voted in any term up to {state.recovery_term} on its lost disk"
+        if vote.pre_vote and vote.term <= state.term:
+            return f"it is in term {state.term} already"
+        if vote.pre_vote and (state.is_leader or self._has_heard_from_leader(state.term)):
+            return "it knows of a live leader"
+        if not vote.pre_vote and (state.term, state.vote) != (vote.term, candidate):
+            return f"it has recorded the vote {state.vote} in term {state.term}"
+        return self._reason_to_abstain()
 
     def _check_campaign(self, request: RequestVote) -> None:
         state = self.state
@@ -161,10 +172,12 @@ class ElectionAudit(NodeAudit):
             problem = (
                 f"its request says wrongly that this is {'not ' if is_transfer else ''}a transfer"
             )
-        elif request.pre_vote and self._has_news(state.term):
-            problem = "it has had news of a live leader within its election time-out"
+        elif request.pre_vote and self._has_heard_from_leader(state.term):
+            problem = "it has heard from a live leader within its election time-out"
         if problem:
             raise Broken(Audit.CAMPAIGNS, f"{asked}, although {problem}")
+
+        # In a transfer, the leader has given up its lease, so the promise does not bind.
         if not is_transfer:
             self._check_promise(asked)
 
@@ -197,12 +210,10 @@ class ElectionAudit(NodeAudit):
             raise Broken(Audit.ELECTED, f"began to lead term {after.term} without a first entry")
 
     def _supporters_of(self, term: int, *, pre_vote: bool) -> set[str]:
-        if self._round is None or (self._round[0].term, self._round[0].pre_vote) != (
-            term,
-            pre_vote,
-        ):
+        if self._round is None:
             return set()
-        return self._supporters
+        request, _ = self._round
+        return self._supporters if (request.term, request.pre_vote) == (term, pre_vote) else set()
 
     def _check_promise(self, action: str) -> None:
         if self._promised_at is not None:
@@ -219,7 +230,9 @@ class ElectionAudit(NodeAudit):
             return "it has not yet recovered from the loss of its disk"
         return "" if self.state.id in self.state.membership.voters else "it is not a voter"
 
-    def _has_news(self, term: int) -> bool:
-        """Return whether the node has had news of the leader of ``term`` within a time-out."""
-        news, timeout_ns = self._gossip.leader_news, self.config.election_timeout_min_ns
-        return news is not None and news[0] == term and self.state.now - news[1] < timeout_ns
+    def _has_heard_from_leader(self, term: int) -> bool:
+        """Return whether the node has heard from the leader of ``term`` within a time-out."""
+        contact = self._gossip.leader_contact
+        if contact is None or contact.term != term:
+            return False
+        return self.state.now - contact.at_ns < self.config.election_timeout_min_ns

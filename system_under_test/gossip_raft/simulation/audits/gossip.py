@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import Final
 
+from msgspec import Struct
+
 from hearsay.base.names import NodeId
 from hearsay.system_under_test.gossip_raft.core.messages import GossipRecord, Message
 from hearsay.system_under_test.gossip_raft.core.state import Role
@@ -17,20 +19,27 @@ from hearsay.system_under_test.gossip_raft.simulation.audits.node_audit import (
 )
 
 
+class LeaderContact(Struct, frozen=True, gc=False):
+    """A node has heard from the leader of ``term``, directly or through others (PROTOCOL D8.3)."""
+
+    term: int
+    at_ns: int
+
+
 class GossipAudit(NodeAudit):
     """The audits of gossip. The attributes are what a correct node knows; times are on its clock.
 
     Attributes:
         records: The newest record that it has received of each other node.
         heard_at: The arrival of the last message of each node.
-        leader_news: The term and the time of its latest news of a leader (PROTOCOL D8.3).
+        leader_contact: The last time that it has heard from a leader.
     """
 
     def __init__(self, view: NodeView) -> None:
         super().__init__(view)
         self.records: Final[dict[str, GossipRecord]] = {}
         self.heard_at: Final[dict[str, int]] = {}
-        self.leader_news: tuple[int, int] | None = None
+        self.leader_contact: LeaderContact | None = None
         self._beats: dict[tuple[str, int], int] = {}
         """The highest beat so far, by (node, incarnation)."""
 
@@ -39,21 +48,25 @@ class GossipAudit(NodeAudit):
         if not view.is_accepted:
             return
         self.heard_at[message.source] = self.state.now
+
+        # Keep the newest record of each member and of the sender, as the node must.
         for record in message.gossip:
             node = record.node
             if node == message.source or node in view.peers:
                 old = records.get(node)
                 if old is None or _version(record) > _version(old):
                     records[node] = record
-                    self._note_news(record)
+                    self._note_contact(record)
                 self._check_held(node)
+
+        # A higher beat is a sign of life, but only for the version of the record that is held.
         for digest in message.digest:
             held = records.get(digest.node)
             if held and held.counter == digest.counter and held.incarnation == digest.incarnation:
                 key = (digest.node, digest.incarnation)
                 if digest.beat > self._beats.get(key, 0):
                     self._beats[key] = digest.beat
-                    self._note_news(held)
+                    self._note_contact(held)
 
     def on_change(self, before: Summary, after: Summary) -> None:
         if after.membership is before.membership:
@@ -89,6 +102,7 @@ class GossipAudit(NodeAudit):
             raise Broken(
                 Audit.GOSSIP_IS_TRUE, f"announced {entry_at(own.commit)} as its commit point"
             )
+
         heard_at = self.heard_at.get(message.target)
         hears = heard_at is not None and state.now - heard_at <= self.config.election_timeout_min_ns
         if message.hears != hears:
@@ -114,12 +128,13 @@ class GossipAudit(NodeAudit):
             )
         auditor.latest_records[own.node] = own
 
-    def _note_news(self, record: GossipRecord) -> None:
+    def _note_contact(self, record: GossipRecord) -> None:
         if record.leader == record.node and record.term == self.state.term:
-            self.leader_news = (record.term, self.state.now)
+            self.leader_contact = LeaderContact(record.term, self.state.now)
 
     def _check_held(self, node: NodeId) -> None:
         newest, held = self.records[node], self.view.node.records.get(node)
+        # A change of the membership makes the node drop the records of those who have joined.
         has_joined = self.state.membership is not self.view.before.membership
         if held is not newest and held != newest and not has_joined:
             raise Broken(

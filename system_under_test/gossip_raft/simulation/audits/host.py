@@ -106,11 +106,12 @@ class HostAudit:
             has_address = (
                 message.target in self._config.members or message.target in membership.members
             )
-            if type(message.body) is AckEntries or (
-                has_address and type(message.body) not in REPLIES
-            ):
+            is_request = type(message.body) not in REPLIES
+            if type(message.body) is AckEntries or (has_address and is_request):
                 self._expect_call(message, membership)
             return True
+
+        # The host may send only one message of its own: a refusal because its inbox is full.
         is_full = (
             self._queued_count > self._config.inbox_max
             or self._queued_bytes > self._auditor.limits.inbox_bytes_max
@@ -136,6 +137,8 @@ class HostAudit:
         if request.request <= self._last_request:
             raise Broken(Audit.CALLS, f"gave {_name(request)} an ID that it has used before")
         self._last_request = request.request
+
+        # The request must become a call, unless too many calls to its target are under way.
         # The network learns of the end of a call a little later, but at the same virtual time.
         ended = self._ended_calls[1][target] if self._ended_calls[0] == now else 0
         unstarted = sum(owed.target == target for _, owed in self._owed.values())
@@ -147,7 +150,8 @@ class HostAudit:
 
     def on_call(self, request: Message, address: str, timeout_s: float) -> None:
         self._owed.pop(request.request, None)
-        if (expected := self._addresses.pop(request.request, address)) != address:
+        expected = self._addresses.pop(request.request, address)
+        if expected != address:
             raise Broken(
                 Audit.CALLS, f"sent {_name(request)} to {address}, but that node is at {expected}"
             )

@@ -78,6 +78,8 @@ class LeadershipAudit(NodeAudit):
             return
         if message.hears and record.term == state.term and self.view.before.role is Role.LEADER:
             leadership.contact_at[peer] = state.now
+
+        # The answer to a heartbeat is a promise, which counts from when the heartbeat was sent.
         if type(message.body) is HeartbeatReply and message.term == state.term:
             sent_at = leadership.heartbeats.get(message.request)
             if sent_at is not None and message.request > leadership.answered.get(peer, 0):
@@ -126,9 +128,9 @@ class LeadershipAudit(NodeAudit):
             leadership.checked_since = state.now
         # The leader looks once in each heartbeat interval.
         since = state.now - config.election_timeout_min_ns - config.heartbeat_interval_ns
-        if since > leadership.checked_since and not is_majority(
-            self._contacts(since), state.membership
-        ):
+        if since <= leadership.checked_since:
+            return  # It has not yet had that long to hear from its voters.
+        if not is_majority(self._contacts(since), state.membership):
             contacts = lacks_majority(self._contacts(since), state.membership)
             raise Broken(
                 Audit.CHECK_QUORUM,
@@ -151,7 +153,7 @@ class LeadershipAudit(NodeAudit):
         state = self.state
         change_index = self.auditor.logs[state.log.last].change_index
         if state.id not in state.membership.voters and state.known_commit_index >= change_index:
-            return
+            return  # Its own removal is committed.
         if state.has_resigned:
             return  # The check of the traces tells whether it had a reason.
         contacts = self._contacts(state.now - self.config.election_timeout_min_ns)
@@ -194,8 +196,7 @@ class LeadershipAudit(NodeAudit):
 
     def _log_end_a_timeout_ago(self) -> int:
         """Return where the log ended an election time-out ago, or else when the term began."""
-        ends, since = (
-            self._leadership.log_ends,
-            self.state.now - self.config.election_timeout_min_ns,
-        )
-        return next((index for at, index in reversed(ends) if at < since), ends[0][1])
+        ends = self._leadership.log_ends
+        since = self.state.now - self.config.election_timeout_min_ns
+        _, first_index = ends[0]
+        return next((index for at, index in reversed(ends) if at < since), first_index)

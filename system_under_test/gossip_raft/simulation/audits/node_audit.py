@@ -110,9 +110,8 @@ def is_majority(nodes: Iterable[str], membership: Membership) -> bool:
 def lacks_majority(nodes: Iterable[str], membership: Membership) -> str:
     """Return the words for too few ``nodes``: "only n0 of the voters n0, n1, n2"."""
     counted = ", ".join(sorted(set(nodes).intersection(membership.voters)))
-    return (
-        f"{f'only {counted}' if counted else 'none'} of the voters {', '.join(membership.voters)}"
-    )
+    who = f"only {counted}" if counted else "none"
+    return f"{who} of the voters {', '.join(membership.voters)}"
 
 
 def entry_at(position: Position) -> str:

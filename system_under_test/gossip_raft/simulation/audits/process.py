@@ -155,7 +155,8 @@ class ProcessAuditor:
 
     def after_ready(self, ready: Ready) -> None:
         messages = ready.messages
-        self._end_step([(it.target, it.request, it.body) for it in messages[self._sends_seen :]])
+        unseen = messages[self._sends_seen :]
+        self._end_step([(message.target, message.request, message.body) for message in unseen])
         self._host.on_ready(ready)
         if messages or ready.persist is not None:
             self._durability.on_ready(self._view, ready)
@@ -172,15 +173,20 @@ class ProcessAuditor:
                 self._gossip.check_version(message.gossip[0])
 
     def _end_step(self, sends: list[tuple[str, RequestId, Body]] | None = None) -> None:
+        """Audit what the step has changed and sent; by default, the sends are in the outbox."""
         view, state = self._view, self.node.state
         before = after = view.before
         if (fields := summarize(state)) != before:
             after = Summary(*fields)
             for on_change in self._on_change:
                 on_change(before, after)
-        for send in state.outbox.sends[self._sends_seen :] if sends is None else sends:
+
+        if sends is None:
+            sends = state.outbox.sends[self._sends_seen :]
+        for send in sends:
             for on_send in self._on_send:
                 on_send(*send)
+
         self._sends_seen = len(state.outbox.sends)
         self._events_seen = len(state.outbox.state_events)
         view.before, view.peers = after, state.peers

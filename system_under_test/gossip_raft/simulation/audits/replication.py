@@ -64,35 +64,11 @@ class ReplicationAudit(NodeAudit):
 
     def on_send(self, target: str, request: RequestId, body: Body) -> None:
         del request
-        log = self.state.log
         if type(body) is PulledEntries:
-            sent = f"sent {target} the entries after {entry_at(body.previous)}"
-            if log.find_position(body.previous.index) != body.previous:
-                raise Broken(Audit.PULLS, f"{sent}, although its own log has no such entry")
-            if log.entries_after(body.previous.index, len(body.entries)) != body.entries:
-                raise Broken(Audit.PULLS, f"{sent}, but its own log has other entries there")
-            is_known = body.commit.index <= self.state.known_commit_index
-            if not (is_known and self.auditor.is_committed(body.commit)):
-                claim = f"told {target} that {entry_at(body.commit)} is committed"
-                raise Broken(Audit.PULLS, f"{claim}, which it cannot know")
+            self._check_sent_entries(target, body)
         elif type(body) is SnapshotChunk:
-            asked, snapshot = self.view.body, self.state.snapshot
-            assert isinstance(asked, PullSnapshot), asked
-            if body.position not in (asked.position, snapshot and snapshot.position):
-                raise Broken(
-                    Audit.SNAPSHOTS,
-                    f"sent {target} a snapshot up to {entry_at(body.position)}, which is neither"
-                    " the one that was asked for nor its newest",
-                )
-            offset = asked.offset if body.position == asked.position else 0
-            image = self.auditor.snapshots[body.position].image
-            if (body.offset, body.chunk) != (offset, image[offset : offset + len(body.chunk)]):
-                raise Broken(
-                    Audit.SNAPSHOTS,
-                    f"sent {target} a chunk at offset {body.offset:,}, but {target} needs the bytes"
-                    f" of the snapshot from {offset:,} on",
-                )
-        elif type(body) is PullMismatch and body.last != log.last:
+            self._check_sent_chunk(target, body)
+        elif type(body) is PullMismatch and body.last != self.state.log.last:
             raise Broken(Audit.PULLS, f"told {target} that its log ends with {entry_at(body.last)}")
 
     def on_ready(self) -> None:
@@ -114,6 +90,42 @@ class ReplicationAudit(NodeAudit):
             self._check_sessions(entry)
         if entry.index % STATE_INTERVAL == 0:
             self._check_state()
+
+    # --- answers to pulls ----------------------------------------------------------------
+
+    def _check_sent_entries(self, target: str, body: PulledEntries) -> None:
+        log = self.state.log
+        sent = f"sent {target} the entries after {entry_at(body.previous)}"
+        if log.find_position(body.previous.index) != body.previous:
+            raise Broken(Audit.PULLS, f"{sent}, although its own log has no such entry")
+        if log.entries_after(body.previous.index, len(body.entries)) != body.entries:
+            raise Broken(Audit.PULLS, f"{sent}, but its own log has other entries there")
+
+        is_known = body.commit.index <= self.state.known_commit_index
+        if not (is_known and self.auditor.is_committed(body.commit)):
+            claim = f"told {target} that {entry_at(body.commit)} is committed"
+            raise Broken(Audit.PULLS, f"{claim}, which it cannot know")
+
+    def _check_sent_chunk(self, target: str, body: SnapshotChunk) -> None:
+        request, snapshot = self.view.body, self.state.snapshot
+        assert isinstance(request, PullSnapshot), request
+        newest = None if snapshot is None else snapshot.position
+        if body.position not in (request.position, newest):
+            raise Broken(
+                Audit.SNAPSHOTS,
+                f"sent {target} a snapshot up to {entry_at(body.position)}, which is neither"
+                " the one that was asked for nor its newest",
+            )
+
+        # Any snapshot other than the requested one must be sent from its beginning.
+        offset = request.offset if body.position == request.position else 0
+        image = self.auditor.snapshots[body.position].image
+        if (body.offset, body.chunk) != (offset, image[offset : offset + len(body.chunk)]):
+            raise Broken(
+                Audit.SNAPSHOTS,
+                f"sent {target} a chunk at offset {body.offset:,}, but {target} needs the bytes"
+                f" of the snapshot from {offset:,} on",
+            )
 
     # --- the log -------------------------------------------------------------------------
 
@@ -217,6 +229,7 @@ class ReplicationAudit(NodeAudit):
         }
         if durable.base.index + len(durable.log) >= position.index:
             holders.add(state.id)
+
         committed = f"committed {entry_at(position)} as the leader of term {state.term}"
         if position.term != state.term:
             raise Broken(Audit.COMMIT, f"{committed}, by counting the copies of an older entry")
@@ -226,6 +239,8 @@ class ReplicationAudit(NodeAudit):
                 f"{committed}, although {lacks_majority(holders, state.membership)} had reported it"
                 " as durable in that term",
             )
+
+        # The new commit point must extend what any leader has committed before.
         known = min(position.index, len(auditor.committed) - 1)
         if auditor.ancestor(position, known) != auditor.committed[known]:
             raise Broken(
@@ -262,10 +277,12 @@ class ReplicationAudit(NodeAudit):
                 Audit.SNAPSHOTS,
                 f"{has}, but has applied the entries up to {self.state.applied_index}",
             )
-        if snapshot.membership != (expected := auditor.logs[position].membership):
+        expected = auditor.logs[position].membership
+        if snapshot.membership != expected:
             problem = difference(expected, snapshot.membership, "membership")
             raise Broken(Audit.SNAPSHOTS, f"{has}, in which {problem}")
-        if snapshot != (first := auditor.snapshots.setdefault(position, snapshot)):
+        first = auditor.snapshots.setdefault(position, snapshot)
+        if snapshot != first:
             problem = difference(first, snapshot, "snapshot")
             raise Broken(Audit.SNAPSHOTS, f"{has} that differs from an earlier one: {problem}")
         self._check_state()
@@ -275,7 +292,10 @@ class ReplicationAudit(NodeAudit):
         sequences, machine = self.auditor.sequences, self.view.node.machine
         if (session := entry.session) is not None:
             sequences[session.client] = max(session.sequence, sequences.get(session.client, 0))
-        for client, sequence in sequences.items() if entry.index % STATE_INTERVAL == 0 else ():
+        if entry.index % STATE_INTERVAL != 0:
+            return
+
+        for client, sequence in sequences.items():
             answer = machine.cached_answer(client)
             if answer is None or answer.sequence != sequence:
                 raise Broken(
@@ -286,7 +306,8 @@ class ReplicationAudit(NodeAudit):
 
     def _check_state(self) -> None:
         index, contents = self.state.applied_index, self.view.node.machine.contents
-        if contents != (first := self.auditor.states.setdefault(index, contents)):
+        first = self.auditor.states.setdefault(index, contents)
+        if contents != first:
             raise Broken(
                 Audit.SAME_STATE,
                 f"has another state at index {index} than the first node that got there:"
@@ -355,7 +376,9 @@ class RecoveryAudit(NodeAudit):
         super().__init__(view)
         self._gossip = gossip
         self._informed: set[str] = set()
+        """The peers that have shown that they know the node's new incarnation."""
         self._target_index: int | None = None
+        """The commit index that the leader had announced when all peers knew it."""
 
     def on_message(self, message: Message) -> None:
         state = self.state

@@ -118,12 +118,14 @@ class RequestAudit(NodeAudit):
 
     def on_ready(self) -> None:
         state, config = self.state, self.config
-        for waiting in () if state.is_leader else self._waiting.values():
-            if type(waiting.message.body) is not TransferLeadership:
-                raise Broken(
-                    Audit.NO_REQUEST_WAITS,
-                    f"no longer leads, but has not answered {_name(waiting)}",
-                )
+        if not state.is_leader:
+            for waiting in self._waiting.values():
+                if type(waiting.message.body) is not TransferLeadership:
+                    raise Broken(
+                        Audit.NO_REQUEST_WAITS,
+                        f"no longer leads, but has not answered {_name(waiting)}",
+                    )
+
         # On a follower this harms nobody until it is elected again, which a short run seldom sees.
         if state.is_transferring and not self._is_transferring():
             raise Broken(Audit.REFUSALS, "would still refuse writes, although its transfer is over")
@@ -165,6 +167,7 @@ class RequestAudit(NodeAudit):
             case PutEntries() | AddServer() | RemoveServer(), Results():
                 self._check_results(waiting, answer)
             case PutEntries() | AddServer() | RemoveServer(), Unavailable() | NotLeader():
+                # A node may refuse a request only as it arrives, and without appending anything.
                 has_appended = self.state.log.last != self.view.before.last
                 if waiting.message is not self.view.message or has_appended:
                     raise Broken(
@@ -190,7 +193,7 @@ class RequestAudit(NodeAudit):
             )
 
     def _check_values(self, waiting: _Request, read: ReadKeys, values: Values) -> None:
-        state, leadership, membership = self.state, self._leadership, self.view.before.membership
+        state = self.state
         answered = f"answered a {read.consistency.value} read from {waiting.message.source}"
         own = Values(state.applied_index, read.consistency, self.view.node.machine.read(read.keys))
         if values != own:
@@ -198,6 +201,8 @@ class RequestAudit(NodeAudit):
             raise Broken(Audit.ANSWERS, f"{answered}, but not from its state: {problem}")
         if read.consistency is Consistency.LOCAL:
             return
+
+        # A lease read may be stale once a fault has hit a clock.
         is_lease = read.consistency is Consistency.LEASE
         if values.index < waiting.applied_index and (self.auditor.trusts_clocks or not is_lease):
             raise Broken(
@@ -205,41 +210,45 @@ class RequestAudit(NodeAudit):
                 f"{answered} as of index {values.index}, although a node had applied index"
                 f" {waiting.applied_index} when the read arrived",
             )
-        confirmers = leadership.confirmers(waiting.last_heartbeat)
-        problem = ""
-        if not state.is_leader:
-            problem = "it is not the leader"
-        elif state.term != waiting.term:
-            problem = f"the read had arrived in term {waiting.term}, before it was elected"
-        elif state.log.position_at(state.applied_index).term != state.term:
-            problem = "it has not yet applied an entry of its own term"
-        elif not is_majority(confirmers, membership):
-            problem = (
-                f"{lacks_majority(confirmers, membership)} had confirmed it since the read arrived"
-            )
-            if is_lease and not leadership.lease_problem(waiting.arrived_ns, membership):
-                problem = ""
-        if problem:
+        if problem := self._unconfirmed_reason(waiting, is_lease=is_lease):
             raise Broken(Audit.CONFIRMED_READS, f"{answered}, although {problem}")
+
+    def _unconfirmed_reason(self, waiting: _Request, *, is_lease: bool) -> str:
+        """Return why the node could not be sure that it led during the read; "" if it could."""
+        state, leadership, membership = self.state, self._leadership, self.view.before.membership
+        if not state.is_leader:
+            return "it is not the leader"
+        if state.term != waiting.term:
+            return f"the read had arrived in term {waiting.term}, before it was elected"
+        if state.log.position_at(state.applied_index).term != state.term:
+            return "it has not yet applied an entry of its own term"
+
+        confirmers = leadership.confirmers(waiting.last_heartbeat)
+        if is_majority(confirmers, membership):
+            return ""
+        if is_lease and not leadership.lease_problem(waiting.arrived_ns, membership):
+            return ""
+        return f"{lacks_majority(confirmers, membership)} had confirmed it since the read arrived"
 
     def _may_refuse(self, put: PutEntries) -> bool:
         state, config = self.state, self.config
         log, size_bytes = state.log, bytes_of_commands(put.commands)
+        has_expired = put.expires_in is not None and put.expires_in <= 0
+        if has_expired or size_bytes > config.request_bytes_max:
+            return True
+        if self._lacks_space() or self._is_transferring():
+            return True
+        if self._count(PutEntries) >= config.writes_waiting_max:
+            return True
+
+        # The limits on uncommitted entries do not apply to a write that would be the only one.
         uncommitted = log.entries_after(state.commit_index, len(log))
+        if not uncommitted:
+            return False
         commands = tuple(command for entry in uncommitted for command in entry.commands)
         return (
-            (put.expires_in is not None and put.expires_in <= 0)
-            or size_bytes > config.request_bytes_max
-            or self._lacks_space()
-            or self._is_transferring()
-            or self._count(PutEntries) >= config.writes_waiting_max
-            or (
-                bool(uncommitted)
-                and (
-                    log.bytes_after(state.commit_index) + size_bytes > config.uncommitted_bytes_max
-                    or count_operations(commands + put.commands) > config.uncommitted_operations_max
-                )
-            )
+            log.bytes_after(state.commit_index) + size_bytes > config.uncommitted_bytes_max
+            or count_operations(commands + put.commands) > config.uncommitted_operations_max
         )
 
     def _check_reason(self, waiting: _Request, refusal: Unavailable, *, is_justified: bool) -> None:

@@ -31,7 +31,7 @@ class Watch:
         self.suspicion = FailureDetector(self.state)
 
     def at(self, now: int, *alive: NodeId) -> list[tuple[NodeId, tuple[NodeId, ...]]]:
-        """Tick at time ``now``, with fresh news of the nodes in ``alive``.
+        """Tick at time ``now``, having just heard from the nodes in ``alive``.
 
         Return the probes to send, each as (suspected node, peers that are asked to probe it).
         """
