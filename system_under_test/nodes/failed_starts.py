@@ -16,6 +16,7 @@ RESTART_PAUSE_S: Final = 0.2
 """The pause before the next start, so that a node that exits at once does not hog a processor."""
 
 _PROBATION_MAX_S: Final = 5.0
+"""A node that is ready has stayed up after this long, however long its predecessor lived."""
 
 
 class FailedStarts:

@@ -1,4 +1,9 @@
-"""Find the nodes that lag after healing: they give no status, or have not applied all commits."""
+"""Find the nodes that lag after healing: they give no status, or have not applied all commits.
+
+Suppose that the leader reports commit index 90 when the faults are healed. That is the *target*. A
+member lags until both its commit index and its applied index have reached 90, however far the
+leader has got by then. A node whose role is "spare" holds no replica, and need not catch up.
+"""
 
 from __future__ import annotations
 
@@ -29,6 +34,7 @@ class LagTracker:
         self._positions: dict[str, dict[str, _Position]] = {name: {} for name in _FIELDS}
         self._highest = dict.fromkeys(_FIELDS, 0)
         self._targets: dict[str, int] = {}
+        """The highest value of each index at healing; empty before then."""
         self._polled: set[str] = set()
         self._polled_since_healing: set[str] = set()
         self._spare_since: dict[str, Nanos] = {}
@@ -44,6 +50,7 @@ class LagTracker:
                 for positions in self._positions.values():
                     positions.pop(poll.node, None)
             return
+
         self._spare_since.pop(poll.node, None)
         self._answered_ns[poll.node] = poll.answered
         for name, positions in self._positions.items():
@@ -57,12 +64,14 @@ class LagTracker:
 
     def indexes(self) -> dict[NodeId, int]:
         """Return the latest applied index of each node, or else its commit index."""
-        by_field = self._positions.values()
-        latest = {NodeId(node): it.value for field in by_field for node, it in field.items()}
+        latest: dict[NodeId, int] = {}
+        for positions in self._positions.values():  # The applied index comes last, and so wins.
+            for node, position in positions.items():
+                latest[NodeId(node)] = position.value
         return {node: index for node, index in latest.items() if node not in self._spare_since}
 
     def record_healing(self) -> None:
-        """Fix the goals.  Later entries do not count: followers may learn of them only later."""
+        """Set the targets.  Later entries do not count: followers may learn of them only later."""
         self._targets = dict(self._highest)
         self._polled_since_healing.clear()
         self._spare_since.clear()
@@ -72,16 +81,25 @@ class LagTracker:
 
         ``members`` maps the name of each to its ``Node.role``.
         """
-        return list({wait.node: wait for wait in self._waits(members, leader)}.values())
+        if not self._targets:
+            return []
+        waits = (*self._behind(members, leader), *self._silent(members))
+        return list({wait.node: wait for wait in waits}.values())  # Keep each node's last reason.
 
-    def _waits(self, members: Mapping[str, str], leader: str | None) -> Iterator[Wait]:
+    def _behind(self, members: Mapping[str, str], leader: str | None) -> Iterator[Wait]:
         target = 0
         for name, highest in self._targets.items():
-            positions = {node: it for node, it in self._positions[name].items() if node in members}
+            positions = {
+                node: position
+                for node, position in self._positions[name].items()
+                if node in members
+            }
             ahead = [positions[leader]] if leader in positions else positions.values()
             # A deposed leader may have had entries that are gone; other checkers cover that.  The
             # commit index comes first, and what was committed must be applied, too.
-            target = max(target, min(highest, max((it.value for it in ahead), default=0)))
+            still_held = max((position.value for position in ahead), default=0)
+            target = max(target, min(highest, still_held))
+
             for node, (value, since) in sorted(positions.items()):
                 if value < target:
                     reason = (
@@ -89,12 +107,15 @@ class LagTracker:
                         f" but the leader had reached {target} at healing"
                     )
                     yield Wait(node, (), reason, lags_since=since)
+
+    def _silent(self, members: Mapping[str, str]) -> Iterator[Wait]:
         # The nodes of some roles, such as routers, have no status at all.
         reporting_roles = {role for node, role in members.items() if node in self._polled}
-        for node, role in members.items() if self._targets else ():
+        for node, role in members.items():
             if role in reporting_roles and node not in self._polled:
                 yield Wait(node, (), "has never given a status", lags_since=Nanos(0))
-        for node, since in sorted(self._answered_ns.items()) if self._targets else ():
+
+        for node, since in sorted(self._answered_ns.items()):
             if node in members and node not in self._polled_since_healing:
                 reason = f"has given no status since {since / 1e9:.3f} s"
                 yield Wait(node, (), reason, lags_since=since)

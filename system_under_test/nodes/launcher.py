@@ -54,6 +54,15 @@ FAILURE_PREFIX: Final = f"{LOG_PREFIX} the launcher failed:"
 
 
 def main() -> None:
+    options = _parse_options()
+    try:
+        status = _run_program(options)
+    except Exception as error:  # noqa: BLE001  Whatever it is, it is not the program's doing.
+        sys.exit(f"{FAILURE_PREFIX} {options.command[0]}: {error}")
+    exit_with(status)
+
+
+def _parse_options() -> argparse.Namespace:
     parser = argparse.ArgumentParser()
     parser.add_argument("--listens", required=True)
     parser.add_argument("--directory", required=True)
@@ -65,34 +74,40 @@ def main() -> None:
     parser.add_argument("--pipes", type=int, nargs=2, default=())
     parser.add_argument("--sandboxed", action="store_true", help="the command is bubblewrap")
     parser.add_argument("--parent", type=int, required=True)
-    options = parser.parse_args()
+    return parser.parse_args()
+
+
+def _run_program(options: argparse.Namespace) -> int:
+    """Run the program to its end, and clean up; return its exit status, negative for a signal."""
+    harness_pidfd = pidfd_open(options.parent)
+    launcher_pid = os.getpid()
+    old_segments = _unused_shm_segments()
+    become_subreaper()
+    if options.supervisor is not None:
+        install_filter(options.supervisor, options.filter)
+    sandbox = _Sandbox() if options.sandboxed else None
+    if sandbox:
+        options.command[1:1] = sandbox.options
+
+    program_pid = os.fork()
+    if program_pid == 0:
+        _exec_program(options, launcher_pid)
     try:
-        harness_pidfd = pidfd_open(options.parent)
-        launcher_pid = os.getpid()
-        old_segments = _unused_shm_segments()
-        become_subreaper()
-        if options.supervisor is not None:
-            install_filter(options.supervisor, options.filter)
-        sandbox = _Sandbox() if options.sandboxed else None
-        options.command[1:1] = sandbox.options if sandbox else ()
-        if (program_pid := os.fork()) == 0:
-            _exec_program(options, launcher_pid)
-        try:
-            for pipe in options.pipes:  # They must end with the program.
-                os.close(pipe)
-            _watch(program_pid, harness_pidfd, options.listens)
-        finally:
-            status = _kill_and_reap(program_pid)
-        status = sandbox.program_status(status) if sandbox else status
-        if options.supervisor is not None:
-            send_final_call()
-        for segment, creator in _unused_shm_segments() - old_segments:
-            if creator == program_pid:
-                with contextlib.suppress(OSError):
-                    call_libc("shmctl", segment, IPC_RMID, 0)
-    except Exception as error:  # noqa: BLE001  Whatever it is, it is not the program's doing.
-        sys.exit(f"{FAILURE_PREFIX} {options.command[0]}: {error}")
-    exit_with(status)
+        for pipe in options.pipes:  # They must end with the program.
+            os.close(pipe)
+        _watch(program_pid, harness_pidfd, options.listens)
+    finally:
+        status = _kill_and_reap(program_pid)
+
+    if sandbox:
+        status = sandbox.program_status(status)
+    if options.supervisor is not None:
+        send_final_call()
+    for segment, creator in _unused_shm_segments() - old_segments:
+        if creator == program_pid:
+            with contextlib.suppress(OSError):
+                call_libc("shmctl", segment, IPC_RMID, 0)
+    return status
 
 
 class _Sandbox:

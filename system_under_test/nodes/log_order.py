@@ -51,14 +51,16 @@ class DisorderTracker:
         A method that returns the newest entry first goes wrong at the same position on every node.
         One that sorts indexes as text (1, 10, 11, 2) goes wrong at the same index.
         """
-        places = [
+        by_node = [
             ({position for position, _ in found}, {index for _, index in found})
             for found in self._found.values()
         ]
-        for disorder in next(iter(self._found.values()), {}).values():
-            if all(disorder.position in positions for positions, _ in places):
+        # A common disorder must be among those of any one node.
+        of_first_node = next(iter(self._found.values()), {})
+        for disorder in of_first_node.values():
+            if all(disorder.position in positions for positions, _ in by_node):
                 return disorder
-            if all(disorder.index in indexes for _, indexes in places):
+            if all(disorder.index in indexes for _, indexes in by_node):
                 return disorder
         return None
 

@@ -102,7 +102,7 @@ class AlarmScanner:
     def new_alarms(self) -> Iterator[Alarm]:
         """Yield the alarms in the lines that have been read, once per node and line.
 
-        This reads nothing, because a line that came after ``skip`` would lose its excuse.
+        This reads nothing, because it would then report lines that a later ``skip`` should discard.
         """
         for key in tuple(self._pending):
             self._reported.add(key)
@@ -115,5 +115,6 @@ class AlarmScanner:
                 # JSON that is cut short could not be decoded later.
                 text = line.text if len(line.text) <= LINE_MAX_CHARS else message
                 alarm = Alarm(node=line.node, line=text, pattern=pattern.pattern)
-                if (key := (line.node, normalize_line(message))) not in self._reported:
+                key = line.node, normalize_line(message)
+                if key not in self._reported:
                     self._pending.setdefault(key, alarm)

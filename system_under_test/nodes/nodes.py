@@ -240,12 +240,16 @@ class Nodes:
             hook.prepare(node)
 
     async def _command(self, node: Node) -> Command:
-        views = [replace(it, version=self[it.name].version) for it in self._view_of(node)]
+        views = [replace(view, version=self[view.name].version) for view in self._view_of(node)]
         command = await self.guarded.command(node, tuple(views))
+
+        # Two names may stand for one image, so commands are compared by the image's digest.
         commands = self._members[node.name].commands
         image = node.images.get(command.image or "")
-        commands[node.version] = latest = replace(command, image=image.digest) if image else command
-        if len(same := [version for version, it in commands.items() if it == latest]) > 1:
+        latest = replace(command, image=image.digest) if image else command
+        commands[node.version] = latest
+        same = [version for version, earlier in commands.items() if earlier == latest]
+        if len(same) > 1:
             self.guarded.report_user_error(
                 f"command() starts the same program for the versions {' and '.join(same)}, so an"
                 " upgrade would test nothing; make its arguments, env or image depend on"
@@ -257,9 +261,10 @@ class Nodes:
         """Note that the first start is over, and has succeeded."""
         self.is_set_up = True
         self.restart_timeout_min_s = restart_timeout_min_s
-        for member in (it for it in self._members.values() if it.is_in_image):
-            log = decode_log((member.node.directory / LOG_FILE).read_bytes())
-            member.harmless_errors = _read_only_errors(log.splitlines())
+        for member in self._members.values():
+            if member.is_in_image:
+                log = decode_log((member.node.directory / LOG_FILE).read_bytes())
+                member.harmless_errors = _read_only_errors(log.splitlines())
 
     async def run_setup(self) -> None:
         """Call ``System.setup``.  The nodes that keep exiting get their time anew afterwards.
@@ -293,7 +298,7 @@ class Nodes:
             # One more failure may be that of a start from before the others were ready.
             are_stuck = all(each.count >= before.get(node, 0) + 2 for node, each in failing.items())
             if is_setup_due and are_stuck and len(failing) < len(self._members):
-                return
+                return  # Other nodes are up, so the setup can run, and may be what these lack.
             for node, failed in failing.items():
                 if failed.has_stayed_up():
                     self._members[node].failed_starts = None
@@ -361,13 +366,13 @@ class Nodes:
 
     def crashed(self) -> Collection[NodeId]:
         """Return the nodes that have died by themselves, and have not been started since."""
-        return [NodeId(name) for name, it in self._members.items() if it.has_died]
+        return [NodeId(name) for name, member in self._members.items() if member.has_died]
 
     def starting(self) -> Collection[NodeId]:
         return [
             NodeId(name)
-            for name, it in self._members.items()
-            if it.start_task and not it.start_task.done()
+            for name, member in self._members.items()
+            if member.start_task and not member.start_task.done()
         ]
 
     def root_pids(self) -> dict[str, int]:
@@ -420,14 +425,16 @@ class Nodes:
 
     async def _not_started_reason(self, node: NodeId) -> str | None:
         """Return why ``node`` neither listens nor is ready: a standby may never listen."""
-        return await self._not_listening_reason(node) and await self.not_ready_reason(node)
+        if await self._not_listening_reason(node) is None:
+            return None
+        return await self.not_ready_reason(node)
 
     async def wait_for(
-        self, node: NodeId, probe: Callable[[NodeId], Awaitable[str | None]], timeout_s: float
+        self, node: NodeId, check: Callable[[NodeId], Awaitable[str | None]], timeout_s: float
     ) -> None:
-        """Wait for ``probe(node)`` to be ``None``; raise ``NotReady`` after ``timeout_s``."""
+        """Wait for ``check(node)`` to be ``None``; raise ``NotReady`` after ``timeout_s``."""
         expired = loop_deadline(timeout_s)
-        while (problem := await probe(node)) is not None:
+        while (problem := await check(node)) is not None:
             self.require_no_early_death()
             self.guarded.raise_user_error()
             if expired():
@@ -445,7 +452,8 @@ class Nodes:
         except OSError as error:
             if error.errno in OUT_OF_RESOURCES:  # This says nothing about the node.
                 raise
-            with on_host(host := self._host(node)):
+            host = self._host(node)
+            with on_host(host):
                 # On loopback any program may have this UDP port, so it cannot disprove a kill.
                 is_own = host is not None or node in self.root_pids()
                 if is_own and is_udp_bound(info.host, info.port()):
@@ -506,10 +514,12 @@ class Nodes:
         status = await member.process.terminate(timeout_s) or 0
         member.transition("end")
         await self._wait_for_port_closed(node)
+
         if status == -signal.SIGKILL:
             member.cut_short_version = member.node.version
             return f"{node} had not ended {timeout_s:g} s after SIGTERM, and was killed"
-        if (end := UnexpectedExit(node, status, member.process.last_log_lines())).is_crash:
+        end = UnexpectedExit(node, status, member.process.last_log_lines())
+        if end.is_crash:
             self._on_exit(end)
         return f"{node} {end.cause}" if status not in (0, -signal.SIGTERM) else None
 
@@ -579,10 +589,12 @@ class Nodes:
         Raises:
             ProcessFailed: A node does not start.
         """
-        if not (startable := [node for node in nodes if node not in self.start_blockers]):
+        startable = [node for node in nodes if node not in self.start_blockers]
+        if not startable:
             return
         self._bootstrap_after_outage()
         starts = [self._begin_start(node) for node in startable]
+
         # A node may not listen before the others run.  One that stays down is restarted by a later
         # step of the nemesis, which must therefore not wait for this one.
         is_degraded = not all(self.is_up(NodeId(name)) for name in self._members)
@@ -594,10 +606,12 @@ class Nodes:
                 asyncio.wait(starts, timeout=timeout_s, return_when=return_when)
             )
         finally:
-            for start in (start for start in starts if not start.done()):
-                start.add_done_callback(_report_error)
+            for start in starts:
+                if not start.done():
+                    start.add_done_callback(_report_error)
+
         # A start is cancelled if a crash point has killed its node meanwhile.
-        await asyncio.gather(*(it for it in starts if it.done() and not it.cancelled()))
+        await asyncio.gather(*(start for start in starts if start.done() and not start.cancelled()))
         if self.is_set_up and len(self._members) == 1 and not self._blocks_clients_until_ready:
             await self._wait_unless_skipped(self._await_recovery(*startable))
 
@@ -640,10 +654,12 @@ class Nodes:
             await wait_all(self._notify_stopped(NodeId(name)) for name in self._members)
             await self.guarded.bootstrap(self.all)
 
-        if self.is_set_up and overrides(self.guarded.system, "bootstrap"):
-            is_bootstrapping = self._bootstrap is not None and not self._bootstrap.done()
-            if not (is_bootstrapping or any(self.is_up(NodeId(name)) for name in self._members)):
-                self._bootstrap = asyncio.create_task(bootstrap())
+        if not (self.is_set_up and overrides(self.guarded.system, "bootstrap")):
+            return
+        if self._bootstrap is not None and not self._bootstrap.done():
+            return
+        if not any(self.is_up(NodeId(name)) for name in self._members):
+            self._bootstrap = asyncio.create_task(bootstrap())
 
     async def _start(self, node: NodeId) -> None:
         async def default_start() -> None:
@@ -692,6 +708,7 @@ class Nodes:
             return False
         if self._is_closing or node in self.start_blockers:
             return False
+
         lifetime_s = asyncio.get_running_loop().time() - member.launched_s
         failed = member.failed_starts or FailedStarts(failure, self._start_timeout_s())
         member.failed_starts = failed
@@ -751,6 +768,7 @@ class Nodes:
         await self._notify_stopped(name)
         command, member.first_command = member.first_command, None
         command = command or await self._command(node)
+
         # Before the hooks: a power loss could undo what is made after them.
         make_volumes(command, node.images, node.directory)
         assertions = node.assertions.add(node.directory, "node", node.user)
@@ -760,6 +778,7 @@ class Nodes:
         member.is_in_image = command.image is not None
         arguments = ["--sandboxed"] if member.is_in_image else []
         descriptors: list[int] = []
+
         async with AsyncExitStack() as launching:
             for hook in self._hooks:
                 extra = await launching.enter_async_context(hook.launching(name, process))
@@ -771,6 +790,7 @@ class Nodes:
             command = host_command(command, node.images, node.directory, writable)
             arguments += ["--command", json.dumps(command.argv)]
             arguments += ["--environment", json.dumps(command.env)]
+
             member.transition("launch")
             try:
                 with on_host(self._host(name)):
@@ -862,7 +882,8 @@ class Nodes:
 
     def _is_by_design(self, last_log_lines: Sequence[str]) -> bool:
         log_tail = "\n".join(last_log_lines)
-        return any(re.search(it, log_tail) for it in self.guarded.system.logs.restarts_after)
+        patterns = self.guarded.system.logs.restarts_after
+        return any(re.search(pattern, log_tail) for pattern in patterns)
 
     def require_no_early_death(self) -> None:
         """Raise ``ProcessFailed`` if a node has died, or given up starting, before the run."""
@@ -934,7 +955,7 @@ def _require_launched(node: str, lines: Sequence[str]) -> None:
     """Raise ``ProcessControlError`` if a node's last log lines blame its exit on our launcher."""
     for line in lines:
         if launcher.FAILURE_PREFIX in line:
-            details = (it for it in lines if it.startswith("bwrap: "))
+            details = (other for other in lines if other.startswith("bwrap: "))
             reason = "; ".join((line.partition(launcher.FAILURE_PREFIX)[2], *details))
             raise ProcessControlError(f"cannot run {node}:{reason}")
 

@@ -32,10 +32,9 @@ def parse_status(answer: object) -> Status:
     """Return the status that ``answer`` gives; raise ``InvalidPollAnswer`` if it is none."""
     if not isinstance(answer, Status):
         raise InvalidPollAnswer(f"{answer!r:.80}, not a hearsay.Status(term=..., role=...)")
-    term, commit_index, applied_index = (
-        None if (value := getattr(answer, name)) is None else _parse_int(name, value)
-        for name in ("term", "commit_index", "applied_index")
-    )
+    term = _parse_optional_int("term", answer.term)
+    commit_index = _parse_optional_int("commit_index", answer.commit_index)
+    applied_index = _parse_optional_int("applied_index", answer.applied_index)
     return Status(
         term=term,
         role=None if answer.role is None else _parse_role(answer.role),
@@ -63,10 +62,15 @@ def _parse_entry(raw: object) -> LogEntry:
             raise InvalidPollAnswer(f"the entry {raw!r:.80}, not (index, term, digest)")
 
 
+def _parse_optional_int(name: str, value: object) -> int | None:
+    return None if value is None else _parse_int(name, value)
+
+
 def _parse_int(name: str, value: object) -> int:
     if isinstance(value, bool) or not isinstance(value, Integral):
         raise InvalidPollAnswer(f"the {name} {value!r:.80}, not an int")
-    if not 0 <= (number := int(value)) < _INT64_LIMIT:
+    number = int(value)
+    if not 0 <= number < _INT64_LIMIT:
         raise InvalidPollAnswer(
             f"the {name} {number}, which is {'too large' if number > 0 else 'negative'}"
         )

@@ -46,7 +46,7 @@ _Statuses: TypeAlias = Generator[object, None, None] | AsyncGenerator[object, No
 
 INTERVAL_NS: Final = SECOND // 10
 FAST_INTERVAL_NS: Final = SECOND // 50
-"""The time between two polls of a node, usually and when a fault is about to strike."""
+"""The time between two polls of a node, usually and when a fault is about to begin."""
 
 LOG_INTERVAL_NS: Final = SECOND // 2
 LOG_BACKOFF_FACTOR: Final = 10
@@ -198,7 +198,8 @@ class Poller:
         for incarnation in self._active():
             incarnation.log_due_ns = 0
             for _ in range(3):
-                rounds.append(done := asyncio.Event())
+                done = asyncio.Event()
+                rounds.append(done)
                 incarnation.waiters.put_nowait(done)
         with suppress(TimeoutError):
             async with asyncio.timeout(CATCH_UP_TIMEOUT_S):
@@ -235,11 +236,8 @@ class Poller:
                 )
 
     def _active(self) -> list[_Incarnation]:
-        return [
-            incarnation
-            for node in self._tasks
-            if (incarnation := self._incarnations[node]).member.is_active
-        ]
+        polled = (self._incarnations[node] for node in self._tasks)
+        return [incarnation for incarnation in polled if incarnation.member.is_active]
 
     async def _poll_loop(self, incarnation: _Incarnation) -> None:
         done = asyncio.Event()
@@ -247,13 +245,13 @@ class Poller:
             if incarnation.member.is_active:
                 await self._poll_once(incarnation)
             done.set()
-            is_fault_near = (
-                abs(self._next_fault_ns() - self._now()) < INTERVAL_NS + FAST_INTERVAL_NS
-            )
+
+            # Wait for the next round, or until somebody wants one now.
+            fault_distance_ns = abs(self._next_fault_ns() - self._now())
+            is_fault_near = fault_distance_ns < INTERVAL_NS + FAST_INTERVAL_NS
+            interval_ns = FAST_INTERVAL_NS if is_fault_near else INTERVAL_NS
             with suppress(TimeoutError):
-                async with asyncio.timeout(
-                    (FAST_INTERVAL_NS if is_fault_near else INTERVAL_NS) / 1e9
-                ):
+                async with asyncio.timeout(interval_ns / 1e9):
                     done = await incarnation.waiters.get()
 
     async def _poll_once(self, incarnation: _Incarnation) -> None:
@@ -268,32 +266,39 @@ class Poller:
         node = incarnation.member.node.name
         sent_ns = self._now()
         incarnation.status = status = await self._query("status", incarnation.member, parse_status)
-        if status is not None:
-            now = self._now()
-            incarnation.leader_since_ns = (
-                (incarnation.leader_since_ns or now) if status.role == LEADER else None
-            )
-            if status.role:
-                self.roles_seen.add(status.role)
-            self._suspects.record_status(node, status)
-            poll = StatusPoll(
-                node=node,
-                incarnation=incarnation.number,
-                requested=sent_ns,
-                answered=now,
-                status=status,
-            )
-            self.lag.record(poll)
-            self._on_poll(poll)
+        if status is None:
+            return
+
+        now = self._now()
+        if status.role != LEADER:
+            incarnation.leader_since_ns = None
+        elif not incarnation.leader_since_ns:
+            incarnation.leader_since_ns = now
+        if status.role:
+            self.roles_seen.add(status.role)
+
+        self._suspects.record_status(node, status)
+        poll = StatusPoll(
+            node=node,
+            incarnation=incarnation.number,
+            requested=sent_ns,
+            answered=now,
+            status=status,
+        )
+        self.lag.record(poll)
+        self._on_poll(poll)
 
     async def _poll_log(self, incarnation: _Incarnation) -> None:
         node = incarnation.member.node.name
         sent_ns = self._now()
         log = await self._query("log", incarnation.member, parse_log)
         now = self._now()
+
+        # Read the log once more just before the next fault, if the backoff is over by then.
         backoff_ns = LOG_BACKOFF_FACTOR * (now - sent_ns)
         incarnation.log_due_ns = now + max(LOG_INTERVAL_NS, backoff_ns)
-        if now + backoff_ns < (latest_ns := self._next_fault_ns() - INTERVAL_NS):
+        latest_ns = self._next_fault_ns() - INTERVAL_NS
+        if now + backoff_ns < latest_ns:
             incarnation.log_due_ns = min(incarnation.log_due_ns, latest_ns)
         if log is None:
             return
@@ -356,6 +361,8 @@ class Poller:
         else:
             self._no_answer_reasons.pop(name, None)
             return answer
+
+        # The method seems to have a bug. But a node that is dying may have broken off its answer.
         await pause(EXIT_GRACE_S)
         if member.running:
             self._guarded.report_fatal_user_error(problem)
@@ -378,7 +385,8 @@ class Poller:
                 call.cancel()
         if not call.done():
             return None
-        if isinstance(answer := call.result(), UserException):
+        answer = call.result()
+        if isinstance(answer, UserException):
             raise answer
         if answer is None:
             self._record_no_answer(name, "it returned None")
@@ -425,7 +433,8 @@ class Poller:
                 is_sync = isinstance(statuses, Generator)
                 await self._guarded.run(getattr(statuses, "close" if is_sync else "aclose"))
 
-        self._closing.add(task := spawn(close()))
+        task = spawn(close())
+        self._closing.add(task)
         task.add_done_callback(self._closing.discard)
 
     def _record_no_answer(self, name: str, reason: str) -> None:

@@ -144,6 +144,7 @@ class GuardedClient(OperationClient):
             self._is_call_sent = False
             self._in_flight = spawn(self._connect_and_send(call, done))
             return
+
         self._is_call_sent = True
         prefixed = with_prefix(call, self._node.prefix) if self._node.prefix else call
         self._system.sent_kinds.record(call)
@@ -366,6 +367,7 @@ def _to_outcome(answer: object, call: Call, shapes: Answers, sent: SentKinds) ->
         if isinstance(answer, Failed | Indeterminate) and isinstance(answer.reason, str):
             return replace(answer, reason=error_line(answer.reason))
         raise TypeError(f"{answer!r} is not Ok(...), Failed(...) or Indeterminate(...)")
+
     outcome = freeze_outcome(answer)
     is_plain = PLAIN_TYPES.issuperset(map(type, outcome.values))
     if not is_plain and (intended := intended_answer(shapes, call, outcome, sent)):
@@ -377,7 +379,16 @@ def _to_outcome(answer: object, call: Call, shapes: Answers, sent: SentKinds) ->
     if is_plain:
         return outcome
     if isinstance(call, GenerateId) or not isinstance(call, StockCall):
-        return outcome
+        return outcome  # Any value may be an identifier, or the answer to a user's own call.
+    return _with_usual_values(outcome, answer, call, sent)
+
+
+def _with_usual_values(outcome: Ok, answer: Ok, call: Call, sent: SentKinds) -> Ok:
+    """Return ``outcome`` with tuples for its sets; ``answer`` is the original, for messages.
+
+    Raises:
+        TypeError: It has a kind of value that no call has sent.
+    """
     if (
         isinstance(call, CompareAndSet)
         and isinstance(outcome.values[0], bool)
@@ -387,6 +398,7 @@ def _to_outcome(answer: object, call: Call, shapes: Answers, sent: SentKinds) ->
             f"{answer!r} is not a valid answer to a compare-and-set. If your system answers only"
             " yes or no, return Ok(call.expected) for yes, and Failed(...) for no"
         )
+
     answers: tuple[Any, ...] = outcome.values
     # Unless sets are the values, a set lists the elements of a stock object, as a tuple does.
     values = tuple(

@@ -44,8 +44,12 @@ def generator_of(workload: Workload, argument: object, *, is_final: bool = False
     if is_stock(workload):
         generator = make(argument)
         return generator
-    is_inherited = getattr(make, "__func__", None) in (Workload.generator, Workload.final_generator)
-    method = (workload.final_calls if is_final else workload.calls) if is_inherited else make
+
+    # Errors must name the method that the user wrote. The inherited ``generator`` only wraps
+    # ``calls``, and ``final_generator`` wraps ``final_calls``.
+    method = make
+    if getattr(make, "__func__", None) in (Workload.generator, Workload.final_generator):
+        method = workload.final_calls if is_final else workload.calls
     guard = _GuardedGenerator(f"the workload {workload.name}", method, WatchdogThread(), Calls(()))
     return guard.wrap(guard.call_user_code(make, argument))
 
@@ -63,7 +67,8 @@ def final_calls_of(workload: Workload) -> Sequence[Call]:
 
 def _checked(call: Call) -> Call:
     """Return ``call`` frozen.  Raises UnsupportedValue, also if it lacks ``read_only``."""
-    kind = type(call := freeze_call(call))
+    call = freeze_call(call)
+    kind = type(call)
     is_declared = hasattr(kind, "read_only") or "read_only" in fields_of(call)
     if not (isinstance(call, Struct) or (is_declared and type(call.read_only) is bool)):
         raise UnsupportedValue(
@@ -101,7 +106,7 @@ class _GuardedGenerator:
                 )
 
     def update(self, completion: Completion) -> Generator:
-        # That generator runs no code of the user, which spares two switches of threads.
+        # That generator runs no code of the user, which saves two switches of threads.
         if isinstance(self.inner, Cautious) and isinstance(self.inner.inner, Calls):
             return self.wrap(self.inner.update(completion))
         return self.wrap(self.call_user_code(self.inner.update, completion))

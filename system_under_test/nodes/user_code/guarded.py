@@ -162,6 +162,24 @@ class GuardedSystem:
             method, *node_arguments(method, node, nodes), timeout_s=COMMAND_TIMEOUT_S
         )
         command = result if isinstance(result, Command) else Command(result)
+        self._check_command(command)
+
+        command = command.with_sources(node.system_directory, node.directory)
+        argv: Sequence[Any] = command.argv
+        if argv and all(isinstance(argument, list | tuple) and argument for argument in argv):
+            # The node is several programs. A shell starts the others in the background, and then
+            # becomes the first, so that the node lives as long as that one.
+            command = replace(command, entrypoint=False)
+            first, *others = (shlex.join(map(str, program)) for program in argv)
+            argv = ["sh", "-c", " & ".join((*others, f"exec {first}"))]
+
+        words = [str(argument) for argument in argv]
+        self._require_local(words)
+        env = {str(name): str(value) for name, value in command.env.items()}
+        return replace(command, argv=words, env=env)
+
+    def _check_command(self, command: Command) -> None:
+        """Raise ``UserCodeFailed`` if what ``System.command`` has returned is malformed."""
         argv: Any = command.argv
         env: Any = command.env
         if isinstance(argv, str) or not isinstance(argv, Sequence) or not (argv or command.image):
@@ -179,18 +197,6 @@ class GuardedSystem:
             raise UserCodeFailed(
                 "error in your code: an image runs as its own user; remove System.user"
             )
-        command = command.with_sources(node.system_directory, node.directory)
-        argv, env = command.argv, command.env
-        if argv and all(isinstance(argument, list | tuple) and argument for argument in argv):
-            command = replace(command, entrypoint=False)
-            first, *others = (shlex.join(map(str, program)) for program in argv)
-            argv = ["sh", "-c", " & ".join((*others, f"exec {first}"))]
-        self._require_local(list(map(str, argv)))
-        return replace(
-            command,
-            argv=[str(argument) for argument in argv],
-            env={str(k): str(v) for k, v in env.items()},
-        )
 
     def _require_local(self, argv: Sequence[str]) -> None:
         """Refuse a command whose server Hearsay could not end, unless the system ends it."""
@@ -382,6 +388,7 @@ class GuardedSystem:
         if self.system.clients.never_blocks:
             with on_host(host):
                 return await run_inline(function, *arguments)
+
         results: asyncio.Queue[object] = asyncio.Queue()
         job = Job(function, arguments, host, lambda answer, _: results.put_nowait(answer))
         worker = thread or UserThread()
@@ -405,7 +412,8 @@ class GuardedSystem:
 
         ``user_error`` is the error message if a bug in that code made the call raise an exception.
         """
-        self.has_answered |= isinstance(outcome, Ok)
+        if isinstance(outcome, Ok):
+            self.has_answered = True
         self._broken_client.record_end(function, user_error)
         if user_error is not None:
             self.report_crashes(self._broken_client.problem())

@@ -74,9 +74,8 @@ def _shell_commands(arguments: Sequence[str]) -> Iterator[list[str]]:
         if re.fullmatch(r"-[a-z]*c[a-z]*", option):
             code, *parameters = arguments[index + 1 :]
             code = code.partition("<<")[0].replace("\\\n", "")
-            for command in _SIMPLE_COMMAND.findall(
-                code.replace('"$@"', shlex.join(parameters[1:]))
-            ):
+            code = code.replace('"$@"', shlex.join(parameters[1:]))  # The first parameter is $0.
+            for command in _SIMPLE_COMMAND.findall(code):
                 with suppress(ValueError):  # Unbalanced quotes are for the shell to report.
                     yield shlex.split(command, comments=True)
             return

@@ -194,7 +194,9 @@ class UserLoop:
             answer = job.function(*job.arguments)
         except BaseException as error:  # noqa: BLE001  Not even SystemExit may end the run.
             answer = wrap_exception(error, job.function)
+
         if hasattr(type(answer), "__await__"):
+            # A plain function has returned an awaitable, so the job goes on in the event loop.
             job.function = _await_result
             job.arguments = (answer,)
             if job.is_cancelled:
@@ -204,7 +206,7 @@ class UserLoop:
                 self._jobs.wake()
         else:
             self._answers.put(job, answer, monotonic_ns())
-            # Else the last of the batch, or the chain's timer, fetches all answers.
+            # While calls are waiting, the last of them or the chain's timer fetches all answers.
             if not waiting:
                 self._answers.wake()
 

@@ -43,7 +43,9 @@ class SentKinds:
     def record(self, call: Call) -> None:
         for sent in sent_value_kinds(call):
             self._flags[_FLAG_INDEXES[sent]] = 1
-        if isinstance(call, Struct):  # Most calls have only a key like "k1", and integers.
+
+        # This runs for every call. Most have only integers and a key like "k1", and return here.
+        if isinstance(call, Struct):
             for part in astuple(call):
                 if type(part) not in PLAIN_TYPES and (type(part) is not str or part.isdecimal()):
                     break
