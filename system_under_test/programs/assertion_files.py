@@ -64,15 +64,16 @@ class AssertionFiles:
     def new_violations(self) -> list[tuple[NodeId, Assertion]]:
         """Return the violations since the last call; raise ``EnvironmentFailure`` if that fails."""
         idle, self._idle = self._idle, self._released.copy()
-        return [
-            (
-                node,
-                structs.replace(assertion, program=program, context=self._contexts.get(path, ())),
-            )
-            for path, (node, program, follower) in self._files.copy().items()
-            if path not in idle and path not in self._running_tests
-            for assertion in follower.new_violations()
-        ]
+        violations = []
+        for path, (node, program, follower) in self._files.copy().items():
+            if path in idle or path in self._running_tests:
+                continue
+            for assertion in follower.new_violations():
+                context = self._contexts.get(path, ())
+                violations.append(
+                    (node, structs.replace(assertion, program=program, context=context))
+                )
+        return violations
 
     def close(self) -> None:
         """Delete the files that stayed empty; the others can still be read."""
@@ -89,7 +90,8 @@ def count_true_assertions(path: Path) -> int:
         ValueError: A line is malformed.
     """
     with wrap_os_errors(path), suppress(FileNotFoundError), path.open("rb") as file:
-        return sum(it.is_true for it in map(parse_assertion, file) if it is not None)
+        assertions = map(parse_assertion, file)
+        return sum(assertion is not None and assertion.is_true for assertion in assertions)
     return 0
 
 

@@ -45,7 +45,8 @@ def is_ready(line: bytes) -> bool:
 def encode_call(call_id: int, call: Call, client: int | None = None) -> bytes:
     """Return the line for ``call``, with its newline.  A shared program also gets ``client``."""
     head = b'{"id":%d,' % call_id + (b"" if client is None else b'"client":%d,' % client)
-    return b"%b%b\n" % (head, msgspec.json.encode(to_json(call))[1:])
+    fields = msgspec.json.encode(to_json(call))[1:]  # ``head`` has the opening brace.
+    return b"%b%b\n" % (head, fields)
 
 
 def decode_answer(line: bytes) -> tuple[int, Outcome]:

@@ -73,6 +73,7 @@ class Command:
             option, equals, value = str(word).partition("=")
             if equals and option.startswith("-"):
                 return f"{option}={locate(value)}"
+
             # Unlike the methods of Path, these functions never raise, whatever the word is.
             file = system_directory / word
             is_own = os.path.lexists(node_directory / word)
@@ -84,7 +85,8 @@ class Command:
             return str(file) if is_program or file.suffix in SOURCE_SUFFIXES else word
 
         if self.image is not None:  # Its arguments and variables are paths in the image.
-            return replace(self, volumes={path: locate(it) for path, it in self.volumes.items()})
+            volumes = {path: locate(source) for path, source in self.volumes.items()}
+            return replace(self, volumes=volumes)
         env = {name: locate(value) for name, value in self.env.items()}
         return replace(self, argv=[locate(word) for word in self.argv], env=env)
 

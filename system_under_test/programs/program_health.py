@@ -57,19 +57,24 @@ class ProgramHealth:
 
     def record_answer(self, outcome: Outcome, now_ns: int) -> None:
         """Record an answer, even if it came too late for its call."""
-        is_ok = isinstance(outcome, Ok)
-        self._has_served |= is_ok
-        self._failing_since_ns = FOREVER if is_ok else min(self._failing_since_ns, now_ns)
         self._overdue_since_ns = FOREVER
-        is_unknown = isinstance(outcome, Indeterminate)
-        self._unknown_in_a_row = self._unknown_in_a_row + 1 if is_unknown else 0
+        if isinstance(outcome, Ok):
+            self._has_served = True
+            self._failing_since_ns = FOREVER
+        else:
+            self._failing_since_ns = min(self._failing_since_ns, now_ns)
+
+        if isinstance(outcome, Indeterminate):
+            self._unknown_in_a_row += 1
+        else:
+            self._unknown_in_a_row = 0
 
     def replace_at_ns(self) -> int:
         """Return when to give up on the program if nothing changes; ``FOREVER`` or later: never."""
         cold_ns, warm_ns = self._timeouts
         latest_ns = self._failing_since_ns + (warm_ns if self._has_served else cold_ns)
-        # The quicker rules spare a program that has never served, so that an outage or a slow
-        # first call cannot cause one restart after the other.
+        # The quicker rules do not apply to a program that has never served, so that an outage or a
+        # slow first call cannot cause one restart after the other.
         if self._is_shared or not self._has_served:
             return latest_ns
         if self._unknown_in_a_row >= UNKNOWN_IN_A_ROW_MAX:

@@ -81,6 +81,7 @@ class RunningProgram:
         self._unanswered: dict[int, asyncio.Future[Answer | None]] = {}
         """A call that has timed out stays here, cancelled, so that its late answer is no error."""
         self._need_not_wait = asyncio.Event()
+        """Set while the program can take a call, and once it has ended."""
         self.reader: Final = asyncio.create_task(self._read_until_end())
 
     @property
@@ -188,7 +189,7 @@ class RunningProgram:
 class ProgramPool:
     """The client programs of one run, which all live in one event loop.
 
-    Laws:
+    Guarantees:
 
     1.  A program that is not shared has one client at a time, and gets no call while it owes an
         answer.  So clients never queue behind each other.
@@ -208,7 +209,7 @@ class ProgramPool:
     @property
     def has_answer(self) -> bool:
         """Return whether any program has answered a call, in whatever way."""
-        return self._had_answer or any(it.silence is None for it in self._programs)
+        return self._had_answer or any(program.silence is None for program in self._programs)
 
     def take(
         self, spec: ProgramSpec, spawn: Callable[[], PipedProcess]
@@ -222,12 +223,18 @@ class ProgramPool:
         """
         self._forget_ended()
         usable = [
-            it for it in self._programs if it.spec == spec and (spec.is_shared or not it.clients)
+            program
+            for program in self._programs
+            if program.spec == spec and (spec.is_shared or not program.clients)
         ]
         for program in usable:
             program.stop_if_hopeless()
-        alive = [it for it in usable if not it.has_ended]
-        program = max(alive, key=lambda it: it.is_available) if alive else self._start(spec, spawn)
+
+        alive = [program for program in usable if not program.has_ended]
+        if alive:
+            program = max(alive, key=lambda candidate: candidate.is_available)
+        else:
+            program = self._start(spec, spawn)
         program.clients += 1
         return program, not alive
 
@@ -247,7 +254,7 @@ class ProgramPool:
             if program.error is not None:
                 raise program.error
         self._had_answer = self.has_answer
-        self._programs = [it for it in self._programs if not it.reader.done()]
+        self._programs = [program for program in self._programs if not program.reader.done()]
 
     def _start(self, spec: ProgramSpec, spawn: Callable[[], PipedProcess]) -> RunningProgram:
         # Commands may differ from client to client, and programs that none can use would pile up.

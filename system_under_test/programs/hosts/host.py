@@ -102,7 +102,8 @@ class HostLoop(asyncio.SelectorEventLoop):
 
     def call_soon(self, callback: Any, *args: Any, context: Context | None = None) -> Any:  # type: ignore[override]
         # Every step of a task goes through this method, with the task's context.
-        if (_CURRENT_HOST.get() if context is None else context.get(_CURRENT_HOST)) is not None:
+        host = _CURRENT_HOST.get() if context is None else context.get(_CURRENT_HOST)
+        if host is not None:
             callback = partial(_call_on_host, callback)
         return super().call_soon(callback, *args, context=context)
 
@@ -122,5 +123,6 @@ def _call_on_host(callback: Callable[..., object], *arguments: object) -> None:
 
 
 def _enter_current_host() -> None:
-    if (host := _CURRENT_HOST.get()) is not None and host is not getattr(_THREAD, "host", None):
+    host = _CURRENT_HOST.get()
+    if host is not None and host is not getattr(_THREAD, "host", None):
         host.enter()

@@ -47,6 +47,7 @@ _NAMESPACES: Final = (
     | linux.CLONE_NEWIPC
 )
 _PR_SET_DUMPABLE: Final = 4
+# The worker sends pairs (kind, content): any number of events, and then a result or an error.
 _EVENT, _RESULT, _ERROR = range(3)
 _IS_WORKER: Final = threading.Event()
 
@@ -90,11 +91,14 @@ def _fork_and_wait(work: Callable[[Notify], T], on_event: Notify) -> T:
             if last is None:
                 os.kill(child, signal.SIGKILL)
             code = os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
+
     if last is not None:
         kind, content = last
         if kind == _ERROR:
             raise content
         return cast("T", content)
+
+    # The worker died without an answer. ``_reap_until`` has turned its signal into an exit code.
     status = linux.SIGNAL_EXIT_BASE - code if code > linux.SIGNAL_EXIT_BASE else code
     if -status in forwarded:  # It was meant for this process, and would have ended it.
         signal.raise_signal(-status)
@@ -124,7 +128,7 @@ def _forwarding_signals(worker: Connection) -> Iterator[set[int]]:
 def handling_signals(handle: Callable[[int], object]) -> Iterator[None]:
     """Let SIGINT and SIGTERM call ``handle`` with their number, if this is the main thread."""
     numbers = _SIGNALS if threading.current_thread() is threading.main_thread() else ()
-    before = {it: signal.signal(it, lambda signum, _: handle(signum)) for it in numbers}
+    before = {number: signal.signal(number, lambda signum, _: handle(signum)) for number in numbers}
     try:
         yield
     finally:
@@ -201,9 +205,11 @@ def _init_main(parent_pidfd: int, work: Callable[[Notify], object], caller: Conn
 
 def _reap_until(child: int) -> int:
     """Collect every process that ends, until it is ``child``; return its exit code."""
-    while (ended := os.wait())[0] != child:
-        pass
-    code = os.waitstatus_to_exitcode(ended[1])
+    while True:
+        pid, wait_status = os.wait()
+        if pid == child:
+            break
+    code = os.waitstatus_to_exitcode(wait_status)
     return code if code >= 0 else linux.SIGNAL_EXIT_BASE - code
 
 

@@ -94,8 +94,11 @@ def divert_loopback(name: str, ports: Iterable[range]) -> None:
     source = _attribute(_RTA_PREFSRC, socket.inet_aton("127.0.0.1"))
     route = _route(_RT_TABLE_DIVERTED, name, "127.0.0.0", 8) + source
     _request(_RTM_NEWROUTE, route, _NLM_F_CREATE_EXCL)
+
     outgoing = _rule(_RT_TABLE_DIVERTED, priority=1) + _attribute(_FRA_IIFNAME, b"lo\0")
-    selectors = [_attribute(_FRA_DPORT_RANGE, struct.pack("=HH", it[0], it[-1])) for it in ports]
+    selectors = [
+        _attribute(_FRA_DPORT_RANGE, struct.pack("=HH", span[0], span[-1])) for span in ports
+    ]
     for selector in (*selectors, _attribute(_FRA_IP_PROTO, bytes([socket.IPPROTO_ICMP]))):
         _request(_RTM_NEWRULE, outgoing + selector, _NLM_F_CREATE_EXCL)
     # The table of local addresses comes first by default, and would keep these packets here.

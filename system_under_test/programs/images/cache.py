@@ -133,6 +133,7 @@ def _require_native(source: str, config: bytes) -> None:
 def _unpack(reference: str, config: bytes, folder: Path, progress: Progress) -> None:
     """Make ``folder``, which appears only when it is complete."""
     stage = f"unpacking {reference}"
+    # skopeo copies each layer, and umoci then unpacks each.
     steps = 2 * len(msgspec.json.decode(config)["rootfs"]["diff_ids"] or ()) + 1
     begun = count(1)
 
@@ -148,6 +149,7 @@ def _unpack(reference: str, config: bytes, folder: Path, progress: Progress) -> 
             return
         for abandoned in folder.parent.glob(f"{folder.name}-*"):
             remove_tree(abandoned)
+
         with TemporaryDirectory(prefix=f"{folder.name}-", dir=folder.parent) as work:
             layout, made = f"{work}/layout:image", Path(work, "image")
             made.mkdir(0o700)  # Other users must not run its set-user-ID programs.
@@ -160,6 +162,7 @@ def _unpack(reference: str, config: bytes, folder: Path, progress: Progress) -> 
             _run("skopeo", "--tmpdir", work, *copy, reference, f"oci:{layout}", on_line=on_line)
             if _config_of(reference) != config:
                 raise _ToolFailed("it changed while it was read")
+
             image, root = ("--rootless", "--image", layout), made / "root"
             _run("umoci", "--log=info", "raw", "unpack", *image, root, on_line=on_line)
             _run("umoci", "raw", "runtime-config", *image, "--rootfs", root, made / "runtime.json")
@@ -221,6 +224,7 @@ def _run(*command: str | Path, on_line: Callable[[str], None] | None = None) -> 
                 if on_line:
                     on_line(line)
         if tool.returncode:
+            # Strip the tool's log format, such as: time="..." level=fatal msg="the message"
             message = re.sub(r'^time=.* msg="(.*)"$|^\W+', r"\1", last_line).replace('\\"', '"')
             raise _ToolFailed(f"{command[0]}: {message}")
         output.seek(0)

@@ -70,11 +70,16 @@ def host_command(
     if command.image is None:
         return command
     image = _find_image(command.image, images)
-    argv = [*(image.entrypoint if command.entrypoint else ()), *(command.argv or image.arguments)]
+    entrypoint = image.entrypoint if command.entrypoint else ()
+    argv = [*entrypoint, *(command.argv or image.arguments)]
     if not argv:
         raise BadOption("--system", f"the image {command.image} names no program; give Command one")
+
+    # Map each path in the image to the option of bubblewrap that mounts something there.
     parent = image.resolve(directory.parent)
-    mounts: dict[Path, tuple[object, ...]] = {image.resolve(k): v for k, v in _FROM_HOST.items()}
+    mounts: dict[Path, tuple[object, ...]] = {
+        image.resolve(path): option for path, option in _FROM_HOST.items()
+    }
     binds = make_volumes(command, images, directory)
     binds |= {parent / path.name: path for path in (directory, *files)}
     for target, source in binds.items():
@@ -85,6 +90,7 @@ def host_command(
     with wrap_os_errors(directory):
         for file in files:
             file.touch()
+
     with wrap_os_errors(Path(image.root)):
         options = [*_show_image(image, TOP, mounts)]
     for target in sorted(mounts):
@@ -104,17 +110,9 @@ def make_volumes(
         return {}
     image = _find_image(command.image, images)
     named = {image.resolve(path): directory / source for path, source in command.volumes.items()}
-    # Many images keep their data in the working directory, and declare no volume for that.
-    working = [image.working_directory] if image.is_empty(image.working_directory) else []
-    kept = set(map(image.resolve, (*image.volumes, *working)))
-    # As in a new container, an upgrade keeps the volumes, but /tmp and /run are the new image's.
-    digest = image.digest.partition(":")[2][:12]
-    implied = {
-        target: directory.joinpath("volumes", *target.parts[1:], "" if target in kept else digest)
-        for target in (*map(image.resolve, _SCRATCH), *sorted(kept))
-        if not any(map(target.is_relative_to, named))
-    }
+    implied = _implied_volumes(image, directory, named)
     volumes = named | implied
+
     with wrap_os_errors(directory):
         directory.mkdir(exist_ok=True)
         for target, source in sorted([*volumes.items(), (image.resolve(directory), directory)]):
@@ -131,6 +129,24 @@ def make_volumes(
                 (point if source.is_dir() else point.parent).mkdir(parents=True, exist_ok=True)
                 if not point.exists():
                     point.touch()
+    return volumes
+
+
+def _implied_volumes(image: Image, directory: Path, named: Collection[Path]) -> dict[Path, Path]:
+    """Return the volumes that the image needs to write to, unless a ``named`` one covers them."""
+    kept = set(map(image.resolve, image.volumes))
+    # Many images keep their data in the working directory, and declare no volume for that.
+    if image.is_empty(image.working_directory):
+        kept.add(image.resolve(image.working_directory))
+
+    # As in a new container, an upgrade keeps the volumes, but /tmp and /run are the new image's.
+    digest = image.digest.partition(":")[2][:12]
+    volumes = {}
+    for target in (*map(image.resolve, _SCRATCH), *sorted(kept)):
+        if any(map(target.is_relative_to, named)):
+            continue
+        source = directory.joinpath("volumes", *target.parts[1:])
+        volumes[target] = source if target in kept else source / digest
     return volumes
 
 
@@ -174,7 +190,8 @@ def _show_image(image: Image, folder: Path, targets: Collection[Path]) -> Iterat
     """
     missing = [target for target in targets if not image.on_host(target).exists()]
     for entry in sorted(image.on_host(folder).iterdir()):
-        if (path := folder / entry.name) in targets:
+        path = folder / entry.name
+        if path in targets:
             continue
         if entry.is_symlink():
             yield from ("--symlink", entry.readlink(), path)

@@ -175,12 +175,14 @@ class ChildProcess:
                 start_new_session=True,
                 env={"GRPC_VERBOSITY": "ERROR", **os.environ},
             )
+
         self._process, self._pid = process, process.pid
         self._has_reported.clear()
         self._kill_reason = ""
         self._stopped = ()
         self._is_ready = self._expects_exit = False
         self._exit_watcher = spawn(self._watch_exit(process))
+
         try:
             self._on_start()
             while "ready" not in (message := await self._next_line(process)):
@@ -289,6 +291,7 @@ class ChildProcess:
         tree.send_signal(stopped, signal.SIGCONT)
 
     async def _next_line(self, process: asyncio.subprocess.Process) -> dict[str, Any]:
+        """Return the next JSON line of the process; raise ``ProcessFailed`` if none comes."""
         line = None
         while line is None:
             self._has_paused = self.paused
@@ -301,7 +304,8 @@ class ChildProcess:
                     failure = NotReady(problem, self.last_log_lines())
                     failure.ports = frozenset(listening_ports(process.pid))
                     raise failure from error
-        if not line:
+
+        if not line:  # The process has closed its stdout.
             status = await process.wait()
             if self._kill_reason:
                 raise self._error(self._kill_reason)
@@ -312,7 +316,8 @@ class ChildProcess:
 
     async def _read_line(self, process: asyncio.subprocess.Process) -> bytes:
         assert process.stdout is not None
-        if self._wait_until_ready is None or self._pid == process.pid:
+        has_named_child = self._pid != process.pid
+        if self._wait_until_ready is None or not has_named_child:
             return await process.stdout.readline()
         line = await wait_first(process.stdout.readline(), self._wait_until_ready())
         return line if isinstance(line, bytes) else b'{"ready": true}'

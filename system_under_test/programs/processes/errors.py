@@ -37,7 +37,8 @@ class ProcessFailed(LiveError):
         from hearsay.histories.cluster.log_lines import fatal_line, message_of  # noqa: PLC0415
 
         lines = (fatal_line(self.last_log_lines), *self.last_log_lines[-1:])
-        output = "; ".join(dict.fromkeys(filter(None, (message_of(it).strip() for it in lines))))
+        messages = dict.fromkeys(message_of(line).strip() for line in lines)  # Without repeats.
+        output = "; ".join(filter(None, messages))
         return f"{self.problem}; its output says: {output}" if output else self.problem
 
 

@@ -64,7 +64,8 @@ def kill_and_reap(program: int) -> tuple[int, set[int]]:
     killed = set[int]()
     with suppress(ChildProcessError):  # Each survivor is, or has as ancestor, a child.
         while True:
-            if not os.waitpid(-1, os.WNOHANG)[0]:
+            reaped, _ = os.waitpid(-1, os.WNOHANG)
+            if not reaped:  # There are children, but none of them has ended.
                 for child in _children():
                     os.kill(child, signal.SIGKILL)
                     killed.add(child)

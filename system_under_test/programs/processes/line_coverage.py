@@ -36,7 +36,8 @@ def measuring(
 
     Python then runs about 2.4 times as slowly, in any file; without ``files``, nothing is done.
     """
-    if not (paths := sorted(set(files))):
+    paths = sorted(set(files))
+    if not paths:
         yield
         return
     tracing = nullcontext(list[Line]) if only_children else _tracing(paths)
@@ -87,8 +88,9 @@ def _run_measured(folder: Path, module: str) -> None:
         is_last = False
         while not is_last:
             is_last = has_ended.wait(_SAVE_INTERVAL_S)
-            if len(found := lines()) > len(saved):
-                with suppress(OSError):  # A fault may have struck this write; the next one retries.
+            found = lines()
+            if len(found) > len(saved):
+                with suppress(OSError):  # A fault may have hit this write; the next one retries.
                     file.write_bytes(json.dumps(found).encode())
                     file.replace(file.with_suffix(".lines"))
                     saved = found

@@ -16,6 +16,7 @@ from hearsay.system_under_test.programs.processes.users import read_as_owner
 LOOPBACK: Final = "127.0.0.1"
 OUT_OF_RESOURCES: Final = frozenset({errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM})
 _LISTENING: Final = "0A"
+"""The state of a listening socket in /proc/net/tcp."""
 
 
 class ReservedPort:
@@ -38,14 +39,15 @@ class ReservedPort:
 def is_udp_bound(host: str, port: int) -> bool:
     """Return whether a UDP socket in this thread's network is bound to this IPv4 address and port.
 
-    A probe would be a message that the server never asked for, so this reads the kernel's tables.
+    This reads the kernel's tables: a test datagram would reach the server as an unexpected message.
     """
     host_hex = f"{int.from_bytes(socket.inet_aton(host), sys.byteorder):08X}"
     for table in ("udp", "udp6"):
         with suppress(FileNotFoundError):  # The kernel has no IPv6.
             for line in Path("/proc/thread-self/net", table).read_text().splitlines()[1:]:
                 address, _, number = line.split()[1].partition(":")
-                if int(number, 16) == port and (address.endswith(host_hex) or not int(address, 16)):
+                is_wildcard = int(address, 16) == 0
+                if int(number, 16) == port and (is_wildcard or address.endswith(host_hex)):
                     return True
     return False
 
