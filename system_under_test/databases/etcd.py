@@ -168,9 +168,10 @@ class Client(Gateway):
 
     def step(self, step: Step) -> object:
         value = self.write_set[step.key] if step.key in self.write_set else self.read(step.key)
-        if isinstance(step, Write | Append | Add):
-            new = step.value if isinstance(step, Write) else [*(value or ()), step.element]
-            self.write_set[step.key] = new
+        if isinstance(step, Write):
+            self.write_set[step.key] = step.value
+        elif isinstance(step, Append | Add):
+            self.write_set[step.key] = [*(value or ()), step.element]
         return value
 
     def read(self, key: str) -> Any:
@@ -219,7 +220,8 @@ class Client(Gateway):
                 # keys, as Kubernetes does.
                 return flatten([*events, *(event for event in stored if event[0] >= start)])
             events += (decode(event["kv"]) for event in result.get("events", ()))
-            start = events[-1][0] + 1 if events else start
+            if events:
+                start = events[-1][0] + 1
         stream.start, self.watches[log] = start, stream
         return flatten(events)
 
@@ -254,7 +256,7 @@ class Etcd(Replicated, Reconfigurable):
     # https://github.com/etcd-io/etcd/issues/21966
     logs = Logs(alarms=("panic: (?!failed to find local ID)", "data corruption"))
     defaults = Defaults(
-        options={it: {"deletes-percent": 20} for it in ("register", "cas-register")}
+        options={name: {"deletes-percent": 20} for name in ("register", "cas-register")}
     )
     reads: Literal["linearizable", "serializable"] = "linearizable"
     lease: int = 0
@@ -314,14 +316,13 @@ class Etcd(Replicated, Reconfigurable):
         state = client.rpc("maintenance/status", {})
         # That answer has the term of the last applied entry; a new leader's own is higher.
         raft = json.load(client.send("/debug/vars"))["raft.status"]
+        is_revision_certain = int(state.get("raftIndex", 0)) == applied
         return Status(
             term=raft["term"],
             role=raft["raftState"],
             commit_index=raft["commit"],
             applied_index=applied,
-            digest=int(state["header"]["revision"])
-            if int(state.get("raftIndex", 0)) == applied
-            else None,
+            digest=int(state["header"]["revision"]) if is_revision_certain else None,
         )
 
     def transfer_leadership(self, node: Node, nodes: Sequence[Node]) -> None:

@@ -68,7 +68,10 @@ def leases_end(history: History) -> Iterator[Anomaly]:
         latest = max(ended.values(), key=lambda grant: grant.invoked, default=None)
         for lease in alive:
             first = first_seen.setdefault((term, lease), listing)
-            if latest and latest.invoked > first.completed + LEASE_MAX_NS and lease not in reported:
+            if latest is None or lease in reported:
+                continue
+            # ``latest`` was granted after the time of this lease was over, and has already ended.
+            if latest.invoked > first.completed + LEASE_MAX_NS:
                 reported.add(lease)
                 age_s = (listing.invoked - first.completed) / SECOND_NS
                 text = (

@@ -138,10 +138,12 @@ class Galera(mariadb.MariaDB):
             state.write_text(state.read_text().replace("bootstrap: 1", "bootstrap: 0"))
             # Or the others might restore their last primary component beside the new one.
             state.with_name("gvwstate.dat").unlink(missing_ok=True)
-        bootstrap_node, last = max(
-            zip(members, positions, strict=True),
-            key=lambda it: (it[1].seqno, not is_sst_in_progress(it[0])),
+
+        position_of = dict(zip((node.name for node in members), positions, strict=True))
+        bootstrap_node = max(
+            members, key=lambda node: (position_of[node.name].seqno, not is_sst_in_progress(node))
         )
+        last = position_of[bootstrap_node.name]
         grastate_path(bootstrap_node).write_text(
             f"version: 2.1\nuuid: {last.uuid}\nseqno: {last.seqno}\nsafe_to_bootstrap: 1\n"
         )

@@ -108,16 +108,17 @@ class Client(MaelstromClient):
         identifier = self.ask("generate")["id"]
         is_number = type(identifier) is int and abs(identifier) < 2**63
         is_text = isinstance(identifier, str) and identifier and identifier.isprintable()
-        return (
-            identifier if is_number or is_text else ("json", json.dumps(identifier, sort_keys=True))
-        )
+        if is_number or is_text:
+            return identifier
+        return "json", json.dumps(identifier, sort_keys=True)
 
     def transact(self, steps: list[tuple[str, int, Any]]) -> tuple[Any, ...]:
         """Return what the reads among ``steps`` saw; the answer must repeat all else."""
         answer = self.ask("txn", txn=steps)
         is_append = self.workload in ("append", "insert")
         results = answer.field("txn", LIST_STEPS if is_append else REGISTER_STEPS)
-        if [(kind, key, None if kind == "r" else value) for kind, key, value in results] != steps:
+        repeated = [(kind, key, None if kind == "r" else value) for kind, key, value in results]
+        if repeated != steps:
             answer.reject(f"the steps were {json.dumps(steps)}")
         reads = tuple(value for kind, _, value in results if kind == "r")
         if is_append and any(isinstance(value, int) for value in reads):
@@ -159,8 +160,9 @@ def log_name(key: str) -> str:
 def encode_step(step: Any) -> tuple[str, int, Any]:
     if isinstance(step, Append):
         return "append", key_number(step.key), step.element
-    is_write = isinstance(step, Write)
-    return "w" if is_write else "r", key_number(step.key), step.value if is_write else None
+    if isinstance(step, Write):
+        return "w", key_number(step.key), step.value
+    return "r", key_number(step.key), None
 
 
 class Maelstrom(System):

@@ -77,8 +77,9 @@ class Client:
                     return in_steps(call, self.step)
         finally:
             # `mongo.primary` would wait for a primary, and raise if none comes.
-            for (host, port), it in self.mongo.topology_description.server_descriptions().items():
-                if it.is_writable:
+            servers = self.mongo.topology_description.server_descriptions()
+            for (host, port), server in servers.items():
+                if server.is_writable:
                     self.asked = self.names[f"{host}:{port}"]
 
     def transact(self, call: Txn) -> Outcome:
@@ -110,7 +111,7 @@ class Client:
             found = self.documents.find(
                 {"_id": {"$gte": step.key, "$lt": step.end}}, session=session
             )
-            return [(it["_id"], it["value"]) for it in found]
+            return [(row["_id"], row["value"]) for row in found]
         if isinstance(step, Write) and step.value is None:
             return self.documents.delete_one(document, session=session)
         if isinstance(step, Write):
@@ -198,7 +199,10 @@ class MongoDB(Replicated, Reconfigurable):
             since = Timestamp(last["ts"].time - OPLOG_WINDOW_S, 0)
             # The first entry, which initiates the replica set, has no term.
             entries = oplog.find({"ts": {"$gte": since}, "t": {"$gt": 0}}, ["ts", "t", "o", "o2"])
-            return [LogEntry(oplog_index(it.pop("ts")), it.pop("t"), str(it)) for it in entries]
+            return [
+                LogEntry(oplog_index(entry.pop("ts")), entry.pop("t"), str(entry))
+                for entry in entries
+            ]
 
     def unsettled(self, nodes: Sequence[Node]) -> str | None:
         primaries = set()
@@ -256,8 +260,9 @@ def reconfigure(nodes: Sequence[Node], change: Callable[[set[str]], set[str]]) -
     """Replace the members of the replica set by what ``change`` makes of their names."""
     with connect_replica_set(nodes[0], timeoutMS=5000) as mongo:
         config = mongo.admin.command("replSetGetConfig")["config"]
-        old = {nodes[it["_id"]].name for it in config["members"]}
-        if (new := change(old)) != old:
+        old = {nodes[member["_id"]].name for member in config["members"]}
+        new = change(old)
+        if new != old:
             members = [member_config(node) for node in nodes if node.name in new]
             config.update(members=members, version=config["version"] + 1)
             mongo.admin.command("replSetReconfig", config)

@@ -141,7 +141,8 @@ def query_monitor(node: Node, path: str) -> Any:
 def replica_at(node: Node) -> Any:
     """Return what `node` itself knows of its copy of the stream, or None if it has none."""
     accounts = query_monitor(node, "jsz?accounts=true&streams=true").get("account_details", ())
-    return next((it for account in accounts for it in account.get("stream_detail", ())), None)
+    streams = (stream for account in accounts for stream in account.get("stream_detail", ()))
+    return next(streams, None)
 
 
 def is_leader(node: Node, replica: Any) -> bool:

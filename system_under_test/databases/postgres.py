@@ -176,7 +176,7 @@ class Postgres(Replicated):
             "wal_retrieve_retry_interval": "100ms",
             "primary_conninfo": f"postgresql://postgres@{node.address_of('n0')}",
         }
-        return [server, "-D", str(data), *(f"--{name}={it}" for name, it in settings.items())]
+        return [server, "-D", str(data), *(f"--{name}={value}" for name, value in settings.items())]
 
     def install(self, primary: Node) -> None:
         """Create the data of the primary; at the beginning, give each replica a copy."""
@@ -185,7 +185,9 @@ class Postgres(Replicated):
         primary.run(initdb, "-D", data, "--username=postgres", *options)
         with (data / "pg_hba.conf").open("a") as rules:  # Other hosts may connect, too.
             rules.write("host all,replication all samenet trust\n")
-        for replica in () if primary.wipes else primary.peers:
+        if primary.wipes:
+            return  # The replicas have their data already.
+        for replica in primary.peers:
             copy = primary.directory.with_name(replica) / "data"
             primary.run("cp", "-a", data, copy)
             primary.run("touch", copy / "standby.signal")

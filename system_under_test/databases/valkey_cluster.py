@@ -214,6 +214,7 @@ class Cluster(Replicated):
                             at for at in lines if lines[at]["node_id"] == migration["node_id"]
                         )
                         return migrate(int(migration["slot"]), host, target.partition(":")[0])
+
             source = primaries[source_host]
             if not (keys := source.keys()):
                 raise RuntimeError(f"the shard of {node.name} has no keys")
@@ -236,7 +237,8 @@ def primary_of(node: Node) -> str:
 def migrate(slot: int, source_host: str, target_host: str) -> str:
     """Move a slot by the steps that the documentation of CLUSTER SETSLOT gives."""
     with connect_direct(source_host) as source, connect_direct(target_host) as target:
-        source_id, target_id = (it.execute_command("CLUSTER MYID") for it in (source, target))
+        source_id = source.execute_command("CLUSTER MYID")
+        target_id = target.execute_command("CLUSTER MYID")
         target.execute_command("CLUSTER SETSLOT", slot, "IMPORTING", source_id)
         source.execute_command("CLUSTER SETSLOT", slot, "MIGRATING", target_id)
         while keys := source.execute_command("CLUSTER GETKEYSINSLOT", slot, 100):
