@@ -7,8 +7,8 @@
     > counter-out-of-bounds (ops 1): c was 2, but its increments allow only 1: ...
 
 Blank lines separate the examples.  The first line after the comment names a checker, and what it
-must conclude: "valid", "inconclusive", or the kind of each anomaly.  A person writes that line.
-The lines that begin with ">" have the whole verdict, and ``pytest --rewrite`` writes them.
+must conclude: "valid", "inconclusive", or the symptom (else the kind) of each anomaly.  A person
+writes that line.  Lines with ">" have the whole verdict, and ``pytest --rewrite`` writes them.
 
 Besides operations, a history may have such lines:
 
@@ -91,7 +91,7 @@ def _history_of(lines: list[str]) -> History:
 
 def _conclusion(verdict: Verdict) -> str:
     if isinstance(verdict, Invalid):
-        return ", ".join(anomaly.kind for anomaly in verdict.anomalies)
+        return ", ".join(anomaly.symptom or anomaly.kind for anomaly in verdict.anomalies)
     return type(verdict).__name__.lower()
 
 

@@ -82,7 +82,7 @@ def explain_sums(ops: Sequence[Op], culprit: Op, noun: str) -> tuple[Explanation
         return Explanation(symptom, description, "Lost update", brief), proof
     description = (
         f"the {noun} was {one.after} after {describer.noun_phrase(one.op)}, and {other.before} when"
-        f" {describer.noun_phrase(other.op)} took effect; but the changes that can have come"
+        f" {describer.noun_phrase(other.op)} took effect; but the writes that can have come"
         f" between them do not add up to {other.before - (one.after or 0)}"
     )
     brief = describer.action(other.op)

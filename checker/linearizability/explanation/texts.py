@@ -65,7 +65,7 @@ def explain_stale_text(
             explanation = Explanation(
                 symptoms.STALE_READ,
                 f"{OpDescriber(clock).timed_action(read)} and missed {missed};"
-                " that change had finished at"
+                " that call had finished at"
                 f" {clock(update.completed)}, before the read began, and no later write explains"
                 " the text",
                 "Missed write",

@@ -430,7 +430,7 @@ def test_a_text_without_what_was_added_before_is_stale() -> None:
     assert isinstance(verdict, Invalid)
     assert verdict.anomalies[0].explanation == (
         'key x: process 0 read "a" at event 6 and missed "b", which process 0 had appended; '
-        "that change had finished at event 4, before the read began, and no later write explains "
+        "that call had finished at event 4, before the read began, and no later write explains "
         "the text"
     )
 
