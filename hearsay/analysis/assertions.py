@@ -30,5 +30,8 @@ def read_assertions(run: RunDirectory) -> tuple[dict[str, bool], list[str]]:
                 if assertion and assertion.must_hit:
                     name = f"{assertion.display_type} {assertion.message!r}"
                     came_true[name] = came_true.get(name) or assertion.is_true
+
+    if not problems:
+        return came_true, []
     count = format_count(len(problems), "malformed line")
-    return came_true, [f"ignored {count} of assertions, first {it}" for it in problems[:1]]
+    return came_true, [f"ignored {count} of assertions, first {problems[0]}"]

@@ -45,11 +45,12 @@ HEAL_MARGIN_NS: Final = SECOND // 4
 _WARNED: Final = (InterferenceKind.PAUSE, InterferenceKind.OVERLOAD)
 
 RATE_SHARE_MIN: Final = 0.8
+"""A run has missed its rate if it made less than this share of the expected calls."""
 RATE_SIGMAS: Final = 6
-"""Chance explains a lack of this many times the square root of the expected number of calls."""
+"""The calls must also fall short by this many standard deviations, so that it is no chance."""
 
 UNKNOWN_SHARE_MAX: Final = 0.05
-"""A few calls are late on any busy machine."""
+"""Warn if this share of the calls got no answer without a fault; a busy machine delays a few."""
 
 SKIPPED_FAULTS_MAX: Final = 5
 """Name at most this many faults that never began, so that the verdict stays on the screen."""
@@ -75,21 +76,18 @@ def coverage_warnings(
     skipped = WarningKind.SKIPPED_FAULT.of(_skipped_faults(events))
     if len(marks) < 2:  # A simulated run does not mark its main phase.
         return skipped
+
     options = record.options
     main = _Span(marks[0], marks[1])
     calls = [op for op in history.ops if op.invoked <= main.end_ns and op.outcome is not UNFINISHED]
-    # A call that a fault has hit may keep its client busy for one time-out more.
-    timeout_ns = options.operation_timeout_ms * SECOND // 1000
-    spans = (
-        _Span(max(since + timeout_ns if since else 0, main.start_ns), min(until, main.end_ns))
-        for since, until in UndisturbedPeriods(events).periods
-    )
-    fault_free = [span for span in spans if span.start_ns < span.end_ns]
+    fault_free = list(_fault_free_spans(options, events, main))
     fault_free_calls = [call for span in fault_free for call in _invoked_in(span, calls)]
     interferences = {
-        it.kind: it.description for it in events if type(it) is Interference and it.kind in _WARNED
+        event.kind: event.description
+        for event in events
+        if type(event) is Interference and event.kind in _WARNED
     }
-    seconds = sum(ended - began for began, ended in fault_free) / SECOND
+
     # No answer is expected while the only node of a role, or of the system, is killed or paused.
     roles = Roles.of([f"n{number}" for number in range(options.nodes)], options.role_sizes)
     survivable = [
@@ -97,21 +95,26 @@ def coverage_warnings(
         for fault in history.effective_faults
         if all(len(roles.group_of(node)) > 1 for node in fault.nodes)
     ]
+
+    seconds = sum(ended - began for began, ended in fault_free) / SECOND
     pace_warnings = [
         *WarningKind.UNKNOWN_OUTCOMES.of(_unknown_outcomes(fault_free_calls)),
         *WarningKind.MISSED_RATE.of(_missed_rate(options, len(fault_free_calls), seconds)),
     ]
-    # Their advice would mislead, and a run that kept its pace has had enough CPU.
+    # If the machine lacked CPU, the advice in these warnings would mislead.  A run that kept its
+    # pace has had enough CPU, so it gets no warning about that.
     if pace_warnings and (starved := [note.text for note in notes if note.topic == "starved"]):
         problem = "calls were slow or got no answer while no fault was active"
         pace_warnings = WarningKind.STARVED.of([f"{problem}: {starved[0]}"])
     # A test program runs for long, so it rarely keeps up with the rate, and may meet a later fault.
-    runs_programs = bool(calls) and is_call_of(RunProgram, calls[0].call)
+    if calls and is_call_of(RunProgram, calls[0].call):
+        pace_warnings = []
+
     return [
         *skipped,
         *WarningKind.INTERFERENCE.of(interferences.values()),
         *WarningKind.CLIENT_TROUBLE.of(_client_trouble(history, fault_free_calls)),
-        *(() if runs_programs else pace_warnings),
+        *pace_warnings,
         *WarningKind.EARLY_FAULT.of(_early_fault(options, history.faults, calls)),
         *WarningKind.SILENT_NODE.of(_silent_nodes(options, calls, fault_free_calls)),
         *WarningKind.UNAVAILABLE.of(_unavailable_during_faults(survivable, calls)),
@@ -127,6 +130,17 @@ def _skipped_faults(events: Sequence[Event]) -> Iterator[str]:
     yield from skipped[:SKIPPED_FAULTS_MAX]
     if more := len(skipped[SKIPPED_FAULTS_MAX:]):
         yield f"{format_count(more, 'more fault')} never began"
+
+
+def _fault_free_spans(options: RunOptions, events: Sequence[Event], main: _Span) -> Iterator[_Span]:
+    """Yield the parts of the ``main`` phase in which no fault affected the clients."""
+    timeout_ns = options.operation_timeout_ms * SECOND // 1000
+    for since_ns, until_ns in UndisturbedPeriods(events).periods:
+        # A call that a fault has hit may keep its client busy for one time-out more.
+        start_ns = since_ns + timeout_ns if since_ns else 0
+        span = _Span(max(start_ns, main.start_ns), min(until_ns, main.end_ns))
+        if span.start_ns < span.end_ns:
+            yield span
 
 
 def _client_trouble(history: History, fault_free_calls: Sequence[Op]) -> Iterator[str]:
@@ -187,7 +201,7 @@ def _early_fault(
 ) -> Iterator[str]:
     if faults and options.nodes > 1:
         count = bisect_left(calls, faults[0].began, key=attrgetter("invoked"))
-        if count < 2 * options.nodes:
+        if count < 2 * options.nodes:  # That is fewer than two calls for each node.
             advice = "; start the fault later" if options.schedule else ""
             yield (
                 f"the first fault began after only {format_count(count, 'call')}, so Hearsay could"
@@ -201,6 +215,7 @@ def _silent_nodes(
 ) -> Iterator[str]:
     if client_options_of(options).clients is Contact.LEADER:
         return  # Its followers get calls only while no leader is known.
+
     without_clients = []
     for node in (f"n{number}" for number in range(options.nodes)):
         if any(call.node == node and isinstance(call.outcome, Ok) for call in calls):
@@ -215,6 +230,7 @@ def _silent_nodes(
             )
         elif not outcomes and options.concurrency < options.nodes:
             without_clients.append(node)
+
     if without_clients:
         pronoun = "it" if len(without_clients) == 1 else "them"
         yield (

@@ -42,6 +42,7 @@ from hearsay.store.store import RunDirectory
 T = TypeVar("T")
 
 INSPECTOR_TIMEOUT_S: Final = 120.0
+"""One call of a user's inspector hangs if it takes longer than this."""
 
 
 class Inspector:
@@ -135,7 +136,11 @@ class Inspector:
         return NodeStates(
             polls=[poll for poll in polls if isinstance(poll, StatusPoll)],
             traced=cluster_timeline(traces, points_max=None),
-            leaders=[it for it in read_observations(run.observations) if isinstance(it, Leading)],
+            leaders=[
+                change
+                for change in read_observations(run.observations)
+                if isinstance(change, Leading)
+            ],
         )
 
 

@@ -25,6 +25,7 @@ if TYPE_CHECKING:
     from hearsay.workloads.base import Workload
 
 METRICS_MAX: Final = 100
+"""Only this many metrics are taken from a workload, which may yield them without end."""
 
 
 def metrics_of(
@@ -43,6 +44,7 @@ def metrics_of(
     """
     if not (ops := len(history.ops)):
         return {}
+
     metrics = []
     if counts is not None:
         metrics.append(Metric(MSGS_PER_OP, counts.between_servers / ops))
@@ -64,10 +66,12 @@ def _measure(workload: Workload, history: History) -> Iterator[Metric]:
         results: list[object] = [
             *islice(workload.metrics(restore_calls(history, workload)), METRICS_MAX)
         ]
-    for each in results:
-        match each:
-            case Metric(str(), int() | float(), str()) if math.isfinite(each.value):
-                yield Metric(each.name, float(each.value), each.unit)
+    for result in results:
+        match result:
+            case Metric(str(), int() | float(), str()) if math.isfinite(result.value):
+                yield Metric(result.name, float(result.value), result.unit)
             case _:
                 expected = 'a Metric("name", 1.5, "ms") with a finite value'
-                raise user_error_in(workload.metrics, f"{label} gave {each!r:.80}, not {expected}")
+                raise user_error_in(
+                    workload.metrics, f"{label} gave {result!r:.80}, not {expected}"
+                )

@@ -94,13 +94,14 @@ def read_run_traces(run: RunDirectory, record: RunRecord, events: Sequence[Event
     changed = [Path(name).stem for name in modified_traces(run, [f"{n}.jsonl" for n in nodes])]
     if not files and not changed:
         return NodeTraces(steps={})
-    end = max(
-        (event.time for event in events[-1:] if not isinstance(event, JournalHeader)), default=0
-    )
+
+    end_ns = 0
+    if events and not isinstance(last := events[-1], JournalHeader):
+        end_ns = last.time
 
     def to_journal_time(at_ns: float) -> float | None:
         at_ns -= record.clock_origin_ns
-        return at_ns if -_MARGIN_NS < at_ns < end + _MARGIN_NS else None
+        return at_ns if -_MARGIN_NS < at_ns < end_ns + _MARGIN_NS else None
 
     traces = {n: read_partial_trace(path, n) for n, path in files.items() if n not in changed}
     lost = [
@@ -114,7 +115,8 @@ def read_run_traces(run: RunDirectory, record: RunRecord, events: Sequence[Event
         """Return the nodes of the faults with ``effect``."""
         # A user's own fault may do anything to a disk or to the members, but not to Linux's clock.
         own = Effect.LOSES_DATA | Effect.CHANGES_MEMBERS
-        return {n for it in faults if effect & effects_of(it.kind, own) for n in it.nodes or nodes}
+        matching = (fault for fault in faults if effect & effects_of(fault.kind, own))
+        return {node for fault in matching for node in fault.nodes or nodes}
 
     steps = _map_times(traces, to_journal_time)
     # A node on another machine shows itself by a trace that does not begin when the nodes start.
@@ -141,14 +143,17 @@ def read_trace_files(files: Mapping[str, Path]) -> NodeTraces:
     traces = {node: read_partial_trace(path, node) for node, path in files.items()}
     steps = [step for trace in traces.values() for step in trace.steps]
     origin = min((step.at for step in steps if step.at is not None), default=0)
+
     named = {str(member) for step in steps for member in step.members or step.voters or ()}
     # Members may go by other names than their files.
-    nodes = sorted(named | traces.keys() if named & traces.keys() else traces, key=natural_key)
+    uses_file_names = not named.isdisjoint(traces)
+    nodes = sorted(named | traces.keys() if uses_file_names else traces, key=natural_key)
     torn = (
         f"{trace.file}: line {line} is incomplete and was left out"
         for trace in traces.values()
         for line in trace.torn_lines
     )
+
     # The monotonic clocks of two machines differ by the time between their boots.  One trace then
     # seems to begin only after the nodes have begun to vote and to commit.
     timed = _map_times(traces, lambda at_ns: at_ns - origin)

@@ -30,8 +30,13 @@ def state_of(workload: Workload) -> dict[str, str]:
         return {}
     names = workload.checker_state
     if names is None:
-        own = set(dir(workload)) - set(dir(Workload)) - {it.attribute for it in options(workload)}
-        names = sorted(it for it in own if not it.startswith("__"))
+        own = (
+            set(dir(workload))
+            - set(dir(Workload))
+            - {option.attribute for option in options(workload)}
+        )
+        names = sorted(name for name in own if not name.startswith("__"))
+
     values = ((name, getattr_static(workload, name, _MISSING)) for name in names)
     # A checker may reach an attribute of the class without ``self``, so that cannot be restored.
     return {
@@ -43,13 +48,15 @@ def state_of(workload: Workload) -> dict[str, str]:
 
 def changed_state(workload: Workload, before: Mapping[str, str]) -> dict[str, str]:
     """Return what a run may have changed in ``before``, which ``state_of`` gave at its start."""
-    # An earlier run with the same object may have left the very values that this one sets.
-    return {
-        name: text
-        for name, text in state_of(workload).items()
-        if text != before.get(name) or not text.startswith(_DIGEST)
-        if workload.checkers or not text.startswith(_DIGEST)
-    }
+    changed = {}
+    for name, text in state_of(workload).items():
+        if not text.startswith(_DIGEST):
+            # A literal is always kept, because an earlier run with the same object may have left
+            # the very values that this one sets.
+            changed[name] = text
+        elif text != before.get(name) and workload.checkers:
+            changed[name] = text
+    return changed
 
 
 def with_recorded_state(workload: Workload, events: Iterable[Event]) -> Workload:
@@ -58,12 +65,16 @@ def with_recorded_state(workload: Workload, events: Iterable[Event]) -> Workload
     Raises:
         BadInput: It lacks a part of that state which the journal could not hold.
     """
-    recorded = next((it.values for it in events if type(it) is WorkloadState), {})
-    present = state_of(workload) if recorded else {}
+    recorded = next((event.values for event in events if type(event) is WorkloadState), {})
+    if not recorded:
+        return workload
+
+    present = state_of(workload)
     names = recorded if workload.checker_state is None else workload.checker_state
     lacking = [name for name in names if name in recorded and present.get(name) != recorded[name]]
     if not lacking:
         return workload
+
     workload = independent_copy(workload)
     for name in lacking:
         if (value := _parse(recorded[name])) is _MISSING:

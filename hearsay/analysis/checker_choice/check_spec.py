@@ -182,6 +182,29 @@ def check_spec_of(requested: CheckOptions, opened: JournalHeader | None = None) 
     Raises:
         BadInput: A name is unknown, or options exclude each other.
     """
+    _validate_options(requested)
+    if requested.checkers:
+        return _spec_with_user_checkers(requested, opened)
+
+    journal_workload = "" if opened is None else opened.workload
+    name = requested.workload or requested.model or journal_workload or DEFAULT_MODEL
+    is_code = requested.model is not None and is_import_path(requested.model)
+    if is_code and requested.transaction_flags:
+        raise BadInput(
+            f"{requested.transaction_flags[0]} needs a workload of transactions, not a model"
+        )
+
+    # Some names belong to both a model and a workload.
+    may_be_model = requested.workload is None and (
+        requested.model is not None or not journal_workload
+    )
+    if may_be_model and (is_code or name in MODELS) and not requested.transaction_flags:
+        spec = replace(_spec_for_model(name, requested), is_default=requested.model is None)
+        return spec if name == SEMAPHORE else _apply_initial(requested, spec)
+    return _apply_initial(requested, _spec_for_workload(name, requested, opened))
+
+
+def _validate_options(requested: CheckOptions) -> None:
     if requested.workload is not None and requested.model is not None:
         raise BadInput("--workload and --model: give only one of them")
     if requested.jobs < 1:
@@ -191,32 +214,19 @@ def check_spec_of(requested: CheckOptions, opened: JournalHeader | None = None) 
         raise BadInput("--staleness-max needs --consistency-model bounded-staleness")
     if requested.nil_reads not in (None, *NIL_READS):
         raise BadOption("--nil-reads", not_one_of(requested.nil_reads or "", NIL_READS))
-    journal_workload = "" if opened is None else opened.workload
-    if requested.checkers:
-        others = replace(requested, checkers=())
-        spec = CheckSpec(name="checkers", codec=UserCallCodec.of(*requested.checkers), checkers=())
-        if journal_workload or requested.model or requested.workload:
-            spec = check_spec_of(others, opened)
-        elif others != DEFAULT_CHECK_OPTIONS:
-            raise BadInput(
-                "checkers: the other options only work together with a model or a workload"
-            )
-        more = as_checkers(requested.checkers, existing=spec.checkers)
-        return replace(spec, checkers=(*spec.checkers, *more))
-    name = requested.workload or requested.model or journal_workload or DEFAULT_MODEL
-    # Some names belong to both a model and a workload.
-    may_be_model = requested.workload is None and (
-        requested.model is not None or not journal_workload
-    )
-    is_code = requested.model is not None and is_import_path(requested.model)
-    if is_code and requested.transaction_flags:
-        raise BadInput(
-            f"{requested.transaction_flags[0]} needs a workload of transactions, not a model"
-        )
-    if may_be_model and (is_code or name in MODELS) and not requested.transaction_flags:
-        spec = replace(_spec_for_model(name, requested), is_default=requested.model is None)
-        return spec if name == SEMAPHORE else _apply_initial(requested, spec)
-    return _apply_initial(requested, _spec_for_workload(name, requested, opened))
+
+
+def _spec_with_user_checkers(requested: CheckOptions, opened: JournalHeader | None) -> CheckSpec:
+    """Return the checks of the model or workload, if there is one, and the user's own checkers."""
+    others = replace(requested, checkers=())
+    spec = CheckSpec(name="checkers", codec=UserCallCodec.of(*requested.checkers), checkers=())
+    if (opened is not None and opened.workload) or requested.model or requested.workload:
+        spec = check_spec_of(others, opened)
+    elif others != DEFAULT_CHECK_OPTIONS:
+        raise BadInput("checkers: the other options only work together with a model or a workload")
+
+    added = as_checkers(requested.checkers, existing=spec.checkers)
+    return replace(spec, checkers=(*spec.checkers, *added))
 
 
 def _apply_initial(requested: CheckOptions, spec: CheckSpec) -> CheckSpec:
@@ -225,6 +235,7 @@ def _apply_initial(requested: CheckOptions, spec: CheckSpec) -> CheckSpec:
         spec = replace(spec, codec=NilIsAbsent(spec.codec))
     if requested.initial is None:
         return spec
+
     if (user_model := spec.user_model) is not None:
         try:
             return replace(spec, initial=freeze(msgspec.json.decode(requested.initial)))
@@ -234,6 +245,7 @@ def _apply_initial(requested: CheckOptions, spec: CheckSpec) -> CheckSpec:
                 f"the model {user_model.name} needs its first state as JSON,"
                 f" not {requested.initial[:60]!r}",
             ) from error
+
     if requested.initial == UNKNOWN:
         return replace(spec, initial=None, is_initial_unknown=True)
     initial = _parse_initial(requested.initial)
@@ -298,6 +310,7 @@ def _spec_for_model(name: str, requested: CheckOptions) -> CheckSpec:
             codec=codec,
             checkers=(_condition_checker(requested, user_model),),
         )
+
     permits = _parse_initial(requested.initial) if name == SEMAPHORE and requested.initial else None
     if isinstance(permits, Mapping | tuple):
         raise BadOption("--initial", f"the initial value of a {SEMAPHORE} is a number of permits")
@@ -321,6 +334,7 @@ def _condition_checker(
     if name not in CONDITIONS:
         choices = known if is_register else GENERIC_CONDITIONS
         raise BadOption("--consistency-model", not_one_of(name, choices))
+
     if name == LINEARIZABLE:
         return LinearizabilityChecker(model, map_keys=_parallel_map(requested.jobs))
     condition = Condition(name)
@@ -354,6 +368,7 @@ def _spec_for_workload(
     from hearsay.workloads import catalogue  # noqa: PLC0415
     from hearsay.workloads.limits import limits_of  # noqa: PLC0415
 
+    # The user names a workload in a file, or only the journal does, or the workload is stock.
     import_path = None if opened is None else opened.workload_place or None
     if requested.workload is not None and is_import_path(name):
         from hearsay.options import workload_file  # noqa: PLC0415  Slower still.
@@ -362,7 +377,7 @@ def _spec_for_workload(
             workload = workload_file.load_workload(name)
         else:
             workload = workload_file.validate_workload(requested.workload_object)
-        peer = WorkloadAlias(workload.name)
+        alias = WorkloadAlias(workload.name)
         is_run = opened is not None and opened.workload == workload.name
     elif import_path is not None and requested.workload is None and requested.model is None:
         raise BadInput(
@@ -371,20 +386,14 @@ def _spec_for_workload(
             f" {shlex.quote(import_path)}, or check the run by its name"
         )
     else:
-        peer = resolve_alias(name, is_foreign=opened is None)
-        if peer.workload not in catalogue.WORKLOADS:
-            if requested.model is not None:
-                # A stock model gets here only with an option for transactions.
-                problem = f"{name} has no transactions; leave out the options for them"
-                raise BadOption("--model", problem if name in MODELS else not_one_of(name, MODELS))
-            known = catalogue.workload_names()
-            where = (
-                "--workload" if requested.workload is not None else "the workload of the journal"
-            )
-            raise BadInput(f"{where}: {not_one_of(name, known)}")
-        workload = catalogue.WORKLOADS[peer.workload]
+        alias = resolve_alias(name, is_foreign=opened is None)
+        if alias.workload not in catalogue.WORKLOADS:
+            raise _unknown_name_error(name, requested, catalogue.workload_names())
+        workload = catalogue.WORKLOADS[alias.workload]
         is_run = opened is not None and opened.workload == workload.name and import_path is None
-    settings = dict(peer.settings)
+
+    # The user's settings replace those of the run, which replace those that the alias implies.
+    settings = dict(alias.settings)
     if opened is not None and is_run:
         settings |= opened.options
         requested = _with_run_defaults(requested, opened)
@@ -400,17 +409,29 @@ def _spec_for_workload(
         workload = catalogue.workload(workload, settings)
     except BadSetting as error:
         raise BadOption("--option", str(error)) from error
+
     # Only a run is checked for having tested enough.
-    checkers = [it for it in catalogue.all_checkers(workload) if is_run or not it.needs_run]
+    checkers = [
+        checker for checker in catalogue.all_checkers(workload) if is_run or not checker.needs_run
+    ]
     return CheckSpec(
         name=f"--workload {name}",
         codec=workload.codec,
         checkers=configure_checkers(name, checkers, requested),
         is_run=is_run,
-        initial=peer.initial,
+        initial=alias.initial,
         workload=workload,
         limits=limits_of(workload, settings),
     )
+
+
+def _unknown_name_error(name: str, requested: CheckOptions, workloads: Iterable[str]) -> BadInput:
+    if requested.model is not None:
+        # A stock model gets here only with an option for transactions.
+        problem = f"{name} has no transactions; leave out the options for them"
+        return BadOption("--model", problem if name in MODELS else not_one_of(name, MODELS))
+    where = "--workload" if requested.workload is not None else "the workload of the journal"
+    return BadInput(f"{where}: {not_one_of(name, workloads)}")
 
 
 def _with_run_defaults(requested: CheckOptions, opened: JournalHeader) -> CheckOptions:
@@ -437,7 +458,9 @@ def configure_checkers(
 
     ``name`` (the workload) and ``known`` (the valid conditions) are only used in error messages.
     """
-    has_adjustable = any(it.isolation_levels or it.linearized_model is not None for it in checkers)
+    has_adjustable = any(
+        checker.isolation_levels or checker.linearized_model is not None for checker in checkers
+    )
     assumed = KeyAssumptions(
         sequential_keys=requested.sequential_keys, linearizable_keys=requested.linearizable_keys
     )
@@ -446,8 +469,10 @@ def configure_checkers(
         if checker.isolation_levels:
             levels = map(_consistency_model, requested.consistency_models)
             return checker.with_isolation(levels, assumed)
-        if (model := checker.linearized_model) is None and has_adjustable:
-            return checker
+
+        model = checker.linearized_model
+        if model is None and has_adjustable:
+            return checker  # The options are meant for another checker of this workload.
         if requested.transaction_flags:
             raise BadInput(
                 f"{requested.transaction_flags[0]} needs a workload of read-write transactions,"

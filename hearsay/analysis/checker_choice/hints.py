@@ -173,6 +173,7 @@ def _matching_suggestions(
                 history = assemble(entries, codec, in_order=False).history
             except CodecError:
                 continue
+
         firsts = history.first_of_each_function()
         names = {entry.f for entry in entries} or {functions_of(op.call)[0] for op in firsts}
         if (
@@ -188,10 +189,10 @@ def initial_state_hint(history: History, evidence: Iterable[Op], *, in_real_time
 
     With ``in_real_time``, a write counts only if it began before the value was seen.
     """
-    if (
-        found := next(unwritten_values(history, evidence, in_real_time=in_real_time), None)
-    ) is None:
+    found = next(unwritten_values(history, evidence, in_real_time=in_real_time), None)
+    if found is None:
         return ""
+
     key, value = found
     message = (
         f"Key {describe_key(key)} held {abridge(value)}, which no operation had tried to write."

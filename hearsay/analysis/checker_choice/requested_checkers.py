@@ -74,29 +74,28 @@ def apply_guarantee(options: RunOptions, workload: Workload, guarantee: str) -> 
     """
     if not guarantee or options.consistency_model:
         return options
-    condition = guarantee if guarantee in CONDITIONS else None
-    model = None
-    if condition is None:
-        try:
-            model = canonical_model_name(guarantee)
-        except KeyError:
-            known = ", ".join(CONSISTENCY_MODELS)
-            raise BadOption(
-                "--system",
-                f"your system promises {guarantee!r}, which is not a known guarantee;"
-                f" use one of {known}",
-            ) from None
+
+    # A guarantee for single objects may imply one for transactions, and the other way round.
+    condition: str | None
+    isolation: str | None
+    if guarantee in CONDITIONS:
+        condition = guarantee
+        isolation = _ISOLATION_BY_CONDITION.get(guarantee)
+    else:
+        isolation = _isolation_level(guarantee)
+        condition = _CONDITION_BY_ISOLATION.get(isolation)
+
     for checker in all_checkers(workload):
-        if levels := checker.isolation_levels:
-            wanted = _ISOLATION_BY_CONDITION.get(guarantee) or model
-            if wanted is None or wanted in UNTESTED:
+        if checker.isolation_levels:
+            if isolation is None or isolation in UNTESTED:
                 raise InapplicableGuarantee(options.workload, guarantee, "transactions", "register")
-            return options if levels == (wanted,) else replace(options, consistency_model=wanted)
+            is_default = checker.isolation_levels == (isolation,)
+            return options if is_default else replace(options, consistency_model=isolation)
         if checker.linearized_model is not None:
-            wanted = condition or _CONDITION_BY_ISOLATION.get(model or "")
-            if wanted is None:
+            if condition is None:
                 raise InapplicableGuarantee(options.workload, guarantee, "single objects", "mini")
-            return options if wanted == LINEARIZABLE else replace(options, consistency_model=wanted)
+            is_default = condition == LINEARIZABLE
+            return options if is_default else replace(options, consistency_model=condition)
     return options
 
 
@@ -114,3 +113,15 @@ class InapplicableGuarantee(BadInput):
             f"--workload {self._workload}: {self.reason}; try --workload {self._suggestion},"
             " or use --consistency-model to choose what to check"
         )
+
+
+def _isolation_level(guarantee: str) -> str:
+    try:
+        return canonical_model_name(guarantee)
+    except KeyError:
+        known = ", ".join(CONSISTENCY_MODELS)
+        raise BadOption(
+            "--system",
+            f"your system promises {guarantee!r}, which is not a known guarantee;"
+            f" use one of {known}",
+        ) from None

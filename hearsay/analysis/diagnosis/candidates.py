@@ -20,6 +20,7 @@ from hearsay.histories.text.notation import TimeFormatter
 NO_REMARKS: Final[Mapping[FaultWindow, str]] = MappingProxyType({})
 
 _LISTED_MAX: Final = 8
+"""A diagnosis lists at most this many candidates, and counts the rest."""
 
 
 def active_between(
@@ -44,13 +45,7 @@ def list_candidates(
         likely, earlier = earlier, ()
     listed = _choose(likely, near_ns)
 
-    lines = []
-    for fault in listed:
-        links = fault.detail if fault.cuts else ""
-        damage = damage_done(fault, fault.nodes)
-        facts = "; ".join(filter(None, (remarks.get(fault), links, damage and f"it {damage}")))
-        lines.append(f"{_label(fault, clock)}: {facts}" if facts else _label(fault, clock))
-
+    lines = [_describe_candidate(fault, remarks.get(fault, ""), clock) for fault in listed]
     if omitted := len(set(likely)) - len(listed):
         lines.append(f"and {format_count(omitted, 'more fault')}; the report shows all faults")
     if others := _choose([fault for fault in earlier if fault not in likely], near_ns):
@@ -73,6 +68,16 @@ def _choose(faults: Iterable[FaultWindow], near_ns: int) -> list[FaultWindow]:
         turns[fault] = counts[fault.kind]
     chosen = sorted(turns, key=turns.__getitem__)[:_LISTED_MAX]
     return sorted(chosen, key=lambda fault: fault.began)
+
+
+def _describe_candidate(fault: FaultWindow, remark: str, clock: TimeFormatter) -> str:
+    facts = [remark]
+    if fault.cuts:
+        facts.append(fault.detail)
+    if damage := damage_done(fault, fault.nodes):
+        facts.append(f"it {damage}")
+    text = "; ".join(filter(None, facts))
+    return f"{_label(fault, clock)}: {text}" if text else _label(fault, clock)
 
 
 def _label(fault: FaultWindow, clock: TimeFormatter) -> str:

@@ -74,8 +74,10 @@ _UNWRITTEN_READ_KINDS: Final = frozenset(
 """The kinds and symptoms of anomalies in which something was read that nobody had written."""
 
 _EMPTY_READS_MIN: Final = 20
+"""It takes this many reads, all empty, to suspect that the client reads the wrong keys."""
 
 _ZEROS: Final = frozenset(map(describe_value, (0, "", False, -1)))
+"""The values that a client may wrongly return for a key that does not exist."""
 
 
 def add_diagnoses(
@@ -88,14 +90,15 @@ def add_diagnoses(
     Besides adding a sentence, a diagnosis may change an anomaly's nodes and rule, and move its time
     back to that of its cause.
 
-    ``leading`` has those of the run's ``Failure``. Any other anomaly that cites no operations only
-    gains the sentence. It may be their consequence, and moving it back in time could make it look
-    like the cause.
+    ``leading`` has the anomalies of the run's ``Failure``. Any other anomaly that cites no
+    operations only gains the sentence. It may be their consequence, and moving it back in time
+    could make it look like the cause.
     """
     if not isinstance(verdict, Invalid):
         return verdict
     diagnosed = tuple(
-        _apply_diagnosis(diagnose(it), it, is_leading=it in leading) for it in verdict.anomalies
+        _apply_diagnosis(diagnose(anomaly), anomaly, is_leading=anomaly in leading)
+        for anomaly in verdict.anomalies
     )
     unwritten = [anomaly for anomaly in diagnosed if _is_unwritten(anomaly)]
     if not unwritten:
@@ -152,8 +155,14 @@ def diagnose_by_messages(
         if message.target == node and not is_client(message.source)
         if lost.add.invoked <= message.departed <= lost.read.invoked
     ]
-    sent = sorted((it for it in received if it.mentions(lost.element)), key=attrgetter("departed"))
-    if arrived := [it for it in sent if it.arrived and it.arrived < lost.read.invoked]:
+    sent = sorted(
+        (message for message in received if message.mentions(lost.element)),
+        key=attrgetter("departed"),
+    )
+
+    if arrived := [
+        message for message in sent if message.arrived and message.arrived < lost.read.invoked
+    ]:
         origin = f"from {arrived[0].source} at {format_seconds(arrived[0].arrived or 0)}"
         description = f"before that read, {node} had received a message with {element} ({origin})"
         stop = describe_latest_fault(
@@ -166,14 +175,22 @@ def diagnose_by_messages(
         if stop:
             description += f". It was stopped in between ({stop})"
         return Diagnosis(description, (node,))
+
     # The rest of a long message may have had the element, and a late one may have brought it.
-    if any(it.arrived and (it.is_truncated or it in sent) for it in received):
+    if any(message.arrived and (message.is_truncated or message in sent) for message in received):
         return by_faults
     if not sent:
         unsent = f"no message with {element} was sent to {node} before that read"
         description = join_sentences(unsent, by_faults.description)
         return by_faults._replace(description=description, nodes=(node,))
-    origins = [f"by {it.source} at {format_seconds(it.departed)}" for it in sent]
+    return _diagnose_dropped(history, element, node, sent)
+
+
+def _diagnose_dropped(
+    history: History, element: str, node: str, sent: Sequence[RecordedMessage]
+) -> Diagnosis:
+    """Say that none of the messages that were ``sent`` to ``node`` with ``element`` arrived."""
+    origins = [f"by {message.source} at {format_seconds(message.departed)}" for message in sent]
     if len(origins) > 2:
         origins = [f"first {origins[0]}", f"last {origins[-1]}"]
     dropped = {1: "dropped", 2: "dropped both times"}.get(len(sent), "dropped each time")
@@ -182,7 +199,7 @@ def diagnose_by_messages(
     return Diagnosis(
         f"{element} was sent to {node} {format_times(len(sent))} ({' and '.join(origins)}),"
         f" {dropped}, and never sent again before that read{circumstance}",
-        (*dict.fromkeys(it.source for it in sent), node),
+        (*dict.fromkeys(message.source for message in sent), node),
     )
 
 
@@ -199,6 +216,7 @@ def _apply_diagnosis(diagnosis: Diagnosis, anomaly: Anomaly, *, is_leading: bool
         nodes = anomaly.nodes or nodes
     elif not is_leading:
         return anomaly
+
     if at_ns is not None:
         # A stall that began even earlier than the diagnosis knows is still shown where it began.
         span = anomaly.span if anomaly.span and anomaly.span.at_ns < at_ns else None
@@ -244,6 +262,8 @@ def _hint(anomaly: Anomaly, history: History) -> str:
         )
     if not _is_unwritten(anomaly) or not _is_before_faults(anomaly, history):
         return ""
+
+    # The keys held values before anybody wrote to them, and no fault can be the reason.
     seen = set(map(describe_value, infer_initial_values(history, before_writes=True).values()))
     if not seen and not anomaly.elements:  # A write replaces an old value, but not old elements.
         return ""
@@ -259,6 +279,6 @@ def _hint(anomaly: Anomaly, history: History) -> str:
 def _has_only_empty_reads(history: History) -> bool:
     """Return whether there are many reads, and all of them found their key empty."""
     reads = (op for op in history.ops if op.call.read_only and not isinstance(op.call, Txn))
-    values = (it.value for op in reads for it in accesses_of(op))
+    values = (access.value for op in reads for access in accesses_of(op))
     first = list(islice(values, _EMPTY_READS_MIN))
-    return len(first) == _EMPTY_READS_MIN and all(it is None for it in chain(first, values))
+    return len(first) == _EMPTY_READS_MIN and all(value is None for value in chain(first, values))

@@ -77,10 +77,12 @@ def describe_damage(fault: FaultWindow, nodes: Collection[str]) -> str:
 
 
 def damage_done(fault: FaultWindow, nodes: Collection[str]) -> str:
-    """Return the predicate of that sentence: "dropped unsynced data of the file wal on n0"."""
+    """Say what ``fault`` did to files, as in "dropped unsynced data of the file wal on n0"."""
     effects = effects_of(fault.kind)
     if fault.is_power_loss:
-        return _describe_lost_files([each for each in fault.lost_files if each[0] in nodes])
+        return _describe_lost_files(
+            [(node, file) for node, file in fault.lost_files if node in nodes]
+        )
 
     # These faults learn only when they are undone which system calls they have hit.
     if effects & (Effect.DEGRADES_DISK | Effect.MAY_END_PROCESS):
@@ -138,7 +140,9 @@ def _describe_effect(fault: FaultWindow, node: str) -> str:
     """Describe what a fault did to a node, as in "n0 was paused"; "" if nothing."""
     cut_inbound = {source for source, target in fault.cuts if target == node}
     cut_outbound = {target for source, target in fault.cuts if source == node}
-    if (peers := cut_inbound | cut_outbound) and effects_of(fault.kind) & Effect.DEGRADES_LINKS:
+    # A fault that only degrades links also lists them as its ``cuts``.
+    peers = cut_inbound | cut_outbound
+    if peers and effects_of(fault.kind) & Effect.DEGRADES_LINKS:
         return f"{node} had a poor connection to {_format_nodes(peers)}"
     if both := cut_inbound & cut_outbound:
         return f"{node} had no connection to {_format_nodes(both)}"
@@ -146,9 +150,12 @@ def _describe_effect(fault: FaultWindow, node: str) -> str:
         return f"{node} could not receive messages from {_format_nodes(cut_inbound)}"
     if cut_outbound:
         return f"{_format_nodes(cut_outbound)} could not receive messages from {node}"
-    if node in fault.nodes and effects_of(fault.kind) & Effect.SHIFTS_CLOCK:
+
+    if node not in fault.nodes:
+        return ""
+    if effects_of(fault.kind) & Effect.SHIFTS_CLOCK:
         return f"the clock of {node} was wrong"
-    if node in fault.nodes and effects_of(fault.kind) & Effect.PAUSES_PROCESS:
+    if effects_of(fault.kind) & Effect.PAUSES_PROCESS:
         return f"{node} was paused"
     return ""
 

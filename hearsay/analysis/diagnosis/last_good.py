@@ -177,9 +177,13 @@ def _replaces(op: Op) -> bool:
 def _never_arrived(
     write: _Written, read: Op, writes: Sequence[_Written], answers: Sequence[_Answer]
 ) -> NeverArrived:
-    seen_by_then = _writes_in([each for each in answers if each.op.invoked <= read.invoked], writes)
+    seen_by_then = _writes_in(
+        [answer for answer in answers if answer.op.invoked <= read.invoked], writes
+    )
     older = (op.invoked for op in seen_by_then if op.invoked < write.op.invoked)
-    lacking = (each.op for each in answers if each.key == write.key and precedes(write.op, each.op))
+    lacking = (
+        answer.op for answer in answers if answer.key == write.key and precedes(write.op, answer.op)
+    )
 
     newest_seen_ns = max((op.invoked for op in _writes_in(answers, writes)), default=-1)
     last_read_ns = {answer.key: answer.op.invoked for answer in answers}

@@ -40,21 +40,28 @@ class NodeStates:
 
     def _by_polls(self, op: Op) -> str:
         own = [poll for poll in self.polls if poll.node == op.node]
-        poll = min(own, key=lambda it: abs(it.answered - op.completed), default=None)
-        if poll is None or abs(offset_ns := poll.answered - op.completed) > _POLL_DISTANCE_MAX_NS:
+        poll = min(own, key=lambda poll: abs(poll.answered - op.completed), default=None)
+        if poll is None:
             return ""
+        offset_ns = poll.answered - op.completed
+        if abs(offset_ns) > _POLL_DISTANCE_MAX_NS:
+            return ""
+
         # Polls are not simultaneous, so only what the others had reported earlier proves a lag.
-        earlier = {it.node: it.status for it in self.polls if it.answered <= poll.requested}
+        earlier = {
+            other.node: other.status for other in self.polls if other.answered <= poll.requested
+        }
         applied = {node: status.applied_index for node, status in earlier.items()}
         committed = {node: status.commit_index for node, status in earlier.items()}
+        lag = _describe_lag("applied index", op.node, poll.status.applied_index, applied)
+        lag = lag or _describe_lag("commit index", op.node, poll.status.commit_index, committed)
+
         # If the role changed around the call, nobody knows in which one the node answered.
-        before = [it.status.role for it in own if it.answered <= op.invoked][-1:]
-        after = [it.status.role for it in own if it.requested >= op.completed][:1]
-        state = _describe_state(
-            poll.status.role if {*before, *after} <= {poll.status.role} else None,
-            _describe_lag("applied index", op.node, poll.status.applied_index, applied)
-            or _describe_lag("commit index", op.node, poll.status.commit_index, committed),
-        )
+        before = [other.status.role for other in own if other.answered <= op.invoked][-1:]
+        after = [other.status.role for other in own if other.requested >= op.completed][:1]
+        role = poll.status.role if {*before, *after} <= {poll.status.role} else None
+
+        state = _describe_state(role, lag)
         when = f"{describe_duration(abs(offset_ns))} {'after' if offset_ns > 0 else 'before'}"
         return state and f"{op.node} {state} when it was polled, {when} it answered op {op.index}"
 
@@ -73,11 +80,11 @@ class NodeStates:
         return state and f"{op.node} {state} when it answered op {op.index}"
 
     def _by_leaders(self, op: Op) -> str:
-        changes = [Point(it.time, it.node) for it in self.leaders]
+        changes = [Point(change.time, change.node) for change in self.leaders]
         leader = value_at(changes, op.invoked, "")
         # A new leader answers calls before the next poll finds it.
         is_changing = any(
-            op.invoked < it.at <= op.completed + _POLL_DISTANCE_MAX_NS for it in changes
+            op.invoked < change.at <= op.completed + _POLL_DISTANCE_MAX_NS for change in changes
         )
         if leader in ("", op.node) or is_changing:
             return ""
@@ -94,7 +101,9 @@ def _describe_state(role: str | None, lag: str) -> str:
 
 def _describe_lag(name: str, node: str, own: int | None, indexes: Mapping[str, int | None]) -> str:
     """Compare the index ``own`` of ``node`` with the highest of the others; "" if it is as high."""
-    others = [(index, it) for it, index in indexes.items() if index is not None and it != node]
+    others = [
+        (index, peer) for peer, index in indexes.items() if index is not None and peer != node
+    ]
     if own is None or not others or max(others)[0] <= own:
         return ""
     highest, ahead = max(others)

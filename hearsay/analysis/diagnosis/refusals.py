@@ -12,13 +12,13 @@ from hearsay.histories.text.formatting import join_sentences
 
 def with_refusals(verdicts: Mapping[str, Verdict], events: Iterable[Event]) -> dict[str, Verdict]:
     """Name the latest refusal in each anomaly after it, and in each inconclusive verdict."""
-    refusals = [it for it in events if type(it) is Note and it.topic == "refusal"]
+    refusals = [event for event in events if type(event) is Note and event.topic == "refusal"]
     return {name: _verdict_after(refusals, verdict) for name, verdict in verdicts.items()}
 
 
 def _verdict_after(refusals: Sequence[Note], verdict: Verdict) -> Verdict:
     if isinstance(verdict, Invalid):
-        anomalies = tuple(_anomaly_after(refusals, it) for it in verdict.anomalies)
+        anomalies = tuple(_anomaly_after(refusals, anomaly) for anomaly in verdict.anomalies)
         return replace(verdict, anomalies=anomalies)
     if isinstance(verdict, Inconclusive) and refusals:
         return replace(verdict, detail=f"{refusals[-1].text}. After that: {verdict.detail}")
@@ -26,5 +26,5 @@ def _verdict_after(refusals: Sequence[Note], verdict: Verdict) -> Verdict:
 
 
 def _anomaly_after(refusals: Sequence[Note], anomaly: Anomaly) -> Anomaly:
-    earlier = [it.text for it in refusals if anomaly.at is None or it.time <= anomaly.at]
+    earlier = [note.text for note in refusals if anomaly.at is None or note.time <= anomaly.at]
     return replace(anomaly, diagnosis=join_sentences(*earlier[-1:], anomaly.diagnosis))

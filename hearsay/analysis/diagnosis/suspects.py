@@ -129,6 +129,7 @@ def explain_by_faults(history: History, anomaly: Anomaly, culprit: Op) -> Explan
         interval = _interval_of_proof(faults, anomaly, evidence, culprit)
     pairs = _pairs_of(history, evidence, culprit)
 
+    # Blame a fault only if it is the only suspect, and it explains some pair of answers.
     only = sole_suspect(_without_idle_stops(interval.faults), faults, interval.since_ns)
     if only is not None and only.began <= interval.first_bad_ns:
         for pair in pairs:
@@ -137,6 +138,7 @@ def explain_by_faults(history: History, anomaly: Anomaly, culprit: Op) -> Explan
                 story = pair.describe(suspect, clock, has_missed=has_missed)
                 return Explanation(story, pair.blamed)
 
+    # Otherwise list the faults that may be the cause, or say that there were none.
     earlier = ended_shortly_before(faults, interval.since_ns)
     near_ns, remarks = interval.likeliest_ns, interval.remarks
     if lines := list_candidates(interval.faults, earlier, near_ns, clock, remarks):
@@ -293,10 +295,11 @@ class _Pair:
         opening = f"{earlier.node} {_describe_answer(earlier)}"
         is_own = suspect.node == earlier.node
         conjunction = " and" if is_own else f", and {suspect.node}"
+        untimed_effects = _STOPS | Effect.PAUSES_PROCESS if is_own else Effect.MAY_END_PROCESS
         if fault.began > earlier.completed:
             delay = describe_duration(fault.began - earlier.completed)
             opening += f"{conjunction} {suspect.predicate} {delay} later"
-        elif effects & (_STOPS | Effect.PAUSES_PROCESS if is_own else Effect.MAY_END_PROCESS):
+        elif effects & untimed_effects:
             # The answer was already on its way, or the exact time of the stop is unknown.
             opening += f"{conjunction} {suspect.predicate}"
         else:
@@ -352,7 +355,9 @@ class _Pair:
         elif target in cut_off:
             return _Suspect(fault, source, f"{how} {target}")
         elif effects & Effect.PAUSES_PROCESS:
-            if (paused := target if was_active else source) in fault.nodes:
+            # Either the target was paused during the earlier call, or the source was after it.
+            paused = target if was_active else source
+            if paused in fault.nodes:
                 return _Suspect(fault, paused, "was paused")
         elif was_active and effects & Effect.ENDS_PROCESS and target in fault.nodes:
             return _Suspect(fault, target, "was down")
@@ -374,20 +379,30 @@ class _Pair:
     def _describe_later(self, *, has_missed: bool, is_restarted: bool) -> str:
         later = self.later
         when = "After the restart" if is_restarted else "Afterwards"
-        written = [it for it in accesses_of(self.earlier) if it.is_write]
+        written = [access for access in accesses_of(self.earlier) if access.is_write]
         if not has_missed or not written:
             return f"{when}, {later.node} {_describe_answer(later)}"
-        read = next((it for it in accesses_of(later) if not it.is_write), None)
+
+        # The older value is quoted only if one plain write and one read concern the same key.
+        read = next((access for access in accesses_of(later) if not access.is_write), None)
         is_simple = len(written) == len(steps_of(later.call)) == 1 and not written[0].is_element
         if read is None or not is_simple or read.key != written[0].key:
             return f"{when}, {later.node} answered op {later.index} without that write"
+
         key, value = describe_key(read.key), abridge(read.value)
         if is_restarted:
             return f"{when}, {key} was {value} again"
         return f"{when}, {later.node} returned the older value {key} = {value}"
 
     def _describe_survivor(self, fault: FaultWindow) -> str:
-        """Name a newer write that outlived a stop, which tells a hole from a lost tail."""
+        """Name a newer write that outlived a stop, which tells a hole from a lost tail.
+
+        For example, n0 acknowledges x = 1 and then y = 2, and is killed.  If it lacks x afterwards,
+        but still has y, it has not simply lost the end of its log.
+        """
+        if not effects_of(fault.kind) & _STOPS:
+            return ""
+
         writes = [
             (op, (key, fast_value_key(value)))
             for op in self.history.ops
@@ -401,29 +416,31 @@ class _Pair:
             for step, answer in item_steps(op.call, op.outcome)
             for value in identities_of(elements_of(answer))
         }
-        survivors = (
-            op
-            for op, value in writes
-            if precedes(self.earlier, op) and op.completed < fault.began
-            if op.node == self.earlier.node and counts[value] == 1 and value in seen
-        )
-        if not effects_of(fault.kind) & _STOPS or (op := next(survivors, None)) is None:
-            return ""
-        return (
-            f"op {op.index} ({describe_call(op.call)}) came later, but survived that fault, so what"
-            " is missing is not simply the newest writes"
-        )
+
+        for op, value in writes:
+            is_between = precedes(self.earlier, op) and op.completed < fault.began
+            # A value that was written twice does not tell which of the writes has survived.
+            has_survived = counts[value] == 1 and value in seen
+            if op.node == self.earlier.node and is_between and has_survived:
+                return (
+                    f"op {op.index} ({describe_call(op.call)}) came later, but survived that fault,"
+                    " so what is missing is not simply the newest writes"
+                )
+        return ""
 
     def _describe_split_brain(self, fault: FaultWindow) -> str:
         """Say that the earlier operation's node and one across a partition both took writes."""
         node, cuts = self.earlier.node, set(fault.cuts)
+        if not cuts:
+            return ""
         writes = Counter(
             op.node
-            for op in (self.history.ops if cuts else ())
+            for op in self.history.ops
             if fault.confirmed <= op.invoked and op.completed <= fault.ended and _has_written(op)
         )
         if not writes[node]:
             return ""
+
         for other, count in writes.most_common():
             # A third node that reaches both could have relayed the writes.
             bridges = self.nodes - {name for end, name in cuts if end in (node, other)}
@@ -441,9 +458,11 @@ def _is_up_to(op: Op, last: Op) -> bool:
 
 def _was_seen_by(op: Op, reader: Op) -> bool:
     """Return whether ``reader`` read values that ``op`` wrote, and missed none of its writes."""
-    seen = {it.key: it.value for it in accesses_of(reader) if not it.is_write}
-    writes = [it for it in accesses_of(op) if it.is_write and it.key in seen]
-    return op is not reader and bool(writes) and all(seen[it.key] == it.value for it in writes)
+    if op is reader:
+        return False
+    seen = {read.key: read.value for read in accesses_of(reader) if not read.is_write}
+    writes = [access for access in accesses_of(op) if access.is_write and access.key in seen]
+    return bool(writes) and all(seen[write.key] == write.value for write in writes)
 
 
 def _describe_stop(fault: FaultWindow) -> str:
