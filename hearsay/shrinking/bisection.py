@@ -24,9 +24,11 @@ from hearsay.checker.verdicts.verdict import Inconclusive, Verdict
 from hearsay.histories.text.formatting import format_seconds
 
 RESOLUTION_NS: Final = 50 * MS
+"""The search does not divide an interval that is this short."""
 CONTINUATIONS_AT_BEGIN: Final = 4
+"""The number of continuations that must confirm the beginning of the interval."""
 CONTINUATIONS_AT_END: Final = 8
-"""If only half of all continuations fail, so many in a row do with a probability of 0.4 %."""
+"""If only half of all continuations fail, the probability that 8 in a row fail is 0.4 %."""
 INCONCLUSIVE_MAX: Final = 8
 """The search gives up at a time that has this many inconclusive continuations."""
 
@@ -39,7 +41,7 @@ def outcome_of(
     """Return whether a continuation shows the signature ``anomaly``; no other failure counts."""
     if anomaly in signatures(verdicts):
         return "failed"
-    causes = {it.cause for it in verdicts.values() if isinstance(it, Inconclusive)}
+    causes = {verdict.cause for verdict in verdicts.values() if isinstance(verdict, Inconclusive)}
     # These two only say that the faults did little, and a bisection leaves faults out on purpose.
     is_checked = causes <= {Cause.NO_EFFECT, Cause.NO_FAILOVER}
     return "passed" if is_complete and is_checked else "inconclusive"
@@ -88,7 +90,7 @@ class Bisection(Struct, frozen=True, kw_only=True):
 
     @property
     def continuations(self) -> int:
-        return sum(it.decided + it.inconclusive for it in self.points)
+        return sum(point.decided + point.inconclusive for point in self.points)
 
     @property
     def is_finished(self) -> bool:
@@ -103,11 +105,11 @@ class Bisection(Struct, frozen=True, kw_only=True):
             last_fault_ns=max(point.last_fault_ns, last_fault_ns),
             **{outcome: getattr(point, outcome) + 1},
         )
-        points = {it.at_ns: it for it in (*self.points, point)}
+        points = {known.at_ns: known for known in (*self.points, point)}
         return structs.replace(self, points=tuple(points[at] for at in sorted(points)))
 
     def point_at(self, at_ns: int) -> BranchPoint:
-        return next((it for it in self.points if it.at_ns == at_ns), BranchPoint(at_ns))
+        return next((point for point in self.points if point.at_ns == at_ns), BranchPoint(at_ns))
 
     def next_branch(self) -> NextBranch | None:
         """Return the continuations to run next; ``None`` if the search has finished or given up."""
@@ -142,14 +144,18 @@ class Bisection(Struct, frozen=True, kw_only=True):
 
     def _bounds(self) -> tuple[int, int]:
         """Return the indices of the interval's ends so far; each may lie just beyond ``points``."""
-        passing = [index for index, it in enumerate(self.points) if it.passed]
-        unlikely = [it for it in passing if self.points[it].failed <= self.points[it].passed]
+        # It begins at the last point where at most half fail, and ends after the last with a pass.
+        passing = {index: point for index, point in enumerate(self.points) if point.passed}
+        unlikely = [index for index, point in passing.items() if point.failed <= point.passed]
         return max(unlikely, default=-1), max(passing, default=-1) + 1
 
     def _needed(self) -> NextBranch | None:
+        """Return the continuations that the search still needs; ``None`` if it has finished."""
         for point in self.points:
             if point.inconclusive and not point.decided:
                 return NextBranch(point.at_ns, CONTINUATIONS_AT_END)
+
+        # First find where the interval begins, and then where it ends, if it has both ends.
         begin, end = self._bounds()
         first = max(begin, 0)
         branch = self._halve_after(first) or self._confirm(first, CONTINUATIONS_AT_BEGIN)
@@ -158,15 +164,13 @@ class Bisection(Struct, frozen=True, kw_only=True):
         return self._halve_after(end - 1) or self._confirm(end, CONTINUATIONS_AT_END)
 
     def _halve_after(self, index: int) -> NextBranch | None:
-        times_ns = [it.at_ns for it in self.points[index : index + 2]]
+        times_ns = [point.at_ns for point in self.points[index : index + 2]]
         if times_ns[-1] - times_ns[0] <= RESOLUTION_NS:
             return None
         return NextBranch(sum(times_ns) // 2 // MS * MS, CONTINUATIONS_AT_END)
 
     def _confirm(self, index: int, continuations: int) -> NextBranch | None:
         point = self.points[index]
-        return (
-            NextBranch(point.at_ns, continuations - point.decided)
-            if point.decided < continuations
-            else None
-        )
+        if point.decided >= continuations:
+            return None
+        return NextBranch(point.at_ns, continuations - point.decided)

@@ -98,17 +98,14 @@ def reductions(
     A reduction has several variants, to be tried in turn, where only a trial can tell whether a
     fault must hit the same node or the same role, and whether it must come at the same time.
     """
-    variants = {
-        Reduction(KEEP, kept): tuple(
-            variant
-            for variant in dict.fromkeys(_keep_faults(failed, timing, kept))
-            if variant.size < failed.size
-        )
-        for kept in _subsets(failed, timing)
-    }
-    variants |= {
-        reduction: (variant,) for reduction, variant in _refinements(failed) if variant != failed
-    }
+    variants = {}
+    for kept in _subsets(failed, timing):
+        distinct = dict.fromkeys(_keep_faults(failed, timing, kept))
+        smaller = tuple(variant for variant in distinct if variant.size < failed.size)
+        variants[Reduction(KEEP, kept)] = smaller
+    for reduction, variant in _refinements(failed):
+        if variant != failed:
+            variants[reduction] = (variant,)
     return {reduction: found for reduction, found in variants.items() if found}
 
 
@@ -117,14 +114,19 @@ def until_violation(failed: Candidate, timing: ViolationTiming) -> Candidate:
     end_ns = _floor_to_100ms(timing.seen_ns + MARGIN_NS)
     if end_ns >= failed.time_ns:
         return failed
+
     steps = []
-    for step in (it for it in failed.steps if it.at_ns <= timing.seen_ns):
+    for step in failed.steps:
+        if step.at_ns > timing.seen_ns:
+            continue
         left_ns = Nanos(end_ns - step.at_ns)
         when = step.when and structs.replace(
             step.when, within_ns=min(left_ns, step.when.within_ns or left_ns)
         )
         steps.append(structs.replace(step, when=when, duration_ns=min(left_ns, step.duration_ns)))
-    return replace(failed, steps=tuple(steps), time_ns=max([end_ns, *(it.end_ns for it in steps)]))
+    return replace(
+        failed, steps=tuple(steps), time_ns=max([end_ns, *(step.end_ns for step in steps)])
+    )
 
 
 def _subsets(failed: Candidate, timing: ViolationTiming) -> Iterator[tuple[int, ...]]:
@@ -142,10 +144,16 @@ def _subsets(failed: Candidate, timing: ViolationTiming) -> Iterator[tuple[int, 
     likely, other = nearest(timing.seen_ns), nearest(timing.since_ns)
     if timing.seen_ns > failed.time_ns:
         likely, other = other, likely  # The final reads miss a write that was lost long before.
+
+    # First try the faults nearest to either end of the violation, and none at all.
     subsets = [likely[:1], likely[:2], likely[:3], [], other[:1], likely[:5], other[:3]]
     subsets += [likely[: len(before) // 2], [n for n in before if n <= max(likely[:3])], before]
+
+    # Then try the faults of each kind by themselves.
     kinds = dict.fromkeys(began[number].kind for number in likely)
     subsets += [[number for number in before if began[number].kind == kind] for kind in kinds]
+
+    # Then drop each half, quarter and eighth, as delta debugging does, and keep single faults.
     for parts in (2, 4, ONE_BY_ONE_MAX):
         for part in range(parts):
             start, end = (len(before) * edge // parts for edge in (part, part + 1))
@@ -176,6 +184,8 @@ def _keep_faults(
         time_ns = min(failed.time_ns, _floor_to_100ms(max(end_ns, seen_ns) + MARGIN_NS))
         return replace(failed, steps=tuple(chosen), time_ns=max(time_ns, end_ns))
 
+    # The variants hit the same nodes sooner, the leader sooner, the same nodes at the planned
+    # times, and the same nodes at the times at which the triggers fired.
     yield _close_gaps(truncate(pin_targets(steps, random_targets)), IDLE_NS)
     yield _close_gaps(truncate([target_leader(step) for step in steps]), IDLE_NS)
     yield truncate(pin_targets(steps, random_targets))
@@ -196,12 +206,21 @@ def _shorten_trigger(
 
 def _refinements(failed: Candidate) -> Iterator[tuple[Reduction, Candidate]]:
     """Yield simpler candidates that have the same number of faults."""
-    for index, step in enumerate(failed.steps if len(failed.steps) <= ONE_BY_ONE_MAX else ()):
+    steps_to_simplify = failed.steps if len(failed.steps) <= ONE_BY_ONE_MAX else ()
+    for index, step in enumerate(steps_to_simplify):
         if (kill := as_kill(step.fault)) is not None:
-            yield (
-                Reduction("kill", (index,)),
-                _with_step(failed, index, structs.replace(step, fault=kill)),
-            )
+            with_kill = _with_step(failed, index, structs.replace(step, fault=kill))
+            yield Reduction("kill", (index,)), with_kill
+
+    yield from _smaller_runs(failed)
+
+    for index, step in enumerate(steps_to_simplify):
+        for reduction, simpler in _simpler_steps(index, step):
+            yield reduction, _with_step(failed, index, simpler)
+
+
+def _smaller_runs(failed: Candidate) -> Iterator[tuple[Reduction, Candidate]]:
+    """Yield candidates with fewer nodes, fewer clients, or less time between the faults."""
     for nodes in (1, 2, NODES_MIN):
         if nodes < failed.node_count and (nodes >= NODES_MIN or _needs_no_replicas(failed)):
             yield Reduction("nodes", (nodes,)), _with_nodes(failed, nodes)
@@ -211,18 +230,15 @@ def _refinements(failed: Candidate) -> Iterator[tuple[Reduction, Candidate]]:
     for idle_ns in (DURATION_MIN_NS, SECOND, IDLE_NS, _floor_to_100ms(failed.time_ns // 2)):
         if idle_ns >= DURATION_MIN_NS:
             yield Reduction("gaps", (idle_ns,)), _close_gaps(failed, idle_ns)
-    for index, step in enumerate(failed.steps if len(failed.steps) <= ONE_BY_ONE_MAX else ()):
-        simpler = {
-            Reduction(type(fault).__name__, (index, number)): structs.replace(step, fault=fault)
-            for number, fault in enumerate(simpler_faults(step.fault))
-        }
-        if (half_ns := _floor_to_100ms(step.duration_ns // 2)) >= DURATION_MIN_NS:
-            simpler[Reduction("lasts", (index, half_ns))] = structs.replace(
-                step, duration_ns=half_ns
-            )
-        simpler[Reduction("burst", (index,))] = structs.replace(step, burst=False)
-        for reduction, changed in simpler.items():
-            yield reduction, _with_step(failed, index, changed)
+
+
+def _simpler_steps(index: int, step: TimedFault) -> Iterator[tuple[Reduction, TimedFault]]:
+    """Yield ``step`` with a simpler fault, with half its duration, and without its burst."""
+    for number, fault in enumerate(simpler_faults(step.fault)):
+        yield Reduction(type(fault).__name__, (index, number)), structs.replace(step, fault=fault)
+    if (half_ns := _floor_to_100ms(step.duration_ns // 2)) >= DURATION_MIN_NS:
+        yield Reduction("lasts", (index, half_ns)), structs.replace(step, duration_ns=half_ns)
+    yield Reduction("burst", (index,)), structs.replace(step, burst=False)
 
 
 def _with_step(candidate: Candidate, index: int, step: TimedFault) -> Candidate:
@@ -233,8 +249,8 @@ def _with_step(candidate: Candidate, index: int, step: TimedFault) -> Candidate:
 def _close_gaps(candidate: Candidate, idle_ns: int) -> Candidate:
     """Shorten every interval without a fault to ``idle_ns``; overlaps stay as they are."""
     steps = []
-    busy_ns = 0
-    saved_ns = 0
+    busy_ns = 0  # The time at which the faults so far have all ended.
+    saved_ns = 0  # The time that was cut out so far.
     for step in candidate.steps:
         saved_ns += max(0, step.at_ns - busy_ns - idle_ns)
         busy_ns = max(busy_ns, step.end_ns)
@@ -249,7 +265,8 @@ def _with_nodes(candidate: Candidate, node_count: int) -> Candidate:
     named: dict[NodeId, None] = {}
 
     def collect(target: Target) -> Target:
-        named.update(dict.fromkeys(target.nodes if isinstance(target, Named) else ()))
+        if isinstance(target, Named):
+            named.update(dict.fromkeys(target.nodes))
         return target
 
     def rename(target: Target) -> Target:
@@ -258,9 +275,11 @@ def _with_nodes(candidate: Candidate, node_count: int) -> Candidate:
         return Named(tuple(replacements.get(node, node) for node in target.nodes))
 
     for step in candidate.steps:
-        retarget(step.fault, collect)
-    spare = [node for node in reversed(names) if node not in named]
-    replacements = dict(zip((node for node in named if node not in names), spare, strict=False))
+        retarget(step.fault, collect)  # Only to visit the targets; the result is the same fault.
+    dropped = [node for node in named if node not in names]
+    unused = [node for node in reversed(names) if node not in named]
+    replacements = dict(zip(dropped, unused, strict=False))
+
     steps = (structs.replace(step, fault=retarget(step.fault, rename)) for step in candidate.steps)
     return replace(candidate, steps=tuple(steps), node_count=node_count)
 

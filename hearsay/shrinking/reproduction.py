@@ -83,6 +83,7 @@ def schedule_file(candidate: Candidate, anomaly: str, command: str) -> str:
 
 def runs_needed(counts: TrialCounts) -> int:
     """Return how many runs a test must make to find a bug that showed as often as in ``counts``."""
+    # The rate errs on the low side, and is neither 0 nor 1, for which the formula has no answer.
     rate = max(counts.failures, 0.5) / (counts.completed + 2)
     return math.ceil(math.log(_MISS_PROBABILITY) / math.log(1 - rate))
 
@@ -104,21 +105,21 @@ def pytest_file(
     Raises:
         BadInput: The system cannot be loaded with these options.
     """
-    # Nobody can tell which settings are paths, so they and modules need the current directory.
-    relative = (text for text in options.settings.values() if not text.startswith("/"))
-    modules = (
-        source_file(it) for it in (options.system,) if is_import_path(it) and ".py" not in it
-    )
-    if any(map(os.path.exists, (*relative, *modules))):
+    if _needs_current_directory(options):
         folder = Path.cwd()
     runs = min(RUNS_MAX, runs_needed(counts))
     given = dict(_run_kwargs(options, folder))
     keywords = "".join(
         f"    {name}={_python_expression(value, folder)},\n" for name, value in given.items()
     )
-    code = (source_file(it) for it in (given["system"], given["workload"]) if is_import_path(it))
+
+    # The test finds the project's folder by looking for one of the user's files, the anchor.
+    code = (
+        source_file(name) for name in (given["system"], given["workload"]) if is_import_path(name)
+    )
     files = (*code, *(text.removeprefix(f"{folder}/") for text in options.settings.values()))
     anchor = next((file for file in files if _is_within(folder, file)), ".")
+
     schedule = (
         toml_schedule.write(candidate.schedule).replace("\\", "\\\\").replace('"""', r"\"" * 3)
     )
@@ -181,6 +182,15 @@ def test_no_{name}_anomaly(hearsay_live, tmp_path, monkeypatch):
 '''
 
 
+def _needs_current_directory(options: RunOptions) -> bool:
+    """Return whether the system's module, or a setting, names a file from the current directory."""
+    # Nobody can tell which settings are paths, so any that names an existing file counts as one.
+    paths = [text for text in options.settings.values() if not text.startswith("/")]
+    if is_import_path(options.system) and ".py" not in options.system:
+        paths.append(source_file(options.system))
+    return any(map(os.path.exists, paths))
+
+
 def _run_kwargs(options: RunOptions, folder: Path) -> Iterator[tuple[str, Any]]:
     """Yield the arguments of ``hearsay.run``, but none that has the same default in any system."""
     import_path = options.workload_place
@@ -188,6 +198,7 @@ def _run_kwargs(options: RunOptions, folder: Path) -> Iterator[tuple[str, Any]]:
     yield "system", options.system.removeprefix(f"{folder}/")
     yield "workload", options.workload_alias or workload.removeprefix(f"{folder}/")
     yield "nodes", options.nodes
+
     # The fixture has a default time of its own.
     explicit = {"time", *explicit_options(options, system_for(options))}
     effective = without_ineffective(structs.asdict(options))
@@ -209,7 +220,7 @@ def _python_expression(value: object, folder: Path) -> str:
     """Return an expression for ``value``, in which absolute paths follow the project."""
     if isinstance(value, dict):
         items = (
-            f"{_literal(name)}: {_python_expression(each, folder)}" for name, each in value.items()
+            f"{_literal(name)}: {_python_expression(item, folder)}" for name, item in value.items()
         )
         return f"{{{', '.join(items)}}}"
     if isinstance(value, str) and value.startswith(f"{folder}/"):

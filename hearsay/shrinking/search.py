@@ -1,5 +1,10 @@
 """Decide which live run to try next, when trials are slow and fail only by chance.
 
+For example, a run with five faults has failed.  The search tries a *candidate* with only the last
+two of them; that step is a *reduction*, and one run of a candidate is a *trial*.  If the trial
+fails too, that candidate becomes the *base*, and its own reductions are tried next.  If it passes,
+that is a *miss* of the reduction, which is tried again later, but with a lower priority.
+
 The search does no input or output. Its caller asks for trials (``propose``), makes several at a
 time, and reports each when it is over (``record``).
 
@@ -35,6 +40,7 @@ REPRODUCE_TRIES_MAX: Final = 20
 """The search ends if nothing has failed again, and the original has passed this many times."""
 
 _FAILURES_TO_CONFIRM: Final = 3
+"""A candidate that has failed this often is no longer repeated to rule out luck."""
 _MISS_PROBABILITY: Final = 0.1
 """The accepted chance of giving up a reduction that fails as often as its base candidate."""
 
@@ -82,20 +88,30 @@ class _SearchNode:
     """For each reduction, the trials that are under way or did not fail."""
 
     def lineage(self) -> Iterator[_SearchNode]:
-        one: _SearchNode | None = self
-        while one is not None:
-            yield one
-            one = one.parent
+        node: _SearchNode | None = self
+        while node is not None:
+            yield node
+            node = node.parent
 
     @property
     def is_reproducible(self) -> bool:
         """Return whether it fails often enough; fewer or milder faults are worth a lower rate."""
         if self.parent is None or self.seed is not None:
             return True
+
+        # The odds are passes for each failure.  Those of a milder candidate may be 3 times those of
+        # its parent, and those of any other 1.5 times.
         odds = self.parent.counts.passes / (self.parent.counts.failures + 1)
         is_milder = self.candidate.severity < self.parent.candidate.severity
         passes_max = max(5, 3 * odds) if is_milder else max(1, 1.5 * odds)
         return self.counts.failures > 0 and self.counts.passes <= passes_max * self.counts.failures
+
+
+class _Origin(NamedTuple):
+    """The reduction that a trial tries out, and the candidate to which it was applied."""
+
+    base: _SearchNode
+    reduction: Reduction
 
 
 class LiveSearch:
@@ -119,7 +135,7 @@ class LiveSearch:
         if seed is not None:
             self._original.counts = TrialCounts(started=1, failures=1)
         self._nodes = {original: self._original}
-        self._in_flight: dict[int, tuple[_SearchNode, Reduction] | None] = {}
+        self._in_flight: dict[int, _Origin | None] = {}
         self._expand(self._original, timing)
 
     @property
@@ -138,6 +154,7 @@ class LiveSearch:
         """
         if not self.total.failures and self._original.counts.started >= REPRODUCE_TRIES_MAX:
             return None
+
         base = self._base()
         # Nobody can say that a failure did not come again unless the original was tried.
         must_measure = self.total.failures or not self._original.counts.started
@@ -147,52 +164,59 @@ class LiveSearch:
             is_measured = self.total.failures and result.measured.started >= MEASUREMENTS
             is_done = is_measured or result.seed is not None
             return None if is_done else self._start_trial(result, is_measurement=True)
+
+        # If its reductions keep passing, the base may have failed by luck (guarantee 1).
         is_unconfirmed = base.seed is None and base.counts.failures < _FAILURES_TO_CONFIRM
         if is_unconfirmed and base.misses.total() >= 3 * max(1, base.counts.started):
             return self._start_trial(base)
+
         variants = base.reductions[reduction]
         candidate = variants[_misses(base, reduction) % len(variants)]
         base.misses[reduction] += 1
         faults = reduction.args if reduction.name == KEEP else base.faults
         node = self._nodes.setdefault(candidate, _SearchNode(candidate, faults, base, reduction))
-        return self._start_trial(node, (base, reduction))
+        return self._start_trial(node, _Origin(base, reduction))
 
     def record(self, trial: LiveTrial, timing: ViolationTiming | None) -> None:
         """Note the verdict of a trial: what its failure showed, or ``None`` if it passed."""
         node = self._nodes[trial.candidate]
         origin = self._in_flight.pop(trial.number)
         for counts in self._counters(node, is_measurement=trial.is_measurement):
-            counts.failures += timing is not None
-            counts.passes += timing is None
+            if timing is None:
+                counts.passes += 1
+            else:
+                counts.failures += 1
+
         if timing is not None:
             node.seed = trial.seed
             self._expand(node, timing)
-            if origin is not None and node.is_reproducible and node.parent is origin[0]:
-                origin[0].misses[origin[1]] -= 1
+            if origin is not None and node.is_reproducible and node.parent is origin.base:
+                origin.base.misses[origin.reduction] -= 1  # ``propose`` counted a miss in advance.
         elif origin is None and node.parent is not None and node.reduction is not None:
+            # A repetition has passed, which counts against the reduction that led to this node.
             node.parent.misses[node.reduction] += 1
 
     def _start_trial(
         self,
         node: _SearchNode,
-        origin: tuple[_SearchNode, Reduction] | None = None,
+        origin: _Origin | None = None,
         *,
         is_measurement: bool = False,
     ) -> LiveTrial:
         for counts in self._counters(node, is_measurement=is_measurement):
             counts.started += 1
         self._in_flight[self.total.started] = origin
-        seed = None if origin is None else origin[0].seed
+
+        # A deterministic candidate is first tried with the seed of its base, then with new ones.
+        seed = None if origin is None else origin.base.seed
         if self._original.seed is not None and node.counts.started > 1:
             seed = self._original.seed + self.total.started
         return LiveTrial(self.total.started, node.candidate, is_measurement, seed)
 
     def _counters(self, node: _SearchNode, *, is_measurement: bool) -> tuple[TrialCounts, ...]:
-        return (
-            (self.total, node.counts, node.measured)
-            if is_measurement
-            else (self.total, node.counts)
-        )
+        if is_measurement:
+            return self.total, node.counts, node.measured
+        return self.total, node.counts
 
     def _expand(self, node: _SearchNode, timing: ViolationTiming) -> None:
         def canonical(reduction: Reduction) -> Reduction:
@@ -209,27 +233,27 @@ class LiveSearch:
 
     def _base(self) -> _SearchNode:
         """Return the candidate to go on from; a reduction may simplify it but keep its size."""
-        reproducible = (one for one in self._nodes.values() if one.is_reproducible)
-        return min(reproducible, key=lambda one: (one.candidate.size, -len(list(one.lineage()))))
+        reproducible = (node for node in self._nodes.values() if node.is_reproducible)
+        return min(reproducible, key=lambda node: (node.candidate.size, -len(list(node.lineage()))))
 
     def _result(self) -> _SearchNode:
         base = self._base()
         if base.counts.failures or not self.total.failures:
             return base
+        # Only candidates that fail seldom have failed at all, so take the best of those.
         return max(
-            self._nodes.values(), key=lambda one: one.counts.failures / (one.counts.completed + 1)
+            self._nodes.values(),
+            key=lambda node: node.counts.failures / (node.counts.completed + 1),
         )
 
     def _next_reduction(self, base: _SearchNode) -> Reduction | None:
-        # One extra pass keeps the rate below 1.  If no trial has failed, the original run counts.
-        if base.counts.failures:
-            rate = base.counts.failures / (base.counts.completed + 1)
-        else:
-            rate = 1 / (base.counts.completed + 2)
-        tries = min(TRIES_MAX, math.ceil(math.log(_MISS_PROBABILITY) / math.log(1 - rate)))
+        """Return the reduction to try next; ``None`` if all have used up their tries."""
+        tries = _tries_needed(base.counts)
         costs = {}
         for rank, (reduction, variants) in enumerate(base.reductions.items()):
-            misses = _misses(base, reduction)
+            if not base.counts.failures and reduction.name != KEEP:
+                continue  # Until the failure has come again, only drop faults.
+
             if len(variants[0].steps) < len(base.faults):
                 # A needless fault stays for good if dropping just that one is given up by bad luck.
                 # And perhaps only one of the variants can fail, so each gets its own tries.
@@ -241,20 +265,30 @@ class LiveSearch:
             else:  # Such a reduction is of use only if it fails often.
                 limit = tries // 2
                 penalty = 0 if reduction.name == KEEP else 2
-            if misses < max(limit, len(variants)) and (
-                base.counts.failures or reduction.name == KEEP
-            ):
+
+            misses = _misses(base, reduction)
+            if misses < max(limit, len(variants)):
                 # The offset softens the ranking: rank 8 gets half as many trials as rank 0.
                 costs[reduction] = (1 + misses + penalty / 2) * (rank + 8)
         return min(costs, key=costs.__getitem__, default=None)
 
 
+def _tries_needed(counts: TrialCounts) -> int:
+    """Return after how many passes a reduction is unlikely to fail as often as in ``counts``."""
+    # One extra pass keeps the rate below 1.  If no trial has failed, the original run counts.
+    if counts.failures:
+        rate = counts.failures / (counts.completed + 1)
+    else:
+        rate = 1 / (counts.completed + 2)
+    return min(TRIES_MAX, math.ceil(math.log(_MISS_PROBABILITY) / math.log(1 - rate)))
+
+
 def _misses(base: _SearchNode, reduction: Reduction) -> int:
     """Count a reduction's trials that did not fail, also on ancestors where it meant the same."""
     return sum(
-        one.misses[reduction]
-        for one in base.lineage()
-        if reduction.name == KEEP or one.faults == base.faults
+        node.misses[reduction]
+        for node in base.lineage()
+        if reduction.name == KEEP or node.faults == base.faults
     )
 
 
@@ -263,7 +297,7 @@ def _superset_misses(base: _SearchNode, reduction: Reduction) -> int:
     kept, base_faults = set(reduction.args), set(base.faults)
     return sum(
         count
-        for one in base.lineage()
-        for other, count in one.misses.items()
+        for node in base.lineage()
+        for other, count in node.misses.items()
         if other.name == KEEP and kept < set(other.args) and not base_faults <= set(other.args)
     )

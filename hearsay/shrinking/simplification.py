@@ -47,8 +47,9 @@ def pin_targets(
 def without_triggers(
     faults: Sequence[TimedFault], began: Mapping[int, FaultBegan], start_ns: int = 0
 ) -> tuple[TimedFault, ...]:
-    """Give each fault that an event has fired its time and its nodes; drop those that none has.
+    """Replace each trigger by the time at which it fired, and the nodes that its fault then hit.
 
+    A fault whose trigger never fired is dropped.
     ``began`` is as for ``pin_targets``; ``start_ns`` is the journal's time for the schedule's 0.
     """
     steps = [step for step in faults if step.when is None]
@@ -69,8 +70,11 @@ def _pin_target(fault: Fault, began: FaultBegan) -> Fault:
         case Halves(how=how):
             return Isolate(hit, how=how)
         case OneWay(how=how):
-            ends = (sorted({NodeId(cut[end]) for cut in began.cuts}) for end in (0, 1))
-            return OneWay(*(Named(tuple(it)) for it in ends), how=how) if began.cuts else fault
+            if not began.cuts:
+                return fault
+            sources = sorted({NodeId(source) for source, _ in began.cuts})
+            targets = sorted({NodeId(target) for _, target in began.cuts})
+            return OneWay(Named(tuple(sources)), Named(tuple(targets)), how=how)
         case _:
             return retarget(fault, lambda _: hit)
 
@@ -116,7 +120,7 @@ def retarget(fault: Fault, map_target: Callable[[Target], Target]) -> Fault:
 
 
 def as_kill(fault: Fault) -> Kill | None:
-    """Return the kill that is a part of ``fault``, or ``None`` unless that does more than a kill.
+    """Return a plain kill if ``fault`` kills a node and does more besides; otherwise ``None``.
 
     Shrinkers try it before all other changes to a fault: a result with a power loss sends its
     reader to look for a missing sync.
@@ -137,25 +141,17 @@ def simpler_faults(fault: Fault) -> Iterator[Fault]:
             yield PowerLoss(target)
         case ReplaceNode(target=target):
             yield RemoveNode(target)
-        case CrashAt(target=target, moment=moment, count=count, files=files):
-            if count > 1:
-                yield CrashAt(target, moment, 1, files)
-                yield CrashAt(target, moment, count // 2, files)
-            if moment in (CrashMoment.ANY, CrashMoment.RARE):
-                yield CrashAt(target, CrashMoment.BEFORE_WRITE, 1, files)
+        case CrashAt():
+            yield from _simpler_crashes(fault)
         case LossyLinks():
-            modes = [name for name in ("loss", "duplication", "straggling") if getattr(fault, name)]
-            yield from (structs.replace(fault, **{name: 0.0}) for name in modes if len(modes) > 1)
-        case SlowLinks(target=target, latency_ns=latency, jitter_ns=jitter, direction=direction):
-            if jitter:
-                yield SlowLinks(target, latency, direction=direction)
-            for ns in _roundings(latency, jitter):
-                yield SlowLinks(target, Nanos(ns), jitter, direction=direction)
+            yield from _simpler_lossy_links(fault)
+        case SlowLinks():
+            yield from _simpler_slow_links(fault)
         case DiskSlow(target=target, latency_ns=latency):
-            yield from (DiskSlow(target, Nanos(ns)) for ns in _roundings(latency, 1))
+            yield from (DiskSlow(target, Nanos(ns)) for ns in _roundings(latency))
         case ClockBump(target=target, offset_ns=offset):
             sign = 1 if offset > 0 else -1
-            yield from (ClockBump(target, sign * ns) for ns in _roundings(abs(offset), 1))
+            yield from (ClockBump(target, sign * ns) for ns in _roundings(abs(offset)))
         case ClockSkew(target=target, offset_ns=offset):
             yield ClockBump(target, offset)
         case ClockStrobe(target=target, offset_ns=offset):
@@ -167,7 +163,32 @@ def simpler_faults(fault: Fault) -> Iterator[Fault]:
             pass
 
 
-def _roundings(time_ns: int, min_ns: int) -> Iterator[int]:
+def _simpler_crashes(crash: CrashAt) -> Iterator[CrashAt]:
+    target, files = crash.target, crash.files
+    if crash.count > 1:
+        yield CrashAt(target, crash.moment, count=1, files=files)
+        yield CrashAt(target, crash.moment, count=crash.count // 2, files=files)
+    if crash.moment in (CrashMoment.ANY, CrashMoment.RARE):
+        yield CrashAt(target, CrashMoment.BEFORE_WRITE, count=1, files=files)
+
+
+def _simpler_lossy_links(fault: LossyLinks) -> Iterator[LossyLinks]:
+    """Yield ``fault`` without each of its modes in turn, if it has several."""
+    modes = [name for name in ("loss", "duplication", "straggling") if getattr(fault, name)]
+    if len(modes) > 1:
+        for name in modes:
+            yield structs.replace(fault, **{name: 0.0})
+
+
+def _simpler_slow_links(fault: SlowLinks) -> Iterator[SlowLinks]:
+    target, jitter_ns, direction = fault.target, fault.jitter_ns, fault.direction
+    if jitter_ns:
+        yield SlowLinks(target, fault.latency_ns, direction=direction)
+    for latency_ns in _roundings(fault.latency_ns, min_ns=jitter_ns):
+        yield SlowLinks(target, Nanos(latency_ns), jitter_ns, direction=direction)
+
+
+def _roundings(time_ns: int, min_ns: int = 1) -> Iterator[int]:
     """Yield ``time_ns`` rounded to multiples of 1 s, 100 ms, 10 ms and 1 ms, in that order.
 
     Skip results that are zero, less than ``min_ns``, or equal to ``time_ns``.

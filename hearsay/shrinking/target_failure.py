@@ -47,16 +47,19 @@ def violation_timing(
     anomaly: str, verdicts: Mapping[str, Verdict], events: Sequence[Event]
 ) -> ViolationTiming | None:
     """Return when a run first showed the signature ``anomaly``; ``None`` if it did not."""
-    found = {str(name): anomalies for name, anomalies in by_signature(verdicts).items()}.get(
-        anomaly
-    )
+    by_name = {str(name): anomalies for name, anomalies in by_signature(verdicts).items()}
+    found = by_name.get(anomaly)
     if not found:
         return None
-    first = min(found, key=lambda one: one.until or one.at or FOREVER)
+
+    # A diagnosis may have moved ``at`` back to the cause; ``until`` is then when it became visible.
+    first = min(found, key=lambda shown: shown.until or shown.at or FOREVER)
     seen_ns = first.until or first.at or FOREVER
     invoked = [event.time for event in events if isinstance(event, Invoked)]
     cited = (invoked[index] for index in first.evidence if index < len(invoked))
     since_ns = min([first.since or seen_ns, first.at or seen_ns, *cited])
+
+    # The times of a schedule count from the start of the main phase.
     start_ns = main_phase_start_ns(events)
     began = {
         event.fault: replace(event, time=Nanos((event.time - start_ns) // MS * MS))
