@@ -40,7 +40,8 @@ def with_defaults(
     validate_system(system)
     if name == BUILT_IN:  # Its simulator and its diagnoses read these two among the run's options.
         settings = parse_system_settings(explicit)
-        explicit = {it: settings[it] for it in ("bug", "reads") if it in settings} | explicit
+        explicit = {key: settings[key] for key in ("bug", "reads") if key in settings} | explicit
+
     workload = _workload_for(system, explicit.pop("workload", None))
     if isinstance(workload, Workload):
         import_path = SYSTEMS[name].module if name in SYSTEMS else name
@@ -50,6 +51,7 @@ def with_defaults(
     ):
         given = parse_options({"workload": workload, "option": explicit.get("option")})
         explicit["option"] = {**defaults, **given.get("workload_options", {})}
+
     nodes = count_nodes(system, explicit.get("nodes"))
     if isinstance(explicit.get("concurrency"), str):  # It may be a multiple of the nodes.
         nodes = nodes or OPTIONS["nodes"].default
@@ -61,11 +63,10 @@ def with_defaults(
 
 def defaults_of(system: System, nodes: object) -> dict[str, Any]:
     """Return the defaults that replace Hearsay's in a run of ``system``, by the option's name."""
+    timeout_ms = system.defaults.timeout_ms
     defaults: dict[str, Any] = {
         "faults": system.defaults.faults,
-        "timeout": None
-        if (timeout_ms := system.defaults.timeout_ms) is None
-        else f"{timeout_ms}ms",
+        "timeout": None if timeout_ms is None else f"{timeout_ms}ms",
         "time": system.defaults.time_s,
     }
     if isinstance(nodes, int) and nodes > OPTIONS["concurrency"].default:
@@ -86,7 +87,8 @@ def _workload_for(system: System, requested: object) -> object:
         return requested
     if requested in listed:
         return listed[requested]
-    if stock_name(requested) in (stock_name(it) for it in listed.values() if isinstance(it, str)):
+    stock_names = (stock_name(entry) for entry in listed.values() if isinstance(entry, str))
+    if stock_name(requested) in stock_names:  # The system lists it under another of its names.
         return requested
     hint = suggest_choices(requested, listed)
     raise BadOption("--workload", f"{type(system).__name__} does not list {requested!r}; {hint}")

@@ -56,10 +56,8 @@ def plan_faults(
     nodes = node_names(options)
     if options.schedule is not None:
         return load_schedule(options.schedule, nodes, catalogue)
-    if options.failover_time_s and options.fault_time:
-        raise BadOption("--failover-time", "it cannot be combined with --fault-time")
-    if options.at_leader and (options.fault_time or options.at_events):
-        raise BadOption("--at-leader", "it cannot be combined with --fault-time or --at-events")
+
+    _refuse_conflicting_options(options)
     at_once = options.at_once
     if at_once is None:
         at_once = ALL_FAULTS_CONCURRENCY if ALL in options.faults else 1
@@ -86,12 +84,20 @@ def plan_faults(
         raise BadOption("--faults", str(error)) from error
 
 
+def _refuse_conflicting_options(options: RunOptions) -> None:
+    if options.failover_time_s and options.fault_time:
+        raise BadOption("--failover-time", "it cannot be combined with --fault-time")
+    if options.at_leader and (options.fault_time or options.at_events):
+        raise BadOption("--at-leader", "it cannot be combined with --fault-time or --at-events")
+
+
 def _lasting_ns(options: RunOptions) -> int:
     """Return how long to hold a fault, so that a stall can begin; 0 if none would count."""
     if options.overload:
         return 0
     # A campaign sets --failover-time to seven failovers, so that this is about ten.
-    return round(1000 * min(1.5 * (options.failover_time_s or math.inf), options.time_s / 4)) * MS
+    wanted_s = 1.5 * options.failover_time_s if options.failover_time_s else math.inf
+    return round(1000 * min(wanted_s, options.time_s / 4)) * MS
 
 
 def failover_time_ns(options: RunOptions) -> int:
@@ -123,7 +129,9 @@ def fixed_pace(options: RunOptions) -> FaultTiming | None:
         return _requested_pace(options, options.fault_time)
     if AVAILABILITY not in options.workload_options:
         return None
-    if (min_ns := options.operation_timeout_ms * MS + SECOND) <= default.duration_min_ns:
+
+    min_ns = options.operation_timeout_ms * MS + SECOND
+    if min_ns <= default.duration_min_ns:
         return default
     return FaultTiming(
         duration_min_ns=min_ns,
@@ -135,7 +143,7 @@ def fixed_pace(options: RunOptions) -> FaultTiming | None:
 def parse_fault_time(text: str) -> tuple[float, float]:
     """Return the least and the most seconds of ``--fault-time``; raise ``BadInput`` if wrong."""
     low, _, high = text.partition("..")
-    min_s, max_s = (read_duration("fault-time", it) for it in (low, high or low))
+    min_s, max_s = (read_duration("fault-time", bound) for bound in (low, high or low))
     if not 0.001 <= min_s <= max_s < math.inf:
         reason = "must be a time, or a range such as 2s..5s, of at least 1 ms"
         raise BadOption("--fault-time", f"{text!r} {reason}")
@@ -156,6 +164,7 @@ def _requested_pace(options: RunOptions, fault_time: str) -> FaultTiming:
             f"a fault of {max_s:g} s does not fit into a run of {options.time_s:g} s;"
             f" give --time {math.ceil(max_s + FAULT_MARGIN_S)} or more",
         )
+
     default = FaultTiming()
     min_ns = round(min_s * 1e9)
     # In a short run, the fault-free periods around the fault are shortened.
@@ -182,8 +191,8 @@ def describe_omitted_faults(options: RunOptions, catalogue: Catalogue) -> list[s
         # A run that is repeated brings its schedule along.
         with suppress(ImpossiblePlan, EnvironmentFailure):
             lines += [
-                f"Fault kind {kind!r} leaves out {it}"
-                for it in catalogue.describe_missing(kind, nodes)
+                f"Fault kind {kind!r} leaves out {missing}"
+                for missing in catalogue.describe_missing(kind, nodes)
             ]
     if ALL in options.faults:
         for reason, kinds in catalogue.excluded_kinds(nodes).items():

@@ -83,6 +83,7 @@ def code_overrides(system: str | None, run: RunDirectory) -> dict[str, object]:
     record = run.read_record()
     if record.is_simulated:
         raise BadOption("--system", f"{run.path.name} is a simulated run of the built-in cluster")
+
     import_path = absolute_import_path(
         SYSTEMS[system].module if system in SYSTEMS else system, "system"
     )
@@ -91,6 +92,8 @@ def code_overrides(system: str | None, run: RunDirectory) -> dict[str, object]:
         "inspector": inspector_of(load_system(system)),
         "images": {},
     }
+
+    # A workload that came with the old system is now taken from the new one.
     workload = record.options.workload_place or ""
     if listed := re.search(r"\.workloads\[[\w-]+]$", workload):
         expanded["workload_place"] = import_path + listed[0]
@@ -105,18 +108,23 @@ def system_for(options: RunOptions, objects: UserObjects = NO_OBJECTS) -> System
     """Return the system of a run; raise ``BadInput`` if it would ignore one of the options."""
     system = with_settings(load_system(options.system, objects), options.settings)
     validate_system(system)
+
+    # These options are short for settings of the built-in cluster.
     built_in_only = {
         "--bug": options.bug,
         "--reads": None if options.reads == OPTIONS["reads"].default else options.reads,
         "--option retries": options.workload_options.get("retries"),
     }
     for flag, value in built_in_only.items():
+        if value is None:
+            continue
         name = flag.split()[-1].lstrip("-")
-        if value is not None and name not in options_of(system):
+        if name not in options_of(system):
             raise BadOption(
                 flag, f"works only with the built-in cluster, not with {options.system}"
             )
-        system = system if value is None else with_settings(system, {name: str(value)}, flag)
+        system = with_settings(system, {name: str(value)}, flag)
+
     system = with_network(system, options.network)
     if uses_hosts(system):
         _check_hosts_are_possible(system, options)
@@ -128,9 +136,11 @@ def system_for(options: RunOptions, objects: UserObjects = NO_OBJECTS) -> System
 def _check_hosts_are_possible(system: System, options: RunOptions) -> None:
     name = type(system).__name__
     declaration = "loopback_ports" if system.loopback_ports else "host_names"
-    is_declared = bool(getattr(system, declaration))
-    cause = f"{name}.{declaration}" if is_declared else "--network hosts"
-    remedy = "remove it" if is_declared else "use --network proxies"
+    if getattr(system, declaration):
+        cause, remedy = f"{name}.{declaration}", "remove it"
+    else:
+        cause, remedy = "--network hosts", "use --network proxies"
+
     if options.network == "proxies":
         raise BadOption("--network", f"{cause} needs hosts, so leave out this option")
     if overrides(system, "address"):
@@ -174,6 +184,8 @@ def inspector_of(system: System) -> str:
     file, colon, name = system.inspector.rpartition(":")
     if not file.endswith(".py"):
         return system.inspector
+
+    # The path is relative to the file of the class that set the attribute.
     owner = next(kind for kind in type(system).__mro__ if "inspector" in vars(kind))
     module_file = getattr(sys.modules.get(owner.__module__), "__file__", "")
     return f"{(Path(module_file).parent / file).resolve()}{colon}{name}"
