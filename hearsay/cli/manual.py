@@ -37,7 +37,9 @@ def manual_root() -> Path:
 def pages() -> dict[str, Path]:
     """Return the pages by their names, such as "faults" and "databases/etcd"; the index first."""
     folder = manual_root() / "docs"
-    found = sorted(folder.rglob("*.md"), key=lambda it: (it.parent, it.stem != "index", it.stem))
+    found = sorted(
+        folder.rglob("*.md"), key=lambda path: (path.parent, path.stem != "index", path.stem)
+    )
     return {path.relative_to(folder).with_suffix("").as_posix(): path for path in found}
 
 
@@ -57,11 +59,12 @@ def find_page(name: str) -> Path:
         path.relative_to(manual_root()).as_posix().removeprefix("docs/"): path
         for path in examples()
     }
+    # For example, "../docs/faults.md#kill" becomes "faults".
     normalized = re.sub(r"^(\.\.?/)*(docs/)?|/?(\.md)?(#.*)?$", "", name)
-    suffix_matches = [each for each in known if each.endswith(f"/{normalized}")]
-    for each in (normalized, f"{normalized}/index", *suffix_matches):
-        if each in known:
-            return known[each]
+    suffix_matches = [page for page in known if page.endswith(f"/{normalized}")]
+    for page in (normalized, f"{normalized}/index", *suffix_matches):
+        if page in known:
+            return known[page]
     hint = f"{did_you_mean(normalized, known)} 'hearsay docs' lists all"
     raise BadInput(f"there is no page {name!r}; {hint.lstrip()}")
 
@@ -91,12 +94,15 @@ def show_page(name: str) -> ExitCode:
 def _api_entry(name: str) -> str:
     """Return a list item for a public name: its parameters, and how its docstring begins."""
     obj = resolve_name(name)
-    call = ""
     if not (callable(obj) or inspect.ismodule(obj)):  # A constant has its type's docstring.
         return f"- `{name} = {obj}`"
+
+    call = ""
     if inspect.isfunction(obj) or is_dataclass(obj) or hasattr(obj, "__struct_fields__"):
-        public = (it for it in inspect.signature(obj).parameters.values() if it.name[0] != "_")
-        bare = inspect.Signature([it.replace(annotation=it.empty) for it in public])
+        public = (
+            param for param in inspect.signature(obj).parameters.values() if param.name[0] != "_"
+        )
+        bare = inspect.Signature([param.replace(annotation=param.empty) for param in public])
         call = re.sub("<.*?>", "...", str(bare))
     summary = " ".join((obj.__doc__ or "").partition("\n\n")[0].split())
     return f"- `{name}{call}` {summary}".rstrip()

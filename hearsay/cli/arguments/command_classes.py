@@ -38,7 +38,8 @@ class _HelpMixin:
         except Exception as error:  # Typer does not export the class NoSuchOption.
             if hasattr(error, "possibilities"):
                 usage_error: Any = error
-                flags = [it for one in ctx.command.get_params(ctx) for it in one.opts if "--" in it]
+                names = (name for option in ctx.command.get_params(ctx) for name in option.opts)
+                flags = [name for name in names if "--" in name]
                 ctx.fail(_unknown_name_message("option", usage_error.option_name, flags))
             raise
 
@@ -74,4 +75,5 @@ class CommandGroup(_HelpMixin, TyperGroup):
 
 def _unknown_name_message(what: str, name: str, known: list[str]) -> str:
     suggestion = did_you_mean(name, known)
-    return f"No such {what} {name!r}{f'; {suggestion}' if suggestion else '.'}"
+    ending = f"; {suggestion}" if suggestion else "."
+    return f"No such {what} {name!r}{ending}"

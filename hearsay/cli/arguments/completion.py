@@ -73,7 +73,9 @@ def complete_bug(incomplete: str) -> Completions:
 def complete_explorer(incomplete: str) -> Completions:
     from hearsay.worlds.world_choice import simulated_system
 
-    return [it for it in simulated_system().simulator().explorers if it.startswith(incomplete)]
+    return [
+        name for name in simulated_system().simulator().explorers if name.startswith(incomplete)
+    ]
 
 
 def complete_system(incomplete: str) -> Completions:

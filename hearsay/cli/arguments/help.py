@@ -11,7 +11,7 @@ import re
 import shutil
 import textwrap
 from collections.abc import Iterator, Sequence
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from hearsay.options.options import CHECKING, CLIENTS, DURATION, FAULTS, ONLY_BUILT_IN, RUN, SYSTEM
 
@@ -64,11 +64,20 @@ _NO_BREAK_PHRASES: Final = re.compile(r"'hearsay [^']{1,30}'|\[default: \S+|(?<=
 """Phrases that stay on one line: a command, the start of a default, an exit code."""
 
 
+class _Row(NamedTuple):
+    """A command, argument or option in the help; ``term`` is what a user types."""
+
+    heading: str
+    term: str
+    meaning: str
+
+
 def usage_of(context: Any) -> str:
     """Return the line "Usage: ..." of the command in ``context``."""
     command = context.command
-    terms = [_term(each) for each in command.params if each.param_type_name == "argument"]
-    terms += ["COMMAND ..."] if hasattr(command, "commands") else []
+    terms = [_term(param) for param in command.params if param.param_type_name == "argument"]
+    if hasattr(command, "commands"):
+        terms.append("COMMAND ...")
     return " ".join(("Usage:", context.command_path, "[OPTIONS]", *terms))
 
 
@@ -77,15 +86,22 @@ def help_of(context: Any) -> str:
     command = context.command
     width = max(_WIDTH_MIN, min(shutil.get_terminal_size().columns, _WIDTH_MAX)) - 1
     parts = [usage_of(context)]
-    parts += (_fill(each, width) for each in inspect.cleandoc(command.help).split("\n\n"))
+    parts += (_fill(paragraph, width) for paragraph in inspect.cleandoc(command.help).split("\n\n"))
+
     commands = [
-        (each.rich_help_panel or "Commands", name, each.help.partition("\n")[0])
-        for name, each in getattr(command, "commands", {}).items()
+        _Row(subcommand.rich_help_panel or "Commands", name, subcommand.help.partition("\n")[0])
+        for name, subcommand in getattr(command, "commands", {}).items()
     ]
-    options = [(_heading(one), _term(one), _help_text(one)) for one in command.get_params(context)]
+    options = [
+        _Row(_heading(parameter), _term(parameter), _help_text(parameter))
+        for parameter in command.get_params(context)
+    ]
     parts += (*_sections(commands, width), *_sections(options, width))
-    notes = [_DURATION_NOTE] if any(each.metavar == DURATION for each in command.params) else []
-    parts += (_fill(note, width) for note in (*notes, command.epilog) if note)
+
+    if any(parameter.metavar == DURATION for parameter in command.params):
+        parts.append(_fill(_DURATION_NOTE, width))
+    if command.epilog:
+        parts.append(_fill(command.epilog, width))
     return "\n\n".join(parts)
 
 
@@ -98,7 +114,8 @@ def _term(parameter: Any) -> str:
     """Return a parameter as it is typed: "--nodes N", "[RUN]"; the default metavar is its name."""
     metavar: str = parameter.metavar or parameter.opts[0].lstrip("-").upper()
     if parameter.param_type_name == "argument":
-        metavar += "" if parameter.nargs == 1 else " ..."
+        if parameter.nargs != 1:
+            metavar += " ..."
         return metavar if parameter.required else f"[{metavar}]"
     flags = ", ".join(sorted(parameter.opts, key=len))
     return flags if parameter.is_flag else f"{flags} {metavar}"
@@ -113,20 +130,25 @@ def _help_text(parameter: Any) -> str:
     return f"{parameter.help} [default: {default}]"
 
 
-def _sections(rows: Sequence[tuple[str, str, str]], width: int) -> Iterator[str]:
-    """Yield a section for each heading among ``rows`` of (heading, term, meaning)."""
-    column = 4 + max((len(term) for _, term, _ in rows if len(term) <= _TERM_WIDTH_MAX), default=0)
-    for heading in sorted({row[0] for row in rows}, key=_HEADINGS.index):
-        lines = [f"{heading}:"]
-        for _, term, description in (row for row in rows if row[0] == heading):
-            text = _fill(description, width, column)
-            is_long = len(term) > _TERM_WIDTH_MAX
-            lines.append(f"  {term}\n{text}" if is_long else f"  {term}{text[len(term) + 2 :]}")
-        yield "\n".join(lines)
+def _sections(rows: Sequence[_Row], width: int) -> Iterator[str]:
+    """Yield a section for each heading among ``rows``; their meanings begin in one column."""
+    short_terms = [row.term for row in rows if len(row.term) <= _TERM_WIDTH_MAX]
+    column = 4 + max(map(len, short_terms), default=0)
+    for heading in sorted({row.heading for row in rows}, key=_HEADINGS.index):
+        lines = (_format_row(row, width, column) for row in rows if row.heading == heading)
+        yield "\n".join((f"{heading}:", *lines))
+
+
+def _format_row(row: _Row, width: int, column: int) -> str:
+    term, meaning = f"  {row.term}", _fill(row.meaning, width, indent=column)
+    if len(row.term) > _TERM_WIDTH_MAX:
+        return f"{term}\n{meaning}"
+    return term + meaning[len(term) :]  # The term takes the place of the first line's indentation.
 
 
 def _fill(text: str, width: int, indent: int = 0) -> str:
     """Wrap a paragraph at spaces only."""
+    # While the text is wrapped, a NUL stands for each space at which no line may break.
     glued = _NO_BREAK_PHRASES.sub(
         lambda phrase: phrase[0].replace(" ", "\0"), " ".join(text.split())
     )

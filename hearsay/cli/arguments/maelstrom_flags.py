@@ -4,25 +4,32 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Mapping, Sequence
-from typing import Final
+from typing import Final, NamedTuple
 
-_MAELSTROM_FLAGS: Final[Mapping[str, tuple[str, str]]] = {
-    "-w": ("--workload", ""),
-    "--node-count": ("--nodes", ""),
-    "--time-limit": ("--time", ""),
-    "--nemesis": ("--faults", ""),
-    "--test-count": ("--repeat", ""),
-    "--consistency-models": ("--consistency-model", ""),
-    "--bin": ("--set", "bin="),
-    "--latency": ("--set", "latency="),
-    "--latency-dist": ("--set", "latency-dist="),
-    "--topology": ("--set", "topology="),
-    "--availability": ("--option", "availability="),
-    "--key-count": ("--option", "keys-active="),
-    "--max-txn-length": ("--option", "micro-max="),
-    "--max-writes-per-key": ("--option", "writes-per-key="),
+
+class _OurFlag(NamedTuple):
+    """Hearsay's flag, and the text that goes before its value, as in ``--set bin=VALUE``."""
+
+    name: str
+    prefix: str = ""
+
+
+_MAELSTROM_FLAGS: Final[Mapping[str, _OurFlag]] = {
+    "-w": _OurFlag("--workload"),
+    "--node-count": _OurFlag("--nodes"),
+    "--time-limit": _OurFlag("--time"),
+    "--nemesis": _OurFlag("--faults"),
+    "--test-count": _OurFlag("--repeat"),
+    "--consistency-models": _OurFlag("--consistency-model"),
+    "--bin": _OurFlag("--set", "bin="),
+    "--latency": _OurFlag("--set", "latency="),
+    "--latency-dist": _OurFlag("--set", "latency-dist="),
+    "--topology": _OurFlag("--set", "topology="),
+    "--availability": _OurFlag("--option", "availability="),
+    "--key-count": _OurFlag("--option", "keys-active="),
+    "--max-txn-length": _OurFlag("--option", "micro-max="),
+    "--max-writes-per-key": _OurFlag("--option", "writes-per-key="),
 }
-"""For each flag of Maelstrom, our flag and what stands before the value."""
 
 _LOGS_REASON: Final = "a run keeps the nodes' logs and messages anyway"
 _UNSUPPORTED_FLAGS: Final[Mapping[str, str]] = {
@@ -37,26 +44,34 @@ def translate_maelstrom_args(arguments: Sequence[str]) -> list[str]:
     """Return lines that give our command for the arguments of ``maelstrom``; none for others."""
     if not arguments or arguments[0] not in ("run", "test"):
         return []
-    argv = list[str]()
-    notes = list[str]()
-    rest = list(arguments[1:])
-    flags = {arg.partition("=")[0] for arg in rest}
+    flags = {arg.partition("=")[0] for arg in arguments[1:]}
     if flags.isdisjoint({*_MAELSTROM_FLAGS, *_UNSUPPORTED_FLAGS}):
         return []
+
+    argv, notes = _translate(arguments[1:])
+    if "--system" not in flags and "--set" in argv:  # These are settings of the system "maelstrom".
+        argv = ["--system", "maelstrom", *argv]
+    command = shlex.join(("hearsay", "run", *argv))
+    return ["That is Maelstrom's spelling. Here the command is:", f"  {command}", *notes]
+
+
+def _translate(arguments: Sequence[str]) -> tuple[list[str], list[str]]:
+    """Return our arguments, and a note on each flag that has no counterpart."""
+    argv = list[str]()
+    notes = list[str]()
+    rest = list(arguments)
     while rest:
         arg = rest.pop(0)
         flag, equals, value = arg.partition("=")
         if flag not in _MAELSTROM_FLAGS and flag not in _UNSUPPORTED_FLAGS:
             argv.append(arg)
             continue
+
         if not equals:
             value = rest.pop(0) if rest and not rest[0].startswith("-") else "VALUE"
         if flag in _UNSUPPORTED_FLAGS:
             notes.append(f"Leave out {flag}: {_UNSUPPORTED_FLAGS[flag]}.")
         else:
-            our_flag, prefix = _MAELSTROM_FLAGS[flag]
-            argv += our_flag, prefix + value
-    if "--system" not in flags and "--set" in argv:
-        argv[:0] = "--system", "maelstrom"
-    command = shlex.join(("hearsay", "run", *argv))
-    return ["That is Maelstrom's spelling. Here the command is:", f"  {command}", *notes]
+            ours = _MAELSTROM_FLAGS[flag]
+            argv += ours.name, ours.prefix + value
+    return argv, notes

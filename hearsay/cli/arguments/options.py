@@ -267,13 +267,20 @@ def typed_options(context: typer.Context) -> dict[str, list[str]]:
     """Return the arguments of each option that the user typed, even if its value is the default."""
     flags = {}
     for parameter in context.command.params:
-        source = context.get_parameter_source(parameter.name or "")
-        if parameter.param_type_name == "option" and source and source.name == "COMMANDLINE":
-            flag, value = parameter.opts[0], context.params[parameter.name or ""]
-            values = value if isinstance(value, list | tuple) else [value]
-            pairs = [arg for each in values for arg in (flag, str(each))]
-            flags[flag] = [flag] if value is True else pairs
+        name = parameter.name or ""
+        source = context.get_parameter_source(name)
+        is_typed = source is not None and source.name == "COMMANDLINE"
+        if is_typed and parameter.param_type_name == "option":
+            flag = parameter.opts[0]
+            flags[flag] = _arguments_for(flag, context.params[name])
     return flags
+
+
+def _arguments_for(flag: str, value: object) -> list[str]:
+    if value is True:
+        return [flag]
+    items = value if isinstance(value, list | tuple) else [value]
+    return [argument for item in items for argument in (flag, str(item))]
 
 
 def with_system_argument(options: Mapping[str, Any], argument: str | None) -> dict[str, Any]:
@@ -311,7 +318,7 @@ def takes_run_options(*, live: bool, randomized: bool = False) -> Callable[[Comm
         ]
 
         def wrapper(**values: Any) -> None:
-            command({one.name: values.pop(one.name) for one in shared}, **values)
+            command({parameter.name: values.pop(parameter.name) for parameter in shared}, **values)
 
         wrapper.__name__, wrapper.__doc__ = command.__name__, command.__doc__
         wrapper.__signature__ = inspect.Signature([*shared, *own])  # type: ignore[attr-defined]
@@ -326,6 +333,7 @@ def _parameter(option: RunOption, *, has_default: bool) -> inspect.Parameter:
     if has_default and option.default:
         unit = option.unit.strip() if option.metavar == DURATION else ""
         help_text += f" [default: {option.format_value(option.default)}{unit}]"
+
     # Typer takes no unions; ``parse_options`` parses the text.
     cli_type = str if option.input_type in (int | str, float | str) else option.input_type
     kind = bool if option.type is bool else cli_type | None

@@ -63,14 +63,15 @@ def check_target(
     if file is not None or not flags.keys() <= _RECHECK_FLAGS:
         if verbose and as_json:
             raise BadOption("--verbose", "--json prints all details of this check; leave one out")
-        command = _command(target, file, [arg for each in flags.values() for arg in each])
+        command = _command(target, file, [arg for args in flags.values() for arg in args])
         options = {**options, "command": command, "store": store}
         explain = "" if verbose else f"{command} --verbose"
         return check_file(file or target, options, as_json=as_json, explain=explain, label=label)
+
     if label and not as_json:
         from hearsay.store.store import RunStore
 
-        RunStore(store).find(target)  # An error needs no heading.
+        RunStore(store).find(target)  # If there is no such run, raise before the label is printed.
         print_text(label.rstrip())
     return check_run(target, store, options, as_json=as_json, verbose=verbose)
 
@@ -88,6 +89,7 @@ def check_file(
         result = check(path, progress=progress, **options)
     for warning in result.warnings:
         print_error(f"warning: {warning}")
+
     footer = [*result.notes, *result.report_lines()]
     if as_json:
         print_json(result.to_json())
@@ -160,6 +162,7 @@ def check_several(
     """
     if sum(target in STANDARD_INPUTS for target in targets) > 1:
         raise BadInput("standard input can be read only once; give '-' once")
+
     codes = list[ExitCode]()
     results = list[object]()
     errors = set[str]()
@@ -181,6 +184,7 @@ def check_several(
             result = {"error": problem}
         codes.append(code)
         results.append({"target": target, "exit_code": code, **result})
+
     if as_json:
         print_json(json.dumps(results, indent=2, ensure_ascii=False))
     else:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
-from typing import Final, TextIO, TypeAlias
+from typing import Final, NamedTuple, TextIO, TypeAlias
 
 from hearsay.analysis.stored_run import analyze
 from hearsay.base.errors import BadInput, BadOption
@@ -45,27 +45,40 @@ It runs before the output file is created, so an error leaves no file behind.
 """
 
 
+class _Format(NamedTuple):
+    suffix: str
+    prepare: Exporter
+
+
 def export_target(target: str, to: str, out: str | None, store: Path) -> ExitCode:
     """Write a run or history file (``target``) in the format ``to``; print the output's path."""
     if to not in FORMATS:
         is_file = history_file(target, store) is not None
         known = [name for name in FORMATS if not (is_file and name in RUN_ONLY_FORMATS)]
         raise BadOption("--to", not_one_of(to, known))
-    suffix, prepare = FORMATS[to]
     if out == STANDARD_OUTPUT and to == "parquet":
         raise BadOption("--out", "Parquet needs a file, not standard output")
+
     source = read_source(target, store, with_traces=True)
-    write = prepare(source)
+    write = FORMATS[to].prepare(source)
     if out == STANDARD_OUTPUT:
         write(sys.stdout, Path())
         return ExitCode.VALID
-    path = Path(out if out is not None else f"{source.name}.{suffix}")
-    if out is None and (path.is_symlink() or (source.run is None and path.exists())):
-        raise BadInput(f"{path}: already exists; to overwrite it, name it with --out")
+
+    path = _default_path(source, FORMATS[to].suffix) if out is None else Path(out)
     with wrap_os_errors(path), path.open("w", encoding="utf-8", newline="") as file:
         write(file, path)
     print(path)
     return ExitCode.VALID
+
+
+def _default_path(source: LoadedHistory, suffix: str) -> Path:
+    """Return the file to write if ``--out`` names none; raise ``BadInput`` if it must be kept."""
+    path = Path(f"{source.name}.{suffix}")
+    # The export of history.edn to EDN would overwrite its own input.
+    if path.is_symlink() or (source.run is None and path.exists()):
+        raise BadInput(f"{path}: already exists; to overwrite it, name it with --out")
+    return path
 
 
 def _text_exporter(make: Callable[[LoadedHistory], Iterable[str]], end: str = "\n") -> Exporter:
@@ -82,6 +95,7 @@ def _edn(source: LoadedHistory) -> Iterable[str]:
     """Return the lines for Jepsen's tools, and say what the format cannot carry."""
     opened = next((event for event in source.events[:1] if isinstance(event, JournalHeader)), None)
     lines, inexact = export(source.history, codec_of(opened), source.events if opened else ())
+
     outcome = "is in the field :hearsay" if opened else "is lost"
     if opened:
         print_error(
@@ -137,15 +151,15 @@ def _shiviz(source: LoadedHistory) -> Iterable[str]:
 RUN_ONLY_FORMATS: Final = ("shiviz", "dot")
 """The formats that work only for runs, because they need traces or a verdict."""
 
-FORMATS: Final[Mapping[str, tuple[str, Exporter]]] = {
-    "perfetto": (
+FORMATS: Final[Mapping[str, _Format]] = {
+    "perfetto": _Format(
         "perfetto.json",
-        _text_exporter(lambda it: perfetto(it.history, it.traces), end=""),
+        _text_exporter(lambda source: perfetto(source.history, source.traces), end=""),
     ),
-    "edn": ("edn", _text_exporter(_edn)),
-    "shiviz": ("shiviz.log", _text_exporter(_shiviz)),
-    "csv": ("csv", _csv),
-    "parquet": ("parquet", _parquet),
-    "dot": ("dot", _text_exporter(_dot)),
+    "edn": _Format("edn", _text_exporter(_edn)),
+    "shiviz": _Format("shiviz.log", _text_exporter(_shiviz)),
+    "csv": _Format("csv", _csv),
+    "parquet": _Format("parquet", _parquet),
+    "dot": _Format("dot", _text_exporter(_dot)),
 }
-"""Maps each format name to its file suffix and its ``Exporter`` function."""
+"""The formats by the names that ``--to`` takes."""

@@ -66,6 +66,7 @@ def show_faults(name: str | None, raw_options: Mapping[str, Any], *, as_json: bo
     nodes = node_names(options) if is_for_a_run else SAMPLE_NODES
     if is_for_a_run:  # No fault works where no run does.
         require_environment(spec)
+
     catalogue = spec.catalogue
     kinds = _fault_infos(catalogue, nodes)
     if name is not None:
@@ -74,6 +75,7 @@ def show_faults(name: str | None, raw_options: Mapping[str, Any], *, as_json: bo
         if is_for_a_run and not kinds[name].works:
             error = EnvironmentFailure if catalogue.forbids(name, nodes) else BadInput
             raise error(f"{name}: {kinds[name].why_not}")
+
     if as_json:
         found = asdict(kinds[name]) if name else list(map(asdict, kinds.values()))
         print(json.dumps(found, indent=2))
@@ -113,20 +115,20 @@ def _fault_infos(catalogue: Catalogue, nodes: Sequence[NodeId]) -> dict[str, _Fa
 def _print_list(kinds: Sequence[_FaultInfo]) -> None:
     """Print the kinds that work, under their mechanisms; then the others, by the reason."""
     working, unsupported = defaultdict(list), defaultdict(list)
-    for each in kinds:
-        if each.works:
-            working[_describe_mechanism(each)].append(each)
+    for info in kinds:
+        if info.works:
+            working[_describe_mechanism(info)].append(info)
         else:
-            unsupported[each.why_not].append(each.kind)
-    width = max(len(each.kind) for each in kinds)
+            unsupported[info.why_not].append(info.kind)
+
+    width = max(len(info.kind) for info in kinds)
     parts = []
     for mechanism, group in working.items():
-        rows = (
-            f"  {each.kind:{width}}  {each.summary}"
-            + (f" ({each.why_not})" if each.why_not else "")
-            for each in group
-        )
-        parts.append("\n".join((f"{mechanism}:", *rows)))
+        lines = [f"{mechanism}:"]
+        for info in group:
+            remark = f" ({info.why_not})" if info.why_not else ""
+            lines.append(f"  {info.kind:{width}}  {info.summary}{remark}")
+        parts.append("\n".join(lines))
     if unsupported:
         rows = (f"  {', '.join(names)}:\n      {reason}" for reason, names in unsupported.items())
         parts.append("\n".join(("Faults that are not available:", *rows)))
@@ -152,7 +154,7 @@ def _print_details(kind: _FaultInfo, variants: Sequence[_FaultInfo]) -> None:
         print_text(f"  {fault}")
     if variants:
         print_text(f"\n{_DEFAULT_VARIANTS_NOTE}\n")
-        print_columns([(_starred(each.kind), each.summary) for each in variants])
+        print_columns([(_starred(variant.kind), variant.summary) for variant in variants])
 
 
 def _describe_mechanism(kind: _FaultInfo) -> str:

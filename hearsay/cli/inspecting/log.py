@@ -98,6 +98,7 @@ class LogSelection:
             )
         if self.begin_s is not None and self.end_s is not None and self.begin_s > self.end_s:
             raise BadOption("--from", f"{self.begin_s:g} s is later than --until, {self.end_s:g} s")
+
         for source in self.sources:
             if source not in SOURCES:
                 raise BadOption("--only", not_one_of(source, SOURCES))
@@ -106,6 +107,7 @@ class LogSelection:
                 raise BadOption("--outcome", not_one_of(outcome, OUTCOMES))
 
     def accepts_op(self, op: Op, window: Window | None) -> bool:
+        # Each line is one filter, which passes if it is unset or if it matches.
         kinds = tuple(OUTCOMES[_JEPSENS_OUTCOMES.get(name, name)] for name in self.outcomes)
         return (
             (not self.keys or not set(keys_in(op.call)).isdisjoint(self.keys))
@@ -124,6 +126,7 @@ class LogSelection:
             (self.begin_s is None or line.at >= self.begin_s * 1e9)
             and (self.end_s is None or line.at <= self.end_s * 1e9)
             and (window is None or window.begin_ns <= line.at <= window.end_ns)
+            # A line without a time has the time FOREVER, which would pass any --from.
             and (line.at != FOREVER or not self.begin_s)
             and (not self.who or not line.who or not _actors_of(line).isdisjoint(self.who))
             and (not self.sources or line.source in self.sources)
@@ -133,30 +136,34 @@ class LogSelection:
 def show_log(target: str, selection: LogSelection, store: Path, *, as_json: bool) -> ExitCode:
     """Print the selected part of a run or a file; the exit code is 0 whatever the verdict."""
     selection.validate()
-    reasons = [option for field, option in _OP_FILTERS.items() if getattr(selection, field)]
-    reasons += [] if history_file(target, store) is None else ["a history file"]
-    others = [source for source in selection.sources if source != "operations"]
-    if reasons and others:
-        raise BadInput(f"--only {others[0]}: with {reasons[0]}, only operations are shown")
-    only_operations = bool(reasons or (selection.sources and not others))
+    only_operations = _shows_only_operations(target, selection, store)
+
+    # Without any filter, a failed run shows only what led to its failure.
     is_unfiltered = selection == LogSelection(within_ms=selection.within_ms)
-    narrative = None
     if is_unfiltered and not (only_operations or as_json):
-        narrative = _failure_narrative(RunStore(store).find(target), selection.margin_ms)
-    if narrative:
         run = RunStore(store).find(target)
-        if planted := describe_planted_bugs([run.read_record().options.bug]):
-            Terminal().print(planted, style="bold")
-        Terminal().print(f"{narrative.title} (* marks the proof):", style="bold")
-        _print(narrative.lines)
-        Terminal().print(AROUND_FAILURE_HINT, style="dim")
-    elif selection.within_ms is not None and selection.around is None:
+        if narrative := _failure_narrative(run, selection.margin_ms):
+            _print_narrative(run, narrative)
+            return ExitCode.VALID
+
+    if selection.within_ms is not None and selection.around is None:
         raise BadOption("--within", "it needs a moment to look around; add --around")
-    elif only_operations:
+    if only_operations:
         _show_operations(target, replace(selection, sources=()), store, as_json=as_json)
     else:
         _show_lines(RunStore(store).find(target), selection, as_json=as_json)
     return ExitCode.VALID
+
+
+def _shows_only_operations(target: str, selection: LogSelection, store: Path) -> bool:
+    """Return whether only operations are selected; raise ``BadInput`` if ``--only`` disagrees."""
+    reasons = [option for field, option in _OP_FILTERS.items() if getattr(selection, field)]
+    if history_file(target, store) is not None:
+        reasons.append("a history file")
+    others = [source for source in selection.sources if source != "operations"]
+    if reasons and others:
+        raise BadInput(f"--only {others[0]}: with {reasons[0]}, only operations are shown")
+    return bool(reasons) or set(selection.sources) == {"operations"}
 
 
 def _failure_narrative(run: RunDirectory, within_ms: float) -> Narrative | None:
@@ -178,6 +185,15 @@ def _failure_narrative(run: RunDirectory, within_ms: float) -> Narrative | None:
     )
 
 
+def _print_narrative(run: RunDirectory, narrative: Narrative) -> None:
+    console = Terminal()
+    if planted := describe_planted_bugs([run.read_record().options.bug]):
+        console.print(planted, style="bold")
+    console.print(f"{narrative.title} (* marks the proof):", style="bold")
+    _print(narrative.lines)
+    console.print(AROUND_FAILURE_HINT, style="dim")
+
+
 def _print(lines: Iterable[LogLine]) -> None:
     console = Terminal()
     for line in lines:
@@ -189,42 +205,43 @@ def _print(lines: Iterable[LogLine]) -> None:
 
 def _show_lines(run: RunDirectory, selection: LogSelection, *, as_json: bool) -> None:
     log = read_run_log(run)
-    window = None
     require_known("--who", selection.who, (who for line in log for who in _actors_of(line)))
+
+    window = None
     if selection.around is not None:
         history = history_of(read_journal(run.journal))
         window = window_around(selection.around, selection.margin_ms, run, history)
     lines = _select("line", log, LogSelection.accepts_line, selection, window, as_json=as_json)
     marked = frozenset() if window is None else window.ops
     shown = [
-        replace(it, is_proof=True) if it.op in marked else it for it in lines[: selection.first]
+        replace(line, is_proof=True) if line.op in marked else line
+        for line in lines[: selection.first]
     ]
+
     if as_json:
         for line in shown:
             print(json.dumps(asdict(line) | ({"at": None} if line.at == FOREVER else {})))
         return
     _print(shown)
+
+    # No interval of time includes the lines without a time, so say that they exist.
     untimed = sum(line.at == FOREVER for line in log)
-    if untimed and all(it.at != FOREVER for it in lines):
+    if untimed and all(line.at != FOREVER for line in lines):
         omitted = format_count(untimed, "log line")
         Terminal().print(f"({omitted} without a time; '--only log' shows them)", style="dim")
 
 
 def _show_operations(target: str, selection: LogSelection, store: Path, *, as_json: bool) -> None:
     source = read_source(target, store)
-    window = None
     ops = source.history.ops
-    require_known("--key", selection.keys, (key for op in ops for key in keys_in(op.call)))
-    require_known("--process", selection.processes, (op.process for op in ops))
-    require_known("--node", selection.nodes, (op.node for op in ops if op.node))
-    require_known(
-        "--who", selection.who, (it for op in ops for it in (f"p{op.process}", op.node) if it)
-    )
-    require_known("--f", selection.functions, (function_of(op.call) for op in ops))
+    _require_known_names(selection, ops)
+
+    window = None
     if selection.around is not None:
         window = window_around(selection.around, selection.margin_ms, source.run, source.history)
     chosen = _select("operation", ops, LogSelection.accepts_op, selection, window, as_json=as_json)
     shown = chosen[: selection.first]
+
     if as_json:
         for op in shown:
             print(json.dumps(to_builtins(to_json(op))))
@@ -235,6 +252,16 @@ def _show_operations(target: str, selection: LogSelection, store: Path, *, as_js
             console.print(_table(shown, frozenset() if window is None else window.ops))
         message = format_count(len(shown), "operation")
         console.print(message + (f", {omitted:,} more" if omitted else ""))
+
+
+def _require_known_names(selection: LogSelection, ops: Sequence[Op]) -> None:
+    """Raise ``BadInput`` if a filter names something that none of ``ops`` has."""
+    require_known("--key", selection.keys, (key for op in ops for key in keys_in(op.call)))
+    require_known("--process", selection.processes, (op.process for op in ops))
+    require_known("--node", selection.nodes, (op.node for op in ops if op.node))
+    actors = (name for op in ops for name in (f"p{op.process}", op.node))
+    require_known("--who", selection.who, filter(None, actors))
+    require_known("--f", selection.functions, (function_of(op.call) for op in ops))
 
 
 def _select(
@@ -253,7 +280,7 @@ def _select(
         return [row for row in rows if accepts(candidate, row, candidate_window)]
 
     if not (chosen := select(selection)):
-        print_no_match(noun, selection, _FILTERS, lambda it: len(select(it)), as_json=as_json)
+        print_no_match(noun, selection, _FILTERS, lambda other: len(select(other)), as_json=as_json)
     return chosen
 
 

@@ -30,14 +30,17 @@ def print_no_match(
         count: Returns how many things some options select.
         as_json: If true, print to standard error.
     """
-    given = {
-        field: value for field in options if (value := getattr(selection, field)) not in _UNSET
-    }
-    unset = {f: () if isinstance(it, tuple) else None for f, it in given.items()}
+    values = {field: getattr(selection, field) for field in options}
+    given = {field: value for field, value in values.items() if value not in _UNSET}
+    unset = {field: () if isinstance(value, tuple) else None for field, value in given.items()}
     unfiltered = replace(selection, **unset)
+
+    def matches_alone(field: str) -> bool:
+        return count(replace(unfiltered, **{field: given[field]})) > 0
+
     message = f"There are no {noun}s."
     if total := count(unfiltered):
-        unmatched = [it for it in given if not count(replace(unfiltered, **{it: given[it]}))]
+        unmatched = [field for field in given if not matches_alone(field)]
         flags = [_format_flag(options[field], given[field]) for field in unmatched or given]
         joined = ", nor ".join(flags) if unmatched else f"{' and '.join(flags)} together"
         message = f"No {noun} matches {joined} (out of {format_count(total, noun)})."
@@ -46,5 +49,5 @@ def print_no_match(
 
 def _format_flag(option: str, value: object) -> str:
     values = value if isinstance(value, tuple) else (value,)
-    args = (f"{it:g}" if isinstance(it, float) else shlex.quote(str(it)) for it in values)
+    args = (f"{item:g}" if isinstance(item, float) else shlex.quote(str(item)) for item in values)
     return " ".join(f"{option} {arg}" for arg in args)

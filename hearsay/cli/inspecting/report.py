@@ -22,9 +22,10 @@ def open_report(target: str, store: Path, *, model: str | None, workload: str | 
 
     A page that is already there is never opened, because a stranger may have written it.
     """
-    flag = "--model" if model else "--workload" if workload else ""
-    if flag and history_file(target, store) is None:
+    if (model or workload) and history_file(target, store) is None:
+        flag = "--model" if model else "--workload"
         raise BadInput(f"{flag} only works for history files, and {target} is not a file")
+
     with show_progress() as progress:
         result = check(
             target, model=model, workload=workload, store=store, report=True, progress=progress

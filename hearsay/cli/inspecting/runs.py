@@ -35,7 +35,7 @@ from hearsay.workloads.catalogue import workload_names
 _ISO: Final = "%Y-%m-%dT%H:%M:%SZ"
 
 DEFAULT_KEEP: Final = 10
-"""``--prune`` spares this many of the latest runs, unless told otherwise."""
+"""``--prune`` keeps this many of the latest runs, unless told otherwise."""
 
 _FILTERS: Final = {name: f"--{name}" for name in RunFilter.__dataclass_fields__}
 
@@ -128,6 +128,7 @@ def list_runs(options: RunsOptions, store: Path, *, as_json: bool) -> ExitCode:
     run_filter = options.filter()
     if not store.is_dir():
         raise BadInput(f"there are no runs in {store} yet; 'hearsay run' makes one")
+
     with closing(RunIndex(store)) as index:
         if options.reindex:
             index.rebuild()
@@ -137,9 +138,10 @@ def list_runs(options: RunsOptions, store: Path, *, as_json: bool) -> ExitCode:
         runs = index.search(run_filter, limit=options.limit or -1)[::-1]
         if not runs:
             print_no_match(
-                "run", options, _FILTERS, lambda it: index.count(it.filter()), as_json=as_json
+                "run", options, _FILTERS, lambda other: index.count(other.filter()), as_json=as_json
             )
         hint = _prune_hint(store, index.size_bytes())
+
     if options.prune:
         return _prune(options, run_filter, store, as_json=as_json)
     if as_json:
@@ -157,24 +159,27 @@ def _require_names(run_filter: RunFilter, index: RunIndex) -> None:
 
     A name counts as known if Hearsay defines it or a stored run uses it.
     """
-    workload = run_filter.workload
-    fault = run_filter.fault
-    bug = run_filter.bug
-    campaign = run_filter.campaign
-    if run_filter.system and not index.count(RunFilter(system=run_filter.system)):
-        require_known("--system", [run_filter.system], (*SYSTEMS, *index.distinct("system")))
-    known = workload_names()
+    system = run_filter.system
+    if system and not index.count(RunFilter(system=system)):
+        require_known("--system", [system], (*SYSTEMS, *index.distinct("system")))
+
+    workload, known = run_filter.workload, workload_names()
     if workload and workload not in known and not index.count(RunFilter(workload=workload)):
         raise BadOption("--workload", not_one_of(workload, known))
+
+    fault = run_filter.fault
     if fault and fault not in {*FAULT_KINDS, "none"} and not index.count(RunFilter(fault=fault)):
         raise BadOption("--fault", unknown_kind_message(fault, FAULT_KINDS))
+
+    bug = run_filter.bug
     if bug and bug not in ("none", "any") and not index.count(RunFilter(bug=bug)):
         from hearsay.worlds.world_choice import planted_bugs  # noqa: PLC0415  It is slow.
 
         if bug not in planted_bugs():
             raise BadOption("--bug", unknown_bug_message(bug, planted_bugs()))
-    if campaign:
-        require_known("--campaign", [campaign], index.distinct("campaign"))
+
+    if run_filter.campaign:
+        require_known("--campaign", [run_filter.campaign], index.distinct("campaign"))
 
 
 def warn_if_large(store: Path, console: Console) -> None:
@@ -208,6 +213,7 @@ def _prune(options: RunsOptions, run_filter: RunFilter, store: Path, *, as_json:
     if as_json:
         print(json.dumps([_to_json(store, run) for run in deleted], indent=2))
         return ExitCode.VALID
+
     with closing(RunIndex(store)) as index:
         index.refresh()  # If the disk was full, ``prune`` updated only an index in memory.
         left = index.count()
@@ -218,6 +224,7 @@ def _prune(options: RunsOptions, run_filter: RunFilter, store: Path, *, as_json:
         f"Deleted {format_count(len(deleted), 'run')} ({_format_size(freed_bytes)}); "
         f"{format_count(left, 'run')} ({_format_size(size_bytes)}) remain."
     )
+
     for verdict in ("inconclusive", "invalid"):
         if kept[verdict] and run_filter.verdict is None:
             print_text(

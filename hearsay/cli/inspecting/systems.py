@@ -54,14 +54,16 @@ def read_system_info(name: str) -> SystemInfo:
         BadInput: No system has that name.
     """
     tree = ast.parse(file_of(name).read_text(encoding="utf-8"))
-    options = {
-        line.target.id: _values(line.annotation, line.value)
-        for kind in tree.body
-        if isinstance(kind, ast.ClassDef)
-        for line in kind.body
-        if isinstance(line, ast.AnnAssign) and isinstance(line.target, ast.Name) and line.value
-        if not hasattr(System, line.target.id)
-    }
+    classes = (node for node in tree.body if isinstance(node, ast.ClassDef))
+    options = {}
+    for line in (line for definition in classes for line in definition.body):
+        # An option is an annotated attribute with a default, unless ``System`` itself has it.
+        match line:
+            case ast.AnnAssign(target=ast.Name(id=attribute), value=ast.expr() as default):
+                if not hasattr(System, attribute):
+                    options[attribute] = _values(line.annotation, default)
+            case _:
+                pass
     return SystemInfo(name, (ast.get_docstring(tree) or "").strip(), options)
 
 
@@ -91,11 +93,11 @@ def show_systems(name: str | None, *, as_json: bool) -> ExitCode:
     Raises:
         BadInput: No system has that name.
     """
-    infos = [read_system_info(each) for each in ([name] if name else SYSTEMS)]
+    infos = [read_system_info(system) for system in ([name] if name else SYSTEMS)]
     if as_json:
-        print(json.dumps([asdict(one) for one in infos], indent=2))
+        print(json.dumps([asdict(info) for info in infos], indent=2))
     elif name is None:
-        print_columns([(one.name, f"{one.summary} {one.settings}".rstrip()) for one in infos])
+        print_columns([(info.name, f"{info.summary} {info.settings}".rstrip()) for info in infos])
     else:
         print_docstring(infos[0].text)
         if options := infos[0].options:

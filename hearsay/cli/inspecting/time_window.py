@@ -54,10 +54,12 @@ def window_around(
             end_ns=ended + within_ms * MS,
             ops=frozenset({op.index}),
         )
+
     if around != FAILURE:
         problem = f"{around!r} is neither the number of an operation nor {FAILURE!r}"
         raise BadOption("--around", problem)
-    if not isinstance(verdict := run and run.read_verdict(), Invalid):
+    verdict = None if run is None else run.read_verdict()
+    if not isinstance(verdict, Invalid):
         problem = "this run has no known failure; 'hearsay check' checks it again"
         raise BadOption("--around", problem)
     first = verdict.anomalies[0]

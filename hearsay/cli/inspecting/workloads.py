@@ -51,30 +51,16 @@ def show_workloads(name: str | None, system: str | None, *, as_json: bool) -> Ex
     known, defaults = _load_workloads(system)
     if name is not None and is_import_path(name):
         known = {name: load_workload(name)}
-    stock_names = set(map(stock_name, known))
-    aliases = [alias for alias, stock in workload_names().items() if stock in stock_names]
-    aliases = [alias for alias in aliases if alias not in known]
-    if name is not None and name not in known:
-        if name not in aliases:
-            raise BadInput(not_one_of(name, (*known, *aliases)))
-        known[name] = _stock_workload(name, defaults)
-    if as_json:
-        shown = (
-            [_as_json(each) for each in known.values()] if name is None else _as_json(known[name])
-        )
-        print(json.dumps(shown, indent=2))
-    elif name is not None:
-        if stock_name(name) != name and is_stock(known[name]):
-            print_text(f"{name} is the workload {known[name].name}, with the defaults below.\n")
-        _print_details(known[name])
+    aliases = _aliases_of(known)
+
+    if name is None:
+        _print_list(known, aliases, as_json=as_json)
+    elif name in known:
+        _print_one(name, known[name], as_json=as_json)
+    elif name in aliases:
+        _print_one(name, _stock_workload(name, defaults), as_json=as_json)
     else:
-        rows = [(listed, describe_workload(each).splitlines()[0]) for listed, each in known.items()]
-        rows += [(alias, f"Another tool's name for {stock_name(alias)}.") for alias in aliases]
-        print_columns(rows)
-        for each in known.values():
-            if not is_stock(each):
-                print_text(f"\n{each.name}")
-                _print_details(each)
+        raise BadInput(not_one_of(name, (*known, *aliases)))
     return ExitCode.VALID
 
 
@@ -87,18 +73,49 @@ def _load_workloads(system: str | None) -> tuple[dict[str, Workload], _Defaults]
     known = {}
     loaded = load_system(system)
     defaults = loaded.defaults.options
-    for name, each in (workloads_of(loaded) or WORKLOADS).items():
-        if isinstance(each, str) and stock_name(each) not in WORKLOADS:
-            raise BadOption("--system", f"its workloads: {not_one_of(each, WORKLOADS)}")
+    for name, entry in (workloads_of(loaded) or WORKLOADS).items():
+        if isinstance(entry, str) and stock_name(entry) not in WORKLOADS:
+            raise BadOption("--system", f"its workloads: {not_one_of(entry, WORKLOADS)}")
         known[name] = (
-            _stock_workload(name, defaults) if isinstance(each, str) else validate_workload(each)
+            _stock_workload(name, defaults) if isinstance(entry, str) else validate_workload(entry)
         )
     return known, defaults
 
 
+def _aliases_of(known: Mapping[str, Workload]) -> list[str]:
+    """Return the other names of the ``known`` workloads."""
+    stock_names = set(map(stock_name, known))
+    names = (name for name, stock in workload_names().items() if stock in stock_names)
+    return [name for name in names if name not in known]
+
+
 def _stock_workload(name: str, defaults: _Defaults) -> Workload:
-    peer = resolve_alias(name, is_foreign=False)
-    return workload(peer.workload, {**defaults.get(peer.workload, {}), **peer.settings})
+    alias = resolve_alias(name, is_foreign=False)
+    return workload(alias.workload, {**defaults.get(alias.workload, {}), **alias.settings})
+
+
+def _print_list(known: Mapping[str, Workload], aliases: list[str], *, as_json: bool) -> None:
+    if as_json:
+        print(json.dumps([_as_json(listed) for listed in known.values()], indent=2))
+        return
+
+    rows = [(name, describe_workload(listed).splitlines()[0]) for name, listed in known.items()]
+    rows += [(alias, f"Another tool's name for {stock_name(alias)}.") for alias in aliases]
+    print_columns(rows)
+    for listed in known.values():
+        if not is_stock(listed):
+            print_text(f"\n{listed.name}")
+            _print_details(listed)
+
+
+def _print_one(name: str, chosen: Workload, *, as_json: bool) -> None:
+    if as_json:
+        print(json.dumps(_as_json(chosen), indent=2))
+        return
+
+    if stock_name(name) != name and is_stock(chosen):
+        print_text(f"{name} is the workload {chosen.name}, with the defaults below.\n")
+    _print_details(chosen)
 
 
 def _print_details(chosen: Workload) -> None:
@@ -110,7 +127,10 @@ def _print_details(chosen: Workload) -> None:
     print_text(f"\nCheckers: {', '.join(checker.name for checker in all_checkers(chosen))}.")
     print_text("\nOptions (--option NAME=VALUE) with their defaults, ranges and meanings:\n")
     print_columns(
-        [(one.name, str(one.default), one.range, one.description) for one in all_options(chosen)]
+        [
+            (option.name, str(option.default), option.range, option.description)
+            for option in all_options(chosen)
+        ]
     )
     print_text("\nEvery workload also has --rate, --timeout and --concurrency.")
 
@@ -124,12 +144,12 @@ def _as_json(chosen: Workload) -> dict[str, Any]:
         "checkers": [checker.name for checker in all_checkers(chosen)],
         "options": [
             {
-                "name": one.name,
-                "default": one.default,
-                "range": one.range,
-                "meaning": one.description,
+                "name": option.name,
+                "default": option.default,
+                "range": option.range,
+                "meaning": option.description,
             }
-            for one in all_options(chosen)
+            for option in all_options(chosen)
         ],
     }
 
@@ -137,17 +157,20 @@ def _as_json(chosen: Workload) -> dict[str, Any]:
 def _call_rows(chosen: Workload) -> Iterator[tuple[str, str]]:
     shapes = shapes_of(chosen.answers)
     if not is_stock(chosen):
-        for kind in sorted(
-            {type(call) for call in _sample_calls(chosen)}, key=lambda it: it.__name__
-        ):
+        sampled = {type(call) for call in _sample_calls(chosen)}
+        for kind in sorted(sampled, key=lambda kind: kind.__name__):
             shapes.setdefault(kind, ANY)
     return describe_shapes(shapes)
 
 
 def _example_lines(chosen: Workload) -> Iterator[str]:
     """Yield a call and its outcome for each function that calls or their steps have."""
+    calls = _sample_calls(chosen)
+    if is_stock(chosen):
+        calls += _declared_calls(chosen)
+
     examples: dict[str, Call] = {}
-    for call in (*_sample_calls(chosen), *(_declared_calls(chosen) if is_stock(chosen) else ())):
+    for call in calls:
         for function in functions_of(call):
             examples.setdefault(function, call)
     for call_id, call in enumerate(dict.fromkeys(examples.values()), 1):

@@ -32,7 +32,8 @@ def print_text(text: str = "") -> None:
 def print_headline(text: str, colour: str) -> None:
     """Print a message to standard output; a terminal shows it in bold and in ``colour``."""
     text = fit_text(text, _width_of(sys.stdout))
-    if (sys.stdout.isatty() or os.environ.get("FORCE_COLOR")) and os.environ.get("TERM") != "dumb":
+    wants_style = sys.stdout.isatty() or os.environ.get("FORCE_COLOR")
+    if wants_style and os.environ.get("TERM") != "dumb":
         text = typer.style(text, fg=None if os.environ.get("NO_COLOR") else colour, bold=True)
     print(text, flush=True)
 

@@ -30,6 +30,7 @@ from hearsay.store.run_warnings import WarningKind
 from hearsay.worlds.run_result import RunResult
 
 WARNINGS_MAX: Final = 3
+"""Without ``--verbose``, warnings get at most this many lines."""
 OK_SHARE_MIN: Final = 0.8
 """If a smaller share of a valid run's calls succeeded, the reasons of the others are shown."""
 
@@ -48,24 +49,9 @@ def print_run_summary(
     has_details = verbose or not (isinstance(verdict, Invalid) or run.has_user_error)
     for line in _verdict_lines(run, verbose=verbose):
         console.print(line)
-    if has_details:
-        for line in _statistics_lines(run, verbose=verbose):
-            console.print(line)
-    stall = longest_stall(run.events, run.history)
-    if stall.duration_ns and not run.has_user_error:
-        # Below a diagnosis, the faults of an unrelated stall would read like further suspects.
-        console.print(f"  The longest stall was {stall if has_details else stall.length}.")
-    if verbose:
-        console.print(_operation_table(run.history))
-        if run.history.faults:
-            console.print(_fault_table(run.history.faults))
-    for line in version_lines(run.options, run.events):
-        console.print(f"  {line}.")
-    # These may show a bug or its cause, so they come first, and are shown even beside a proof.
-    kinds = (WarningKind.STACK_TRACE, WarningKind.CONTRADICTING_POLLS, WarningKind.INTERFERENCE)
-    urgent = [it.text for kind in kinds for it in run.typed_warnings if it.kind is kind]
-    others = (*ineffective_fault_lines(run.events), *run.warnings) if has_details else ()
-    warnings = [f"warning: {it}" for it in dict.fromkeys((*urgent, *others))]
+    _print_measurements(run, console, verbose=verbose, has_details=has_details)
+
+    warnings = _warning_lines(run, has_details=has_details)
     for line in warnings if verbose else first_warnings(warnings):
         console.print(line, style="yellow")
     if run.has_user_error:
@@ -74,6 +60,7 @@ def print_run_summary(
         console.print(f"The run is incomplete: {run.incomplete.reason}.", style="yellow")
     if run.unsaved:
         console.print(f"The verdict was not saved: {run.unsaved}", style="yellow")
+
     for line in (*_next_steps(run, verbose=verbose), *extra_lines):
         console.print(line)
     return run.exit_code
@@ -89,7 +76,11 @@ def summary_of(run: RunResult) -> dict[str, object]:
         "bug": run.options.bug,
         "verdict": run.word,
         "sentence": run.message,
-        "notes": {name: it.note for name, it in run.verdicts.items() if isinstance(it, Valid)},
+        "notes": {
+            name: verdict.note
+            for name, verdict in run.verdicts.items()
+            if isinstance(verdict, Valid)
+        },
         "warnings": run.warnings,
         "operations": {"ok": counts.ok, "failed": counts.failed, "unknown": counts.unknown},
         "metrics": {name: asdict(metric) for name, metric in run.metrics.items()},
@@ -116,6 +107,27 @@ def _verdict_lines(run: RunResult, *, verbose: bool) -> Iterator[str]:
         yield from omission_lines(run.verdicts)
 
 
+def _print_measurements(
+    run: RunResult, console: Console, *, verbose: bool, has_details: bool
+) -> None:
+    """Print the statistics, the longest stall, the tables, and the versions that were tested."""
+    if has_details:
+        for line in _statistics_lines(run, verbose=verbose):
+            console.print(line)
+
+    stall = longest_stall(run.events, run.history)
+    if stall.duration_ns and not run.has_user_error:
+        # Below a diagnosis, the faults of an unrelated stall would read like further suspects.
+        console.print(f"  The longest stall was {stall if has_details else stall.length}.")
+
+    if verbose:
+        console.print(_operation_table(run.history))
+        if run.history.faults:
+            console.print(_fault_table(run.history.faults))
+    for line in version_lines(run.options, run.events):
+        console.print(f"  {line}.")
+
+
 def _statistics_lines(run: RunResult, *, verbose: bool) -> Iterator[str]:
     """Yield the numbers of operations and faults, and what the faults did."""
     counts = stats(run.history).counts
@@ -131,6 +143,17 @@ def _statistics_lines(run: RunResult, *, verbose: bool) -> Iterator[str]:
         service = impact.describe_service() if verbose and impact.faults else ""
         yield f"  {'; '.join(filter(None, (str(impact), service)))}."
     yield from metric_lines(run.metrics)
+
+
+def _warning_lines(run: RunResult, *, has_details: bool) -> list[str]:
+    texts: list[str] = []
+    # These may show a bug or its cause, so they come first, and are shown even beside a proof.
+    urgent = (WarningKind.STACK_TRACE, WarningKind.CONTRADICTING_POLLS, WarningKind.INTERFERENCE)
+    for kind in urgent:
+        texts += (warning.text for warning in run.typed_warnings if warning.kind is kind)
+    if has_details:
+        texts += (*ineffective_fault_lines(run.events), *run.warnings)
+    return [f"warning: {text}" for text in dict.fromkeys(texts)]
 
 
 def _next_steps(run: RunResult, *, verbose: bool) -> Iterator[str]:

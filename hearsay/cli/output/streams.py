@@ -59,5 +59,7 @@ def _reopen(fd: int, old: TextIO | None, ignored_error: type[OSError]) -> TextIO
         io.BufferedWriter(_PipeSafeFile(fd, ignored_error)),
         encoding=getattr(old, "encoding", "utf-8"),
         errors=getattr(old, "errors", "replace"),
-        line_buffering=any(getattr(old, it, False) for it in ("line_buffering", "write_through")),
+        line_buffering=any(
+            getattr(old, flag, False) for flag in ("line_buffering", "write_through")
+        ),
     )

@@ -32,12 +32,14 @@ def table_lines(table: Table, width: int) -> Iterator[Text]:
         _aligned([Text(name, "bold"), *map(_cell, column.cells)], column.justify)
         for name, column in zip(names, table.columns, strict=True)
     ]
+    # Each column is a list of cells, of which the first is its header.
     widths = (max(cell.cell_len for cell in column) + _GAP for column in columns[:-1])
     starts = [0, *accumulate(widths)]
     header, *rows = zip(*columns, strict=True)
+
     if table.title:
         yield from (Text(row, "bold") for row in wrap(str(table.title), width))
-    if table.show_header:
+    if table.show_header:  # Names that do not fit are left out: their cells get them as labels.
         yield next(_row_lines(header, names, starts, width))
     for cells, row in zip(rows, table.rows, strict=True):
         for line in _row_lines(cells, names, starts, width):
@@ -60,19 +62,26 @@ def _aligned(column: list[Text], justify: str) -> list[Text]:
 def _row_lines(
     cells: Sequence[Text], names: Sequence[str], starts: Sequence[int], width: int
 ) -> Iterator[Text]:
+    """Yield the line of a row, and then those for the cells that wrap or do not fit."""
     line = Text()
     below = list[Text]()
     for cell, name, start in zip(cells, names, starts, strict=True):
         if not cell.plain.strip():
             continue
+
         available = width - start
         wraps = start == starts[-1] and available >= _WRAP_WIDTH_MIN
         first, *rest = wrap(cell.plain, available, indent=0) if wraps else [cell.plain]
-        if not start or (not below and max(map(cell_len, (name, first, *rest))) <= available):
+        fits = max(map(cell_len, (name, first, *rest))) <= available
+        # The first cell always stays in the line.  Once a cell has gone below, all later ones do.
+        if start == 0 or (fits and not below):
             line.append(" " * (start - line.cell_len)).append(first, cell.style)
             below += (Text(" " * start).append(row, cell.style) for row in rest)
             continue
-        labelled = f"  {name}{': ' if name else ''}{cell.plain.strip()}"
+
+        # Labelled cells share the first line below for as long as it has room.
+        label = f"{name}: " if name else ""
+        labelled = f"  {label}{cell.plain.strip()}"
         if name and len(below) == 1 and below[-1].cell_len + cell_len(labelled) <= width:
             below[-1].append(labelled, cell.style)
         else:

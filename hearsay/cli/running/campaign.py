@@ -77,7 +77,11 @@ class CampaignOptions:
     @property
     def given(self) -> dict[str, Any]:
         """Return the options of runs that the user has set."""
-        return {name: it for name, it in self.typed.items() if it is not None and it is not False}
+        return {
+            name: value
+            for name, value in self.typed.items()
+            if value is not None and value is not False
+        }
 
     def validate(self) -> None:
         """Raise ``BadInput`` if options contradict each other; the message names them."""
@@ -127,6 +131,7 @@ def run_campaign(options: CampaignOptions, store: Path) -> ExitCode:
         with suppress(HearsayError):  # The first error is the one to report.
             _export(options, junit_of_error(problem), markdown_of_error(problem))
         raise
+
     try:
         _export(options, directory.junit.read_bytes(), markdown(summary))
     finally:
@@ -159,6 +164,7 @@ def execute_campaign(
     except BadInput as error:  # In CI's cache, a broken file would stop every later campaign.
         console.print(f"warning: earlier failures are not tried: {error}", style="yellow")
         earlier = ()
+
     directory, record = open_campaign(
         store,
         options.file,
@@ -174,7 +180,8 @@ def execute_campaign(
             "There is nothing to resume, so a new campaign begins: no interrupted campaign has the"
             " same files and code."
         )
-    # These may differ from the interrupted campaign's.
+
+    # A resumed campaign keeps its stored options, except for these three.
     budget = replace(record.spec.budget, seconds=options.seconds or record.spec.budget.seconds)
     record = replace(
         record,
@@ -185,6 +192,7 @@ def execute_campaign(
             fail_fast=spec.fail_fast,
         ),
     )
+
     progress = CampaignProgress(console, store)
     settings = WorkerSettings(
         store=str(store.resolve()),
@@ -204,13 +212,16 @@ def execute_campaign(
             except CannotRun as failure:
                 mounts.remove_tree(directory.path)  # Resumed, it would count these failures.
                 raise failure.error from None
+
         delete_orphan_runs(store, directory.name, coordinator.results)
         summary = _write_results(directory, store, record, coordinator, end_reason)
         if memory:
             new = (
-                EarlierFailure.of(it.signature, directory.name, coordinator.tasks[it.first.task])
-                for it in coordinator.groups()
-                if it.is_violation
+                EarlierFailure.of(
+                    group.signature, directory.name, coordinator.tasks[group.first.task]
+                )
+                for group in coordinator.groups()
+                if group.is_violation
             )
             update_failures(memory, summary.earlier, new)
     return summary, directory
@@ -244,6 +255,7 @@ def _make_workers(
             return LocalWorkers(settings, 1, on_tick)
         # Live runs mostly wait, but a heavy database must not starve.
         return LocalWorkers(settings, 4 * jobs, on_tick, extra=3 * jobs)
+
     try:
         from hearsay.campaign.workers.dask_workers import DaskWorkers  # noqa: PLC0415  Optional.
     except ModuleNotFoundError as error:

@@ -98,16 +98,12 @@ def print_summary(
     if verbose:
         _print_details(console, summary)
     groups = [group for group in summary.groups if verbose or group.verdict != TOLERATED]
-    is_invalid = summary.exit_code == ExitCode.INVALID
-    leading = [
-        group
-        for group in groups
-        if (group.verdict == "invalid" if is_invalid else group.members[0].is_bad_input)
-    ]
+    leading = _leading_groups(summary, groups)
     console.print()
     if planted := wording.planted_bugs(summary):
         console.print(planted, style="bold")
     _print_groups(console, leading, store, verbose=verbose)
+
     colour = COLOURS.get(summary.verdict, "yellow" if summary.verdict == KNOWN else "magenta")
     console.print(wording.headline(summary), style=f"bold {colour}")
     if not leading:
@@ -118,6 +114,7 @@ def print_summary(
     # Stopping at a failure is what the user asked for.
     if verbose or summary.ending in (EndReason.BUDGET_SPENT, EndReason.INTERRUPTED):
         console.print(f"  {wording.describe_end_reason(summary)}", style="yellow")
+
     if verbose or not leading:
         warnings = wording.warnings(summary, with_routine=verbose)
         for line in warnings if verbose else first_warnings(warnings):
@@ -125,8 +122,16 @@ def print_summary(
         if others := [group for group in groups if group not in leading]:
             console.print()
             _print_groups(console, others, store, verbose=verbose)
+
     warn_if_large(store, console)
     console.print(f"summary {short_path(store / summary.page)}")
+
+
+def _leading_groups(summary: Summary, groups: Sequence[FailureGroup]) -> list[FailureGroup]:
+    """Return the groups that go before the headline: violations, or else the user's errors."""
+    if summary.exit_code == ExitCode.INVALID:
+        return [group for group in groups if group.verdict == "invalid"]
+    return [group for group in groups if group.members[0].is_bad_input]
 
 
 def _known_lines(summary: Summary) -> Iterator[str]:
@@ -143,7 +148,8 @@ def _print_groups(
     for position, group in enumerate(shown):
         colour = COLOURS.get(group.verdict, "magenta")
         console.print(group.members[0].sentence, style=f"bold {colour}")
-        for line in _group_lines(group, store, with_proof=verbose or not position, verbose=verbose):
+        with_proof = verbose or position == 0
+        for line in _group_lines(group, store, with_proof=with_proof, verbose=verbose):
             console.print(line)
         console.print()
     if rest := len(groups) - len(shown):
@@ -164,11 +170,13 @@ def _group_lines(
         yield from near_misses
         yield f"more    {run.command('check', '--verbose')}"
         return
+
     yield from group.evidence
     yield f"  {wording.describe_repeatability(group)}"
     yield from near_misses
     if verbose:
         yield f"  Signature: {group.signature}"
+
     yield f"report  {short_path(run.report)}"
     if group.shrunk_run:
         yield f"shrunk  {short_path(RunDirectory(store / group.shrunk_run).report)}"
@@ -186,7 +194,7 @@ def _print_details(console: Console, summary: Summary) -> None:
     if rows := wording.fault_rows(summary):
         faults = Table("fault", *summary.impacts, "without effect")
         for row in rows:
-            faults.add_row(row.kind, *(f"{it:,}" for it in (*row.by_mode, row.ineffective)))
+            faults.add_row(row.kind, *(f"{count:,}" for count in (*row.by_mode, row.ineffective)))
         console.print(faults)
     for title, text in _detail_rows(summary):
         console.print(f"{title:16}{text}")
@@ -202,6 +210,9 @@ def _detail_rows(summary: Summary) -> Iterator[tuple[str, str]]:
             yield "not injected", ", ".join(coverage.not_injected)
         for title, values in (("tried", coverage.reached), ("not tried", coverage.not_reached)):
             if values:
-                yield title, "; ".join(f"{name}: {', '.join(it)}" for name, it in values.items())
+                yield (
+                    title,
+                    "; ".join(f"{name}: {', '.join(texts)}" for name, texts in values.items()),
+                )
         for reason, names in coverage.left_out.items():
             yield "cannot try", f"{', '.join(names)}: {reason}"

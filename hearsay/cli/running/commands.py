@@ -360,8 +360,10 @@ def replay(
     from hearsay.cli.running.replay import debug_run, replay_and_inspect, replay_run
 
     first = _find_for_rerun(run, store, system)
-    in_machine = first.read_record().options.deterministic and not simulated
-    has_continuations = then is not None or (until is not None and not in_machine)
+    is_deterministic = first.read_record().options.deterministic and not simulated
+    # Only a deterministic run can be stopped.  For a simulated one, --until implies --then.
+    has_continuations = then is not None or (until is not None and not is_deterministic)
+
     if jobs and not has_continuations:
         raise BadOption(
             "--jobs", "a replay is a single run; leave it out, or add --until and --then"
@@ -376,8 +378,9 @@ def replay(
         raise BadOption("--simulated", "it cannot be combined with --until")
     if command is not None and then is not None:
         raise BadOption("--exec", "it stops the run, so it cannot be combined with --then")
-    if command is not None and (until is None or not in_machine):
+    if command is not None and (until is None or not is_deterministic):
         raise BadOption("--exec", "it needs --until, and a run made with --deterministic")
+
     if has_continuations:
         raise typer.Exit(run_continuations(first, store, until=until, then=then, jobs=jobs))
     if until is not None:

@@ -49,10 +49,12 @@ def run_continuations(
         raise BadOption(
             "--then", "needs --until SECONDS, to say how much of the run to replay first"
         )
+
     console = Terminal()
     runs = RunStore(store)
     continuations = Continuations(run)
-    if (at_ns := parse_until_ns(run, store, until)) > continuations.end_ns:
+    at_ns = parse_until_ns(run, store, until)
+    if at_ns > continuations.end_ns:
         raise BadOption(
             "--until",
             f"{run.path} ends after {continuations.end_ns / 1e9:.3f} s; choose an earlier time",
@@ -72,12 +74,12 @@ def run_continuations(
 
     outcomes: list[_Outcome] = []
     with interrupted_once(), scratch_dir(runs) as scratch, suppress(KeyboardInterrupt):
-        for _, outcome in imap_unordered(
-            partial(run_seed, scratch), seeds, min(jobs or cpu_count(), len(seeds))
-        ):
+        jobs = min(jobs or cpu_count(), len(seeds))
+        for _, outcome in imap_unordered(partial(run_seed, scratch), seeds, jobs):
             outcomes.append(outcome)
             if outcome.code is not ExitCode.VALID:
                 console.print(outcome.message)
+
     console.print(_summary(at_ns / 1e9, outcomes), style="bold")
     codes = [outcome.code for outcome in outcomes]
     if len(outcomes) < len(seeds):
@@ -98,6 +100,7 @@ def bisect_run(run: RunDirectory, store: Path, *, anomaly: str | None, jobs: int
     continuations = Continuations(run)
     anomaly = target_signature(run, stored_verdicts(run), anomaly)
     console.print(f"Bisecting {run.name} ({anomaly}).", style="dim")
+
     started_s = monotonic_seconds()
     point: BranchPoint | None = None
     with interrupted_once(), suppress(KeyboardInterrupt), ProgressLine(console) as line:
@@ -110,8 +113,9 @@ def bisect_run(run: RunDirectory, store: Path, *, anomaly: str | None, jobs: int
         jobs = min(jobs or cpu_count(), CONTINUATIONS_AT_END)
         for point in bisect(runs, continuations, anomaly, jobs, refresh):  # noqa: B007  refresh reads it.
             refresh()
-    if point is None:
+    if point is None:  # Ctrl-C came before the first result, so there is nothing to show.
         raise KeyboardInterrupt
+
     bisection = read_json(run.bisection, Bisection)
     console.print(bisection.describe(), style="bold")
     result = analyze_run(runs, run, budget_of(CHECK_SECONDS, CheckProgress()))

@@ -59,6 +59,7 @@ def replay_run(original: RunDirectory, store: Path, *, in_simulator: bool) -> Ex
     result = make_run(RunStore(store), world, world.plan_again(original), TerminalWatcher(console))
     replay, name = result.directory, original.path.name
     assert replay is not None
+
     if in_simulator:
         console.print(
             f"This simulation only approximates the live run {name}."
@@ -86,6 +87,7 @@ def debug_run(run: RunDirectory) -> ExitCode:
         raise BadOption(
             "--pdb", f"{run.path} is a live run; to look for a simulated one: {command}"
         )
+
     simulator = simulated_system(record.options.system).simulator()
     plan = simulator.plan_again(run)
     # The stored verdict will not do, because the code may have changed since.
@@ -97,6 +99,7 @@ def debug_run(run: RunDirectory) -> ExitCode:
         )
     if (step := simulator.step_to_blame(plan, failure_of(verdict).leading[-1])) is None:
         raise BadOption("--pdb", f"no step of a node is to blame; see {run.command('log')}")
+
     console = Terminal()
     message, style = style_verdict(verdict, result.message, result.options.bug)
     console.print(message, style=style)
@@ -112,25 +115,35 @@ def replay_and_inspect(original: RunDirectory, store: Path, until: str, command:
     at_ns = parse_until_ns(original, store, until)
     if until != "failure":
         _check_until(original, at_ns, has_command=bool(command))
+
     target = RunDirectory(original.path / f"until-{at_ns / 1e9:.6f}s")
     with files.wrap_os_errors(target.path):
         mounts.remove_tree(target.path)
         target.path.mkdir()
     with console.status(f"replaying up to {format_seconds(at_ns)}"):
         command_result, files_read = replay_until(original, at_ns, command, target)
+
     is_same = _compare_runs(original, target, files_read, console, until_ns=at_ns)
     identical = "; until then the replay is identical to the original" if is_same else ""
     console.print(f"Stopped at {format_seconds(at_ns)}{identical}.", style="bold")
     console.print(f"files   {short_path(target.nodes)}")
-    output, code = command_result or ("", 0)
-    if output:
+
+    if command_result is not None and (output := command_result[0]):
         print_text(output.removesuffix("\n"))
-    if command and (command_result is None or code != 0):
-        status = f"did not end within {EXEC_TIMEOUT_S:g} s" if code is None else describe_exit(code)
-        status = status if command_result else "gave no result: the replay ended before it did"
-        console.print(f"The command {status}.", style="yellow")
+    if command and (problem := _command_problem(command_result)):
+        console.print(f"The command {problem}.", style="yellow")
         return ExitCode.ENVIRONMENT
     return ExitCode.VALID if is_same else ExitCode.INCONCLUSIVE
+
+
+def _command_problem(result: tuple[str, int | None] | None) -> str:
+    """Say how the command of ``--exec`` failed, given its output and exit code; else ""."""
+    if result is None:
+        return "gave no result: the replay ended before it did"
+    _, code = result
+    if code is None:
+        return f"did not end within {EXEC_TIMEOUT_S:g} s"
+    return "" if code == 0 else describe_exit(code)
 
 
 def parse_until_ns(run: RunDirectory, store: Path, until: str) -> int:
@@ -144,17 +157,17 @@ def parse_until_ns(run: RunDirectory, store: Path, until: str) -> int:
         if (span := span_of(min(verdict.anomalies, key=by_time), result.history)) is None:
             raise BadOption("--until", "the violation has no single moment; give a time")
         return span.ended_ns
-    check_number("until", until_s := read_duration("until", until))
+
+    until_s = read_duration("until", until)
+    check_number("until", until_s)
     return round(until_s * 1e9)
 
 
 def _check_until(run: RunDirectory, at_ns: int, *, has_command: bool) -> None:
     events = read_journal(run.journal).events
-    if at_ns > (
-        end_ns := max(
-            (event.time for event in events if not isinstance(event, JournalHeader)), default=0
-        )
-    ):
+    times_ns = (event.time for event in events if not isinstance(event, JournalHeader))
+    end_ns = max(times_ns, default=0)
+    if at_ns > end_ns:
         raise BadOption("--until", f"the run ended at {format_seconds(end_ns)}")
     if has_command and at_ns < (ready_ns := main_phase_start_ns(events)):
         raise BadOption(
@@ -180,6 +193,7 @@ def _compare_runs(
     message = f"The replay differs from {original.path.name}, first in line {line:,} of {file}:"
     console.print(message, style="bold yellow")
     console.print(f"  original  {shorten(original_line)}\n  replay    {shorten(replay_line)}")
+
     changes = ["the code"] if files_read is None else list(changes_since(original, files_read))
     for change in changes[:_CHANGES_MAX]:
         console.print(f"  changed   {change}")

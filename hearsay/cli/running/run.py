@@ -57,6 +57,7 @@ def make_runs(
     console = Terminal(stderr=as_json)
     if raw_options.get("bug") == "list":
         return list_bugs(console)
+
     watcher = TerminalWatcher(console, verbose=verbose, quiet=quiet, as_json=as_json)
     try:
         worst = run(
@@ -69,10 +70,11 @@ def make_runs(
     finally:
         # The user's clients may have started processes.
         tree.kill_all(tree.list_tree(os.getpid())[1:])
+
     if open_report and watcher.report is not None:
         open_in_browser(watcher.report, console)
     if not quiet:
-        if worst and repeat == 1:
+        if worst and repeat == 1:  # A result is true if it is valid.
             console.print(_campaign_hint(worst.options), style="dim")
         warn_if_large(store, console)
     return worst.exit_code

@@ -42,6 +42,23 @@ def shrink_run(run: RunDirectory, store: Path, options: ShrinkOptions) -> ExitCo
 
 
 def _print_result(shrunk: Shrunk, console: Console) -> ExitCode:
+    _print_search(shrunk, console)
+    if shrunk.run is None or (files := shrunk.run.directory) is None:
+        return ExitCode.INVALID if shrunk.is_reproduced else ExitCode.INCONCLUSIVE
+
+    console.print()
+    written = {"faults": files.schedule_toml, "test": files.regression_test}
+    lines = [f"{name:8}{short_path(path)}" for name, path in written.items() if path.exists()]
+    if shrunk.end_reason:  # The search stopped early, so show the command that continues it.
+        is_headline = shrunk.run.signatures[:1] == (shrunk.anomaly,)
+        kept = () if is_headline else ("--anomaly", shrunk.anomaly)
+        lines.append(f"shrink  {files.command('shrink', *kept)}")
+    print_run_summary(shrunk.run, console, lines)
+    return ExitCode.INVALID
+
+
+def _print_search(shrunk: Shrunk, console: Console) -> None:
+    """Print what the search has achieved, and why it ended."""
     if shrunk.run is None:
         message = f"Nothing was shrunk, because {shrunk.problem}. {shrunk.advice}"
         console.print(message.strip(), style="bold yellow")
@@ -56,14 +73,3 @@ def _print_result(shrunk: Shrunk, console: Console) -> ExitCode:
         console.print(f"The search stopped early, because {shrunk.end_reason}.", style="yellow")
     for warning in shrunk.warnings:
         console.print(warning, style="yellow")
-    if shrunk.run is None or (files := shrunk.run.directory) is None:
-        return ExitCode.INVALID if shrunk.is_reproduced else ExitCode.INCONCLUSIVE
-    console.print()
-    written = {"faults": files.schedule_toml, "test": files.regression_test}
-    lines = [f"{name:8}{short_path(path)}" for name, path in written.items() if path.exists()]
-    if shrunk.end_reason:
-        is_headline = shrunk.run.signatures[:1] == (shrunk.anomaly,)
-        kept = () if is_headline else ("--anomaly", shrunk.anomaly)
-        lines.append(f"shrink  {files.command('shrink', *kept)}")
-    print_run_summary(shrunk.run, console, lines)
-    return ExitCode.INVALID

@@ -36,6 +36,7 @@ def run_seeds(
         raise BadOption("--seeds", str(error)) from error
     if count > TASKS_MAX:
         raise BadOption("--seeds", f"{seeds!r} holds more than {TASKS_MAX:,} seeds")
+
     matrix = Matrix(world="simulated", seeds=seeds, explore=explore, **options.given)
     check_matrix(matrix)
     refuse_ineffective(*combinations(matrix))
@@ -50,6 +51,7 @@ def run_seeds(
             failures=failures,
         ),
     )
+
     console = Terminal()
     if seeds.isdecimal() and (seed := int(seeds)) > 1:
         console.print(f"This runs only the seed {seed}; --seeds 0..{seed - 1} runs {seed:,} seeds.")
@@ -57,6 +59,7 @@ def run_seeds(
     for result in directory.read_findings().by_task.values():
         if result.is_bad_input:
             raise CannotRun(result).error
+
     print_summary(console, summary, store, verbose=options.verbose)
     if matrix.bug is not None and not summary.counts["invalid"]:
         console.print(

@@ -14,7 +14,7 @@ from rich.text import Text
 from hearsay.base.units import Nanos
 from hearsay.cli.running.progress_line import bar_with_text
 from hearsay.driver.run_state import Phase
-from hearsay.histories.calls.call import Failed, Indeterminate, Ok
+from hearsay.histories.calls.call import Failed, Ok, Outcome
 from hearsay.histories.cluster.event import (
     AssertionFailed,
     Completed,
@@ -143,11 +143,8 @@ class StatusLine:
                 | WorkloadState()
             ):
                 pass
-            case Completed() if isinstance(event.outcome, Ok):
-                self._ok += 1
             case Completed(outcome=outcome):
-                self._failed += isinstance(outcome, Failed)
-                self._unknown += isinstance(outcome, Indeterminate)
+                self._count(outcome)
             case FaultBegan(fault=fault, kind=kind, nodes=nodes, detail=detail):
                 self._faults[fault] = f"{kind} {list_names(nodes)}"
                 self._print(
@@ -167,6 +164,14 @@ class StatusLine:
                 self._print(event.time, event.description, style="red")
             case _:
                 assert_never(event)
+
+    def _count(self, outcome: Outcome) -> None:
+        if isinstance(outcome, Ok):
+            self._ok += 1
+        elif isinstance(outcome, Failed):
+            self._failed += 1
+        else:
+            self._unknown += 1
 
     def _print(self, time: Nanos, text: str, style: str = "dim") -> None:
         if self._verbose:

@@ -22,9 +22,11 @@ def dependencies_of(pyproject: Mapping[str, Any]) -> Iterator[str]:
     pending = list(project.get("dependencies", ()))
     for name in GROUPS:
         pending += [*project.get("optional-dependencies", {}).get(name, ()), *groups.pop(name, ())]
+
     # Under these names, PyPI may have a stranger's packages.
     sources = pyproject.get("tool", {}).get("uv", {}).get("sources", ())
     private = set(map(_package_name, ("hearsay", project.get("name", ""), *sources)))
+
     while pending:
         if isinstance(entry := pending.pop(0), dict):
             pending += groups.pop(entry["include-group"], ())

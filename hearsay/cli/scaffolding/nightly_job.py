@@ -38,19 +38,17 @@ def write_nightly(
     folder = target.folder
     root = _repository_root(target.folder)
     file = target.file
-    if not (subdir := str(folder.relative_to(root))).isprintable() or "${{" in subdir:
+    subdir = str(folder.relative_to(root))
+    if not subdir.isprintable() or "${{" in subdir:  # GitHub would evaluate what follows "${{".
         raise BadInput(f"{subdir!r}: a workflow cannot name this folder; rename it")
     if starter is not None and (file is None or file.exists()):
         raise BadOption("--starter", f"the system {target.system} exists already; leave it out")
-    starter = starter or DEFAULT_STARTER
+
     steps = []
     if file is None:
         steps.append(f"Install {given}, here and at the workflow's TODO.")
     elif not file.exists():
-        for path, text in starter_files(starter, Path(_display_path(file))).items():
-            _write_if_absent(path, text)
-        steps += (f"Install what the starter needs: {it}" for it in install_commands(starter))
-        steps.append(f"Fill in what is marked with TODO in {_display_path(file)}.")
+        steps += _write_starter(starter or DEFAULT_STARTER, file)
 
     label = re.sub(r"[^A-Za-z0-9]+", "_", f"{subdir}/{target.system.replace('.py', '')}").strip("_")
     system = json.dumps(target.system, ensure_ascii=False)
@@ -58,23 +56,16 @@ def write_nightly(
     _write_if_absent(
         campaign, _render("campaign", system=system, deterministic=json.dumps(deterministic))
     )
-    _write_if_absent(known := folder / "known-failures.toml", _render("known"))
+    known = folder / "known-failures.toml"
+    _write_if_absent(known, _render("known"))
     campaign_name = json.dumps(campaign.name)
     noxfile = _choose_path(folder / "noxfile.py", f"noxfile_{label}.py", marker=campaign_name)
     _write_if_absent(noxfile, _render("noxfile", campaign=campaign_name))
     kernel = _render("kernel").decode() if deterministic else ""
     install_notes = _write_workflow(target, root, noxfile, label, kernel)
 
-    if deterministic:
-        steps.append("Build the kernel, unless you have: hearsay kernel")
-    if not shutil.which("nox") and not find_spec("nox"):
-        steps.append("Install nox: pip install nox")
-    steps.append(f"Try it for one minute:\n     {_nox_command(noxfile, Path.cwd())} -- --budget 1m")
-    needed = (*filter(None, [file]), campaign, known, noxfile, *root.glob(".github/**/hearsay*"))
-    if ignored := [_display_path(path) for path in needed if _is_ignored(path)]:
-        command = shlex.join(("git", "add", "--force", *ignored))
-        steps.append(f"Git ignores files that the job needs, so add them:\n     {command}")
-    steps.append("Commit these files and push them to GitHub; see 'hearsay docs ci'.")
+    needed = [*filter(None, [file]), campaign, known, noxfile, *root.glob(".github/**/hearsay*")]
+    steps += _final_steps(noxfile, needed, deterministic=deterministic)
     lines = (f"{number}. {step}" for number, step in enumerate(steps, start=1))
     print_text("\n".join(("", *install_notes, "Next:", *lines)))
     return ExitCode.VALID
@@ -83,7 +74,17 @@ def write_nightly(
 def _repository_root(folder: Path) -> Path:
     """Return the root of the git repository around ``folder``, or the likely root of a new one."""
     fallback = Path.cwd() if folder.is_relative_to(Path.cwd()) else folder
-    return next((it for it in (folder, *folder.parents) if (it / ".git").exists()), fallback)
+    return next(
+        (parent for parent in (folder, *folder.parents) if (parent / ".git").exists()), fallback
+    )
+
+
+def _write_starter(starter: str, file: Path) -> list[str]:
+    """Write the files of ``starter``, and return what the user must do to complete them."""
+    for path, text in starter_files(starter, Path(_display_path(file))).items():
+        _write_if_absent(path, text)
+    steps = [f"Install what the starter needs: {command}" for command in install_commands(starter)]
+    return [*steps, f"Fill in what is marked with TODO in {_display_path(file)}."]
 
 
 def _write_workflow(
@@ -99,12 +100,13 @@ def _write_workflow(
     wheel = f".github/{wheel_name(installed)}"
     driver = "" if target.file else target.system.partition("_")[0]
     extra = f"[{driver}]" if driver in installed.metadata.get_all("Provides-Extra", ()) else ""
+
     nox = _nox_command(noxfile, root)
     workflow = _choose_path(
         root / ".github/workflows/hearsay.yml", f"hearsay-{label}.yml", marker=nox
     )
-    requirements = dict.fromkeys(str(it / "requirements.txt") for it in (Path(), subdir))
-    projects = dict.fromkeys(str(it / "pyproject.toml") for it in (Path(), subdir))
+    requirements = dict.fromkeys(str(folder / "requirements.txt") for folder in (Path(), subdir))
+    projects = dict.fromkeys(str(folder / "pyproject.toml") for folder in (Path(), subdir))
     found = shlex.join(name for name in projects if (root / name).is_file())
     text = _render(
         "workflow",
@@ -120,6 +122,7 @@ def _write_workflow(
         store=glob.escape(str(subdir / "runs")),
     )
     _write_if_absent(workflow, text)
+
     # A workflow that was kept may get Hearsay in another way.
     if url and _file_contains(workflow, url):
         return [f"The workflow installs Hearsay from {url}, which the runner must reach.", ""]
@@ -127,6 +130,21 @@ def _write_workflow(
         _write_if_absent(root / wheel, pack_wheel(installed))
         return ["The workflow installs Hearsay from that wheel, because it is not on PyPI.", ""]
     return []
+
+
+def _final_steps(noxfile: Path, needed: list[Path], *, deterministic: bool) -> list[str]:
+    """Return what the user must do to try the job, and to commit the files that are ``needed``."""
+    steps = []
+    if deterministic:
+        steps.append("Build the kernel, unless you have: hearsay kernel")
+    if not shutil.which("nox") and not find_spec("nox"):
+        steps.append("Install nox: pip install nox")
+    steps.append(f"Try it for one minute:\n     {_nox_command(noxfile, Path.cwd())} -- --budget 1m")
+    if ignored := [_display_path(path) for path in needed if _is_ignored(path)]:
+        command = shlex.join(("git", "add", "--force", *ignored))
+        steps.append(f"Git ignores files that the job needs, so add them:\n     {command}")
+    steps.append("Commit these files and push them to GitHub; see 'hearsay docs ci'.")
+    return steps
 
 
 def _is_ignored(path: Path) -> bool:

@@ -7,7 +7,7 @@ import shlex
 from dataclasses import dataclass
 from importlib.util import find_spec
 from pathlib import Path
-from typing import Final
+from typing import Final, NamedTuple
 
 from hearsay.base.errors import BadInput
 from hearsay.base.exit_codes import ExitCode
@@ -21,21 +21,29 @@ DEFAULT_STARTER: Final = "http"
 SYSTEM_FILE: Final = "system.py"
 
 
+class _Server(NamedTuple):
+    """The program that a starter runs, and the Debian package that has it."""
+
+    program: str
+    package: str
+
+
+class _Driver(NamedTuple):
+    """The module that a starter's client imports, and Hearsay's extra that installs it."""
+
+    module: str
+    extra: str
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class _Starter:
-    """A file in examples/starters, and what it needs.
-
-    Attributes:
-        companions: The files that are written beside it.
-        server: The program that it starts, and the Debian package that has it.
-        driver: The module that its client imports, and Hearsay's extra that installs it.
-    """
+    """A file in examples/starters, and what it needs; its ``companions`` are written beside it."""
 
     file: str
     subject: str
     companions: tuple[str, ...] = ()
-    server: tuple[str, str] | None = None
-    driver: tuple[str, str] | None = None
+    server: _Server | None = None
+    driver: _Driver | None = None
 
 
 _STARTERS: Final = {
@@ -52,14 +60,14 @@ _STARTERS: Final = {
     "sql": _Starter(
         file="sql_system.py",
         subject="PostgreSQL",
-        server=("postgres", "postgresql"),
-        driver=("psycopg", "postgres"),
+        server=_Server(program="postgres", package="postgresql"),
+        driver=_Driver(module="psycopg", extra="postgres"),
     ),
     "redis": _Starter(
         file="redis_system.py",
         subject="Redis",
-        server=("redis-server", "redis-server"),
-        driver=("redis", "redis"),
+        server=_Server(program="redis-server", package="redis-server"),
+        driver=_Driver(module="redis", extra="redis"),
     ),
 }
 

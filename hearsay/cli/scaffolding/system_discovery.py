@@ -35,6 +35,7 @@ def find_system(given: str | None) -> NamedSystem:
     given = given or _only_system_file()
     if given in SYSTEMS:
         return NamedSystem(Path.cwd(), given)
+
     path, name = _split(given)
     file = Path(path)
     if file.is_dir():

@@ -36,6 +36,7 @@ def install_url(installed: Distribution) -> str | None:
     parts = urlsplit(origin.get("url", ""))
     if parts.hostname in _LOCAL_HOSTS or parts.query:  # A query may hold a token.
         return None
+
     user = f"{parts.username}@" if parts.scheme == "ssh" and parts.username else ""
     url = f"{parts.scheme}://{user}{parts.netloc.rpartition('@')[2]}{parts.path}"
     fragment = {"subdirectory": origin.get("subdirectory")}
@@ -68,15 +69,17 @@ def pack_wheel(installed: Distribution, package: Path = _PACKAGE) -> bytes:
     for path in (*manual.pages().values(), *manual.examples()):  # A checkout has them elsewhere.
         files[f"hearsay/manual/{path.relative_to(manual.manual_root())}"] = path.read_bytes()
     files |= {f"{info}/{name}": text.encode() for name, text in texts.items() if text}
+
     record = io.StringIO()
-    packed = io.BytesIO()
     rows = [(name, _digest(content), len(content)) for name, content in files.items()]
     csv.writer(record).writerows([*rows, (f"{info}/RECORD", "", "")])
     files[f"{info}/RECORD"] = record.getvalue().encode()
+
+    packed = io.BytesIO()
     with ZipFile(packed, "w") as wheel:
         for name, content in files.items():
             entry = ZipInfo(name)
-            entry.external_attr = 0o100644 << 16
+            entry.external_attr = 0o100644 << 16  # A regular file with the mode rw-r--r--.
             wheel.writestr(entry, content, ZIP_DEFLATED)
     return packed.getvalue()
 
@@ -85,7 +88,10 @@ def _files(folder: Path) -> Iterator[Path]:
     """Yield the files below ``folder``; follow links, which most packages are in a checkout."""
     for path in sorted(folder.iterdir()):
         if not path.name.startswith(".") and path.name not in _GENERATED:
-            yield from _files(path) if path.is_dir() else [path]
+            if path.is_dir():
+                yield from _files(path)
+            else:
+                yield path
 
 
 def _digest(content: bytes) -> str:

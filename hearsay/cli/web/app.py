@@ -72,7 +72,7 @@ class _Site:
             offset = (number - 1) * RUNS_PER_PAGE
             found = index.search(run_filter, limit=RUNS_PER_PAGE, offset=offset, valid_last=True)
             unchecked = (
-                RunDirectory(self._root / it.name) for it in found if it.verdict == UNCHECKED
+                RunDirectory(self._root / run.name) for run in found if run.verdict == UNCHECKED
             )
             return self._page(
                 "runs.html",
@@ -104,7 +104,7 @@ class _Site:
         return _standalone_page(page)
 
     def summary(self, request: Request) -> Response:
-        """Return the page of a campaign, made from its ``summary.json`` for the same reason."""
+        """Make a campaign's page from its ``summary.json``; the stored page may be a stranger's."""
         name = "{name}/{started}".format_map(request.path_params)
         file = resolve_allowed_file(self._root, f"{CAMPAIGNS}/{name}/summary.json")
         if file is None or (summary := _summary(file.parent)) is None:
@@ -114,7 +114,8 @@ class _Site:
     def campaigns(self, _: Request) -> Response:
         found = sorted(self._root.glob(f"{CAMPAIGNS}/*/*/campaign.json"), reverse=True)
         latest = sorted(found, key=lambda path: path.parent.name, reverse=True)[:CAMPAIGNS_MAX]
-        shown = [(f"{p.parent.parent.name}/{p.parent.name}", _summary(p.parent)) for p in latest]
+        folders = (path.parent for path in latest)
+        shown = [(f"{folder.parent.name}/{folder.name}", _summary(folder)) for folder in folders]
         return self._page("campaigns.html", "campaigns", campaigns=shown)
 
     def generated_test(self, request: Request) -> Response:

@@ -36,7 +36,7 @@ def render_campaign_page(summary: Summary) -> str:
         wording=wording,  # The template calls the functions of this module by name.
         cells=[cell for cell in summary.table if cell.done],
         verdicts=[
-            it for it in (*VERDICTS, NOT_RUN) if any(row.counts[it] for row in summary.table)
+            word for word in (*VERDICTS, NOT_RUN) if any(row.counts[word] for row in summary.table)
         ],
         words=_VERDICT_LABELS,
         tones=_CSS_CLASSES,
